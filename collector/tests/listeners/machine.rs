@@ -179,9 +179,16 @@ async fn long_absent_node_rejoins_without_approval() {
     Line::open(&fixture.fixture, &new, hello("pve-04", VERSION))
         .await
         .unwrap();
-    let old = fixture.fixture.identities.certificate(&fixture.lost.chain[0]);
+    let old = fixture
+        .fixture
+        .identities
+        .certificate(&fixture.lost.chain[0]);
     assert!(old.unwrap().unwrap().revoked.is_some());
-    let endings = fixture.fixture.identities.endings(Timestamp::now()).unwrap();
+    let endings = fixture
+        .fixture
+        .identities
+        .endings(Timestamp::now())
+        .unwrap();
     let (news, _date) = endings[0].sentence.split_once(" on ").unwrap();
     expect!["pve-04 joined as a new machine"].assert_eq(news);
 }
@@ -318,7 +325,11 @@ async fn approval_applies_to_one_key() {
     let (_, key) = refused.message().split_once("--key ").unwrap();
     let (key, _) = key.split_once('`').unwrap();
     assert!(several.contains(key), "{several}");
-    let endings = fixture.fixture.identities.endings(Timestamp::now()).unwrap();
+    let endings = fixture
+        .fixture
+        .identities
+        .endings(Timestamp::now())
+        .unwrap();
     expect!["pve-04 needs your approval to join: `journalctl -u 'quorate-agent*'` there shows the reason and the command"].assert_eq(&endings[0].sentence);
     approve(Some(key)).unwrap();
     fixture.ask(&other, |_| {}).await.unwrap_err();

@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 use facts::name::NodeName;
 use facts::report::NodeReport;
 use model::cluster::NodeFacts;
-use model::cluster::testing::{World, iface, name, value};
+use model::cluster::testing::{ClusterFixture, iface, name, value};
 use model::incident::{IncidentWatch, Incidents};
 use model::risks::{self, Depth};
 use model::rule;
@@ -69,26 +69,26 @@ fn median(runs: usize, mut run: impl FnMut(usize) -> Duration) -> Duration {
 
 /// Toggles a port of one node. After each change, evaluates all rules and updates the incidents.
 fn rules(nodes: u32, limit: Duration) -> Figure {
-    let mut world = World::with_nodes(nodes);
+    let mut fixture = ClusterFixture::with_nodes(nodes);
     let node = name("pve-03");
-    let up = seen(&world, &node);
-    world.edit("pve-03", |report: &mut NodeReport| {
+    let up = seen(&fixture, &node);
+    fixture.edit("pve-03", |report: &mut NodeReport| {
         value(&mut report.links)[2].carrier = Some(false);
     });
-    let states = [up, seen(&world, &node)];
+    let states = [up, seen(&fixture, &node)];
     let (mut watch, incidents) = (IncidentWatch::default(), Incidents::default());
     let took = median(2_000, |run| {
-        world.now.mono_ms += 100;
-        world.now.unix_ms += 100;
+        fixture.now.mono_ms += 100;
+        fixture.now.unix_ms += 100;
         // Keep all nodes fresh: a silent node costs nothing to evaluate.
-        for node in world.cluster.nodes.values_mut() {
-            std::sync::Arc::make_mut(node).seen.heard_at_ms = Some(world.now.mono_ms);
+        for node in fixture.cluster.nodes.values_mut() {
+            std::sync::Arc::make_mut(node).seen.heard_at_ms = Some(fixture.now.mono_ms);
         }
         let mut seen = states[run % 2].clone();
-        seen.heard_at_ms = Some(world.now.mono_ms);
+        seen.heard_at_ms = Some(fixture.now.mono_ms);
         let begun = Instant::now();
-        world.cluster.apply(&node, seen, world.now);
-        let scene = world.scene();
+        fixture.cluster.apply(&node, seen, fixture.now);
+        let scene = fixture.scene();
         let found = rule::findings(&scene);
         let steps = watch.update(&incidents, &found, &scene);
         let took = begun.elapsed();
@@ -102,14 +102,14 @@ fn rules(nodes: u32, limit: Duration) -> Figure {
     }
 }
 
-fn seen(world: &World, node: &NodeName) -> NodeFacts {
-    world.cluster.nodes[node].seen.clone()
+fn seen(fixture: &ClusterFixture, node: &NodeName) -> NodeFacts {
+    fixture.cluster.nodes[node].seen.clone()
 }
 
 /// 32 nodes with four ports each: two switches that are one MLAG pair, and two that are declared.
 fn failures(depth: Depth, runs: usize, limit: Duration) -> Figure {
-    let mut world = World::with_nodes(32);
-    world.edit_all(|_, report| {
+    let mut fixture = ClusterFixture::with_nodes(32);
+    fixture.edit_all(|_, report| {
         let links = value(&mut report.links);
         let mut fourth = links[2].clone();
         fourth.name = iface("eno4");
@@ -124,7 +124,7 @@ fn failures(depth: Depth, runs: usize, limit: Duration) -> Figure {
     let mut simulated = 0;
     let took = median(runs, |_| {
         let begun = Instant::now();
-        let what_if = WhatIf::new(&world.cluster, world.now, &site, REFORMING_WARNING_MS);
+        let what_if = WhatIf::new(&fixture.cluster, fixture.now, &site, REFORMING_WARNING_MS);
         let risks = risks::risks(&mut what_if.unwrap(), depth);
         let took = begun.elapsed();
         simulated = risks.singles_played + risks.pairs_played;

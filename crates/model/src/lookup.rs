@@ -81,14 +81,14 @@ mod tests {
     use expect_test::expect;
 
     use super::*;
-    use crate::cluster::testing::{World, name};
+    use crate::cluster::testing::{ClusterFixture, name};
     use crate::lease::testing::take;
 
     #[test]
     fn mistyped_subjects_get_a_suggestion() {
-        let world = World::healthy();
+        let fixture = ClusterFixture::healthy();
         let error = |typed| {
-            check_subject(&world.scene(), typed)
+            check_subject(&fixture.scene(), typed)
                 .unwrap_err()
                 .to_string()
         };
@@ -101,7 +101,7 @@ mod tests {
 
     #[test]
     fn known_names_patterns_and_other_subjects_pass() {
-        let world = World::healthy();
+        let fixture = ClusterFixture::healthy();
         let names = ["pve-03", "pve-03/bond0", "switch sw-a", "pve-3*"];
         let others = [
             "104",
@@ -112,22 +112,22 @@ mod tests {
             "OSD_DOWN",
         ];
         for typed in names.into_iter().chain(others) {
-            assert_eq!(check_subject(&world.scene(), typed), Ok(()), "{typed}");
+            assert_eq!(check_subject(&fixture.scene(), typed), Ok(()), "{typed}");
         }
     }
 
     #[test]
     fn nodes_of_the_nodelist_and_of_the_lease_exist() {
-        let mut world = World::with_nodes(3);
+        let mut fixture = ClusterFixture::with_nodes(3);
         let part = Part::Node(name("pve-02"));
-        take(&mut world, "pve-02");
-        let leases = world.leases.take();
-        world.cluster.nodes.remove(&name("pve-02"));
-        assert_eq!(check_part(&world.scene(), &part), Ok(()));
+        take(&mut fixture, "pve-02");
+        let leases = fixture.leases.take();
+        fixture.cluster.nodes.remove(&name("pve-02"));
+        assert_eq!(check_part(&fixture.scene(), &part), Ok(()));
         // The other nodes stop reporting, and the nodelist is unknown.
-        world.now.mono_ms += 86_400_000;
-        assert!(check_part(&world.scene(), &part).is_err());
-        world.leases = leases;
-        assert_eq!(check_part(&world.scene(), &part), Ok(()));
+        fixture.now.mono_ms += 86_400_000;
+        assert!(check_part(&fixture.scene(), &part).is_err());
+        fixture.leases = leases;
+        assert_eq!(check_part(&fixture.scene(), &part), Ok(()));
     }
 }

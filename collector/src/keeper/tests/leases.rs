@@ -97,7 +97,10 @@ fn retry_with_same_id_gets_the_same_lease() {
     );
     let second = harness.streams;
     harness.unstick();
-    let (one, other) = (harness.response_to(first).unwrap(), harness.response_to(second).unwrap());
+    let (one, other) = (
+        harness.response_to(first).unwrap(),
+        harness.response_to(second).unwrap(),
+    );
     assert!(one.outcome.is_done() && other.outcome.is_done());
     assert_eq!(one.lease, other.lease);
     let later = harness.lease(&of("a1", "anna")).unwrap();

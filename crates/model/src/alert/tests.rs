@@ -16,8 +16,8 @@ use crate::incident::{self, CloseReason, IncidentDetails, Incidents};
 use facts::name::{IfaceName, NodeName};
 
 static ALL_VOTES: LazyLock<Vec<PartitionVotes>> = LazyLock::new(|| {
-    let world = crate::cluster::testing::World::healthy();
-    glance::votes(&world.cluster, world.now)
+    let fixture = crate::cluster::testing::ClusterFixture::healthy();
+    glance::votes(&fixture.cluster, fixture.now)
 });
 
 const BEGIN: i64 = 1_800_000_000_000;

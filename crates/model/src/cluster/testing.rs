@@ -38,7 +38,7 @@ use facts::reading::Reading;
 use facts::report::{Fact, Family, NodeReport};
 
 #[derive(Debug, Clone)]
-pub struct World {
+pub struct ClusterFixture {
     pub cluster: Cluster,
     pub thresholds: Thresholds,
     pub site: Site,
@@ -87,14 +87,14 @@ pub fn value<T>(reading: &mut Reading<T>) -> &mut T {
     }
 }
 
-impl World {
+impl ClusterFixture {
     /// Creates the healthy nodes pve-01 to pve-08.
     pub fn healthy() -> Self {
         Self::with_nodes(8)
     }
 
     pub fn with_nodes(nodes: u32) -> Self {
-        let mut world = Self {
+        let mut fixture = Self {
             cluster: Cluster::default(),
             thresholds: Thresholds::default(),
             site: Site::default(),
@@ -112,11 +112,11 @@ impl World {
         for id in 1..=nodes {
             let report = report(id, nodes);
             let name = node_name(id);
-            world.hearing.insert(name.clone(), Hearing::Connected);
-            world.reports.insert(name.clone(), report);
-            world.send_report(&name);
+            fixture.hearing.insert(name.clone(), Hearing::Connected);
+            fixture.reports.insert(name.clone(), report);
+            fixture.send_report(&name);
         }
-        world
+        fixture
     }
 
     /// Changes a node's report and applies it to the cluster.

@@ -4,7 +4,7 @@ use expect_test::expect;
 use jiff::Timestamp;
 
 use super::*;
-use crate::cluster::testing::{World, known, name, value};
+use crate::cluster::testing::{ClusterFixture, known, name, value};
 use crate::finding::Thing;
 use crate::fleet::Hearing;
 use crate::rule;
@@ -31,9 +31,9 @@ mod local;
 mod properties;
 
 /// A healthy cluster with guests but no HA, no Ceph, and two switches.
-fn ordinary(nodes: u32) -> World {
-    let mut world = World::with_nodes(nodes);
-    world.edit_all(|_, report| {
+fn ordinary(nodes: u32) -> ClusterFixture {
+    let mut fixture = ClusterFixture::with_nodes(nodes);
+    fixture.edit_all(|_, report| {
         report.power = known(Power {
             state: PowerState::Running,
             ..Power::default()
@@ -55,7 +55,7 @@ fn ordinary(nodes: u32) -> World {
         report.ha = Reading::Absent;
         report.ceph = Reading::Absent;
     });
-    world
+    fixture
 }
 
 fn free_memory(gib: u64) -> HostLoad {
@@ -81,8 +81,8 @@ fn request(nodes: &[&str], action: Action) -> Request {
     Request::of_nodes(nodes.iter().map(|node| name(node)), action)
 }
 
-fn judged(world: &World, nodes: &[&str], action: Action) -> Verdict {
-    let scene = world.scene();
+fn judged(fixture: &ClusterFixture, nodes: &[&str], action: Action) -> Verdict {
+    let scene = fixture.scene();
     let verdict = check(&scene, &rule::findings(&scene), &request(nodes, action));
     for reason in &verdict.reasons {
         crate::cluster::testing::assert_short(&reason.text);
@@ -90,8 +90,8 @@ fn judged(world: &World, nodes: &[&str], action: Action) -> Verdict {
     verdict
 }
 
-fn reboot(world: &World, node: &str) -> Verdict {
-    judged(world, &[node], Action::Reboot)
+fn reboot(fixture: &ClusterFixture, node: &str) -> Verdict {
+    judged(fixture, &[node], Action::Reboot)
 }
 
 #[track_caller]
@@ -110,9 +110,9 @@ fn expect(verdict: &Verdict, answer: Answer, kind: ReasonKind) {
 
 #[test]
 fn every_healthy_node_is_safe_to_reboot() {
-    let world = ordinary(8);
-    for node in world.cluster.nodes.keys() {
-        let verdict = reboot(&world, node.as_str());
+    let fixture = ordinary(8);
+    for node in fixture.cluster.nodes.keys() {
+        let verdict = reboot(&fixture, node.as_str());
         assert_eq!(verdict.answer, Answer::Go, "{:#?}", verdict.reasons);
         let notes: Vec<&str> = verdict
             .reasons
@@ -131,17 +131,17 @@ fn every_healthy_node_is_safe_to_reboot() {
         );
     }
     expect!["GO - safe to reboot pve-03: 7 of 8 votes remain, 5 needed"]
-        .assert_eq(&reboot(&world, "pve-03").sentence());
+        .assert_eq(&reboot(&fixture, "pve-03").sentence());
     for action in [Action::Shutdown, Action::Network] {
-        let verdict = judged(&world, &["pve-03"], action);
+        let verdict = judged(&fixture, &["pve-03"], action);
         assert_eq!(verdict.answer, Answer::Go, "{}", verdict.sentence());
     }
 }
 
 #[test]
 fn several_nodes_are_judged_together() {
-    let world = ordinary(8);
-    let of = |nodes: &[&str]| judged(&world, nodes, Action::Shutdown);
+    let fixture = ordinary(8);
+    let of = |nodes: &[&str]| judged(&fixture, nodes, Action::Shutdown);
     expect(
         &of(&["pve-01", "pve-02", "pve-03"]),
         Answer::Warn,
@@ -150,7 +150,7 @@ fn several_nodes_are_judged_together() {
     let short = of(&["pve-01", "pve-02", "pve-03", "pve-04"]);
     expect(&short, Answer::NoGo, ReasonKind::VotesShort);
     expect!["NO-GO - do not shut down pve-01, pve-02, pve-03 and pve-04: quorum would be lost, with 4 of 8 votes left and 5 needed"].assert_eq(&short.sentence());
-    let all: Vec<String> = world
+    let all: Vec<String> = fixture
         .cluster
         .nodes
         .keys()
@@ -164,37 +164,37 @@ fn several_nodes_are_judged_together() {
 
 #[test]
 fn freshly_started_collector_answers_unknown() {
-    let mut world = ordinary(8);
+    let mut fixture = ordinary(8);
     for id in 1..=8 {
-        world.hearing(&format!("pve-{id:02}"), Hearing::NeverHeard);
+        fixture.hearing(&format!("pve-{id:02}"), Hearing::NeverHeard);
     }
-    assert_eq!(reboot(&world, "pve-03").answer, Answer::Unknown);
-    world.hearing("pve-03", Hearing::Connected);
-    assert_eq!(reboot(&world, "pve-03").answer, Answer::Unknown);
+    assert_eq!(reboot(&fixture, "pve-03").answer, Answer::Unknown);
+    fixture.hearing("pve-03", Hearing::Connected);
+    assert_eq!(reboot(&fixture, "pve-03").answer, Answer::Unknown);
 }
 
 #[test]
 fn votes_need_two_agreeing_nodes() {
-    let mut world = ordinary(8);
+    let mut fixture = ordinary(8);
     for id in 3..=8 {
-        world.hearing(&format!("pve-{id:02}"), Hearing::Silent);
+        fixture.hearing(&format!("pve-{id:02}"), Hearing::Silent);
     }
-    world.hearing("pve-01", Hearing::Silent);
-    let verdict = reboot(&world, "pve-01");
+    fixture.hearing("pve-01", Hearing::Silent);
+    let verdict = reboot(&fixture, "pve-01");
     assert_eq!(verdict.answer, Answer::Unknown, "{}", verdict.sentence());
-    let mut world = ordinary(8);
-    world.edit("pve-05", |report| {
+    let mut fixture = ordinary(8);
+    fixture.edit("pve-05", |report| {
         value(&mut report.corosync).total_votes = Some(7)
     });
     expect(
-        &reboot(&world, "pve-03"),
+        &reboot(&fixture, "pve-03"),
         Answer::Unknown,
         ReasonKind::VotesUnconfirmed,
     );
 }
 
-fn without(world: &mut World, id: u32) {
-    world.edit_all(|_, report| {
+fn without(fixture: &mut ClusterFixture, id: u32) {
+    fixture.edit_all(|_, report| {
         let corosync = value(&mut report.corosync);
         corosync.total_votes = corosync.total_votes.map(|votes| votes - 1);
         if let Some(members) = &mut corosync.members {
@@ -205,30 +205,30 @@ fn without(world: &mut World, id: u32) {
 
 #[test]
 fn never_two_nodes_at_once() {
-    let mut world = ordinary(8);
-    world.hearing("pve-05", Hearing::Silent);
+    let mut fixture = ordinary(8);
+    fixture.hearing("pve-05", Hearing::Silent);
     expect(
-        &reboot(&world, "pve-03"),
+        &reboot(&fixture, "pve-03"),
         Answer::Warn,
         ReasonKind::AgentSilent,
     );
-    world.hearing("pve-06", Hearing::Silent);
+    fixture.hearing("pve-06", Hearing::Silent);
     expect(
-        &reboot(&world, "pve-03"),
+        &reboot(&fixture, "pve-03"),
         Answer::Unknown,
         ReasonKind::AgentsSilent,
     );
 
-    let mut world = ordinary(8);
-    without(&mut world, 5);
-    world.hearing("pve-05", Hearing::Silent);
+    let mut fixture = ordinary(8);
+    without(&mut fixture, 5);
+    fixture.hearing("pve-05", Hearing::Silent);
     expect(
-        &reboot(&world, "pve-03"),
+        &reboot(&fixture, "pve-03"),
         Answer::NoGo,
         ReasonKind::NodeDown,
     );
     // A node that is already out has no vote to lose.
-    let verdict = reboot(&world, "pve-05");
+    let verdict = reboot(&fixture, "pve-05");
     expect(&verdict, Answer::Warn, ReasonKind::TargetSilent);
 
     let going = [
@@ -237,37 +237,37 @@ fn never_two_nodes_at_once() {
         (PowerState::Booting, ReasonKind::NodeComing),
     ];
     for (state, kind) in going {
-        let mut world = ordinary(8);
-        world.edit("pve-05", |report| value(&mut report.power).state = state);
-        expect(&reboot(&world, "pve-03"), Answer::NoGo, kind);
-        expect(&reboot(&world, "pve-05"), Answer::NoGo, kind);
+        let mut fixture = ordinary(8);
+        fixture.edit("pve-05", |report| value(&mut report.power).state = state);
+        expect(&reboot(&fixture, "pve-03"), Answer::NoGo, kind);
+        expect(&reboot(&fixture, "pve-05"), Answer::NoGo, kind);
     }
 }
 
 #[test]
 fn announced_shutdown_blocks_other_nodes() {
-    let mut world = ordinary(8);
-    world.edit("pve-05", |report| {
+    let mut fixture = ordinary(8);
+    fixture.edit("pve-05", |report| {
         value(&mut report.power).announce(Some(AnnouncedShutdown {
             at: Timestamp::UNIX_EPOCH,
             mode: None,
         }));
     });
     expect(
-        &reboot(&world, "pve-03"),
+        &reboot(&fixture, "pve-03"),
         Answer::NoGo,
         ReasonKind::NodeGoing,
     );
     // The agent is gone, and corosync waits for the guests to stop.
-    world.hearing("pve-05", Hearing::Silent);
+    fixture.hearing("pve-05", Hearing::Silent);
     expect(
-        &reboot(&world, "pve-03"),
+        &reboot(&fixture, "pve-03"),
         Answer::NoGo,
         ReasonKind::NodeGoing,
     );
-    without(&mut world, 5);
+    without(&mut fixture, 5);
     expect(
-        &reboot(&world, "pve-03"),
+        &reboot(&fixture, "pve-03"),
         Answer::NoGo,
         ReasonKind::NodeDown,
     );
@@ -275,23 +275,23 @@ fn announced_shutdown_blocks_other_nodes() {
 
 #[test]
 fn node_that_would_not_return_is_no_go() {
-    let mut world = ordinary(8);
-    world.edit("pve-03", |report| {
+    let mut fixture = ordinary(8);
+    fixture.edit("pve-03", |report| {
         value(&mut report.boot).file_systems = Some(vec![FileSystem {
             mount_point: "/".to_owned(),
             used_percent: Some(100),
             ..FileSystem::default()
         }]);
     });
-    let verdict = reboot(&world, "pve-03");
+    let verdict = reboot(&fixture, "pve-03");
     expect(&verdict, Answer::NoGo, ReasonKind::WouldNotReturn);
-    assert_eq!(reboot(&world, "pve-04").answer, Answer::Go);
+    assert_eq!(reboot(&fixture, "pve-04").answer, Answer::Go);
 }
 
 #[test]
 fn unreachable_member_counts_as_down() {
-    let mut world = ordinary(8);
-    world.edit_all(|_, report| {
+    let mut fixture = ordinary(8);
+    fixture.edit_all(|_, report| {
         let links = value(&mut report.corosync).links.as_mut().unwrap();
         let peers = links
             .iter_mut()
@@ -301,15 +301,15 @@ fn unreachable_member_counts_as_down() {
         }
     });
     // By its own report, pve-05 still reaches the others.
-    assert_ne!(reboot(&world, "pve-03").answer, Answer::NoGo);
-    world.hearing("pve-05", Hearing::Silent);
+    assert_ne!(reboot(&fixture, "pve-03").answer, Answer::NoGo);
+    fixture.hearing("pve-05", Hearing::Silent);
     expect(
-        &reboot(&world, "pve-03"),
+        &reboot(&fixture, "pve-03"),
         Answer::NoGo,
         ReasonKind::NodeGoing,
     );
-    world.hearing("pve-05", Hearing::Connected);
-    world.edit("pve-05", |report| {
+    fixture.hearing("pve-05", Hearing::Connected);
+    fixture.edit("pve-05", |report| {
         let links = value(&mut report.corosync).links.as_mut().unwrap();
         let peers = links
             .iter_mut()
@@ -317,7 +317,7 @@ fn unreachable_member_counts_as_down() {
         peers.for_each(|peer| peer.connected = Some(false));
     });
     expect(
-        &reboot(&world, "pve-03"),
+        &reboot(&fixture, "pve-03"),
         Answer::NoGo,
         ReasonKind::NodeGoing,
     );
@@ -342,12 +342,12 @@ fn task(kind: TaskKind, alive: Option<bool>) -> RunningTask {
 #[test]
 fn running_tasks_and_locks_block_a_reboot() {
     let run = |kind, alive| {
-        let mut world = ordinary(8);
+        let mut fixture = ordinary(8);
         let task = task(kind, alive);
-        world.edit("pve-03", |report| {
+        fixture.edit("pve-03", |report| {
             value(&mut report.tasks).running = vec![task]
         });
-        world
+        fixture
     };
     expect(
         &reboot(&run(TaskKind::Backup, Some(true)), "pve-03"),
@@ -373,13 +373,13 @@ fn running_tasks_and_locks_block_a_reboot() {
         Answer::Warn,
         ReasonKind::TaskElsewhere,
     );
-    let mut world = ordinary(8);
-    world.edit("pve-03", |report| {
+    let mut fixture = ordinary(8);
+    fixture.edit("pve-03", |report| {
         let guest = &mut value(&mut report.guests).here[0];
         guest.config.as_mut().unwrap().lock = Some(GuestLock::Migrate);
     });
     expect(
-        &reboot(&world, "pve-03"),
+        &reboot(&fixture, "pve-03"),
         Answer::NoGo,
         ReasonKind::GuestHeld,
     );
@@ -388,10 +388,10 @@ fn running_tasks_and_locks_block_a_reboot() {
 #[test]
 fn partial_reading_is_not_evidence() {
     for family in ["power", "boot", "interfaces", "tasks", "guests", "ha"] {
-        let mut world = ordinary(8);
-        with_service(&mut world, None, &ServiceState::Started);
-        assert_eq!(reboot(&world, "pve-03").answer, Answer::Go);
-        world.edit("pve-03", |report| {
+        let mut fixture = ordinary(8);
+        with_service(&mut fixture, None, &ServiceState::Started);
+        assert_eq!(reboot(&fixture, "pve-03").answer, Answer::Go);
+        fixture.edit("pve-03", |report| {
             let problem = Problem::whole("etc/pve", "it could not be read");
             match family {
                 "power" => flaw(&mut report.power, problem),
@@ -402,8 +402,12 @@ fn partial_reading_is_not_evidence() {
                 _ => flaw(&mut report.ha, problem),
             }
         });
-        assert_eq!(reboot(&world, "pve-03").answer, Answer::Unknown, "{family}");
-        assert_eq!(reboot(&world, "pve-04").answer, Answer::Go, "{family}");
+        assert_eq!(
+            reboot(&fixture, "pve-03").answer,
+            Answer::Unknown,
+            "{family}"
+        );
+        assert_eq!(reboot(&fixture, "pve-04").answer, Answer::Go, "{family}");
     }
 }
 
@@ -413,10 +417,14 @@ fn flaw<T>(reading: &mut Reading<T>, problem: Problem) {
     }
 }
 
-fn with_service(world: &mut World, policy: Option<&ShutdownPolicy>, state: &ServiceState) {
-    let nodes: Vec<NodeName> = world.cluster.nodes.keys().cloned().collect();
+fn with_service(
+    fixture: &mut ClusterFixture,
+    policy: Option<&ShutdownPolicy>,
+    state: &ServiceState,
+) {
+    let nodes: Vec<NodeName> = fixture.cluster.nodes.keys().cloned().collect();
     let online = || nodes.iter().map(|node| (node.clone(), HaNodeState::Online));
-    world.edit_all(|_, report| {
+    fixture.edit_all(|_, report| {
         let service = HaService {
             node: Some(name("pve-03")),
             state: Some(state.clone()),
@@ -447,9 +455,9 @@ fn tied_service_blocks_only_with_migrate_policy() {
         (Some(ShutdownPolicy::Freeze), Answer::Go),
         (Some(ShutdownPolicy::Migrate), Answer::NoGo),
     ] {
-        let mut world = ordinary(8);
-        with_service(&mut world, policy.as_ref(), &ServiceState::Started);
-        world.edit("pve-03", |report| {
+        let mut fixture = ordinary(8);
+        with_service(&mut fixture, policy.as_ref(), &ServiceState::Started);
+        fixture.edit("pve-03", |report| {
             let guest = &mut value(&mut report.guests).here[0];
             guest.config.as_mut().unwrap().passthrough = vec![Passthrough {
                 slot: "hostpci0".to_owned(),
@@ -457,14 +465,14 @@ fn tied_service_blocks_only_with_migrate_policy() {
                 device: Some("0000:01:00.0".to_owned()),
             }];
         });
-        let verdict = reboot(&world, "pve-03");
+        let verdict = reboot(&fixture, "pve-03");
         assert_eq!(verdict.answer, answer, "{}", verdict.sentence());
-        assert_eq!(reboot(&world, "pve-04").answer, Answer::Go);
+        assert_eq!(reboot(&fixture, "pve-04").answer, Answer::Go);
     }
-    let mut world = ordinary(8);
-    with_service(&mut world, None, &ServiceState::Migrate);
+    let mut fixture = ordinary(8);
+    with_service(&mut fixture, None, &ServiceState::Migrate);
     expect(
-        &reboot(&world, "pve-03"),
+        &reboot(&fixture, "pve-03"),
         Answer::NoGo,
         ReasonKind::ServiceStuck,
     );
@@ -472,58 +480,58 @@ fn tied_service_blocks_only_with_migrate_policy() {
 
 #[test]
 fn unknown_ceph_or_hosted_collector_prevents_go() {
-    let mut world = ordinary(8);
-    world.edit("pve-03", |report| report.ceph = Reading::NeverHeard);
+    let mut fixture = ordinary(8);
+    fixture.edit("pve-03", |report| report.ceph = Reading::NeverHeard);
     expect(
-        &reboot(&world, "pve-03"),
+        &reboot(&fixture, "pve-03"),
         Answer::Unknown,
         ReasonKind::CephNotAsked,
     );
-    let mut world = ordinary(8);
-    world.site.dependencies = vec![Dependency {
+    let mut fixture = ordinary(8);
+    fixture.site.dependencies = vec![Dependency {
         service: SharedService::Collector,
         on: ServicePlace::Node(name("pve-03")),
     }];
     expect(
-        &reboot(&world, "pve-03"),
+        &reboot(&fixture, "pve-03"),
         Answer::NoGo,
         ReasonKind::CollectorHere,
     );
-    assert_eq!(reboot(&world, "pve-04").answer, Answer::Go);
+    assert_eq!(reboot(&fixture, "pve-04").answer, Answer::Go);
 }
 
 #[test]
 fn lost_link_warns_only_on_other_nodes() {
-    let mut world = ordinary(8);
-    world.edit("pve-05", |report| {
+    let mut fixture = ordinary(8);
+    fixture.edit("pve-05", |report| {
         value(&mut report.links)[1].carrier = Some(false);
         value(&mut report.bonds)[0].slaves[0].mii_status = Some(facts::bond::MiiStatus::Down);
     });
     expect(
-        &reboot(&world, "pve-03"),
+        &reboot(&fixture, "pve-03"),
         Answer::Warn,
         ReasonKind::Redundancy,
     );
-    assert_eq!(reboot(&world, "pve-05").answer, Answer::Go);
+    assert_eq!(reboot(&fixture, "pve-05").answer, Answer::Go);
 }
 
 #[test]
 fn upgrade_warns_without_recent_backups() {
-    let mut world = ordinary(8);
-    let upgrade = |world: &World| judged(world, &["pve-03"], Action::Upgrade);
-    expect(&upgrade(&world), Answer::Warn, ReasonKind::NoBackupSeen);
-    let now = Timestamp::from_millisecond(world.now.unix_ms).unwrap();
-    world.edit("pve-03", |report| {
+    let mut fixture = ordinary(8);
+    let upgrade = |fixture: &ClusterFixture| judged(fixture, &["pve-03"], Action::Upgrade);
+    expect(&upgrade(&fixture), Answer::Warn, ReasonKind::NoBackupSeen);
+    let now = Timestamp::from_millisecond(fixture.now.unix_ms).unwrap();
+    fixture.edit("pve-03", |report| {
         value(&mut report.tasks).backups = Some(facts::tasks::Backups {
             newest_of_guest: [(100, now)].into(),
             ..Default::default()
         });
     });
-    assert_eq!(upgrade(&world).answer, Answer::Go);
+    assert_eq!(upgrade(&fixture).answer, Answer::Go);
 }
 
-fn without_these(world: &World, things: &[Part]) -> Verdict {
-    let scene = world.scene();
+fn without_these(fixture: &ClusterFixture, things: &[Part]) -> Verdict {
+    let scene = fixture.scene();
     let mut request = request(&[], Action::Reboot);
     request.things.extend(things.iter().cloned());
     check(&scene, &rule::findings(&scene), &request)
@@ -531,14 +539,14 @@ fn without_these(world: &World, things: &[Part]) -> Verdict {
 
 #[test]
 fn only_a_redundant_path_can_go_down() {
-    let world = ordinary(8);
-    let verdict = without_these(&world, &[Part::Network(0)]);
+    let fixture = ordinary(8);
+    let verdict = without_these(&fixture, &[Part::Network(0)]);
     expect(&verdict, Answer::Go, ReasonKind::PathsGone);
     expect!["GO - safe to take down corosync network 0: 8 of 8 votes remain, 5 needed"]
         .assert_eq(&verdict.sentence());
-    let both = without_these(&world, &[Part::Network(0), Part::Network(1)]);
+    let both = without_these(&fixture, &[Part::Network(0), Part::Network(1)]);
     expect(&both, Answer::NoGo, ReasonKind::VotesShort);
-    let nowhere = without_these(&world, &[Part::Switch("sw-z".to_owned())]);
+    let nowhere = without_these(&fixture, &[Part::Switch("sw-z".to_owned())]);
     expect(&nowhere, Answer::Unknown, ReasonKind::VotesUnknown);
 }
 

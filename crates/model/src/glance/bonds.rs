@@ -160,15 +160,15 @@ mod tests {
     use expect_test::{Expect, expect};
 
     use super::*;
-    use crate::cluster::testing::{World, name, value};
+    use crate::cluster::testing::{ClusterFixture, name, value};
     use facts::bond::MiiStatus;
     use facts::reading::Reading;
 
     #[track_caller]
-    fn check(world: &World, node: &str, expect: &Expect) {
-        let found = crate::rule::findings(&world.scene());
-        let node = &world.cluster.nodes[&name(node)];
-        let summary = match NodeBonds::from_node(node, &found, world.now) {
+    fn check(fixture: &ClusterFixture, node: &str, expect: &Expect) {
+        let found = crate::rule::findings(&fixture.scene());
+        let node = &fixture.cluster.nodes[&name(node)];
+        let summary = match NodeBonds::from_node(node, &found, fixture.now) {
             NodeBonds::Unknown { why } => format!("unknown: {why}"),
             NodeBonds::Known(bonds) => {
                 let bonds: Vec<String> = bonds.iter().map(ToString::to_string).collect();
@@ -180,22 +180,26 @@ mod tests {
 
     #[test]
     fn healthy_bond_shows_ports_and_mode() {
-        check(&World::healthy(), "pve-01", &expect!["bond0 2/2 802.3ad"]);
+        check(
+            &ClusterFixture::healthy(),
+            "pve-01",
+            &expect!["bond0 2/2 802.3ad"],
+        );
     }
 
     #[test]
     fn names_down_and_unknown_ports() {
-        let mut world = World::healthy();
-        world.edit("pve-01", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-01", |report| {
             let ports = &mut value(&mut report.bonds)[0].slaves;
             ports[1].mii_status = Some(MiiStatus::Down);
         });
-        check(&world, "pve-01", &expect!["bond0 1/2 802.3ad: eno2 down"]);
-        world.edit("pve-01", |report| {
+        check(&fixture, "pve-01", &expect!["bond0 1/2 802.3ad: eno2 down"]);
+        fixture.edit("pve-01", |report| {
             value(&mut report.bonds)[0].slaves[0].mii_status = None;
         });
         check(
-            &world,
+            &fixture,
             "pve-01",
             &expect!["bond0 0/2 802.3ad: eno1 unknown, eno2 down"],
         );
@@ -203,12 +207,12 @@ mod tests {
 
     #[test]
     fn names_rules_with_findings_on_the_bond() {
-        let mut world = World::healthy();
-        world.edit("pve-01", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-01", |report| {
             value(&mut report.bonds)[0].slaves[1].aggregator_id = Some(2);
         });
         check(
-            &world,
+            &fixture,
             "pve-01",
             &expect!["bond0 2/2 802.3ad: bond-aggregators-differ"],
         );
@@ -216,21 +220,21 @@ mod tests {
 
     #[test]
     fn unreadable_or_stale_bonds_are_unknown() {
-        let mut world = World::healthy();
-        world.edit("pve-01", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-01", |report| {
             report.bonds =
                 Reading::Failed(facts::read_error::ReadError::other("permission denied"));
         });
-        check(&world, "pve-01", &expect!["unknown: permission denied"]);
-        world.hearing("pve-02", Hearing::Silent);
+        check(&fixture, "pve-01", &expect!["unknown: permission denied"]);
+        fixture.hearing("pve-02", Hearing::Silent);
         check(
-            &world,
+            &fixture,
             "pve-02",
             &expect!["unknown: the node does not report"],
         );
-        world.now.mono_ms += limit_ms(Family::Bonds) + 1;
-        check(&world, "pve-03", &expect!["unknown: last report too old"]);
-        world.edit("pve-04", |report| report.bonds = Reading::Absent);
-        check(&world, "pve-04", &expect![""]);
+        fixture.now.mono_ms += limit_ms(Family::Bonds) + 1;
+        check(&fixture, "pve-03", &expect!["unknown: last report too old"]);
+        fixture.edit("pve-04", |report| report.bonds = Reading::Absent);
+        check(&fixture, "pve-04", &expect![""]);
     }
 }

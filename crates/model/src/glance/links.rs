@@ -158,13 +158,13 @@ fn nodelist<'a>(fresh: &'a [FreshNode<'_>]) -> Option<&'a CorosyncConf> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
 
     /// One character per entry: `+` connected, `-` disconnected, `?` unknown, a space if not
     /// configured, `.` the node itself.
     #[track_caller]
-    fn check(world: &World, link: LinkNumber, expect: &[&str]) {
-        let matrix = LinkMatrix::from_cluster(&world.cluster, world.now);
+    fn check(fixture: &ClusterFixture, link: LinkNumber, expect: &[&str]) {
+        let matrix = LinkMatrix::from_cluster(&fixture.cluster, fixture.now);
         let ways = matrix.links.iter().find(|ways| ways.link == link).unwrap();
         let letter = |way: &Option<LinkState>| match way {
             None => '.',
@@ -181,8 +181,8 @@ mod tests {
         assert_eq!(rows, expect);
     }
 
-    fn peer(world: &mut World, from: &str, to: u32, connected: Option<bool>) {
-        world.edit(from, |report| {
+    fn peer(fixture: &mut ClusterFixture, from: &str, to: u32, connected: Option<bool>) {
+        fixture.edit(from, |report| {
             let links = value(&mut report.corosync).links.as_mut().unwrap();
             let peers = links[1].peers.as_mut().unwrap();
             let peer = peers.iter_mut().find(|peer| peer.node_id == to).unwrap();
@@ -192,42 +192,42 @@ mod tests {
 
     #[test]
     fn one_way_link_is_down_in_one_direction() {
-        let mut world = World::with_nodes(3);
-        peer(&mut world, "pve-03", 1, Some(false));
-        check(&world, 0, &[".++", "+.+", "++."]);
-        check(&world, 1, &[".++", "+.+", "-+."]);
+        let mut fixture = ClusterFixture::with_nodes(3);
+        peer(&mut fixture, "pve-03", 1, Some(false));
+        check(&fixture, 0, &[".++", "+.+", "++."]);
+        check(&fixture, 1, &[".++", "+.+", "-+."]);
     }
 
     #[test]
     fn unreported_and_silent_entries_are_unknown() {
-        let mut world = World::with_nodes(3);
-        peer(&mut world, "pve-01", 2, None);
-        world.hearing("pve-03", Hearing::Silent);
-        check(&world, 1, &[".?+", "+.+", "??."]);
+        let mut fixture = ClusterFixture::with_nodes(3);
+        peer(&mut fixture, "pve-01", 2, None);
+        fixture.hearing("pve-03", Hearing::Silent);
+        check(&fixture, 1, &[".?+", "+.+", "??."]);
     }
 
     #[test]
     fn old_reading_is_unknown() {
-        let mut world = World::with_nodes(2);
-        world.now.mono_ms += crate::cluster::limit_ms(facts::report::Family::Corosync) + 1;
+        let mut fixture = ClusterFixture::with_nodes(2);
+        fixture.now.mono_ms += crate::cluster::limit_ms(facts::report::Family::Corosync) + 1;
         // The agents still send heartbeats.
-        for node in world.cluster.nodes.values_mut() {
-            std::sync::Arc::make_mut(node).seen.heard_at_ms = Some(world.now.mono_ms);
+        for node in fixture.cluster.nodes.values_mut() {
+            std::sync::Arc::make_mut(node).seen.heard_at_ms = Some(fixture.now.mono_ms);
         }
-        check(&world, 0, &[".?", "?."]);
+        check(&fixture, 0, &[".?", "?."]);
     }
 
     #[test]
     fn unenrolled_node_has_an_unknown_row() {
-        let mut world = World::with_nodes(3);
-        world.cluster.forget(&NodeName::new("pve-02").unwrap());
-        check(&world, 0, &[".++", "?.?", "++."]);
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.cluster.forget(&NodeName::new("pve-02").unwrap());
+        check(&fixture, 0, &[".++", "?.?", "++."]);
     }
 
     #[test]
     fn link_without_address_is_not_configured() {
-        let mut world = World::with_nodes(3);
-        world.edit_all(|name, report| {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.edit_all(|name, report| {
             let conf = value(&mut report.corosync_conf).local.as_mut().unwrap();
             conf.nodes[1].addresses.remove(&1);
             let links = value(&mut report.corosync).links.as_mut().unwrap();
@@ -238,6 +238,6 @@ mod tests {
                 peers.retain(|peer| peer.node_id != 2);
             }
         });
-        check(&world, 1, &[". +", " . ", "+ ."]);
+        check(&fixture, 1, &[". +", " . ", "+ ."]);
     }
 }

@@ -134,13 +134,13 @@ mod tests {
     use expect_test::{Expect, expect};
 
     use super::*;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use crate::fleet::Hearing;
 
     #[track_caller]
-    fn check(world: &World, expect: &Expect) {
-        let of = world.cluster.nodes.len();
-        let partitions = partitions(&world.cluster, world.now);
+    fn check(fixture: &ClusterFixture, expect: &Expect) {
+        let of = fixture.cluster.nodes.len();
+        let partitions = partitions(&fixture.cluster, fixture.now);
         let reported = partitions
             .iter()
             .map(|word| format!("{word} ({})\n", word.whose(of)));
@@ -148,9 +148,9 @@ mod tests {
     }
 
     /// Makes these nodes a partition of their own.
-    fn part(world: &mut World, ids: std::ops::RangeInclusive<u32>, quorate: bool) {
+    fn part(fixture: &mut ClusterFixture, ids: std::ops::RangeInclusive<u32>, quorate: bool) {
         for id in ids.clone() {
-            world.edit(&format!("pve-{id:02}"), |report| {
+            fixture.edit(&format!("pve-{id:02}"), |report| {
                 let corosync = value(&mut report.corosync);
                 corosync.quorate = Some(quorate);
                 corosync.total_votes = Some(ids.clone().count().try_into().unwrap());
@@ -162,16 +162,16 @@ mod tests {
 
     #[test]
     fn healthy_cluster_shows_spare_nodes() {
-        let mut world = World::healthy();
+        let mut fixture = ClusterFixture::healthy();
         check(
-            &world,
+            &fixture,
             &expect![[r#"
                 OK, 8 of 8 votes, 5 needed, can lose 3 nodes (all 8 nodes agree)
             "#]],
         );
-        world.hearing("pve-03", Hearing::Silent);
+        fixture.hearing("pve-03", Hearing::Silent);
         check(
-            &world,
+            &fixture,
             &expect![[r#"
                 OK, 8 of 8 votes, 5 needed, can lose 3 nodes (reported by 7 of 8 nodes)
             "#]],
@@ -180,11 +180,11 @@ mod tests {
 
     #[test]
     fn lists_each_partition_quorate_first() {
-        let mut world = World::healthy();
-        part(&mut world, 1..=5, true);
-        part(&mut world, 6..=8, false);
+        let mut fixture = ClusterFixture::healthy();
+        part(&mut fixture, 1..=5, true);
+        part(&mut fixture, 6..=8, false);
         check(
-            &world,
+            &fixture,
             &expect![[r#"
                 OK, 5 of 8 votes, 5 needed, no vote to spare (reported by 5 of 8 nodes)
                 lost, 3 of 8 votes, 5 needed, 2 too few (reported by pve-06..08)
@@ -194,38 +194,38 @@ mod tests {
 
     #[test]
     fn equal_halves_are_two_partitions() {
-        let mut world = World::healthy();
-        part(&mut world, 1..=4, false);
-        part(&mut world, 5..=8, false);
-        let reported = partitions(&world.cluster, world.now);
+        let mut fixture = ClusterFixture::healthy();
+        part(&mut fixture, 1..=4, false);
+        part(&mut fixture, 5..=8, false);
+        let reported = partitions(&fixture.cluster, fixture.now);
         assert_eq!(reported.len(), 2);
         assert!(reported.iter().all(|word| word.may_be_lost().is_none()));
     }
 
     #[test]
     fn stale_or_missing_votes_are_unknown() {
-        let mut world = World::with_nodes(1);
-        world.edit("pve-01", |report| {
+        let mut fixture = ClusterFixture::with_nodes(1);
+        fixture.edit("pve-01", |report| {
             value(&mut report.corosync).total_votes = None;
         });
         check(
-            &world,
+            &fixture,
             &expect![[r#"
                 OK, unknown how many votes, 1 needed (reported by pve-01)
             "#]],
         );
-        world.now.mono_ms += COROSYNC_AGE_MS;
-        check(&world, &expect![""]);
+        fixture.now.mono_ms += COROSYNC_AGE_MS;
+        check(&fixture, &expect![""]);
     }
 
     const COROSYNC_AGE_MS: u64 = crate::cluster::limit_ms(facts::report::Family::Corosync) + 1;
 
     #[test]
     fn reports_enough_votes_without_quorum() {
-        let mut world = World::healthy();
-        part(&mut world, 1..=8, false);
+        let mut fixture = ClusterFixture::healthy();
+        part(&mut fixture, 1..=8, false);
         check(
-            &world,
+            &fixture,
             &expect![[r#"
                 lost, 8 of 8 votes, 5 needed, but corosync still reports no quorum (all 8 nodes agree)
             "#]],
@@ -234,12 +234,12 @@ mod tests {
 
     #[test]
     fn no_spare_nodes_while_pmxcfs_hangs() {
-        let mut world = World::with_nodes(3);
-        world.edit("pve-02", |report| {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.edit("pve-02", |report| {
             let error = facts::read_error::ReadError::timeout("did not answer");
             report.members = facts::reading::Reading::Failed(error);
         });
-        let scene = world.scene();
+        let scene = fixture.scene();
         expect!["OK, 3 of 3 votes, 2 needed"]
             .assert_eq(&partitions(scene.cluster, scene.now)[0].to_string());
     }

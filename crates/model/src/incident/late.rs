@@ -204,7 +204,7 @@ fn opened(number: Number, at_unix_ms: i64) -> IncidentTransition {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::{World, name};
+    use crate::cluster::testing::{ClusterFixture, name};
     use crate::incident::{CloseReason, IncidentWatch};
     use expect_test::expect;
 
@@ -245,20 +245,20 @@ mod tests {
 
     #[test]
     fn closes_when_no_more_events_arrive() {
-        let mut world = World::healthy();
+        let mut fixture = ClusterFixture::healthy();
         let (mut incidents, mut watch) = (Incidents::default(), IncidentWatch::default());
         let steps = super::steps(&incidents, &[late_line("pve-01", 0, Meaning::Started)], AT);
         fold(&mut incidents, &steps);
-        assert!(watch.update(&incidents, &[], &world.scene()).is_empty());
-        world.advance_s(20);
+        assert!(watch.update(&incidents, &[], &fixture.scene()).is_empty());
+        fixture.advance_s(20);
         let more = [late_line("pve-02", 0, Meaning::Started)];
         let steps = super::steps(&incidents, &more, AT);
         fold(&mut incidents, &steps);
-        assert!(watch.update(&incidents, &[], &world.scene()).is_empty());
-        world.advance_s(20);
-        assert!(watch.update(&incidents, &[], &world.scene()).is_empty());
-        world.advance_s(20);
-        let over = watch.update(&incidents, &[], &world.scene());
+        assert!(watch.update(&incidents, &[], &fixture.scene()).is_empty());
+        fixture.advance_s(20);
+        assert!(watch.update(&incidents, &[], &fixture.scene()).is_empty());
+        fixture.advance_s(20);
+        let over = watch.update(&incidents, &[], &fixture.scene());
         let why = CloseReason::AllTold;
         assert_eq!(over[0].step, IncidentStep::Closed { why });
     }

@@ -1,13 +1,13 @@
 use super::*;
-use crate::cluster::testing::{World, iface, name, value};
+use crate::cluster::testing::{ClusterFixture, iface, name, value};
 use crate::finding::Finding;
 use crate::fleet::Hearing;
 use crate::rule;
 use facts::bond::MiiStatus;
 
-/// A world whose incidents are watched.
+/// A fixture whose incidents are watched.
 struct Watched {
-    world: World,
+    fixture: ClusterFixture,
     watch: IncidentWatch,
     incidents: Incidents,
     written: Vec<IncidentTransition>,
@@ -15,12 +15,12 @@ struct Watched {
 
 impl Watched {
     fn healthy() -> Self {
-        Self::of(World::healthy())
+        Self::of(ClusterFixture::healthy())
     }
 
-    fn of(world: World) -> Self {
+    fn of(fixture: ClusterFixture) -> Self {
         Self {
-            world,
+            fixture,
             watch: IncidentWatch::default(),
             incidents: Incidents::default(),
             written: Vec::new(),
@@ -30,7 +30,7 @@ impl Watched {
     /// Evaluates the rules twice, three seconds apart, so that findings settle.
     fn look(&mut self) -> Vec<IncidentTransition> {
         let mut steps = self.look_once();
-        self.world.advance_s(3);
+        self.fixture.advance_s(3);
         steps.extend(self.look_once());
         steps
     }
@@ -38,13 +38,13 @@ impl Watched {
     /// Evaluates the rules and folds the resulting transitions.
     fn look_once(&mut self) -> Vec<IncidentTransition> {
         // Other findings on eight healthy nodes are irrelevant here.
-        let mut found = rule::findings(&self.world.scene());
+        let mut found = rule::findings(&self.fixture.scene());
         found.retain(|finding| finding.rule.name.starts_with("bond-"));
         self.look_at(&found)
     }
 
     fn look_at(&mut self, found: &[Finding]) -> Vec<IncidentTransition> {
-        let scene = self.world.scene();
+        let scene = self.fixture.scene();
         let steps = self.watch.update(&self.incidents, found, &scene);
         for step in &steps {
             self.incidents.fold(step);
@@ -54,7 +54,7 @@ impl Watched {
     }
 
     fn port(&mut self, status: MiiStatus) {
-        self.world.edit("pve-03", |report| {
+        self.fixture.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves[1].mii_status = Some(status);
         });
     }
@@ -62,7 +62,7 @@ impl Watched {
     /// Advances the clock, evaluating every ten seconds.
     fn wait_s(&mut self, seconds: u64) {
         for _ in 0..seconds / 10 {
-            self.world.advance_s(10);
+            self.fixture.advance_s(10);
             self.look_once();
         }
     }
@@ -71,7 +71,7 @@ impl Watched {
     fn found_for_s(&mut self, seconds: u64, found: &[Finding]) {
         for _ in 0..seconds {
             self.look_at(found);
-            self.world.advance_s(1);
+            self.fixture.advance_s(1);
         }
     }
 
@@ -123,7 +123,7 @@ fn only_fresh_data_without_the_fault_means_recovering() {
             .recovering(&watched.incidents, &[newer])
             .is_empty()
     );
-    watched.world.hearing("pve-03", Hearing::Silent);
+    watched.fixture.hearing("pve-03", Hearing::Silent);
     watched.wait_s(10);
     assert_eq!(watched.open().len(), 1);
     assert!(watched.watch.recovering(&watched.incidents, &[]).is_empty());
@@ -134,7 +134,7 @@ fn silent_node_never_closes_an_incident() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);
     watched.look();
-    watched.world.hearing("pve-03", Hearing::Silent);
+    watched.fixture.hearing("pve-03", Hearing::Silent);
     watched.wait_s(3_600);
     assert_eq!(watched.open(), [(1, "bond-degraded".to_owned())]);
 }
@@ -144,7 +144,7 @@ fn unreadable_family_keeps_the_incident_open() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);
     watched.look();
-    watched.world.edit("pve-03", |report| {
+    watched.fixture.edit("pve-03", |report| {
         report.bonds = facts::reading::Reading::Failed(facts::read_error::ReadError::other(
             "permission denied",
         ));
@@ -159,7 +159,7 @@ fn removing_a_node_closes_its_incidents() {
     watched.port(MiiStatus::Down);
     watched.look();
     let gone = name("pve-03");
-    watched.world.cluster.forget(&gone);
+    watched.fixture.cluster.forget(&gone);
     let steps = watched.look_once();
     let expect = IncidentStep::Closed {
         why: CloseReason::NodeGone,
@@ -196,7 +196,7 @@ fn restart_neither_closes_nor_duplicates_incidents() {
         again.incidents.fold(step);
     }
     assert_eq!(again.incidents, watched.incidents);
-    again.world.cluster = crate::cluster::Cluster::default();
+    again.fixture.cluster = crate::cluster::Cluster::default();
     assert!(again.look_once().is_empty(), "no node is heard yet");
     again.port(MiiStatus::Down);
     assert!(again.look().is_empty());
@@ -254,7 +254,7 @@ fn unsettled_finding_opens_no_incident() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);
     assert!(watched.look_once().is_empty());
-    watched.world.advance_s(2);
+    watched.fixture.advance_s(2);
     assert!(watched.look_once().is_empty());
     watched.port(MiiStatus::Up);
     assert!(watched.look().is_empty());
@@ -370,7 +370,7 @@ fn causes_never_form_a_cycle() {
     for seed in 0..200 {
         let mut chance = fastrand::Rng::with_seed(seed);
         // The findings are only about guests, so one node is enough.
-        let mut watched = Watched::of(World::with_nodes(1));
+        let mut watched = Watched::of(ClusterFixture::with_nodes(1));
         for _ in 0..50 {
             let found = by_chance(&mut chance);
             watched.found_for_s(chance.u64(1..20), &found);

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Grant, Lease, LeaseStep, LeaseTransition, LeasedSwitch, Leases, Number};
-use crate::cluster::testing::{World, name};
+use crate::cluster::testing::{ClusterFixture, name};
 use crate::recovery::before;
 use crate::request::Action;
 
 /// The transition that grants a reboot lease for `node` now.
-pub(crate) fn granted(world: &World, number: Number, node: &str) -> LeaseTransition {
+pub(crate) fn granted(fixture: &ClusterFixture, number: Number, node: &str) -> LeaseTransition {
     let node = name(node);
     let grant = Grant {
         nodes: BTreeSet::from([node.clone()]),
@@ -21,32 +21,32 @@ pub(crate) fn granted(world: &World, number: Number, node: &str) -> LeaseTransit
         stood_against: BTreeSet::new(),
         waits_for_end: false,
         request_id: String::new(),
-        before: BTreeMap::from([(node.clone(), before(&world.scene(), &node))]),
+        before: BTreeMap::from([(node.clone(), before(&fixture.scene(), &node))]),
     };
     LeaseTransition {
         number,
-        at_unix_ms: world.now.unix_ms,
+        at_unix_ms: fixture.now.unix_ms,
         step: LeaseStep::Granted(Box::new(grant)),
     }
 }
 
-pub(crate) fn held(world: &World, node: &str) -> Lease {
+pub(crate) fn held(fixture: &ClusterFixture, node: &str) -> Lease {
     let mut leases = Leases::default();
-    leases.fold(&granted(world, 1, node));
+    leases.fold(&granted(fixture, 1, node));
     leases.current().unwrap().clone()
 }
 
-pub(crate) fn take(world: &mut World, node: &str) {
-    let number = world.leases.as_ref().unwrap().next_number();
-    let step = granted(world, number, node);
-    world.leases.as_mut().unwrap().fold(&step);
+pub(crate) fn take(fixture: &mut ClusterFixture, node: &str) {
+    let number = fixture.leases.as_ref().unwrap().next_number();
+    let step = granted(fixture, number, node);
+    fixture.leases.as_mut().unwrap().fold(&step);
 }
 
 /// Grants a lease for `switch` now.
-pub(crate) fn take_switch(world: &mut World, switch: &str) {
-    let number = world.leases.as_ref().unwrap().next_number();
-    let mut step = granted(world, number, "pve-01");
-    let scene = world.scene();
+pub(crate) fn take_switch(fixture: &mut ClusterFixture, switch: &str) {
+    let number = fixture.leases.as_ref().unwrap().next_number();
+    let mut step = granted(fixture, number, "pve-01");
+    let scene = fixture.scene();
     let switch = LeasedSwitch::find(&scene, switch).unwrap();
     if let LeaseStep::Granted(grant) = &mut step.step {
         let nodes = switch.nodes().into_iter().cloned();
@@ -58,15 +58,15 @@ pub(crate) fn take_switch(world: &mut World, switch: &str) {
         grant.reason = "new firmware".to_owned();
         grant.switch = Some(switch);
     }
-    world.leases.as_mut().unwrap().fold(&step);
+    fixture.leases.as_mut().unwrap().fold(&step);
 }
 
 /// Applies a step to the current lease.
-pub(crate) fn step(world: &mut World, step: LeaseStep) {
-    let leases = world.leases.as_mut().unwrap();
+pub(crate) fn step(fixture: &mut ClusterFixture, step: LeaseStep) {
+    let leases = fixture.leases.as_mut().unwrap();
     let transition = LeaseTransition {
         number: leases.current().unwrap().number,
-        at_unix_ms: world.now.unix_ms,
+        at_unix_ms: fixture.now.unix_ms,
         step,
     };
     leases.fold(&transition);

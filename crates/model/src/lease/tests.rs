@@ -1,7 +1,7 @@
 use super::accepted::Acceptance;
 use super::testing::granted;
 use super::*;
-use crate::cluster::testing::{World, name};
+use crate::cluster::testing::{ClusterFixture, name};
 use crate::gate;
 
 /// Part of every name, reason and note below.
@@ -41,9 +41,9 @@ fn steps() -> Vec<LeaseStep> {
 
 /// The output of the rules and the gate after these steps, as (attributions, everything else).
 fn people_and_rest(steps: &[&LeaseStep], is_forced: bool) -> (String, String) {
-    let mut world = World::with_nodes(3);
-    world.edit_all(|_, report| report.guests = crate::cluster::testing::known(one_guest()));
-    let mut first = granted(&world, 1, "pve-02");
+    let mut fixture = ClusterFixture::with_nodes(3);
+    fixture.edit_all(|_, report| report.guests = crate::cluster::testing::known(one_guest()));
+    let mut first = granted(&fixture, 1, "pve-02");
     let LeaseStep::Granted(grant) = &mut first.step else {
         panic!("it is a grant");
     };
@@ -56,9 +56,9 @@ fn people_and_rest(steps: &[&LeaseStep], is_forced: bool) -> (String, String) {
         let step = (*step).clone();
         leases.fold(&LeaseTransition { step, ..first });
     }
-    world.leases = Some(leases);
+    fixture.leases = Some(leases);
 
-    let scene = world.scene();
+    let scene = fixture.scene();
     let mut found = crate::rule::findings(&scene);
     let request = |node| Request::of_nodes([name(node)], Action::Upgrade);
     let mut verdicts = [

@@ -432,59 +432,59 @@ impl Sign {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::{World, known, name};
+    use crate::cluster::testing::{ClusterFixture, known, name};
     use crate::lease::testing::held;
     use expect_test::expect;
     use facts::ceph::OsdMap;
     use facts::ha::ManagerStatus;
     use facts::power::Power;
 
-    fn sentences(world: &World, lease: &Lease) -> Vec<String> {
-        let missing = missing(&world.scene(), lease, Reboot::AsPlanned);
+    fn sentences(fixture: &ClusterFixture, lease: &Lease) -> Vec<String> {
+        let missing = missing(&fixture.scene(), lease, Reboot::AsPlanned);
         missing.into_iter().map(|one| one.sentence).collect()
     }
 
-    fn world() -> World {
-        let mut world = World::with_nodes(3);
-        world.edit_all(|_, report| {
+    fn fixture() -> ClusterFixture {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.edit_all(|_, report| {
             report.power = known(Power {
                 state: PowerState::Running,
                 ..Power::default()
             })
         });
-        world
+        fixture
     }
 
     #[test]
     fn node_is_not_back_until_rebooted() {
-        let mut world = world();
-        let lease = held(&world, "pve-02");
-        expect!["pve-02 has not rebooted yet"].assert_eq(&sentences(&world, &lease).join("\n"));
-        world.reboot("pve-02");
-        assert_eq!(sentences(&world, &lease), [""; 0]);
+        let mut fixture = fixture();
+        let lease = held(&fixture, "pve-02");
+        expect!["pve-02 has not rebooted yet"].assert_eq(&sentences(&fixture, &lease).join("\n"));
+        fixture.reboot("pve-02");
+        assert_eq!(sentences(&fixture, &lease), [""; 0]);
     }
 
     #[test]
     fn only_previously_healthy_signs_are_required() {
-        let mut world = world();
-        world.edit("pve-02", |report| {
+        let mut fixture = fixture();
+        fixture.edit("pve-02", |report| {
             let bonds = crate::cluster::testing::value(&mut report.bonds);
             bonds[0].slaves[0].mii_status = Some(MiiStatus::Down);
         });
-        let lease = held(&world, "pve-02");
-        world.reboot("pve-02");
-        assert_eq!(sentences(&world, &lease), [""; 0]);
-        world.edit("pve-02", |report| {
+        let lease = held(&fixture, "pve-02");
+        fixture.reboot("pve-02");
+        assert_eq!(sentences(&fixture, &lease), [""; 0]);
+        fixture.edit("pve-02", |report| {
             let bonds = crate::cluster::testing::value(&mut report.bonds);
             bonds[0].slaves[1].mii_status = Some(MiiStatus::Down);
         });
         expect!["eno2 is not reported up in bond0 of pve-02 yet"]
-            .assert_eq(&sentences(&world, &lease).join("\n"));
+            .assert_eq(&sentences(&fixture, &lease).join("\n"));
     }
 
     #[test]
     fn failed_ha_service_blocks_recovery() {
-        let mut world = world();
+        let mut fixture = fixture();
         let service = |state| {
             let service = HaService {
                 node: Some(name("pve-02")),
@@ -500,18 +500,18 @@ mod tests {
                 ..Ha::default()
             })
         };
-        world.edit_all(|_, report| report.ha = service(ServiceState::Started));
-        let lease = held(&world, "pve-02");
-        world.reboot("pve-02");
-        assert_eq!(sentences(&world, &lease), [""; 0]);
-        world.edit_all(|_, report| report.ha = service(ServiceState::Error));
+        fixture.edit_all(|_, report| report.ha = service(ServiceState::Started));
+        let lease = held(&fixture, "pve-02");
+        fixture.reboot("pve-02");
+        assert_eq!(sentences(&fixture, &lease), [""; 0]);
+        fixture.edit_all(|_, report| report.ha = service(ServiceState::Error));
         expect!["HA has given up on vm:100, which ran on pve-02"]
-            .assert_eq(&sentences(&world, &lease).join("\n"));
+            .assert_eq(&sentences(&fixture, &lease).join("\n"));
     }
 
     #[test]
     fn ceph_must_return_to_its_previous_state() {
-        let mut world = world();
+        let mut fixture = fixture();
         let ceph = |up, clean| {
             let state = PgState {
                 state_name: "active+clean".to_owned(),
@@ -529,10 +529,10 @@ mod tests {
                 ..Ceph::default()
             })
         };
-        world.edit_all(|_, report| report.ceph = ceph(6, 298));
-        let lease = held(&world, "pve-02");
+        fixture.edit_all(|_, report| report.ceph = ceph(6, 298));
+        let lease = held(&fixture, "pve-02");
         assert!(lease.grant.before.values().all(tells_of_ceph));
-        world.reboot("pve-02");
+        fixture.reboot("pve-02");
         for (up, clean, expect) in [
             (
                 4,
@@ -545,29 +545,29 @@ mod tests {
             (6, 298, expect![""]),
             (6, 300, expect![""]),
         ] {
-            world.edit("pve-02", |report| report.ceph = ceph(up, clean));
-            expect.assert_eq(&sentences(&world, &lease).join("\n"));
+            fixture.edit("pve-02", |report| report.ceph = ceph(up, clean));
+            expect.assert_eq(&sentences(&fixture, &lease).join("\n"));
         }
     }
 
     #[test]
     fn unused_lease_ends_despite_faults_elsewhere() {
-        let mut world = world();
-        let lease = held(&world, "pve-02");
-        world.leave(3);
-        let unused = missing(&world.scene(), &lease, Reboot::NotDone);
+        let mut fixture = fixture();
+        let lease = held(&fixture, "pve-02");
+        fixture.leave(3);
+        let unused = missing(&fixture.scene(), &lease, Reboot::NotDone);
         assert_eq!(unused, []);
     }
 
     #[test]
     fn unknown_reading_is_not_a_sign() {
-        let mut world = world();
-        let lease = held(&world, "pve-02");
-        world.reboot("pve-02");
-        world.edit("pve-02", |report| {
+        let mut fixture = fixture();
+        let lease = held(&fixture, "pve-02");
+        fixture.reboot("pve-02");
+        fixture.edit("pve-02", |report| {
             report.links = facts::reading::Reading::NeverHeard
         });
-        assert!(!sentences(&world, &lease).is_empty());
-        assert!(world.cluster.nodes.contains_key(&name("pve-02")));
+        assert!(!sentences(&fixture, &lease).is_empty());
+        assert!(fixture.cluster.nodes.contains_key(&name("pve-02")));
     }
 }

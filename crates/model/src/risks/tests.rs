@@ -1,7 +1,7 @@
 //! Tests of risk rankings and failure margins, on ordinary and unusual clusters.
 
 use super::*;
-use crate::cluster::testing::{World, value};
+use crate::cluster::testing::{ClusterFixture, value};
 use crate::topology::Site;
 use crate::whatif::Rank;
 use crate::whatif::tests::{
@@ -11,10 +11,10 @@ use expect_test::expect;
 
 #[test]
 fn worst_risk_comes_first() {
-    let mut world = World::healthy();
-    without_ha(&mut world);
+    let mut fixture = ClusterFixture::healthy();
+    without_ha(&mut fixture);
     let site = declared(&[("core", &["*/*"])]);
-    let actual = risks(&mut what_if(&world, &site), Depth::Singles);
+    let actual = risks(&mut what_if(&fixture, &site), Depth::Singles);
     assert_eq!(
         actual.risks[0].failures,
         [crate::whatif::Failure::dark(switch("core"))]
@@ -29,10 +29,10 @@ fn worst_risk_comes_first() {
 
 #[test]
 fn eight_ordinary_nodes_survive_every_single_failure() {
-    let mut world = World::healthy();
-    without_ha(&mut world);
-    token(&mut world, 7_000, 8_400);
-    let mut what_if = what_if(&world, &Site::default());
+    let mut fixture = ClusterFixture::healthy();
+    without_ha(&mut fixture);
+    token(&mut fixture, 7_000, 8_400);
+    let mut what_if = what_if(&fixture, &Site::default());
     let actual = risks(&mut what_if, Depth::Singles);
     assert_eq!(actual.risks[0].worst, Rank::RedundancyLost);
     let actual = risks(&mut what_if, Depth::Pairs);
@@ -43,44 +43,44 @@ fn eight_ordinary_nodes_survive_every_single_failure() {
 
 #[test]
 fn two_networks_give_a_margin_of_two() {
-    let mut world = World::healthy();
-    without_ha(&mut world);
+    let mut fixture = ClusterFixture::healthy();
+    without_ha(&mut fixture);
     let site = declared(&[
         ("a", &["*/eno1"]),
         ("b", &["*/eno2"]),
         ("c", &["pve-0[1-4]/eno3"]),
         ("d", &["pve-0[5-8]/eno3"]),
     ]);
-    assert_eq!(edge(&mut what_if(&world, &site)).to_string(), "2");
+    assert_eq!(edge(&mut what_if(&fixture, &site)).to_string(), "2");
 }
 
 #[test]
 fn unknown_switches_make_the_margin_an_upper_bound() {
-    let mut world = World::healthy();
-    without_ha(&mut world);
-    world.edit_all(|_, report| {
+    let mut fixture = ClusterFixture::healthy();
+    without_ha(&mut fixture);
+    fixture.edit_all(|_, report| {
         value(&mut report.lldp).clear();
         for port in &mut value(&mut report.bonds)[0].slaves {
             port.partner_mac = None;
         }
         value(&mut report.bonds)[0].partner_mac = None;
     });
-    world.cluster.nodes.values_mut().for_each(|node| {
+    fixture.cluster.nodes.values_mut().for_each(|node| {
         std::sync::Arc::make_mut(&mut std::sync::Arc::make_mut(node).past)
             .ports
             .clear()
     });
-    let actual = edge(&mut what_if(&world, &Site::default()));
+    let actual = edge(&mut what_if(&fixture, &Site::default()));
     expect!["at most 1 (switches of 24 ports unknown)"].assert_eq(&actual.to_string());
 }
 
 #[test]
 fn one_network_gives_a_margin_of_one() {
-    let mut world = World::healthy();
-    without_ha(&mut world);
-    corosync_only_over_link_0(&mut world);
+    let mut fixture = ClusterFixture::healthy();
+    without_ha(&mut fixture);
+    corosync_only_over_link_0(&mut fixture);
     assert_eq!(
-        edge(&mut what_if(&world, &Site::default())).to_string(),
+        edge(&mut what_if(&fixture, &Site::default())).to_string(),
         "1"
     );
 }

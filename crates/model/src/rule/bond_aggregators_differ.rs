@@ -72,42 +72,42 @@ fn apart(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
     use facts::bond::MiiStatus;
 
     #[test]
     fn reports_port_outside_the_active_aggregator() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
             let bond = &mut value(&mut report.bonds)[0];
             bond.slaves[1].aggregator_id = Some(2);
             bond.lacp.as_mut().unwrap().active_aggregator = Some(2);
         });
-        expect!["warning pve-03/bond0: eno1 of bond0 of pve-03 is not in the active aggregator: up and answered by the same switch, but without traffic"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/bond0: eno1 of bond0 of pve-03 is not in the active aggregator: up and answered by the same switch, but without traffic"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn ignores_down_slower_and_unknown_ports() {
-        let mut world = World::healthy();
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| {
             let port = &mut value(&mut report.bonds)[0].slaves[1];
             port.aggregator_id = Some(2);
             port.mii_status = Some(MiiStatus::Down);
         });
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-03", |report| {
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
             let port = &mut value(&mut report.bonds)[0].slaves[1];
             port.mii_status = Some(MiiStatus::Up);
             port.speed_mbps = Some(100);
         });
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-03", |report| {
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
             let port = &mut value(&mut report.bonds)[0].slaves[1];
             port.speed_mbps = Some(10_000);
             port.aggregator_id = None;
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

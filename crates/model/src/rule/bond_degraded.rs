@@ -85,38 +85,38 @@ fn degraded(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
 
     #[test]
     fn one_port_down_is_degraded() {
-        let mut world = World::healthy();
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves[1].mii_status = Some(MiiStatus::Down);
         });
         expect!["warning pve-03/bond0: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down"]
-            .assert_eq(&world.sentences(RULE));
+            .assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn ignores_healthy_and_dead_bonds() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
             for port in &mut value(&mut report.bonds)[0].slaves {
                 port.mii_status = Some(MiiStatus::Down);
             }
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]
     fn ignores_a_silent_node() {
-        let mut world = World::healthy();
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves[1].mii_status = Some(MiiStatus::Down);
         });
-        world.hearing("pve-03", crate::fleet::Hearing::Silent);
-        assert!(world.found(RULE).is_empty());
+        fixture.hearing("pve-03", crate::fleet::Hearing::Silent);
+        assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -114,47 +114,47 @@ fn changes_over(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
 
-    fn bounce(world: &mut World, link: usize, times: usize) {
+    fn bounce(fixture: &mut ClusterFixture, link: usize, times: usize) {
         for _ in 0..times {
             for carrier in [false, true] {
-                world.edit("pve-03", |report| {
+                fixture.edit("pve-03", |report| {
                     value(&mut report.links)[link].carrier = Some(carrier);
                 });
-                world.advance_s(10);
+                fixture.advance_s(10);
             }
         }
     }
 
     #[test]
     fn reports_flapping_bond_until_it_is_stable() {
-        let mut world = World::healthy();
-        bounce(&mut world, 3, 2);
-        assert!(world.found(RULE).is_empty());
-        bounce(&mut world, 3, 1);
-        expect!["critical pve-03/bond0: bond0 of pve-03 flaps: its link changed 6 times within 10 minutes, cutting its traffic each time"].assert_eq(&world.sentences(RULE));
-        world.advance_s(700);
-        assert!(world.found(RULE).is_empty());
+        let mut fixture = ClusterFixture::healthy();
+        bounce(&mut fixture, 3, 2);
+        assert!(fixture.found(RULE).is_empty());
+        bounce(&mut fixture, 3, 1);
+        expect!["critical pve-03/bond0: bond0 of pve-03 flaps: its link changed 6 times within 10 minutes, cutting its traffic each time"].assert_eq(&fixture.sentences(RULE));
+        fixture.advance_s(700);
+        assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]
     fn ignores_a_single_flapping_port() {
-        let mut world = World::healthy();
-        bounce(&mut world, 0, 3);
-        assert!(world.found(RULE).is_empty());
+        let mut fixture = ClusterFixture::healthy();
+        bounce(&mut fixture, 0, 3);
+        assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]
     fn reports_repeated_active_port_changes() {
         use crate::cluster::testing::iface;
-        let mut world = World::healthy();
+        let mut fixture = ClusterFixture::healthy();
         for port in ["eno1", "eno2"].repeat(4) {
-            world.edit("pve-03", |report| {
+            fixture.edit("pve-03", |report| {
                 value(&mut report.bonds)[0].active_slave = Some(iface(port));
             });
         }
-        expect!["warning pve-03/bond0: bond0 of pve-03 changed its active port 7 times within 10 minutes: packets are lost each time"].assert_eq(&world.sentences(crate::rule::bond_flapping::RULE));
+        expect!["warning pve-03/bond0: bond0 of pve-03 changed its active port 7 times within 10 minutes: packets are lost each time"].assert_eq(&fixture.sentences(crate::rule::bond_flapping::RULE));
     }
 }

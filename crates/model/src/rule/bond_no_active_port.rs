@@ -84,13 +84,13 @@ fn dead(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
 
     #[test]
     fn all_ports_down_overrides_the_bond_status() {
-        let mut world = World::healthy();
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| {
             for port in &mut value(&mut report.bonds)[0].slaves {
                 port.mii_status = Some(MiiStatus::Down);
             }
@@ -98,18 +98,18 @@ mod tests {
         expect![
             "critical pve-03/bond0: all 2 ports of bond0 of pve-03 are down: no traffic passes"
         ]
-        .assert_eq(&world.sentences(RULE));
+        .assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn unknown_port_is_not_down() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
             let ports = &mut value(&mut report.bonds)[0].slaves;
             ports[0].mii_status = Some(MiiStatus::Down);
             ports[1].mii_status = None;
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -119,7 +119,7 @@ fn port_alone(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, mac, value};
+    use crate::cluster::testing::{ClusterFixture, mac, value};
     use expect_test::expect;
     use facts::bond::{BondMode, Churn, MiiStatus};
 
@@ -127,53 +127,53 @@ mod tests {
 
     #[test]
     fn reports_single_unanswered_port() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves[1].partner_mac = Some(mac(NOBODY));
         });
-        expect!["warning pve-03/eno2: the switch does not answer LACP on eno2 of pve-03: its link is up, and other ports of bond0 are answered, so eno2 carries nothing"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/eno2: the switch does not answer LACP on eno2 of pve-03: its link is up, and other ports of bond0 are answered, so eno2 carries nothing"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn reports_unanswered_bond_once() {
-        let mut world = World::healthy();
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| {
             for port in &mut value(&mut report.bonds)[0].slaves {
                 port.partner_mac = Some(mac(NOBODY));
             }
         });
-        expect!["warning pve-03/bond0: the switch does not answer LACP on bond0 of pve-03: of its 2 ports that are up only one carries traffic"].assert_eq(&world.sentences(RULE));
-        world.edit("pve-03", |report| {
+        expect!["warning pve-03/bond0: the switch does not answer LACP on bond0 of pve-03: of its 2 ports that are up only one carries traffic"].assert_eq(&fixture.sentences(RULE));
+        fixture.edit("pve-03", |report| {
             let bond = &mut value(&mut report.bonds)[0];
             bond.partner_mac = Some(mac(NOBODY));
             for port in &mut bond.slaves {
                 port.partner_mac = None;
             }
         });
-        assert_eq!(world.found(RULE), ["warning pve-03/bond0"]);
+        assert_eq!(fixture.found(RULE), ["warning pve-03/bond0"]);
     }
 
     #[test]
     fn ignores_down_settling_and_non_lacp_ports() {
-        let mut world = World::healthy();
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| {
             let port = &mut value(&mut report.bonds)[0].slaves[1];
             port.partner_mac = Some(mac(NOBODY));
             port.actor_churn = Some(Churn::Monitoring);
         });
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-03", |report| {
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
             let port = &mut value(&mut report.bonds)[0].slaves[1];
             port.actor_churn = Some(Churn::Churned);
             port.mii_status = Some(MiiStatus::Down);
         });
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-03", |report| {
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
             let bond = &mut value(&mut report.bonds)[0];
             bond.mode = Some(BondMode::ActiveBackup);
             bond.slaves[1].mii_status = Some(MiiStatus::Up);
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

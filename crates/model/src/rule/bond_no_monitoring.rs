@@ -59,35 +59,35 @@ fn blind(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
 
     #[test]
     fn reports_bond_without_monitoring() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
             value(&mut report.bonds)[0].mii_polling_ms = Some(0)
         });
-        expect!["warning pve-03/bond0: bond0 of pve-03 does not monitor its 2 ports: a dead port stays in use (miimon 0, no ARP targets)"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/bond0: bond0 of pve-03 does not monitor its 2 ports: a dead port stays in use (miimon 0, no ARP targets)"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn ignores_arp_monitoring_single_port_and_unknown_interval() {
-        let mut world = World::healthy();
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| {
             let bond = &mut value(&mut report.bonds)[0];
             bond.mii_polling_ms = Some(0);
             bond.arp_polling_ms = Some(1_000);
         });
-        world.edit("pve-04", |report| {
+        fixture.edit("pve-04", |report| {
             let bond = &mut value(&mut report.bonds)[0];
             bond.mii_polling_ms = Some(0);
             bond.slaves.pop();
         });
-        world.edit("pve-05", |report| {
+        fixture.edit("pve-05", |report| {
             value(&mut report.bonds)[0].mii_polling_ms = None
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

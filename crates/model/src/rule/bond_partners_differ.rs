@@ -76,29 +76,29 @@ fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, mac, value};
+    use crate::cluster::testing::{ClusterFixture, mac, value};
     use expect_test::expect;
 
     #[test]
     fn reports_two_lacp_partners() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves[1].partner_mac = Some(mac("02:99:00:00:00:01"));
         });
-        expect!["warning pve-03/bond0: the ports of bond0 of pve-03 hear 2 different LACP systems: only one of them carries traffic (eno1 02:1c:73:aa:01:00; eno2 02:99:00:00:00:01)"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/bond0: the ports of bond0 of pve-03 hear 2 different LACP systems: only one of them carries traffic (eno1 02:1c:73:aa:01:00; eno2 02:99:00:00:00:01)"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn ignores_port_without_a_partner() {
-        let mut world = World::healthy();
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves[1].partner_mac = Some(mac("00:00:00:00:00:00"));
         });
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-03", |report| {
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves[1].partner_mac = None
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -84,19 +84,19 @@ fn bad_state(node: &FreshNode<'_>, port: &BondPort) -> Option<(&'static str, u32
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
     use facts::bond::Churn;
 
     fn with_state(churn: Churn, state: Option<u32>) -> String {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
             let port = &mut value(&mut report.bonds)[0].slaves[1];
             port.partner_churn = Some(churn);
             port.partner_port_state = state;
         });
-        world.sentences(RULE)
+        fixture.sentences(RULE)
     }
 
     #[test]

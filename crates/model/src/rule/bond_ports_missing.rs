@@ -164,7 +164,7 @@ fn finding(node: &FreshNode<'_>, bond: &Bond, text: Text) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, known, value};
+    use crate::cluster::testing::{ClusterFixture, known, value};
     use expect_test::expect;
     use facts::interfaces::{ConfBond, Configuration, Interface, Interfaces};
     use facts::report::NodeReport;
@@ -190,37 +190,37 @@ mod tests {
 
     #[test]
     fn reports_missing_configured_port() {
-        let mut world = World::healthy();
-        world.edit("pve-03", |report| configure(report, &["eno1", "eno2"]));
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| configure(report, &["eno1", "eno2"]));
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves.pop();
             value(&mut report.links).remove(1);
         });
-        expect!["warning pve-03/bond0: bond0 of pve-03 has 1 of the 2 configured ports: eno2 is missing; no interface is called eno2"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/bond0: bond0 of pve-03 has 1 of the 2 configured ports: eno2 is missing; no interface is called eno2"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn ignores_intended_single_port_and_altnames() {
-        let mut world = World::healthy();
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| {
             configure(report, &["eno1"]);
             value(&mut report.bonds)[0].slaves.pop();
         });
-        world.edit("pve-04", |report| {
+        fixture.edit("pve-04", |report| {
             configure(report, &["eno1", "enx001122334455"]);
             value(&mut report.links)[1].altnames = vec!["enx001122334455".to_owned()];
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]
     fn falls_back_to_history_without_configuration() {
-        let mut world = World::healthy();
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves.pop();
         });
         expect!["warning pve-03/bond0: bond0 of pve-03 has 1 port: it had 2 before"]
-            .assert_eq(&world.sentences(RULE));
+            .assert_eq(&fixture.sentences(RULE));
     }
 }

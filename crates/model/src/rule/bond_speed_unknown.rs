@@ -87,7 +87,7 @@ fn unknown(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
     use facts::report::NodeReport;
 
@@ -102,21 +102,21 @@ mod tests {
 
     #[test]
     fn reports_port_that_lost_its_speed() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-03", |report| forget_speed(report, "ixgbe"));
-        expect!["warning pve-03/eno2: eno2 of bond0 of pve-03 is up at unknown speed: it ran at 10000 Mbps before"].assert_eq(&world.sentences(RULE));
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| forget_speed(report, "ixgbe"));
+        expect!["warning pve-03/eno2: eno2 of bond0 of pve-03 is up at unknown speed: it ran at 10000 Mbps before"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn without_history_the_driver_decides() {
         for (driver, findings) in [("virtio_net", 0), ("somebodys_nic", 0), ("i40e", 1)] {
-            let mut world = World::healthy();
-            world.edit("pve-03", |report| forget_speed(report, driver));
+            let mut fixture = ClusterFixture::healthy();
+            fixture.edit("pve-03", |report| forget_speed(report, driver));
             // A collector that has just started has no history of the port.
-            let node = world.cluster.nodes.values_mut().nth(2).unwrap();
+            let node = fixture.cluster.nodes.values_mut().nth(2).unwrap();
             std::sync::Arc::make_mut(node).past = crate::cluster::NodePast::default().into();
-            assert_eq!(world.found(RULE).len(), findings, "{driver}");
+            assert_eq!(fixture.found(RULE).len(), findings, "{driver}");
         }
     }
 }

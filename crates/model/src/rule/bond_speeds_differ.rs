@@ -69,42 +69,42 @@ fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
     use facts::bond::{BondMode, Duplex, MiiStatus};
 
     #[test]
     fn reports_slow_or_half_duplex_port() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves[1].speed_mbps = Some(100);
         });
-        expect!["warning pve-03/bond0: the ports of bond0 of pve-03 differ in speed or duplex: eno1 at 10000 Mbps, eno2 at 100 Mbps; LACP cannot use them together"].assert_eq(&world.sentences(RULE));
-        world.edit("pve-03", |report| {
+        expect!["warning pve-03/bond0: the ports of bond0 of pve-03 differ in speed or duplex: eno1 at 10000 Mbps, eno2 at 100 Mbps; LACP cannot use them together"].assert_eq(&fixture.sentences(RULE));
+        fixture.edit("pve-03", |report| {
             let bond = &mut value(&mut report.bonds)[0];
             bond.mode = Some(BondMode::ActiveBackup);
             bond.slaves[1].duplex = Some(Duplex::Half);
         });
-        expect!["warning pve-03/bond0: the ports of bond0 of pve-03 differ in speed or duplex: eno1 at 10000 Mbps, eno2 at 100 Mbps half duplex; traffic on the slower port is slow"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/bond0: the ports of bond0 of pve-03 differ in speed or duplex: eno1 at 10000 Mbps, eno2 at 100 Mbps half duplex; traffic on the slower port is slow"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn ignores_slower_standby_down_and_unknown_ports() {
-        let mut world = World::healthy();
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| {
             let bond = &mut value(&mut report.bonds)[0];
             bond.mode = Some(BondMode::ActiveBackup);
             bond.slaves[1].speed_mbps = Some(1_000);
         });
-        world.edit("pve-04", |report| {
+        fixture.edit("pve-04", |report| {
             let port = &mut value(&mut report.bonds)[0].slaves[1];
             port.speed_mbps = Some(1_000);
             port.mii_status = Some(MiiStatus::Down);
         });
-        world.edit("pve-05", |report| {
+        fixture.edit("pve-05", |report| {
             value(&mut report.bonds)[0].slaves[1].speed_mbps = None
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

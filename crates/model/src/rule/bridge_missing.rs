@@ -117,7 +117,7 @@ fn elsewhere(node: &NodeName, bridge: &IfaceName, have: &[&NodeName], of: usize)
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, iface, known, value};
+    use crate::cluster::testing::{ClusterFixture, iface, known, value};
     use expect_test::expect;
     use facts::interfaces::{ConfBridge, Configuration, Interface, Interfaces};
     use facts::link::Link;
@@ -148,8 +148,8 @@ mod tests {
 
     #[test]
     fn a_bridge_that_one_node_has_not_is_told() {
-        let mut world = World::healthy();
-        world.edit_all(|name, report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit_all(|name, report| {
             configure(
                 report,
                 if name.as_str() == "pve-03" {
@@ -162,17 +162,17 @@ mod tests {
                 make(report, "vnet7");
             }
         });
-        expect!["warning pve-03/vnet7: pve-03 has no vnet7, which 7 of 8 nodes have: guests that need it cannot move there"].assert_eq(&world.sentences(RULE));
-        world.edit("pve-03", |report| configure(report, &["vmbr0", "vnet7"]));
-        expect!["warning pve-03/vnet7: vnet7 is configured on pve-03 but missing: guests that need it cannot start"].assert_eq(&world.sentences(RULE));
-        world.edit("pve-03", |report| make(report, "vnet7"));
-        assert!(world.found(RULE).is_empty());
+        expect!["warning pve-03/vnet7: pve-03 has no vnet7, which 7 of 8 nodes have: guests that need it cannot move there"].assert_eq(&fixture.sentences(RULE));
+        fixture.edit("pve-03", |report| configure(report, &["vmbr0", "vnet7"]));
+        expect!["warning pve-03/vnet7: vnet7 is configured on pve-03 but missing: guests that need it cannot start"].assert_eq(&fixture.sentences(RULE));
+        fixture.edit("pve-03", |report| make(report, "vnet7"));
+        assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]
     fn a_bridge_of_a_few_nodes_and_one_that_was_made_for_a_guest_are_nothing() {
-        let mut world = World::healthy();
-        world.edit_all(|name, report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit_all(|name, report| {
             let few = ["pve-01", "pve-02", "pve-03", "pve-04", "pve-05"].contains(&name.as_str());
             configure(report, if few { &["vmbr0", "vmbr5"] } else { &["vmbr0"] });
             make(report, if few { "vmbr5" } else { "vmbr0v30" });
@@ -180,6 +180,6 @@ mod tests {
                 make(report, "vmbr0v40");
             }
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -88,12 +88,12 @@ fn finding(
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
 
-    fn unaware(world: &mut World, nodes: &[&str]) {
+    fn unaware(fixture: &mut ClusterFixture, nodes: &[&str]) {
         for node in nodes {
-            world.edit(node, |report| {
+            fixture.edit(node, |report| {
                 value(&mut report.bridges)[0].vlan_filtering = Some(false)
             });
         }
@@ -101,18 +101,18 @@ mod tests {
 
     #[test]
     fn the_bridge_that_ignores_vlans_among_those_that_do_not_is_told() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        unaware(&mut world, &["pve-03"]);
-        expect!["warning pve-03/vmbr0: vmbr0 of pve-03 is not VLAN-aware, unlike on 7 of 7 other nodes: guests' trunks do not work there"].assert_eq(&world.sentences(RULE));
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        unaware(&mut fixture, &["pve-03"]);
+        expect!["warning pve-03/vmbr0: vmbr0 of pve-03 is not VLAN-aware, unlike on 7 of 7 other nodes: guests' trunks do not work there"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn one_that_is_aware_among_those_that_are_not_and_two_camps_are_nothing() {
-        let mut world = World::healthy();
-        unaware(&mut world, &["pve-01", "pve-02", "pve-03", "pve-04"]);
-        assert!(world.found(RULE).is_empty());
-        unaware(&mut world, &["pve-05", "pve-06", "pve-07"]);
-        assert!(world.found(RULE).is_empty());
+        let mut fixture = ClusterFixture::healthy();
+        unaware(&mut fixture, &["pve-01", "pve-02", "pve-03", "pve-04"]);
+        assert!(fixture.found(RULE).is_empty());
+        unaware(&mut fixture, &["pve-05", "pve-06", "pve-07"]);
+        assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -180,7 +180,7 @@ fn spare(node: &FreshNode<'_>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::{World, iface, known, value};
+    use crate::cluster::testing::{ClusterFixture, iface, known, value};
     use expect_test::expect;
     use facts::interfaces::{Configuration, Interface, Interfaces};
     use facts::report::NodeReport;
@@ -215,12 +215,12 @@ mod tests {
 
     #[test]
     fn a_bridge_whose_nic_was_renamed_is_told_with_the_nic_that_is_left() {
-        let mut world = World::healthy();
-        world.edit_all(|_, report| configure(report, &["bond0"]));
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-03", rename);
-        expect!["critical pve-03/vmbr0: vmbr0 of pve-03 lacks a configured port: eno3 is not there, so the bridge has no uplink"].assert_eq(&world.sentences(RULE));
-        let found = crate::rule::findings_of(RULE, &world.scene());
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit_all(|_, report| configure(report, &["bond0"]));
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", rename);
+        expect!["critical pve-03/vmbr0: vmbr0 of pve-03 lacks a configured port: eno3 is not there, so the bridge has no uplink"].assert_eq(&fixture.sentences(RULE));
+        let found = crate::rule::findings_of(RULE, &fixture.scene());
         expect!["Run `ip -br link` and `dmesg | grep renamed` on pve-03. enp3s0 on pve-03 is unused: is it the port under a new name? Correct `bridge-ports` in /etc/network/interfaces, or pin the name with `pve-network-interface-pinning`; check with `ifreload -a -s`."].assert_eq(&found[0].remedy.concat());
         assert!(
             found[0]
@@ -232,26 +232,26 @@ mod tests {
 
     #[test]
     fn without_a_configuration_the_peers_are_asked() {
-        let mut world = World::healthy();
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| {
             value(&mut report.bridges)[0].ports.clear()
         });
         expect![
             "critical pve-03/vmbr0: vmbr0 of pve-03 has no uplink port, unlike on 7 other nodes"
         ]
-        .assert_eq(&world.sentences(RULE));
+        .assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn an_internal_bridge_is_meant_to_have_no_port() {
-        let mut world = World::healthy();
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| {
             configure(report, &[]);
             value(&mut report.bridges)[0].ports.clear();
         });
-        assert!(world.found(RULE).is_empty());
-        let mut world = World::healthy();
-        world.edit_all(|_, report| value(&mut report.bridges)[0].ports.clear());
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit_all(|_, report| value(&mut report.bridges)[0].ports.clear());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

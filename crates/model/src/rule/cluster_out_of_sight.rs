@@ -54,28 +54,28 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::World;
+    use crate::cluster::testing::ClusterFixture;
     use crate::fleet::Hearing;
     use expect_test::expect;
 
     #[test]
     fn all_agents_silent_is_one_finding() {
-        let mut world = World::with_nodes(3);
+        let mut fixture = ClusterFixture::with_nodes(3);
         for node in ["pve-01", "pve-02", "pve-03"] {
-            assert!(world.found(RULE).is_empty());
-            world.hearing(node, Hearing::Silent);
+            assert!(fixture.found(RULE).is_empty());
+            fixture.hearing(node, Hearing::Silent);
         }
-        world.advance_s(40);
+        fixture.advance_s(40);
         expect![
             "critical the cluster: Quorate sees no node: none of 3 agents reaches the collector"
         ]
-        .assert_eq(&world.sentences(RULE));
+        .assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn ignores_a_single_node() {
-        let mut world = World::with_nodes(1);
-        world.hearing("pve-01", Hearing::Silent);
-        assert!(world.found(RULE).is_empty());
+        let mut fixture = ClusterFixture::with_nodes(1);
+        fixture.hearing("pve-01", Hearing::Silent);
+        assert!(fixture.found(RULE).is_empty());
     }
 }

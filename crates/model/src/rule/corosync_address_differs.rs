@@ -68,17 +68,17 @@ fn differing(node: &FreshNode<'_>) -> Option<Vec<String>> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
 
     #[test]
     fn reports_address_that_differs_from_the_file() {
-        let mut world = World::with_nodes(3);
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-02", |report| {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-02", |report| {
             value(&mut report.corosync).links.as_mut().unwrap()[1].address =
                 Some("10.9.0.2".to_owned());
         });
-        expect!["warning pve-02: corosync on pve-02 uses a different address than corosync.conf: link 1 runs on 10.9.0.2, the file has 10.1.0.2"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-02: corosync on pve-02 uses a different address than corosync.conf: link 1 runs on 10.9.0.2, the file has 10.1.0.2"].assert_eq(&fixture.sentences(RULE));
     }
 }

@@ -123,12 +123,12 @@ fn home(links: &[Link], own: IpAddr) -> Option<(&Link, u8)> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, iface, value};
+    use crate::cluster::testing::{ClusterFixture, iface, value};
     use expect_test::expect;
     use facts::link::Link;
 
-    fn vpn(world: &mut World, address: &str, length: u8) {
-        world.edit("pve-02", |report| {
+    fn vpn(fixture: &mut ClusterFixture, address: &str, length: u8) {
+        fixture.edit("pve-02", |report| {
             let links = value(&mut report.links);
             let mut own = links[2].addresses.as_ref().unwrap()[0].clone();
             own.address = address.parse().unwrap();
@@ -144,20 +144,20 @@ mod tests {
 
     #[test]
     fn routed_mesh_is_not_a_capture() {
-        let mut world = World::with_nodes(3);
-        vpn(&mut world, "10.1.0.2", 24);
-        assert!(world.found(RULE).is_empty());
+        let mut fixture = ClusterFixture::with_nodes(3);
+        vpn(&mut fixture, "10.1.0.2", 24);
+        assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]
     fn a_vpn_over_the_rings_network_is_told_and_a_wider_or_another_one_is_not() {
-        let mut world = World::with_nodes(3);
-        assert!(world.found(RULE).is_empty());
+        let mut fixture = ClusterFixture::with_nodes(3);
+        assert!(fixture.found(RULE).is_empty());
         for (address, length) in [("10.1.0.200", 16), ("10.1.0.200", 32), ("192.168.7.1", 24)] {
-            vpn(&mut world, address, length);
-            assert!(world.found(RULE).is_empty(), "{address}/{length}");
+            vpn(&mut fixture, address, length);
+            assert!(fixture.found(RULE).is_empty(), "{address}/{length}");
         }
-        vpn(&mut world, "10.1.0.200", 24);
-        expect!["warning pve-02: on pve-02 corosync traffic can take the wrong interface: wg0 has 10.1.0.200/24, which covers peers of link 1 (its own 10.1.0.2/24 is on eno3)"].assert_eq(&world.sentences(RULE));
+        vpn(&mut fixture, "10.1.0.200", 24);
+        expect!["warning pve-02: on pve-02 corosync traffic can take the wrong interface: wg0 has 10.1.0.200/24, which covers peers of link 1 (its own 10.1.0.2/24 is on eno3)"].assert_eq(&fixture.sentences(RULE));
     }
 }

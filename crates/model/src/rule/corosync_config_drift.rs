@@ -127,26 +127,26 @@ fn differences(own: &CorosyncConf, other: &CorosyncConf) -> String {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
 
     #[test]
     fn reports_differing_copy_with_its_differences() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-06", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-06", |report| {
             let local = value(&mut report.corosync_conf).local.as_mut().unwrap();
             local.nodes[2].addresses.insert(0, "10.0.0.99".to_owned());
         });
-        expect!["warning pve-06: corosync.conf of pve-06 has drifted: the local copy differs from the cluster's (same version, different content: nodelist); the local copy differs from most nodes' (same version, different content: nodelist)"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-06: corosync.conf of pve-06 has drifted: the local copy differs from the cluster's (same version, different content: nodelist); the local copy differs from most nodes' (same version, different content: nodelist)"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn reports_outdated_running_version() {
-        let mut world = World::with_nodes(2);
-        world.edit("pve-02", |report| {
+        let mut fixture = ClusterFixture::with_nodes(2);
+        fixture.edit("pve-02", |report| {
             value(&mut report.corosync).config_version = Some(7)
         });
-        expect!["warning pve-02: corosync.conf of pve-02 has drifted: corosync runs with version 7, and the file has 8"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-02: corosync.conf of pve-02 has drifted: corosync runs with version 7, and the file has 8"].assert_eq(&fixture.sentences(RULE));
     }
 }

@@ -51,20 +51,20 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
     use facts::corosync_conf::DeviceSection;
 
     #[test]
     fn reports_eight_votes_without_a_tie_breaker() {
-        expect!["info the cluster: 8 votes and no qdevice: if the network splits 4 to 4, both halves lose quorum"].assert_eq(&World::healthy().sentences(RULE));
+        expect!["info the cluster: 8 votes and no qdevice: if the network splits 4 to 4, both halves lose quorum"].assert_eq(&ClusterFixture::healthy().sentences(RULE));
     }
 
     #[test]
     fn ignores_odd_votes_and_a_qdevice() {
-        assert!(World::with_nodes(3).found(RULE).is_empty());
-        let mut world = World::healthy();
-        world.edit_all(|_, report| {
+        assert!(ClusterFixture::with_nodes(3).found(RULE).is_empty());
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit_all(|_, report| {
             value(&mut report.corosync_conf)
                 .local
                 .as_mut()
@@ -72,6 +72,6 @@ mod tests {
                 .quorum
                 .device = Some(DeviceSection::default());
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -74,18 +74,18 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
 
     #[test]
     fn detects_manually_lowered_expected_votes() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-02", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-02", |report| {
             value(&mut report.corosync).expected_votes = Some(4)
         });
-        expect!["critical the cluster: expected votes were lowered by hand: pve-02 expects 4 of 8, so two parts of the cluster could both be quorate"].assert_eq(&world.sentences(RULE));
-        world.edit_all(|_, report| {
+        expect!["critical the cluster: expected votes were lowered by hand: pve-02 expects 4 of 8, so two parts of the cluster could both be quorate"].assert_eq(&fixture.sentences(RULE));
+        fixture.edit_all(|_, report| {
             value(&mut report.corosync_conf)
                 .local
                 .as_mut()
@@ -93,6 +93,6 @@ mod tests {
                 .quorum
                 .last_man_standing = Some(true);
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

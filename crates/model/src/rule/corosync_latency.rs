@@ -128,12 +128,12 @@ fn latencies(nodes: &[FreshNode<'_>]) -> BTreeMap<NodePair, u64> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, known};
+    use crate::cluster::testing::{ClusterFixture, known};
     use expect_test::expect;
     use facts::cmap::{Cmap, CmapValue};
 
-    fn takes(us: impl Fn(u32, u32) -> u32) -> World {
-        let mut world = World::with_nodes(4);
+    fn takes(us: impl Fn(u32, u32) -> u32) -> ClusterFixture {
+        let mut fixture = ClusterFixture::with_nodes(4);
         for from in 1..=4 {
             let to = (1..=4).filter(|to| *to != from);
             let keys = to.map(|to| {
@@ -143,11 +143,11 @@ mod tests {
                 )
             });
             let cmap = Cmap::from_iter(keys);
-            world.edit(&format!("pve-{from:02}"), |report| {
+            fixture.edit(&format!("pve-{from:02}"), |report| {
                 report.cmap = known(cmap)
             });
         }
-        world
+        fixture
     }
 
     #[test]

@@ -222,12 +222,12 @@ fn with_evidence(mut found: Finding, about: &BTreeSet<Thing>, nodes: &[FreshNode
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
 
-    fn cut(world: &mut World, one: u32, other: u32) {
+    fn cut(fixture: &mut ClusterFixture, one: u32, other: u32) {
         for (from, to) in [(one, other), (other, one)] {
-            world.edit(&format!("pve-{from:02}"), |report| {
+            fixture.edit(&format!("pve-{from:02}"), |report| {
                 let links = value(&mut report.corosync).links.as_mut().unwrap();
                 let peers = links[1].peers.as_mut().unwrap();
                 peers
@@ -241,41 +241,41 @@ mod tests {
 
     #[test]
     fn reports_single_link_for_its_pair() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        cut(&mut world, 2, 5);
-        expect!["warning pve-02 to pve-05 over link 1: corosync link 1 between pve-02 and pve-05 is down"].assert_eq(&world.sentences(RULE));
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        cut(&mut fixture, 2, 5);
+        expect!["warning pve-02 to pve-05 over link 1: corosync link 1 between pve-02 and pve-05 is down"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn all_links_of_a_node_are_one_finding() {
-        let mut world = World::healthy();
+        let mut fixture = ClusterFixture::healthy();
         for other in [1, 2, 4, 5, 6, 7, 8] {
-            cut(&mut world, 3, other);
+            cut(&mut fixture, 3, other);
         }
         expect!["warning pve-03: corosync link 1 of pve-03 is down"]
-            .assert_eq(&world.sentences(RULE));
+            .assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn split_network_is_one_finding() {
-        let mut world = World::with_nodes(4);
+        let mut fixture = ClusterFixture::with_nodes(4);
         for (one, other) in [(1, 3), (1, 4), (2, 3), (2, 4)] {
-            cut(&mut world, one, other);
+            cut(&mut fixture, one, other);
         }
-        expect!["warning corosync network 1: corosync network 1 is down between 4 of 6 pairs of nodes: pve-01 and pve-03, pve-01 and pve-04, pve-02 and pve-03 and 1 more"].assert_eq(&world.sentences(RULE));
+        expect!["warning corosync network 1: corosync network 1 is down between 4 of 6 pairs of nodes: pve-01 and pve-03, pve-01 and pve-04, pve-02 and pve-03 and 1 more"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn ignores_one_way_link() {
-        let mut world = World::healthy();
-        world.edit("pve-01", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-01", |report| {
             value(&mut report.corosync).links.as_mut().unwrap()[1]
                 .peers
                 .as_mut()
                 .unwrap()[0]
                 .connected = Some(false);
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -122,11 +122,11 @@ fn flapping(
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, known};
+    use crate::cluster::testing::{ClusterFixture, known};
     use expect_test::expect;
     use facts::cmap::{Cmap, CmapValue};
 
-    fn connected(world: &mut World, to: u32, bit: u8) {
+    fn connected(fixture: &mut ClusterFixture, to: u32, bit: u8) {
         let keys = [1, 2, 3, 4].map(|id| {
             let bit = if id == to { bit } else { 1 };
             (
@@ -134,35 +134,35 @@ mod tests {
                 CmapValue::U8(bit),
             )
         });
-        world.edit("pve-01", |report| {
+        fixture.edit("pve-01", |report| {
             report.cmap = known(Cmap::from_iter(keys))
         });
-        world.advance_s(10);
+        fixture.advance_s(10);
     }
 
     #[test]
     fn reports_flapping_link_until_it_is_stable() {
-        let mut world = World::with_nodes(4);
+        let mut fixture = ClusterFixture::with_nodes(4);
         for _ in 0..3 {
-            assert!(world.found(RULE).is_empty());
-            connected(&mut world, 2, 1);
-            connected(&mut world, 2, 0);
+            assert!(fixture.found(RULE).is_empty());
+            connected(&mut fixture, 2, 1);
+            connected(&mut fixture, 2, 0);
         }
-        connected(&mut world, 2, 1);
-        expect!["warning pve-01 to pve-02 over link 1: corosync link 1 between pve-01 and pve-02 flaps: it changed 6 times within 10 min"].assert_eq(&world.sentences(RULE));
-        world.advance_s(700);
-        assert!(world.found(RULE).is_empty());
+        connected(&mut fixture, 2, 1);
+        expect!["warning pve-01 to pve-02 over link 1: corosync link 1 between pve-01 and pve-02 flaps: it changed 6 times within 10 min"].assert_eq(&fixture.sentences(RULE));
+        fixture.advance_s(700);
+        assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]
     fn repeated_reboots_are_not_flapping() {
-        let mut world = World::with_nodes(4);
-        connected(&mut world, 2, 1);
+        let mut fixture = ClusterFixture::with_nodes(4);
+        connected(&mut fixture, 2, 1);
         for _ in 0..4 {
-            connected(&mut world, 2, 0);
-            world.reboot("pve-02");
-            connected(&mut world, 2, 1);
+            connected(&mut fixture, 2, 0);
+            fixture.reboot("pve-02");
+            connected(&mut fixture, 2, 1);
         }
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -96,39 +96,39 @@ fn finding(common: &Common, nodes: &[NodeName]) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, iface, value};
+    use crate::cluster::testing::{ClusterFixture, iface, value};
     use expect_test::expect;
 
     #[test]
     fn ignores_links_on_two_switches() {
-        assert!(World::healthy().found(RULE).is_empty());
+        assert!(ClusterFixture::healthy().found(RULE).is_empty());
     }
 
     #[test]
     fn links_on_one_switch_are_one_finding() {
-        let mut world = World::with_nodes(3);
-        world.edit_all(|_, report| {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.edit_all(|_, report| {
             let seen = value(&mut report.lldp);
             let chassis = seen[0].chassis.clone();
             seen.iter_mut()
                 .for_each(|seen| seen.chassis = chassis.clone());
         });
-        expect!["warning switch sw-a: all corosync links of pve-01..03 go over switch sw-a: one failure there cuts them all"].assert_eq(&world.sentences(RULE));
+        expect!["warning switch sw-a: all corosync links of pve-01..03 go over switch sw-a: one failure there cuts them all"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn reports_shared_bond_but_not_unknown_switches() {
-        let mut world = World::with_nodes(3);
-        world.edit("pve-02", |report| {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.edit("pve-02", |report| {
             let links = value(&mut report.links);
             let address = links[2].addresses.as_mut().unwrap().pop().unwrap();
             links[4].addresses.as_mut().unwrap().push(address);
         });
-        expect!["warning the cluster: all corosync links of pve-02 go over the same ports: one failure there cuts them all"].assert_eq(&world.sentences(RULE));
-        let mut world = World::with_nodes(3);
-        world.edit_all(|_, report| {
+        expect!["warning the cluster: all corosync links of pve-02 go over the same ports: one failure there cuts them all"].assert_eq(&fixture.sentences(RULE));
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.edit_all(|_, report| {
             value(&mut report.lldp).retain(|seen| seen.interface == Some(iface("eno3")));
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

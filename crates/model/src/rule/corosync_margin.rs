@@ -76,14 +76,14 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::World;
+    use crate::cluster::testing::ClusterFixture;
     use expect_test::expect;
 
     #[test]
     fn reports_complete_cluster_without_a_spare_vote() {
-        assert!(World::with_nodes(1).found(RULE).is_empty());
-        assert!(World::with_nodes(3).found(RULE).is_empty());
+        assert!(ClusterFixture::with_nodes(1).found(RULE).is_empty());
+        assert!(ClusterFixture::with_nodes(3).found(RULE).is_empty());
         expect!["info the cluster: no node can fail without an outage: all 2 votes are needed"]
-            .assert_eq(&World::with_nodes(2).sentences(RULE));
+            .assert_eq(&ClusterFixture::with_nodes(2).sentences(RULE));
     }
 }

@@ -95,14 +95,14 @@ fn is_reporting(node: &FreshNode<'_>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
 
     #[test]
     fn network_down_for_all_pairs_is_one_finding() {
-        let mut world = World::with_nodes(4);
-        assert!(world.found(RULE).is_empty());
-        world.edit_all(|_, report| {
+        let mut fixture = ClusterFixture::with_nodes(4);
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit_all(|_, report| {
             for peer in value(&mut report.corosync).links.as_mut().unwrap()[1]
                 .peers
                 .as_mut()
@@ -111,9 +111,9 @@ mod tests {
                 peer.connected = Some(false);
             }
         });
-        expect!["critical corosync network 1: corosync link 1 is down between all nodes: one link is left"].assert_eq(&world.sentences(RULE));
+        expect!["critical corosync network 1: corosync link 1 is down between all nodes: one link is left"].assert_eq(&fixture.sentences(RULE));
         assert!(
-            world
+            fixture
                 .found(crate::rule::corosync_link_down::RULE)
                 .is_empty()
         );
@@ -121,8 +121,8 @@ mod tests {
 
     #[test]
     fn one_connected_side_keeps_the_network_up() {
-        let mut world = World::with_nodes(4);
-        world.edit_all(|name, report| {
+        let mut fixture = ClusterFixture::with_nodes(4);
+        fixture.edit_all(|name, report| {
             if name.as_str() != "pve-01" {
                 for peer in value(&mut report.corosync).links.as_mut().unwrap()[1]
                     .peers
@@ -133,6 +133,6 @@ mod tests {
                 }
             }
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -124,13 +124,13 @@ fn left(
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use crate::fleet::Hearing;
     use expect_test::expect;
 
-    fn leaves(world: &mut World, id: u32) {
+    fn leaves(fixture: &mut ClusterFixture, id: u32) {
         let gone = format!("pve-{id:02}");
-        world.edit_all(|name, report| {
+        fixture.edit_all(|name, report| {
             if name.as_str() != gone {
                 value(&mut report.corosync)
                     .members
@@ -143,25 +143,25 @@ mod tests {
 
     #[test]
     fn reports_node_missing_from_all_peers() {
-        let mut world = World::with_nodes(3);
-        leaves(&mut world, 3);
-        world.hearing("pve-03", Hearing::Silent);
+        let mut fixture = ClusterFixture::with_nodes(3);
+        leaves(&mut fixture, 3);
+        fixture.hearing("pve-03", Hearing::Silent);
         expect!["critical pve-03: pve-03 is down or cut off: 3 of 3 votes left, can lose 1 more"]
-            .assert_eq(&world.sentences(RULE));
+            .assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn ignores_node_that_is_still_a_member() {
-        let mut world = World::healthy();
-        world.hearing("pve-03", Hearing::Silent);
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-01", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.hearing("pve-03", Hearing::Silent);
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-01", |report| {
             value(&mut report.corosync)
                 .members
                 .as_mut()
                 .unwrap()
                 .retain(|member| member.node_id != 3);
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

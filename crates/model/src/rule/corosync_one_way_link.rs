@@ -195,11 +195,11 @@ fn finding(group: &FaultGroup, ways: &BTreeSet<OneWay>) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
 
-    fn cut(world: &mut World, from: &str, to: u32) {
-        world.edit(from, |report| {
+    fn cut(fixture: &mut ClusterFixture, from: &str, to: u32) {
+        fixture.edit(from, |report| {
             let links = value(&mut report.corosync).links.as_mut().unwrap();
             let peers = links[1].peers.as_mut().unwrap();
             let peer = peers.iter_mut().find(|peer| peer.node_id == to).unwrap();
@@ -209,17 +209,17 @@ mod tests {
 
     #[test]
     fn reports_link_down_on_one_side() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        cut(&mut world, "pve-01", 2);
-        expect!["warning pve-01 to pve-02 over link 1: corosync link 1 is one-way: pve-02 hears pve-01, and pve-01 does not hear pve-02"].assert_eq(&world.sentences(RULE));
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        cut(&mut fixture, "pve-01", 2);
+        expect!["warning pve-01 to pve-02 over link 1: corosync link 1 is one-way: pve-02 hears pve-01, and pve-01 does not hear pve-02"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn ignores_link_down_on_both_sides() {
-        let mut world = World::healthy();
-        cut(&mut world, "pve-01", 2);
-        cut(&mut world, "pve-02", 1);
-        assert!(world.found(RULE).is_empty());
+        let mut fixture = ClusterFixture::healthy();
+        cut(&mut fixture, "pve-01", 2);
+        cut(&mut fixture, "pve-02", 1);
+        assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -177,23 +177,23 @@ fn finding(link: LinkNumber, weak: BondTrait, bonds: &[Bonded<'_>], has_other: b
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
 
     #[test]
     fn slow_lacp_on_one_of_two_networks_is_info() {
-        let mut world = World::with_nodes(2);
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-01", |report| {
+        let mut fixture = ClusterFixture::with_nodes(2);
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-01", |report| {
             value(&mut report.bonds)[0].lacp.as_mut().unwrap().rate = Some(LacpRate::Slow);
         });
-        expect!["info corosync network 0: corosync network 0 runs over bonds with LACP at the slow rate: a hung switch is noticed only after 90 s, and HA resets nodes after 60 s (pve-01/bond0); another network of corosync does not"].assert_eq(&world.sentences(RULE));
+        expect!["info corosync network 0: corosync network 0 runs over bonds with LACP at the slow rate: a hung switch is noticed only after 90 s, and HA resets nodes after 60 s (pve-01/bond0); another network of corosync does not"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn balance_mode_on_the_only_network_is_a_warning() {
-        let mut world = World::with_nodes(2);
-        world.edit_all(|_, report| {
+        let mut fixture = ClusterFixture::with_nodes(2);
+        fixture.edit_all(|_, report| {
             value(&mut report.bonds)[0].mode = Some(BondMode::BalanceRr);
             value(&mut report.corosync)
                 .links
@@ -201,6 +201,6 @@ mod tests {
                 .unwrap()
                 .truncate(1);
         });
-        expect!["warning corosync network 0: corosync network 0 runs over bonds in a balance mode: when a switch hangs, links can work in one direction only (pve-01/bond0, pve-02/bond0); all corosync networks have this risk"].assert_eq(&world.sentences(RULE));
+        expect!["warning corosync network 0: corosync network 0 runs over bonds in a balance mode: when a switch hangs, links can work in one direction only (pve-01/bond0, pve-02/bond0); all corosync networks have this risk"].assert_eq(&fixture.sentences(RULE));
     }
 }

@@ -103,12 +103,12 @@ fn why(corosync: &Corosync, is_configured: bool) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
     use facts::corosync::Qdevice;
 
-    fn device(world: &mut World, votes: u32, flags: &str) {
-        world.edit_all(|_, report| {
+    fn device(fixture: &mut ClusterFixture, votes: u32, flags: &str) {
+        fixture.edit_all(|_, report| {
             value(&mut report.corosync).qdevice = Some(Qdevice {
                 votes: Some(votes),
                 flags: Some(flags.to_owned()),
@@ -119,11 +119,11 @@ mod tests {
 
     #[test]
     fn reports_registered_qdevice_without_a_vote() {
-        let mut world = World::with_nodes(2);
-        assert!(world.found(RULE).is_empty());
-        device(&mut world, 1, "A,V,NMW");
-        assert!(world.found(RULE).is_empty());
-        device(&mut world, 0, "A,NV,NMW");
-        expect!["warning qdevice: the qdevice casts no vote for pve-01, pve-02: it is registered but does not vote (A,NV,NMW)"].assert_eq(&world.sentences(RULE));
+        let mut fixture = ClusterFixture::with_nodes(2);
+        assert!(fixture.found(RULE).is_empty());
+        device(&mut fixture, 1, "A,V,NMW");
+        assert!(fixture.found(RULE).is_empty());
+        device(&mut fixture, 0, "A,NV,NMW");
+        expect!["warning qdevice: the qdevice casts no vote for pve-01, pve-02: it is registered but does not vote (A,NV,NMW)"].assert_eq(&fixture.sentences(RULE));
     }
 }

@@ -244,12 +244,12 @@ fn lost(subject: Thing, text: Text, nodes: &[&NodeName]) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
 
-    fn without_quorum(world: &mut World, nodes: &[u32]) {
+    fn without_quorum(fixture: &mut ClusterFixture, nodes: &[u32]) {
         for id in nodes {
-            world.edit(&format!("pve-{id:02}"), |report| {
+            fixture.edit(&format!("pve-{id:02}"), |report| {
                 let corosync = value(&mut report.corosync);
                 corosync.quorate = Some(false);
                 corosync.total_votes = Some(u32::try_from(nodes.len()).unwrap());
@@ -261,40 +261,41 @@ mod tests {
 
     #[test]
     fn reports_minority_partition_once() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        without_quorum(&mut world, &[7, 8]);
-        expect!["critical pve-07: pve-07, pve-08 have no quorum: 2 votes, 5 needed; the others keep running"].assert_eq(&world.sentences(RULE));
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        without_quorum(&mut fixture, &[7, 8]);
+        expect!["critical pve-07: pve-07, pve-08 have no quorum: 2 votes, 5 needed; the others keep running"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn rebooted_node_gets_time_to_join() {
-        let mut world = World::with_nodes(3);
-        world.reboot("pve-03");
-        without_quorum(&mut world, &[3]);
-        let settles_ms =
-            |world: &World| crate::rule::findings_of(RULE, &world.scene())[0].settles_ms;
-        assert_eq!(settles_ms(&world), super::BOOT_JOINS_MS);
-        world.advance_s(121);
-        assert_eq!(settles_ms(&world), super::REJOINS_MS);
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.reboot("pve-03");
+        without_quorum(&mut fixture, &[3]);
+        let settles_ms = |fixture: &ClusterFixture| {
+            crate::rule::findings_of(RULE, &fixture.scene())[0].settles_ms
+        };
+        assert_eq!(settles_ms(&fixture), super::BOOT_JOINS_MS);
+        fixture.advance_s(121);
+        assert_eq!(settles_ms(&fixture), super::REJOINS_MS);
     }
 
     #[test]
     fn makes_no_claim_about_unresponsive_nodes() {
-        let mut world = World::with_nodes(4);
-        without_quorum(&mut world, &[3]);
+        let mut fixture = ClusterFixture::with_nodes(4);
+        without_quorum(&mut fixture, &[3]);
         for node in ["pve-01", "pve-02", "pve-04"] {
-            world.edit(node, |report| value(&mut report.corosync).quorate = None);
+            fixture.edit(node, |report| value(&mut report.corosync).quorate = None);
         }
-        expect!["critical pve-03: pve-03 has no quorum: 1 vote, 3 needed; cannot tell if the others keep running: corosync does not answer on pve-01, pve-02, pve-04"].assert_eq(&world.sentences(RULE));
+        expect!["critical pve-03: pve-03 has no quorum: 1 vote, 3 needed; cannot tell if the others keep running: corosync does not answer on pve-01, pve-02, pve-04"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn no_quorum_anywhere_is_one_finding() {
-        let mut world = World::with_nodes(2);
-        without_quorum(&mut world, &[1]);
-        without_quorum(&mut world, &[2]);
+        let mut fixture = ClusterFixture::with_nodes(2);
+        without_quorum(&mut fixture, &[1]);
+        without_quorum(&mut fixture, &[2]);
         expect!["critical the cluster: no quorum: 1 vote in the largest of 2 parts, 2 needed"]
-            .assert_eq(&world.sentences(RULE));
+            .assert_eq(&fixture.sentences(RULE));
     }
 }

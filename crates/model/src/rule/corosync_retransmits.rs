@@ -62,25 +62,25 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, known};
+    use crate::cluster::testing::{ClusterFixture, known};
     use expect_test::expect;
     use facts::cmap::{Cmap, CmapValue};
 
-    fn sent_again(world: &mut World, count: u64) {
+    fn sent_again(fixture: &mut ClusterFixture, count: u64) {
         let keys = [("stats.srp.mcast_retx".to_owned(), CmapValue::U64(count))];
-        world.edit("pve-01", |report| {
+        fixture.edit("pve-01", |report| {
             report.cmap = known(Cmap::from_iter(keys))
         });
-        world.advance_s(60);
+        fixture.advance_s(60);
     }
 
     #[test]
     fn reports_rising_counter_but_not_a_high_one() {
-        let mut world = World::with_nodes(3);
-        sent_again(&mut world, 90_000);
-        sent_again(&mut world, 90_050);
-        assert!(world.found(RULE).is_empty());
-        sent_again(&mut world, 90_150);
-        expect!["warning the cluster: corosync retransmitted messages within the last 10 minutes: pve-01 150"].assert_eq(&world.sentences(RULE));
+        let mut fixture = ClusterFixture::with_nodes(3);
+        sent_again(&mut fixture, 90_000);
+        sent_again(&mut fixture, 90_050);
+        assert!(fixture.found(RULE).is_empty());
+        sent_again(&mut fixture, 90_150);
+        expect!["warning the cluster: corosync retransmitted messages within the last 10 minutes: pve-01 150"].assert_eq(&fixture.sentences(RULE));
     }
 }

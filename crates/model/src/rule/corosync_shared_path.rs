@@ -189,11 +189,11 @@ fn finding(sharing: &Sharing, nodes: &BTreeSet<NodeName>, is_free: bool) -> Find
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::{World, known, value};
+    use crate::cluster::testing::{ClusterFixture, known, value};
     use expect_test::expect;
     use facts::storage::Storage;
 
-    fn give_storage(world: &mut World, server: &str) {
+    fn give_storage(fixture: &mut ClusterFixture, server: &str) {
         let storage = StorageConfig {
             id: "nas1".to_owned(),
             kind: StorageKind::Nfs,
@@ -203,7 +203,7 @@ mod tests {
             server: Some(server.to_owned()),
             path: None,
         };
-        world.edit_all(|_, report| {
+        fixture.edit_all(|_, report| {
             report.storage = known(Storage {
                 configured: Some(vec![storage.clone()]),
                 ..Storage::default()
@@ -213,23 +213,23 @@ mod tests {
 
     #[test]
     fn storage_on_one_link_is_info() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        give_storage(&mut world, "10.0.0.200");
-        expect!["info the cluster: corosync shares ports with other traffic: corosync link 0 shares its ports with storage nas1 on 8 nodes; another link has dedicated ports"].assert_eq(&world.sentences(RULE));
-        give_storage(&mut world, "192.0.2.1");
-        assert!(world.found(RULE).is_empty());
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        give_storage(&mut fixture, "10.0.0.200");
+        expect!["info the cluster: corosync shares ports with other traffic: corosync link 0 shares its ports with storage nas1 on 8 nodes; another link has dedicated ports"].assert_eq(&fixture.sentences(RULE));
+        give_storage(&mut fixture, "192.0.2.1");
+        assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]
     fn no_dedicated_link_is_a_warning() {
-        let mut world = World::with_nodes(3);
-        give_storage(&mut world, "10.0.0.200");
-        world.edit_all(|_, report| {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        give_storage(&mut fixture, "10.0.0.200");
+        fixture.edit_all(|_, report| {
             let corosync = value(&mut report.corosync);
             corosync.links.as_mut().unwrap().truncate(1);
         });
-        expect!["warning the cluster: corosync shares ports with other traffic: corosync link 0 shares its ports with storage nas1 on 3 nodes; no corosync link has dedicated ports"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: corosync shares ports with other traffic: corosync link 0 shares its ports with storage nas1 on 3 nodes; no corosync link has dedicated ports"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]

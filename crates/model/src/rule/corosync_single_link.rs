@@ -48,14 +48,14 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
 
     #[test]
     fn reports_nodelist_with_one_address_per_node() {
-        let mut world = World::with_nodes(3);
-        assert!(world.found(RULE).is_empty());
-        world.edit_all(|_, report| {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit_all(|_, report| {
             for node in &mut value(&mut report.corosync_conf)
                 .local
                 .as_mut()
@@ -65,6 +65,6 @@ mod tests {
                 node.addresses.remove(&1);
             }
         });
-        expect!["warning the cluster: corosync has one link only: if its network fails, all 3 nodes lose each other"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: corosync has one link only: if its network fails, all 3 nodes lose each other"].assert_eq(&fixture.sentences(RULE));
     }
 }

@@ -60,25 +60,25 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, known};
+    use crate::cluster::testing::{ClusterFixture, known};
     use expect_test::expect;
     use facts::cmap::{Cmap, CmapValue};
 
-    fn runs_with(world: &mut World, token: u32, consensus: u32) {
+    fn runs_with(fixture: &mut ClusterFixture, token: u32, consensus: u32) {
         let keys = [("token", token), ("consensus", consensus)]
             .map(|(key, ms)| (format!("runtime.config.totem.{key}"), CmapValue::U32(ms)));
-        world.edit("pve-01", |report| {
+        fixture.edit("pve-01", |report| {
             report.cmap = known(Cmap::from_iter(keys))
         });
     }
 
     #[test]
     fn reports_large_cluster_with_the_old_coefficient() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        runs_with(&mut world, 6_900, 8_280);
-        assert!(world.found(RULE).is_empty());
-        runs_with(&mut world, 22_500, 27_000);
-        expect!["warning the cluster: the cluster needs 49.5 s to regroup after a crash: two crashes in a row can outlast the 60 s watchdog, and HA nodes then reset despite quorum (token 22500 ms, consensus 27000 ms)"].assert_eq(&world.sentences(RULE));
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        runs_with(&mut fixture, 6_900, 8_280);
+        assert!(fixture.found(RULE).is_empty());
+        runs_with(&mut fixture, 22_500, 27_000);
+        expect!["warning the cluster: the cluster needs 49.5 s to regroup after a crash: two crashes in a row can outlast the 60 s watchdog, and HA nodes then reset despite quorum (token 22500 ms, consensus 27000 ms)"].assert_eq(&fixture.sentences(RULE));
     }
 }

@@ -68,27 +68,27 @@ fn words(reported: &Corosync) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, known, value};
+    use crate::cluster::testing::{ClusterFixture, known, value};
     use expect_test::expect;
 
     #[test]
     fn reports_tool_that_misses_a_member() {
-        let mut world = World::with_nodes(3);
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-02", |report| {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-02", |report| {
             let reported = value(&mut report.corosync).clone();
             report.quorumtool = known(reported);
         });
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-02", |report| {
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-02", |report| {
             let reported = value(&mut report.quorumtool);
             reported.total_votes = Some(2);
             reported.members.as_mut().unwrap().pop();
         });
-        expect!["warning pve-02: corosync on pve-02 contradicts itself: 2 of 3 votes, 2 needed, members 1 2 for `pvecm status`, 3 of 3 votes, 2 needed, members 1 2 3 for the agent"].assert_eq(&world.sentences(RULE));
-        world.edit("pve-02", |report| {
+        expect!["warning pve-02: corosync on pve-02 contradicts itself: 2 of 3 votes, 2 needed, members 1 2 for `pvecm status`, 3 of 3 votes, 2 needed, members 1 2 3 for the agent"].assert_eq(&fixture.sentences(RULE));
+        fixture.edit("pve-02", |report| {
             value(&mut report.quorumtool).total_votes = None
         });
-        assert!(world.found(RULE).is_empty(), "unknown is no other number");
+        assert!(fixture.found(RULE).is_empty(), "unknown is no other number");
     }
 }

@@ -76,15 +76,15 @@ fn part<'a>(node: &'a FreshNode<'_>) -> Option<(&'a NodeName, BTreeSet<u32>)> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
 
     #[test]
     fn reports_split_brain_but_not_a_membership_change() {
-        let mut world = World::with_nodes(4);
-        let sees = |world: &mut World, node: &str, ids: &[u32]| {
+        let mut fixture = ClusterFixture::with_nodes(4);
+        let sees = |fixture: &mut ClusterFixture, node: &str, ids: &[u32]| {
             let ids = ids.to_vec();
-            world.edit(node, |report| {
+            fixture.edit(node, |report| {
                 value(&mut report.corosync)
                     .members
                     .as_mut()
@@ -92,11 +92,11 @@ mod tests {
                     .retain(|member| ids.contains(&member.node_id));
             });
         };
-        sees(&mut world, "pve-01", &[1, 2]);
-        sees(&mut world, "pve-02", &[1, 2]);
-        assert!(world.found(RULE).is_empty());
-        sees(&mut world, "pve-03", &[3, 4]);
-        sees(&mut world, "pve-04", &[3, 4]);
-        expect!["critical the cluster: two parts of the cluster are both quorate: pve-01 with 2 members and pve-03 with 2, none in common; both write to /etc/pve and start guests"].assert_eq(&world.sentences(RULE));
+        sees(&mut fixture, "pve-01", &[1, 2]);
+        sees(&mut fixture, "pve-02", &[1, 2]);
+        assert!(fixture.found(RULE).is_empty());
+        sees(&mut fixture, "pve-03", &[3, 4]);
+        sees(&mut fixture, "pve-04", &[3, 4]);
+        expect!["critical the cluster: two parts of the cluster are both quorate: pve-01 with 2 members and pve-03 with 2, none in common; both write to /etc/pve and start guests"].assert_eq(&fixture.sentences(RULE));
     }
 }

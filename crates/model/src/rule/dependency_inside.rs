@@ -59,39 +59,39 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, name, value};
+    use crate::cluster::testing::{ClusterFixture, name, value};
     use crate::topology::{Dependency, ServicePlace, SharedService};
     use expect_test::expect;
     use facts::corosync_conf::DeviceSection;
 
-    fn world(host: &str) -> World {
-        let mut world = World::healthy();
-        world.edit_all(|_, report| {
+    fn fixture(host: &str) -> ClusterFixture {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit_all(|_, report| {
             let conf = value(&mut report.corosync_conf).local.as_mut().unwrap();
             conf.quorum.device = Some(DeviceSection {
                 host: Some(host.to_owned()),
                 ..DeviceSection::default()
             });
         });
-        world
+        fixture
     }
 
     #[test]
     fn ignores_external_or_unlocated_qdevice() {
-        assert!(world("192.0.2.7").found(RULE).is_empty());
-        assert!(World::healthy().found(RULE).is_empty());
+        assert!(fixture("192.0.2.7").found(RULE).is_empty());
+        assert!(ClusterFixture::healthy().found(RULE).is_empty());
     }
 
     #[test]
     fn reports_qdevice_and_collector_on_a_node() {
-        let mut world = world("10.0.0.3");
+        let mut fixture = fixture("10.0.0.3");
         let on = ServicePlace::Node(name("pve-01"));
-        world.site.dependencies = vec![Dependency {
+        fixture.site.dependencies = vec![Dependency {
             service: SharedService::Collector,
             on,
         }];
         expect![[r#"
             warning qdevice: the qdevice runs inside the cluster, on pve-03: if pve-03 fails, the qdevice's votes are lost too
-            info collector: the collector runs on pve-01, a node of this cluster: if pve-01 fails, monitoring stops"#]].assert_eq(&world.sentences(RULE));
+            info collector: the collector runs on pve-01, a node of this cluster: if pve-01 fails, monitoring stops"#]].assert_eq(&fixture.sentences(RULE));
     }
 }

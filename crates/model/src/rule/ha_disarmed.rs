@@ -40,17 +40,17 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use crate::rule::ha_testing::with_ha;
     use expect_test::expect;
     use facts::ha::{Disarm, FencingState};
 
     #[test]
     fn reports_disarmed_cluster() {
-        let mut world = World::with_nodes(3);
-        with_ha(&mut world);
-        assert!(world.found(RULE).is_empty());
-        world.edit_all(|_, report| {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        with_ha(&mut fixture);
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit_all(|_, report| {
             let manager = value(&mut report.ha).manager.as_mut().unwrap();
             manager.disarm = Some(Disarm {
                 mode: Some("freeze".to_owned()),
@@ -58,6 +58,6 @@ mod tests {
             });
         });
         expect!["warning the cluster: HA is disarmed: no guest is recovered when a node fails"]
-            .assert_eq(&world.sentences(RULE));
+            .assert_eq(&fixture.sentences(RULE));
     }
 }

@@ -46,20 +46,20 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, name, value};
+    use crate::cluster::testing::{ClusterFixture, name, value};
     use crate::rule::ha_testing::with_ha;
     use expect_test::expect;
     use facts::ha::LrmState;
 
     #[test]
     fn reports_lock_lost_on_the_node_itself() {
-        let mut world = World::with_nodes(3);
-        with_ha(&mut world);
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        with_ha(&mut fixture);
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
             let lrm = value(&mut report.ha).lrm.get_mut(&name("pve-03")).unwrap();
             lrm.state = Some(LrmState::LostAgentLock);
         });
-        expect!["critical pve-03: pve-03 resets itself at about 08:01:00 UTC: its HA manager must get its lock back before that"].assert_eq(&world.sentences(RULE));
+        expect!["critical pve-03: pve-03 resets itself at about 08:01:00 UTC: its HA manager must get its lock back before that"].assert_eq(&fixture.sentences(RULE));
     }
 }

@@ -73,14 +73,14 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, known, name, value};
+    use crate::cluster::testing::{ClusterFixture, known, name, value};
     use crate::rule::ha_testing::with_ha;
     use expect_test::expect;
     use facts::power::{Power, PowerState};
     use facts::report::NodeReport;
 
-    fn stops(world: &mut World) {
-        world.edit("pve-02", |report| {
+    fn stops(fixture: &mut ClusterFixture) {
+        fixture.edit("pve-02", |report| {
             let lrm = value(&mut report.ha).lrm.get_mut(&name("pve-02")).unwrap();
             lrm.is_old = Some(true);
         });
@@ -88,11 +88,11 @@ mod tests {
 
     #[test]
     fn reports_stopped_lrm_with_its_reset_time() {
-        let mut world = World::with_nodes(3);
-        with_ha(&mut world);
-        assert!(world.found(RULE).is_empty());
-        stops(&mut world);
-        expect!["critical pve-02: pve-02 resets itself at about 08:01:00 UTC: its HA manager has stopped, and the watchdog is armed"].assert_eq(&world.sentences(RULE));
+        let mut fixture = ClusterFixture::with_nodes(3);
+        with_ha(&mut fixture);
+        assert!(fixture.found(RULE).is_empty());
+        stops(&mut fixture);
+        expect!["critical pve-02: pve-02 resets itself at about 08:01:00 UTC: its HA manager has stopped, and the watchdog is armed"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
@@ -106,11 +106,11 @@ mod tests {
                 });
             },
         ] {
-            let mut world = World::with_nodes(3);
-            with_ha(&mut world);
-            stops(&mut world);
-            world.edit("pve-02", edit);
-            assert!(world.found(RULE).is_empty());
+            let mut fixture = ClusterFixture::with_nodes(3);
+            with_ha(&mut fixture);
+            stops(&mut fixture);
+            fixture.edit("pve-02", edit);
+            assert!(fixture.found(RULE).is_empty());
         }
     }
 }

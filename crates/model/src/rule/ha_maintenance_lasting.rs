@@ -68,45 +68,45 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, name, value};
+    use crate::cluster::testing::{ClusterFixture, name, value};
     use crate::rule::ha_testing::with_ha;
     use expect_test::expect;
     use facts::ha::{Disarm, FencingState, HaNodeState};
 
     #[test]
     fn reports_maintenance_after_an_hour() {
-        let mut world = World::with_nodes(3);
-        with_ha(&mut world);
-        let state = |world: &mut World, state: HaNodeState| {
-            world.edit_all(|_, report| {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        with_ha(&mut fixture);
+        let state = |fixture: &mut ClusterFixture, state: HaNodeState| {
+            fixture.edit_all(|_, report| {
                 let manager = value(&mut report.ha).manager.as_mut().unwrap();
                 manager.node_status.insert(name("pve-02"), state.clone());
             });
         };
-        state(&mut world, HaNodeState::Maintenance);
-        world.advance_s(3_600);
-        assert!(world.found(RULE).is_empty());
-        world.advance_s(60);
+        state(&mut fixture, HaNodeState::Maintenance);
+        fixture.advance_s(3_600);
+        assert!(fixture.found(RULE).is_empty());
+        fixture.advance_s(60);
         expect![
             "warning pve-02: pve-02 has been in HA maintenance for 61 min: it takes no HA services"
         ]
-        .assert_eq(&world.sentences(RULE));
-        state(&mut world, HaNodeState::Online);
-        assert!(world.found(RULE).is_empty());
+        .assert_eq(&fixture.sentences(RULE));
+        state(&mut fixture, HaNodeState::Online);
+        assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]
     fn reports_disarmed_cluster_after_an_hour() {
-        let mut world = World::with_nodes(3);
-        with_ha(&mut world);
-        world.edit_all(|_, report| {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        with_ha(&mut fixture);
+        fixture.edit_all(|_, report| {
             value(&mut report.ha).manager.as_mut().unwrap().disarm = Some(Disarm {
                 state: Some(FencingState::Disarmed),
                 ..Disarm::default()
             });
         });
-        assert!(world.found(RULE).is_empty());
-        world.advance_s(7_200);
-        expect!["warning the cluster: HA has been disarmed in the whole cluster for 120 min: no guest is recovered if its node dies"].assert_eq(&world.sentences(RULE));
+        assert!(fixture.found(RULE).is_empty());
+        fixture.advance_s(7_200);
+        expect!["warning the cluster: HA has been disarmed in the whole cluster for 120 min: no guest is recovered if its node dies"].assert_eq(&fixture.sentences(RULE));
     }
 }

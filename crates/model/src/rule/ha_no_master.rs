@@ -49,27 +49,27 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use crate::rule::ha_testing::with_ha;
     use expect_test::expect;
 
     #[test]
     fn reports_stale_manager_status_only_with_services() {
-        let mut world = World::with_nodes(3);
-        let grow_old = |world: &mut World| {
-            world.edit_all(|_, report| {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        let grow_old = |fixture: &mut ClusterFixture| {
+            fixture.edit_all(|_, report| {
                 let manager = value(&mut report.ha).manager.as_mut().unwrap();
                 manager.is_old = Some(true);
             });
         };
-        with_ha(&mut world);
-        assert!(world.found(RULE).is_empty());
-        grow_old(&mut world);
-        expect!["critical the cluster: no HA manager leads the cluster: guests are not recovered when a node fails"].assert_eq(&world.sentences(RULE));
-        world.edit_all(|_, report| {
+        with_ha(&mut fixture);
+        assert!(fixture.found(RULE).is_empty());
+        grow_old(&mut fixture);
+        expect!["critical the cluster: no HA manager leads the cluster: guests are not recovered when a node fails"].assert_eq(&fixture.sentences(RULE));
+        fixture.edit_all(|_, report| {
             let manager = value(&mut report.ha).manager.as_mut().unwrap();
             manager.service_status = Some([].into());
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

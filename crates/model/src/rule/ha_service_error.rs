@@ -58,21 +58,21 @@ fn finding(reader: &NodeName, id: &str, service: &HaService) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use crate::rule::ha_testing::with_ha;
     use expect_test::expect;
     use facts::ha::ServiceState;
 
     #[test]
     fn reports_service_in_error_once() {
-        let mut world = World::with_nodes(3);
-        with_ha(&mut world);
-        assert!(world.found(RULE).is_empty());
-        world.edit_all(|_, report| {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        with_ha(&mut fixture);
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit_all(|_, report| {
             let manager = value(&mut report.ha).manager.as_mut().unwrap();
             let services = manager.service_status.as_mut().unwrap();
             services.get_mut("vm:101").unwrap().state = Some(ServiceState::Error);
         });
-        expect!["critical vm:101: HA has given up on vm:101 on pve-02: it is in state error, and is not restarted or moved any more"].assert_eq(&world.sentences(RULE));
+        expect!["critical vm:101: HA has given up on vm:101 on pve-02: it is in state error, and is not restarted or moved any more"].assert_eq(&fixture.sentences(RULE));
     }
 }

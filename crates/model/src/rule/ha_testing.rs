@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use crate::cluster::testing::{World, known, node_name};
+use crate::cluster::testing::{ClusterFixture, known, node_name};
 use facts::ha::{
     Ha, HaNodeState, HaService, LrmMode, LrmState, LrmStatus, ManagerStatus, ServiceState,
 };
 
-pub(super) fn with_ha(world: &mut World) {
-    let at = Timestamp::from_millisecond(world.now.unix_ms).ok();
-    let names: Vec<_> = world.cluster.nodes.keys().cloned().collect();
+pub(super) fn with_ha(fixture: &mut ClusterFixture) {
+    let at = Timestamp::from_millisecond(fixture.now.unix_ms).ok();
+    let names: Vec<_> = fixture.cluster.nodes.keys().cloned().collect();
     let service = |(place, node): (usize, &facts::name::NodeName)| {
         let service = HaService {
             node: Some(node.clone()),
@@ -49,5 +49,5 @@ pub(super) fn with_ha(world: &mut World) {
         }),
         ..Ha::default()
     };
-    world.edit_all(|_, report| report.ha = known(ha.clone()));
+    fixture.edit_all(|_, report| report.ha = known(ha.clone()));
 }

@@ -78,11 +78,11 @@ fn finding(node: &FreshNode<'_>, text: Text, last: &JournalEvent) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, known};
+    use crate::cluster::testing::{ClusterFixture, known};
     use expect_test::expect;
     use facts::journal::Journal;
 
-    fn log_lines(world: &mut World, lines: &[&str]) {
+    fn log_lines(fixture: &mut ClusterFixture, lines: &[&str]) {
         let events = lines.iter().map(|line| {
             let json = format!(
                 r#"{{"time": null, "identifier": "watchdog-mux", "message": "said", {line}}}"#
@@ -93,27 +93,27 @@ mod tests {
             events: events.collect(),
             ..Journal::default()
         };
-        world.edit("pve-02", |report| report.journal = known(journal));
+        fixture.edit("pve-02", |report| report.journal = known(journal));
     }
 
     #[test]
     fn last_watchdog_message_counts() {
-        let mut world = World::with_nodes(3);
-        assert!(world.found(RULE).is_empty());
+        let mut fixture = ClusterFixture::with_nodes(3);
+        assert!(fixture.found(RULE).is_empty());
         let late = r#""meaning": "watchdog_near""#;
-        log_lines(&mut world, &[late]);
-        assert_eq!(world.found(RULE).len(), 1);
-        log_lines(&mut world, &[late, r#""meaning": "watchdog_is_fed""#]);
-        assert!(world.found(RULE).is_empty());
-        log_lines(&mut world, &[late, r#""meaning": "watchdog_ran_out""#]);
+        log_lines(&mut fixture, &[late]);
+        assert_eq!(fixture.found(RULE).len(), 1);
+        log_lines(&mut fixture, &[late, r#""meaning": "watchdog_is_fed""#]);
+        assert!(fixture.found(RULE).is_empty());
+        log_lines(&mut fixture, &[late, r#""meaning": "watchdog_ran_out""#]);
         expect!["critical pve-02: pve-02 resets itself within 10 s: its watchdog has expired"]
-            .assert_eq(&world.sentences(RULE));
+            .assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn alarm_expires_if_the_node_keeps_running() {
-        let mut world = World::with_nodes(3);
-        let now = jiff::Timestamp::from_millisecond(world.now.unix_ms).unwrap();
+        let mut fixture = ClusterFixture::with_nodes(3);
+        let now = jiff::Timestamp::from_millisecond(fixture.now.unix_ms).unwrap();
         let json = format!(
             r#"{{"time": "{now}", "identifier": "watchdog-mux", "message": "x", "meaning": "watchdog_ran_out"}}"#
         );
@@ -122,9 +122,9 @@ mod tests {
             events,
             ..Journal::default()
         };
-        world.edit("pve-02", |report| report.journal = known(journal));
-        assert_eq!(world.found(RULE).len(), 1);
-        world.advance_s(601);
-        assert!(world.found(RULE).is_empty());
+        fixture.edit("pve-02", |report| report.journal = known(journal));
+        assert_eq!(fixture.found(RULE).len(), 1);
+        fixture.advance_s(601);
+        assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -46,19 +46,19 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::World;
+    use crate::cluster::testing::ClusterFixture;
     use crate::lease::LeaseStep;
     use crate::lease::testing::{step, take};
     use expect_test::expect;
 
     #[test]
     fn reports_broken_lease_for_ten_minutes() {
-        let mut world = World::with_nodes(3);
-        take(&mut world, "pve-02");
+        let mut fixture = ClusterFixture::with_nodes(3);
+        take(&mut fixture, "pve-02");
         let (by, reason) = ("anna".to_owned(), "ben went home".to_owned());
-        step(&mut world, LeaseStep::Broken { by, reason });
-        expect!["warning the cluster: the maintenance of pve-02 was ended by force: reserved for a reboot, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel); ended by force by anna (ben went home)"].assert_eq(&world.sentences(RULE));
-        world.advance_s(600);
-        assert!(world.found(RULE).is_empty());
+        step(&mut fixture, LeaseStep::Broken { by, reason });
+        expect!["warning the cluster: the maintenance of pve-02 was ended by force: reserved for a reboot, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel); ended by force by anna (ben went home)"].assert_eq(&fixture.sentences(RULE));
+        fixture.advance_s(600);
+        assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -50,17 +50,17 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::World;
+    use crate::cluster::testing::ClusterFixture;
     use crate::lease::LeaseStep;
     use crate::lease::testing::{step, take};
     use expect_test::expect;
 
     #[test]
     fn reports_overdue_lease() {
-        let mut world = World::with_nodes(3);
-        take(&mut world, "pve-02");
-        assert!(world.found(RULE).is_empty());
-        step(&mut world, LeaseStep::Overdue);
-        expect!["warning the cluster: the maintenance of pve-02 takes longer than planned: it blocks other maintenance; reserved for a reboot, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&world.sentences(RULE));
+        let mut fixture = ClusterFixture::with_nodes(3);
+        take(&mut fixture, "pve-02");
+        assert!(fixture.found(RULE).is_empty());
+        step(&mut fixture, LeaseStep::Overdue);
+        expect!["warning the cluster: the maintenance of pve-02 takes longer than planned: it blocks other maintenance; reserved for a reboot, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&fixture.sentences(RULE));
     }
 }

@@ -44,24 +44,24 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::World;
+    use crate::cluster::testing::ClusterFixture;
     use crate::lease::testing::{granted, take};
     use crate::lease::{LeaseStep, Leases};
     use expect_test::expect;
 
     #[test]
     fn reports_forced_lease_while_it_is_held() {
-        let mut world = World::with_nodes(3);
-        take(&mut world, "pve-02");
-        assert!(world.found(RULE).is_empty());
-        let mut taken = granted(&world, 1, "pve-02");
+        let mut fixture = ClusterFixture::with_nodes(3);
+        take(&mut fixture, "pve-02");
+        assert!(fixture.found(RULE).is_empty());
+        let mut taken = granted(&fixture, 1, "pve-02");
         let LeaseStep::Granted(grant) = &mut taken.step else {
             panic!("it is a grant");
         };
         grant.overrode = crate::lease::testing::no_go("NO-GO - do not reboot pve-02: 1 of 3 votes");
         let mut leases = Leases::default();
         leases.fold(&taken);
-        world.leases = Some(leases);
-        expect!["warning the cluster: maintenance of pve-02 was forced against the verdict: NO-GO - do not reboot pve-02: 1 of 3 votes; reserved for a reboot despite NO-GO, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&world.sentences(RULE));
+        fixture.leases = Some(leases);
+        expect!["warning the cluster: maintenance of pve-02 was forced against the verdict: NO-GO - do not reboot pve-02: 1 of 3 votes; reserved for a reboot despite NO-GO, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&fixture.sentences(RULE));
     }
 }

@@ -41,18 +41,18 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::World;
+    use crate::cluster::testing::ClusterFixture;
     use crate::lease::LeaseStep;
     use crate::lease::testing::{step, take};
     use expect_test::expect;
 
     #[test]
     fn reports_withdrawn_lease() {
-        let mut world = World::with_nodes(3);
-        take(&mut world, "pve-02");
-        assert!(world.found(RULE).is_empty());
+        let mut fixture = ClusterFixture::with_nodes(3);
+        take(&mut fixture, "pve-02");
+        assert!(fixture.found(RULE).is_empty());
         let why = "pve-03 is already down or cut off; this would be the second node".to_owned();
-        step(&mut world, LeaseStep::Withdrawn { why });
-        expect!["warning the cluster: it is no longer safe to take pve-02 down: pve-03 is already down or cut off; this would be the second node; reserved for a reboot, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&world.sentences(RULE));
+        step(&mut fixture, LeaseStep::Withdrawn { why });
+        expect!["warning the cluster: it is no longer safe to take pve-02 down: pve-03 is already down or cut off; this would be the second node; reserved for a reboot, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&fixture.sentences(RULE));
     }
 }

@@ -72,49 +72,49 @@ fn bad(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
     use facts::link::Statistics;
 
-    fn count(world: &mut World, statistics: &Statistics) {
-        world.edit("pve-03", |report| {
+    fn count(fixture: &mut ClusterFixture, statistics: &Statistics) {
+        fixture.edit("pve-03", |report| {
             value(&mut report.links)[0].statistics = Some(statistics.clone());
         });
     }
 
     #[test]
     fn reports_errors_while_the_counter_rises() {
-        let mut world = World::healthy();
+        let mut fixture = ClusterFixture::healthy();
         let mut statistics = Statistics {
             rx_crc_errors: Some(4_000),
             ..Statistics::default()
         };
-        count(&mut world, &statistics);
+        count(&mut fixture, &statistics);
         assert!(
-            world.found(RULE).is_empty(),
+            fixture.found(RULE).is_empty(),
             "what was counted before is not news"
         );
-        world.advance_s(30);
+        fixture.advance_s(30);
         statistics.rx_crc_errors = Some(4_025);
-        count(&mut world, &statistics);
-        expect!["warning pve-03/eno1: eno1 of pve-03 has errors: 25 frames arrived damaged within 10 minutes"].assert_eq(&world.sentences(RULE));
-        world.advance_s(700);
-        assert!(world.found(RULE).is_empty());
+        count(&mut fixture, &statistics);
+        expect!["warning pve-03/eno1: eno1 of pve-03 has errors: 25 frames arrived damaged within 10 minutes"].assert_eq(&fixture.sentences(RULE));
+        fixture.advance_s(700);
+        assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]
     fn ignores_few_errors_and_a_counter_reset() {
-        let mut world = World::healthy();
+        let mut fixture = ClusterFixture::healthy();
         let mut statistics = Statistics {
             rx_crc_errors: Some(90),
             tx_errors: Some(0),
             ..Statistics::default()
         };
-        count(&mut world, &statistics);
-        world.advance_s(120);
+        count(&mut fixture, &statistics);
+        fixture.advance_s(120);
         statistics.tx_errors = Some(3);
         statistics.rx_crc_errors = Some(50);
-        count(&mut world, &statistics);
-        assert!(world.found(RULE).is_empty());
+        count(&mut fixture, &statistics);
+        assert!(fixture.found(RULE).is_empty());
     }
 }

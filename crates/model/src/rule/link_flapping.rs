@@ -72,53 +72,53 @@ fn flaps(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Optio
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
     use facts::link::Statistics;
 
     #[test]
     fn reports_flapping_port_with_the_count() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
         for carrier in [false, true, false, true, false, true] {
-            world.edit("pve-03", |report| {
+            fixture.edit("pve-03", |report| {
                 value(&mut report.links)[0].carrier = Some(carrier);
             });
         }
         expect![
             "warning pve-03/eno1: eno1 of pve-03 flaps: its link changed 6 times within 10 minutes"
         ]
-        .assert_eq(&world.sentences(RULE));
+        .assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn kernel_counter_catches_fast_flapping() {
-        let mut world = World::healthy();
-        let count = |world: &mut World, changes| {
-            world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        let count = |fixture: &mut ClusterFixture, changes| {
+            fixture.edit("pve-03", |report| {
                 value(&mut report.links)[0].statistics = Some(Statistics {
                     carrier_changes: Some(changes),
                     ..Statistics::default()
                 });
             });
         };
-        count(&mut world, 400);
-        assert!(world.found(RULE).is_empty());
-        world.advance_s(30);
-        count(&mut world, 420);
-        assert_eq!(world.found(RULE).len(), 1);
-        world.advance_s(700);
-        assert!(world.found(RULE).is_empty());
+        count(&mut fixture, 400);
+        assert!(fixture.found(RULE).is_empty());
+        fixture.advance_s(30);
+        count(&mut fixture, 420);
+        assert_eq!(fixture.found(RULE).len(), 1);
+        fixture.advance_s(700);
+        assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]
     fn ignores_a_single_outage() {
-        let mut world = World::healthy();
+        let mut fixture = ClusterFixture::healthy();
         for carrier in [false, true] {
-            world.edit("pve-03", |report| {
+            fixture.edit("pve-03", |report| {
                 value(&mut report.links)[0].carrier = Some(carrier);
             });
         }
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

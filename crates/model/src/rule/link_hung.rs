@@ -128,11 +128,11 @@ mod tests {
     use jiff::Timestamp;
 
     use super::*;
-    use crate::cluster::testing::{World, iface, known};
+    use crate::cluster::testing::{ClusterFixture, iface, known};
     use facts::journal::Journal;
 
-    fn event(world: &World, seconds_ago: i64, meaning: Meaning) -> JournalEvent {
-        let at = world.now.unix_ms - seconds_ago * 1_000;
+    fn event(fixture: &ClusterFixture, seconds_ago: i64, meaning: Meaning) -> JournalEvent {
+        let at = fixture.now.unix_ms - seconds_ago * 1_000;
         JournalEvent {
             time: Some(Timestamp::from_millisecond(at).unwrap()),
             identifier: Some("kernel".to_owned()),
@@ -143,13 +143,13 @@ mod tests {
         }
     }
 
-    fn report_events(world: &mut World, events: Vec<JournalEvent>) {
-        world
+    fn report_events(fixture: &mut ClusterFixture, events: Vec<JournalEvent>) {
+        fixture
             .cluster
             .nodes
             .values_mut()
             .for_each(|node| std::sync::Arc::make_mut(node).seen.skew_ms = Some(0));
-        world.edit("pve-03", |report| {
+        fixture.edit("pve-03", |report| {
             report.journal = known(Journal {
                 events,
                 ..Journal::default()
@@ -159,15 +159,15 @@ mod tests {
 
     #[test]
     fn reports_hung_card_while_its_link_is_up() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
         let events = vec![
-            event(&world, 20, Meaning::CardHung),
-            event(&world, 5, Meaning::CardHung),
+            event(&fixture, 20, Meaning::CardHung),
+            event(&fixture, 5, Meaning::CardHung),
         ];
-        report_events(&mut world, events);
-        expect!["critical pve-03/eno3: eno3 of pve-03 hung 2 times within 30 minutes: its link stays up, but it sends nothing"].assert_eq(&world.sentences(RULE));
-        let found = crate::rule::findings_of(RULE, &world.scene());
+        report_events(&mut fixture, events);
+        expect!["critical pve-03/eno3: eno3 of pve-03 hung 2 times within 30 minutes: its link stays up, but it sends nothing"].assert_eq(&fixture.sentences(RULE));
+        let found = crate::rule::findings_of(RULE, &fixture.scene());
         assert!(
             found[0]
                 .takes
@@ -175,21 +175,21 @@ mod tests {
                 .any(|thing| matches!(thing, Thing::Knet { .. }))
         );
         let events = vec![
-            event(&world, 20, Meaning::CardHung),
-            event(&world, 5, Meaning::CardIsBack),
+            event(&fixture, 20, Meaning::CardHung),
+            event(&fixture, 5, Meaning::CardIsBack),
         ];
-        report_events(&mut world, events);
+        report_events(&mut fixture, events);
         expect![
             "warning pve-03/eno3: eno3 of pve-03 hung once within 30 minutes: it was reset since"
         ]
-        .assert_eq(&world.sentences(RULE));
+        .assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn ignores_an_old_hang() {
-        let mut world = World::healthy();
-        let events = vec![event(&world, 4_000, Meaning::CardHung)];
-        report_events(&mut world, events);
-        assert!(world.found(RULE).is_empty());
+        let mut fixture = ClusterFixture::healthy();
+        let events = vec![event(&fixture, 4_000, Meaning::CardHung)];
+        report_events(&mut fixture, events);
+        assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -61,30 +61,30 @@ fn slower(node: &FreshNode<'_>, link: &Link) -> Option<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
 
     #[test]
     fn reports_port_that_became_slower() {
-        let mut world = World::healthy();
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| {
             value(&mut report.links)[0].speed_mbps = Some(100);
         });
         expect![
             "warning pve-03/eno1: eno1 of pve-03 runs at 100 Mbps: it ran at 10000 Mbps before"
         ]
-        .assert_eq(&world.sentences(RULE));
+        .assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn ignores_port_without_carrier() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
             let port = &mut value(&mut report.links)[0];
             port.carrier = Some(false);
             port.speed_mbps = Some(100);
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -101,48 +101,48 @@ fn finding(port: &LinkSpeed<'_>, agreed: &Majority<u32>, alike: &[LinkSpeed<'_>]
 mod tests {
     use super::RULE;
     use crate::cluster::NodePast;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
 
-    fn slow(world: &mut World, node: &str) {
-        world.edit(node, |report| {
+    fn slow(fixture: &mut ClusterFixture, node: &str) {
+        fixture.edit(node, |report| {
             value(&mut report.links)[2].speed_mbps = Some(1_000)
         });
     }
 
-    fn forget(world: &mut World) {
-        for node in world.cluster.nodes.values_mut() {
+    fn forget(fixture: &mut ClusterFixture) {
+        for node in fixture.cluster.nodes.values_mut() {
             std::sync::Arc::make_mut(node).past = NodePast::default().into();
         }
     }
 
     #[test]
     fn reports_slow_port_among_comparable_ports() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        slow(&mut world, "pve-03");
-        assert!(world.found(RULE).is_empty(), "its own past tells it");
-        forget(&mut world);
-        expect!["warning pve-03/eno3: eno3 of pve-03 runs at 1000 Mbps: on 7 of 7 other nodes eno3 runs at 10000 Mbps"].assert_eq(&world.sentences(RULE));
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        slow(&mut fixture, "pve-03");
+        assert!(fixture.found(RULE).is_empty(), "its own past tells it");
+        forget(&mut fixture);
+        expect!["warning pve-03/eno3: eno3 of pve-03 runs at 1000 Mbps: on 7 of 7 other nodes eno3 runs at 10000 Mbps"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn ignores_incomparable_ports_and_no_majority() {
-        let mut world = World::healthy();
+        let mut fixture = ClusterFixture::healthy();
         for node in ["pve-01", "pve-02"] {
-            slow(&mut world, node);
+            slow(&mut fixture, node);
         }
-        world.edit("pve-01", |report| {
+        fixture.edit("pve-01", |report| {
             value(&mut report.links)[2].driver = Some("tg3".to_owned())
         });
-        world.edit("pve-02", |report| {
+        fixture.edit("pve-02", |report| {
             value(&mut report.links)[2].master = Some(crate::cluster::testing::iface("vmbr9"));
         });
-        forget(&mut world);
-        assert!(world.found(RULE).is_empty());
-        let mut world = World::with_nodes(3);
-        slow(&mut world, "pve-01");
-        forget(&mut world);
-        assert!(world.found(RULE).is_empty());
+        forget(&mut fixture);
+        assert!(fixture.found(RULE).is_empty());
+        let mut fixture = ClusterFixture::with_nodes(3);
+        slow(&mut fixture, "pve-01");
+        forget(&mut fixture);
+        assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -175,13 +175,13 @@ fn shared_end(scene: &Scene<'_>, small: &[&PathMtu<'_>]) -> Option<NodeName> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, known, value};
+    use crate::cluster::testing::{ClusterFixture, known, value};
     use expect_test::expect;
     use facts::cmap::{Cmap, CmapValue};
 
-    fn world(mtu: u32, passes: u32, knet_mtu: u32) -> World {
-        let mut world = World::healthy();
-        world.edit_all(|_, report| {
+    fn fixture(mtu: u32, passes: u32, knet_mtu: u32) -> ClusterFixture {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit_all(|_, report| {
             let key = "runtime.config.totem.knet_mtu".to_owned();
             report.cmap = known(Cmap::from_iter([(key, CmapValue::U32(knet_mtu))]));
             value(&mut report.links)[2].mtu_bytes = Some(mtu);
@@ -190,19 +190,19 @@ mod tests {
                 peer.mtu_bytes = Some(passes);
             }
         });
-        world
+        fixture
     }
 
     #[test]
     fn reports_blocked_jumbo_frames_once() {
-        expect!["warning corosync network 1: corosync network 1 does not pass large frames: 56 of 56 paths pass at most 1397 bytes, though the interfaces at both ends are set to 9000"].assert_eq(&world(9_000, 1_397, 0).sentences(RULE));
+        expect!["warning corosync network 1: corosync network 1 does not pass large frames: 56 of 56 paths pass at most 1397 bytes, though the interfaces at both ends are set to 9000"].assert_eq(&fixture(9_000, 1_397, 0).sentences(RULE));
     }
 
     #[test]
     fn names_the_node_common_to_all_paths() {
-        let mut world = world(9_000, 8_885, 0);
-        assert!(world.found(RULE).is_empty());
-        world.edit_all(|name, report| {
+        let mut fixture = fixture(9_000, 8_885, 0);
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit_all(|name, report| {
             let links = value(&mut report.corosync).links.as_mut().unwrap();
             for peer in links[1].peers.as_mut().unwrap() {
                 if peer.node_id == 3 || name.as_str() == "pve-03" {
@@ -210,23 +210,23 @@ mod tests {
                 }
             }
         });
-        expect!["warning corosync network 1: corosync network 1 does not pass large frames: 14 of 56 paths, all from or to pve-03, pass at most 1397 bytes, though the interfaces at both ends are set to 9000"].assert_eq(&world.sentences(RULE));
+        expect!["warning corosync network 1: corosync network 1 does not pass large frames: 14 of 56 paths, all from or to pve-03, pass at most 1397 bytes, though the interfaces at both ends are set to 9000"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn ignores_overhead_manual_limit_and_smaller_peer() {
-        assert!(world(1_500, 1_397, 0).found(RULE).is_empty());
-        assert!(world(9_000, 1_397, 1_397).found(RULE).is_empty());
+        assert!(fixture(1_500, 1_397, 0).found(RULE).is_empty());
+        assert!(fixture(9_000, 1_397, 1_397).found(RULE).is_empty());
         // knet's initial value with encryption, before it has measured the path.
-        assert!(world(9_000, 469, 0).found(RULE).is_empty());
-        let mut world = world(9_000, 8_885, 0);
-        world.edit("pve-03", |report| {
+        assert!(fixture(9_000, 469, 0).found(RULE).is_empty());
+        let mut fixture = fixture(9_000, 8_885, 0);
+        fixture.edit("pve-03", |report| {
             value(&mut report.links)[2].mtu_bytes = Some(1_500)
         });
-        world.edit("pve-01", |report| {
+        fixture.edit("pve-01", |report| {
             let links = value(&mut report.corosync).links.as_mut().unwrap();
             links[1].peers.as_mut().unwrap()[1].mtu_bytes = Some(1_397);
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

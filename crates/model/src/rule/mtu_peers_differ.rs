@@ -156,38 +156,38 @@ fn finding(
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
 
     #[test]
     fn reports_node_with_a_different_mtu() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        world.edit_all(|_, report| value(&mut report.links)[2].mtu_bytes = Some(9_000));
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit_all(|_, report| value(&mut report.links)[2].mtu_bytes = Some(9_000));
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
             value(&mut report.links)[2].mtu_bytes = Some(1_500)
         });
-        expect!["warning pve-03/eno3: eno3 of pve-03 has an MTU of 1500 in 10.1.0.0/24: 7 of 7 other nodes have 9000, so large packets between them are lost"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/eno3: eno3 of pve-03 has an MTU of 1500 in 10.1.0.0/24: 7 of 7 other nodes have 9000, so large packets between them are lost"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn ignores_even_split_and_node_local_networks() {
-        let mut world = World::healthy();
+        let mut fixture = ClusterFixture::healthy();
         for node in ["pve-01", "pve-02", "pve-03", "pve-04"] {
-            world.edit(node, |report| {
+            fixture.edit(node, |report| {
                 value(&mut report.links)[2].mtu_bytes = Some(9_000)
             });
         }
-        assert!(world.found(RULE).is_empty());
-        let mut world = World::healthy();
-        world.edit_all(|_, report| {
+        assert!(fixture.found(RULE).is_empty());
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit_all(|_, report| {
             let addresses = value(&mut report.links)[2].addresses.as_mut().unwrap();
             addresses[0].address = "172.17.0.1".parse().unwrap();
         });
-        world.edit("pve-03", |report| {
+        fixture.edit("pve-03", |report| {
             value(&mut report.links)[2].mtu_bytes = Some(1_400)
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -81,30 +81,30 @@ fn mismatch(node: &FreshNode<'_>, upper: &Link, links: &[Link]) -> Option<Findin
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, iface, value};
+    use crate::cluster::testing::{ClusterFixture, iface, value};
     use expect_test::expect;
     use facts::link::Link;
 
     #[test]
     fn reports_mtu_larger_than_the_lower_interface() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
             value(&mut report.links)[4].mtu_bytes = Some(9_000)
         });
-        expect!["warning pve-03/vmbr0: vmbr0 of pve-03 has a larger MTU than the interfaces below it: 9000 against bond0 1500, so larger frames are silently dropped"].assert_eq(&world.sentences(RULE));
-        world.edit("pve-03", |report| {
+        expect!["warning pve-03/vmbr0: vmbr0 of pve-03 has a larger MTU than the interfaces below it: 9000 against bond0 1500, so larger frames are silently dropped"].assert_eq(&fixture.sentences(RULE));
+        fixture.edit("pve-03", |report| {
             let links = value(&mut report.links);
             links[0].mtu_bytes = Some(9_000);
             links[3].mtu_bytes = Some(9_000);
         });
-        expect!["warning pve-03/bond0: bond0 of pve-03 has a larger MTU than the interfaces below it: 9000 against eno2 1500, so larger frames are silently dropped"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/bond0: bond0 of pve-03 has a larger MTU than the interfaces below it: 9000 against eno2 1500, so larger frames are silently dropped"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn ignores_smaller_bridge_and_guest_ports() {
-        let mut world = World::healthy();
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| {
             let links = value(&mut report.links);
             for link in &mut links[..4] {
                 link.mtu_bytes = Some(9_000);
@@ -122,6 +122,6 @@ mod tests {
                 ..Link::named(iface("bond0.40"))
             });
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -93,35 +93,35 @@ mod tests {
     use expect_test::expect;
     use jiff::Timestamp;
 
-    use crate::cluster::testing::{World, known};
+    use crate::cluster::testing::{ClusterFixture, known};
     use facts::certificate::Certificate;
 
-    fn expires(world: &mut World, name: &str, days: i64) {
-        let at = Timestamp::from_millisecond(world.now.unix_ms + days * 86_400_000 + 1_000).ok();
+    fn expires(fixture: &mut ClusterFixture, name: &str, days: i64) {
+        let at = Timestamp::from_millisecond(fixture.now.unix_ms + days * 86_400_000 + 1_000).ok();
         let certificate = Certificate {
             name: name.to_owned(),
             subject: None,
             unit: None,
             expires: at,
         };
-        world.edit_all(|_, report| report.certificates = known(vec![certificate.clone()]));
+        fixture.edit_all(|_, report| report.certificates = known(vec![certificate.clone()]));
     }
 
     #[test]
     fn reports_certificate_two_weeks_before_expiry() {
-        let mut world = World::with_nodes(2);
-        expires(&mut world, "pve-ssl.pem", 14);
-        assert!(world.found(RULE).is_empty());
-        expires(&mut world, "pve-ssl.pem", 13);
+        let mut fixture = ClusterFixture::with_nodes(2);
+        expires(&mut fixture, "pve-ssl.pem", 14);
+        assert!(fixture.found(RULE).is_empty());
+        expires(&mut fixture, "pve-ssl.pem", 13);
         expect![[r#"
             warning pve-01: a certificate of pve-01 needs renewal: pve-ssl.pem expires in 13 days
-            warning pve-02: a certificate of pve-02 needs renewal: pve-ssl.pem expires in 13 days"#]].assert_eq(&world.sentences(RULE));
+            warning pve-02: a certificate of pve-02 needs renewal: pve-ssl.pem expires in 13 days"#]].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn reports_ca_certificate_once() {
-        let mut world = World::with_nodes(3);
-        expires(&mut world, "pve-root-ca.pem", -2);
-        expect!["warning the cluster: a certificate of the cluster needs renewal: pve-root-ca.pem has expired"].assert_eq(&world.sentences(RULE));
+        let mut fixture = ClusterFixture::with_nodes(3);
+        expires(&mut fixture, "pve-root-ca.pem", -2);
+        expect!["warning the cluster: a certificate of the cluster needs renewal: pve-root-ca.pem has expired"].assert_eq(&fixture.sentences(RULE));
     }
 }

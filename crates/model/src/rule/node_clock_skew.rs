@@ -87,15 +87,15 @@ fn seconds(ms: i64) -> String {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::World;
+    use crate::cluster::testing::ClusterFixture;
     use expect_test::expect;
 
-    fn skewed(skews: &[i64]) -> World {
-        let mut world = World::with_nodes(u32::try_from(skews.len()).unwrap());
-        for (node, skew) in world.cluster.nodes.values_mut().zip(skews) {
+    fn skewed(skews: &[i64]) -> ClusterFixture {
+        let mut fixture = ClusterFixture::with_nodes(u32::try_from(skews.len()).unwrap());
+        for (node, skew) in fixture.cluster.nodes.values_mut().zip(skews) {
             std::sync::Arc::make_mut(node).seen.skew_ms = Some(*skew);
         }
-        world
+        fixture
     }
 
     #[test]

@@ -57,21 +57,21 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, known};
+    use crate::cluster::testing::{ClusterFixture, known};
     use expect_test::expect;
     use facts::clock::Clock;
 
     #[test]
     fn unsynchronised_clocks_are_one_finding() {
-        let mut world = World::with_nodes(3);
+        let mut fixture = ClusterFixture::with_nodes(3);
         let mut found = |node: &str, synchronised| {
-            world.edit(node, |report| {
+            fixture.edit(node, |report| {
                 report.time = known(Clock {
                     synchronised,
                     ..Clock::default()
                 })
             });
-            world.sentences(RULE)
+            fixture.sentences(RULE)
         };
         assert!(found("pve-02", None).is_empty());
         assert!(found("pve-02", Some(true)).is_empty());

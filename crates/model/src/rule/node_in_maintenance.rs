@@ -47,7 +47,7 @@ fn planned(scene: &Scene<'_>, lease: &Lease, node: &NodeName) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, name};
+    use crate::cluster::testing::{ClusterFixture, name};
     use crate::finding::Thing;
     use crate::lease::testing::{step, take};
     use crate::lease::{LeaseState, LeaseStep};
@@ -56,31 +56,31 @@ mod tests {
 
     #[test]
     fn reports_lease_while_it_excuses_the_node() {
-        let mut world = World::with_nodes(3);
-        assert!(world.found(RULE).is_empty());
-        take(&mut world, "pve-02");
-        expect!["info pve-02: pve-02 is in maintenance: reserved for a reboot, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&world.sentences(RULE));
-        step(&mut world, LeaseStep::Departed);
-        assert_eq!(world.found(RULE), ["info pve-02"]);
+        let mut fixture = ClusterFixture::with_nodes(3);
+        assert!(fixture.found(RULE).is_empty());
+        take(&mut fixture, "pve-02");
+        expect!["info pve-02: pve-02 is in maintenance: reserved for a reboot, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&fixture.sentences(RULE));
+        step(&mut fixture, LeaseStep::Departed);
+        assert_eq!(fixture.found(RULE), ["info pve-02"]);
     }
 
     #[test]
     fn withdrawn_lease_excuses_nothing() {
-        let mut world = World::with_nodes(3);
-        take(&mut world, "pve-02");
+        let mut fixture = ClusterFixture::with_nodes(3);
+        take(&mut fixture, "pve-02");
         let why = "pve-03 left".to_owned();
-        step(&mut world, LeaseStep::Withdrawn { why });
-        let lease = world.leases.as_ref().unwrap().current();
+        step(&mut fixture, LeaseStep::Withdrawn { why });
+        let lease = fixture.leases.as_ref().unwrap().current();
         assert_eq!(lease.unwrap().state, LeaseState::Withdrawn);
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]
     fn explains_only_the_leased_node_leaving() {
-        let mut world = World::with_nodes(5);
-        take(&mut world, "pve-02");
-        world.leave(2).leave(4);
-        let found = rule::findings(&world.scene());
+        let mut fixture = ClusterFixture::with_nodes(5);
+        take(&mut fixture, "pve-02");
+        fixture.leave(2).leave(4);
+        let found = rule::findings(&fixture.scene());
         let planned = found.iter().find(|found| found.rule == RULE).unwrap();
         let explained: Vec<&Thing> = found
             .iter()

@@ -176,7 +176,7 @@ mod tests {
     use expect_test::expect;
     use jiff::Timestamp;
 
-    use crate::cluster::testing::{World, known, name};
+    use crate::cluster::testing::{ClusterFixture, known, name};
     use crate::cluster::{Cluster, RememberedValue};
     use crate::fleet::Hearing;
     use crate::incident::{IncidentWatch, Incidents};
@@ -185,8 +185,8 @@ mod tests {
     use crate::rule;
     use facts::power::{AnnouncedShutdown, Power, PowerState, ShutdownKind, ShutdownMode};
 
-    fn power(world: &mut World, state: PowerState) {
-        world.edit("pve-02", |report| {
+    fn power(fixture: &mut ClusterFixture, state: PowerState) {
+        fixture.edit("pve-02", |report| {
             report.power = known(Power {
                 state,
                 ..Power::default()
@@ -194,8 +194,8 @@ mod tests {
         });
     }
 
-    fn announce(world: &mut World, mode: ShutdownMode) {
-        world.edit("pve-02", |report| {
+    fn announce(fixture: &mut ClusterFixture, mode: ShutdownMode) {
+        fixture.edit("pve-02", |report| {
             let mut power = Power::default();
             power.announce(Some(AnnouncedShutdown {
                 at: Timestamp::UNIX_EPOCH,
@@ -207,82 +207,85 @@ mod tests {
 
     #[test]
     fn reports_shutdown_but_not_a_running_node() {
-        let mut world = World::with_nodes(3);
-        power(&mut world, PowerState::Running);
-        assert!(world.found(RULE).is_empty());
-        power(&mut world, PowerState::ShuttingDown);
+        let mut fixture = ClusterFixture::with_nodes(3);
+        power(&mut fixture, PowerState::Running);
+        assert!(fixture.found(RULE).is_empty());
+        power(&mut fixture, PowerState::ShuttingDown);
         expect!["info pve-02: pve-02 is shutting down: its vote still counts"]
-            .assert_eq(&world.sentences(RULE));
-        power(&mut world, PowerState::ShutdownScheduled);
-        expect!["info pve-02: a shutdown of pve-02 is scheduled"].assert_eq(&world.sentences(RULE));
+            .assert_eq(&fixture.sentences(RULE));
+        power(&mut fixture, PowerState::ShutdownScheduled);
+        expect!["info pve-02: a shutdown of pve-02 is scheduled"]
+            .assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn reports_announced_shutdown_without_a_lease() {
-        let mut world = World::with_nodes(3);
-        announce(&mut world, ShutdownMode::Reboot);
-        expect!["info pve-02: pve-02 is going down outside maintenance (reboot, announced at 2027-01-15 08:00 UTC): its vote still counts"].assert_eq(&world.sentences(RULE));
-        world.hearing("pve-02", Hearing::Silent);
-        expect!["info pve-02: pve-02 went down outside maintenance (reboot, announced at 2027-01-15 08:00 UTC): it is not back yet"].assert_eq(&world.sentences(RULE));
+        let mut fixture = ClusterFixture::with_nodes(3);
+        announce(&mut fixture, ShutdownMode::Reboot);
+        expect!["info pve-02: pve-02 is going down outside maintenance (reboot, announced at 2027-01-15 08:00 UTC): its vote still counts"].assert_eq(&fixture.sentences(RULE));
+        fixture.hearing("pve-02", Hearing::Silent);
+        expect!["info pve-02: pve-02 went down outside maintenance (reboot, announced at 2027-01-15 08:00 UTC): it is not back yet"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn shutdown_covered_by_a_lease_is_planned() {
-        let mut world = World::with_nodes(3);
-        take(&mut world, "pve-02");
-        announce(&mut world, ShutdownMode::Reboot);
+        let mut fixture = ClusterFixture::with_nodes(3);
+        take(&mut fixture, "pve-02");
+        announce(&mut fixture, ShutdownMode::Reboot);
         expect!["info pve-02: pve-02 is shutting down: its vote still counts"]
-            .assert_eq(&world.sentences(RULE));
+            .assert_eq(&fixture.sentences(RULE));
         // A lease for a reboot does not cover a power-off.
-        announce(&mut world, ShutdownMode::PowerOff);
-        expect!["info pve-02: pve-02 is going down outside maintenance (shutdown, announced at 2027-01-15 08:00 UTC): its vote still counts"].assert_eq(&world.sentences(RULE));
+        announce(&mut fixture, ShutdownMode::PowerOff);
+        expect!["info pve-02: pve-02 is going down outside maintenance (shutdown, announced at 2027-01-15 08:00 UTC): its vote still counts"].assert_eq(&fixture.sentences(RULE));
     }
 
     /// Records the current findings as incidents, and returns what the maintenance list shows.
     fn unplanned(
-        world: &World,
+        fixture: &ClusterFixture,
         watch: &mut IncidentWatch,
         incidents: &mut Incidents,
     ) -> Vec<UnplannedShutdown> {
-        let found = rule::findings(&world.scene());
-        for step in watch.update(incidents, &found, &world.scene()) {
+        let found = rule::findings(&fixture.scene());
+        for step in watch.update(incidents, &found, &fixture.scene()) {
             incidents.fold(&step);
         }
-        let leases = world.leases.as_ref().unwrap();
-        UnplannedShutdown::all(incidents, leases, &world.cluster, world.now)
+        let leases = fixture.leases.as_ref().unwrap();
+        UnplannedShutdown::all(incidents, leases, &fixture.cluster, fixture.now)
     }
 
     #[test]
     fn stays_listed_across_collector_restart_until_reboot() {
-        let (mut world, mut incidents) = (World::with_nodes(3), Incidents::default());
+        let (mut fixture, mut incidents) = (ClusterFixture::with_nodes(3), Incidents::default());
         let mut watch = IncidentWatch::waiting(0);
-        power(&mut world, PowerState::Running);
-        assert_eq!(unplanned(&world, &mut watch, &mut incidents), []);
-        announce(&mut world, ShutdownMode::PowerOff);
-        let listed = unplanned(&world, &mut watch, &mut incidents);
+        power(&mut fixture, PowerState::Running);
+        assert_eq!(unplanned(&fixture, &mut watch, &mut incidents), []);
+        announce(&mut fixture, ShutdownMode::PowerOff);
+        let listed = unplanned(&fixture, &mut watch, &mut incidents);
         assert_eq!(listed.len(), 1);
         assert_eq!(listed[0].kind, ShutdownKind::Shutdown);
         expect!["pve-02 is down or going down outside maintenance (a shutdown), since 2027-01-15 08:00 UTC"]
             .assert_eq(&listed[0].sentence);
 
-        world.leave(2).hearing("pve-02", Hearing::Silent);
-        world.advance_s(7_200);
-        assert_eq!(unplanned(&world, &mut watch, &mut incidents), listed);
+        fixture.leave(2).hearing("pve-02", Hearing::Silent);
+        fixture.advance_s(7_200);
+        assert_eq!(unplanned(&fixture, &mut watch, &mut incidents), listed);
 
         // Simulate a collector restart: only the ledger's contents remain.
-        world.cluster = Cluster::default();
-        world.hearing("pve-02", Hearing::NeverHeard);
-        world.cluster.nodes.remove(&name("pve-02"));
-        world.cluster.recall(incidents.recalls());
-        world.advance_s(1);
+        fixture.cluster = Cluster::default();
+        fixture.hearing("pve-02", Hearing::NeverHeard);
+        fixture.cluster.nodes.remove(&name("pve-02"));
+        fixture.cluster.recall(incidents.recalls());
+        fixture.advance_s(1);
         let mut watch = IncidentWatch::default();
-        assert_eq!(unplanned(&world, &mut watch, &mut incidents), listed);
+        assert_eq!(unplanned(&fixture, &mut watch, &mut incidents), listed);
 
-        world.hearing("pve-02", Hearing::Connected).reboot("pve-02");
-        power(&mut world, PowerState::Running);
-        world.all_are_members();
-        assert_eq!(unplanned(&world, &mut watch, &mut incidents), []);
-        let going = &world.cluster.nodes[&name("pve-02")].past.going_down;
+        fixture
+            .hearing("pve-02", Hearing::Connected)
+            .reboot("pve-02");
+        power(&mut fixture, PowerState::Running);
+        fixture.all_are_members();
+        assert_eq!(unplanned(&fixture, &mut watch, &mut incidents), []);
+        let going = &fixture.cluster.nodes[&name("pve-02")].past.going_down;
         assert!(going.is_none());
         let mut recalls = incidents.recalls();
         assert!(recalls.any(|(_, recall)| matches!(recall, RememberedValue::GoingDown(_))));

@@ -100,45 +100,45 @@ fn has_reported_since(peer: &FreshNode<'_>, at_ms: u64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::World;
+    use crate::cluster::testing::ClusterFixture;
     use crate::fleet::Hearing;
     use expect_test::expect;
 
     #[test]
     fn reports_silent_agent_once_peers_confirm_the_node() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        world.hearing("pve-04", Hearing::Silent);
-        assert!(world.found(RULE).is_empty());
-        world.advance_s(15);
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        fixture.hearing("pve-04", Hearing::Silent);
+        assert!(fixture.found(RULE).is_empty());
+        fixture.advance_s(15);
         expect!["warning pve-04: the agent on pve-04 stopped reporting: the node itself runs"]
-            .assert_eq(&world.sentences(RULE));
-        world.leave(4);
-        assert!(world.found(RULE).is_empty());
+            .assert_eq(&fixture.sentences(RULE));
+        fixture.leave(4);
+        assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]
     fn finds_nothing_if_all_agents_are_silent() {
-        let mut world = World::healthy();
-        world.hearing("pve-04", Hearing::Silent);
-        world.now.mono_ms += 15_000;
-        assert!(world.found(RULE).is_empty());
+        let mut fixture = ClusterFixture::healthy();
+        fixture.hearing("pve-04", Hearing::Silent);
+        fixture.now.mono_ms += 15_000;
+        assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]
     fn ignores_a_revoked_node() {
-        let mut world = World::healthy();
-        world.hearing("pve-04", Hearing::Revoked);
-        assert!(world.found(RULE).is_empty());
+        let mut fixture = ClusterFixture::healthy();
+        fixture.hearing("pve-04", Hearing::Revoked);
+        assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]
     fn silent_standalone_node_is_critical() {
-        let mut world = World::with_nodes(1);
-        world.hearing("pve-01", Hearing::Silent);
+        let mut fixture = ClusterFixture::with_nodes(1);
+        fixture.hearing("pve-01", Hearing::Silent);
         expect![
             "critical pve-01: pve-01 does not answer: the node, its network or its agent is down"
         ]
-        .assert_eq(&world.sentences(RULE));
+        .assert_eq(&fixture.sentences(RULE));
     }
 }

@@ -59,26 +59,26 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, known};
+    use crate::cluster::testing::{ClusterFixture, known};
     use expect_test::expect;
     use facts::packages::Packages;
 
     #[test]
     fn reports_major_but_not_minor_differences() {
-        let mut world = World::with_nodes(3);
-        let runs = |world: &mut World, node: &str, version: &str| {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        let runs = |fixture: &mut ClusterFixture, node: &str, version: &str| {
             let manager_version = Some(version.to_owned());
-            world.edit(node, |report| {
+            fixture.edit(node, |report| {
                 report.packages = known(Packages {
                     manager_version,
                     ..Packages::default()
                 })
             });
         };
-        runs(&mut world, "pve-01", "9.1.4");
-        runs(&mut world, "pve-02", "9.0.1");
-        assert!(world.found(RULE).is_empty());
-        runs(&mut world, "pve-03", "8.4.1");
-        expect!["info the cluster: major versions of Proxmox VE differ: 8 on pve-03; 9 on pve-01, pve-02"].assert_eq(&world.sentences(RULE));
+        runs(&mut fixture, "pve-01", "9.1.4");
+        runs(&mut fixture, "pve-02", "9.0.1");
+        assert!(fixture.found(RULE).is_empty());
+        runs(&mut fixture, "pve-03", "8.4.1");
+        expect!["info the cluster: major versions of Proxmox VE differ: 8 on pve-03; 9 on pve-01, pve-02"].assert_eq(&fixture.sentences(RULE));
     }
 }

@@ -154,7 +154,7 @@ fn file_systems(node: &FreshNode<'_>) -> Vec<Reason> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, known};
+    use crate::cluster::testing::{ClusterFixture, known};
     use expect_test::expect;
     use facts::boot::{Boot, FileSystem};
     use facts::interfaces::{ConfBridge, Configuration, Interface, Interfaces};
@@ -179,35 +179,35 @@ mod tests {
 
     #[test]
     fn reports_renamed_port_and_full_disk() {
-        let mut world = World::with_nodes(3);
-        world.edit("pve-02", |report| {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.edit("pve-02", |report| {
             report.interfaces = known(bridge_on("bond0"))
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
         let root = FileSystem {
             mount_point: "/".to_owned(),
             used_percent: Some(99),
             ..FileSystem::default()
         };
-        world.edit("pve-02", |report| {
+        fixture.edit("pve-02", |report| {
             report.interfaces = known(bridge_on("enp3s0"));
             report.boot = known(Boot {
                 file_systems: Some(vec![root]),
                 ..Boot::default()
             });
         });
-        expect!["warning pve-02: pve-02 would not come back from a reboot as it is: its configuration names ports that do not exist (enp3s0); / is 99 % full"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-02: pve-02 would not come back from a reboot as it is: its configuration names ports that do not exist (enp3s0); / is 99 % full"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn reports_unreadable_pending_network_change() {
-        let mut world = World::with_nodes(3);
-        world.edit("pve-02", |report| {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.edit("pve-02", |report| {
             report.boot = known(Boot {
                 network_pending: Some(true),
                 ..Boot::default()
             });
         });
-        expect!["warning pve-02: pve-02 would not come back from a reboot as it is: a pending network change cannot be read (interfaces.new)"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-02: pve-02 would not come back from a reboot as it is: a pending network change cannot be read (interfaces.new)"].assert_eq(&fixture.sentences(RULE));
     }
 }

@@ -114,7 +114,7 @@ fn described(name: &NodeName, error: &ReadError, severity: Severity, text: Text)
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, finding_of, known, name};
+    use crate::cluster::testing::{ClusterFixture, finding_of, known, name};
     use crate::finding::{Severity, Thing};
     use crate::rule::ha_testing::with_ha;
     use crate::rule::{findings_of, node_in_maintenance};
@@ -125,8 +125,8 @@ mod tests {
 
     #[test]
     fn maintenance_does_not_cover_the_fencing_of_a_running_node() {
-        let mut world = World::with_nodes(3);
-        world.edit("pve-02", |report| {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.edit("pve-02", |report| {
             report.members = Reading::Failed(ReadError::timeout("no answer"));
         });
         let node = Thing::Node(name("pve-02"));
@@ -137,23 +137,24 @@ mod tests {
             "a plan",
         );
         let plan = plan.is_loss_of([]).takes([node]);
-        let is_planned = |world: &World| plan.explains(&findings_of(RULE, &world.scene())[0]);
-        assert!(!is_planned(&world));
-        world.edit("pve-02", |report| {
+        let is_planned =
+            |fixture: &ClusterFixture| plan.explains(&findings_of(RULE, &fixture.scene())[0]);
+        assert!(!is_planned(&fixture));
+        fixture.edit("pve-02", |report| {
             report.power = known(Power {
                 state: PowerState::ShuttingDown,
                 ..Power::default()
             });
         });
-        assert!(is_planned(&world));
+        assert!(is_planned(&fixture));
     }
 
     #[test]
     fn reports_dead_or_hung_pmxcfs_and_its_effect() {
-        let mut world = World::with_nodes(3);
-        assert!(world.found(RULE).is_empty());
-        let dies = |world: &mut World| {
-            world.edit("pve-02", |report| {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        assert!(fixture.found(RULE).is_empty());
+        let dies = |fixture: &mut ClusterFixture| {
+            fixture.edit("pve-02", |report| {
                 // Only the error kind distinguishes a dead pmxcfs from a hanging one, not the
                 // detail.
                 let error = ReadError::other("it did not answer");
@@ -161,15 +162,15 @@ mod tests {
                 report.ha = Reading::Failed(error);
             });
         };
-        dies(&mut world);
-        expect!["warning pve-02: pmxcfs on pve-02 does not answer: guests keep running, but nothing can be changed there"].assert_eq(&world.sentences(RULE));
-        world.edit("pve-02", |report| {
+        dies(&mut fixture);
+        expect!["warning pve-02: pmxcfs on pve-02 does not answer: guests keep running, but nothing can be changed there"].assert_eq(&fixture.sentences(RULE));
+        fixture.edit("pve-02", |report| {
             let error = ReadError::timeout("any wording");
             report.members = Reading::Failed(error);
         });
-        expect!["critical pve-02: pmxcfs on pve-02 hangs, so do not reboot any node: /etc/pve would block everywhere, and HA would fence every node where it is active"].assert_eq(&world.sentences(RULE));
-        with_ha(&mut world);
-        dies(&mut world);
-        expect!["critical pve-02: pve-02 resets itself at about 08:01:00 UTC: pmxcfs does not answer, and the HA watchdog is armed"].assert_eq(&world.sentences(RULE));
+        expect!["critical pve-02: pmxcfs on pve-02 hangs, so do not reboot any node: /etc/pve would block everywhere, and HA would fence every node where it is active"].assert_eq(&fixture.sentences(RULE));
+        with_ha(&mut fixture);
+        dies(&mut fixture);
+        expect!["critical pve-02: pve-02 resets itself at about 08:01:00 UTC: pmxcfs does not answer, and the HA watchdog is armed"].assert_eq(&fixture.sentences(RULE));
     }
 }

@@ -212,7 +212,7 @@ mod tests {
     use expect_test::expect;
 
     use super::*;
-    use crate::cluster::testing::{World, known, name};
+    use crate::cluster::testing::{ClusterFixture, known, name};
     use facts::interfaces::{ConfBridge, Interfaces, VlanSpan};
     use facts::name::VlanId;
 
@@ -242,14 +242,14 @@ mod tests {
             interfaces: vec![interface],
             ..Configuration::default()
         };
-        let mut world = World::with_nodes(3);
-        world.edit("pve-02", |report| {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.edit("pve-02", |report| {
             report.interfaces = known(Interfaces {
                 current: Some(configuration(old)),
                 pending: Some(configuration(new)),
             });
         });
-        prepared_network(&world.scene().node(&name("pve-02")).unwrap()).unwrap()
+        prepared_network(&fixture.scene().node(&name("pve-02")).unwrap()).unwrap()
     }
 
     #[test]

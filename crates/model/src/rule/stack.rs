@@ -110,10 +110,10 @@ fn peers(node: &FreshNode<'_>) -> impl Iterator<Item = NodeName> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::{World, iface, name, value};
+    use crate::cluster::testing::{ClusterFixture, iface, name, value};
 
-    fn taken(world: &World, port: &str) -> Vec<String> {
-        let scene = world.scene();
+    fn taken(fixture: &ClusterFixture, port: &str) -> Vec<String> {
+        let scene = fixture.scene();
         let node = scene.node(&name("pve-01")).unwrap();
         let things = taken_with(&node, &iface(port));
         things.iter().map(ToString::to_string).collect()
@@ -121,9 +121,9 @@ mod tests {
 
     #[test]
     fn only_the_last_port_takes_the_bond_down() {
-        let mut world = World::with_nodes(2);
-        assert_eq!(taken(&world, "eno1"), ["pve-01/eno1"]);
-        world.edit("pve-01", |report| {
+        let mut fixture = ClusterFixture::with_nodes(2);
+        assert_eq!(taken(&fixture, "eno1"), ["pve-01/eno1"]);
+        fixture.edit("pve-01", |report| {
             value(&mut report.links)[1].carrier = Some(false)
         });
         let all = [
@@ -133,17 +133,17 @@ mod tests {
             "pve-01 to pve-02 over link 0",
             "pve-02 to pve-01 over link 0",
         ];
-        assert_eq!(taken(&world, "eno1"), all);
+        assert_eq!(taken(&fixture, "eno1"), all);
     }
 
     #[test]
     fn port_with_an_address_takes_its_corosync_link() {
-        let world = World::with_nodes(2);
+        let fixture = ClusterFixture::with_nodes(2);
         let all = [
             "pve-01/eno3",
             "pve-01 to pve-02 over link 1",
             "pve-02 to pve-01 over link 1",
         ];
-        assert_eq!(taken(&world, "eno3"), all);
+        assert_eq!(taken(&fixture, "eno3"), all);
     }
 }

@@ -56,12 +56,12 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::World;
+    use crate::cluster::testing::ClusterFixture;
     use crate::topology::{DeclaredSwitch, PortPattern};
     use expect_test::expect;
 
-    fn declare(world: &mut World, rows: &[(&str, &str)]) {
-        world.site.switches = rows
+    fn declare(fixture: &mut ClusterFixture, rows: &[(&str, &str)]) {
+        fixture.site.switches = rows
             .iter()
             .map(|(name, ports)| DeclaredSwitch {
                 name: (*name).to_owned(),
@@ -72,16 +72,16 @@ mod tests {
 
     #[test]
     fn ignores_matching_or_absent_declarations() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        declare(&mut world, &[("left", "*/eno1"), ("right", "*/eno[23]")]);
-        assert!(world.found(RULE).is_empty());
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        declare(&mut fixture, &[("left", "*/eno1"), ("right", "*/eno[23]")]);
+        assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]
     fn contradicted_switch_is_one_finding() {
-        let mut world = World::healthy();
-        declare(&mut world, &[("left", "*/eno[12]"), ("right", "*/eno3")]);
-        expect!["warning switch left: the cabling of switch left contradicts collector.toml: switch left is declared as one, but LLDP shows 2 chassis behind its ports: 00:1c:73:aa:01:10 at pve-01/eno1 and 7 more, 00:1c:73:aa:01:11 at pve-01/eno2 and 7 more"].assert_eq(&world.sentences(RULE));
+        let mut fixture = ClusterFixture::healthy();
+        declare(&mut fixture, &[("left", "*/eno[12]"), ("right", "*/eno3")]);
+        expect!["warning switch left: the cabling of switch left contradicts collector.toml: switch left is declared as one, but LLDP shows 2 chassis behind its ports: 00:1c:73:aa:01:10 at pve-01/eno1 and 7 more, 00:1c:73:aa:01:11 at pve-01/eno2 and 7 more"].assert_eq(&fixture.sentences(RULE));
     }
 }

@@ -433,7 +433,7 @@ fn networks(scene: &Scene<'_>, takes: &BTreeSet<Thing>) -> BTreeSet<facts::name:
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use crate::fleet::Hearing;
     use expect_test::expect;
     use facts::report::NodeReport;
@@ -454,30 +454,30 @@ mod tests {
 
     #[test]
     fn names_dead_switch_from_remembered_lldp() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        world.edit_all(|_, report| dark(report, &[1, 2]));
-        expect!["critical switch sw-b: switch sw-b is down: all 16 ports lost link (eno2, eno3 of pve-01..08); corosync link 1 is down"].assert_eq(&world.sentences(RULE));
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit_all(|_, report| dark(report, &[1, 2]));
+        expect!["critical switch sw-b: switch sw-b is down: all 16 ports lost link (eno2, eno3 of pve-01..08); corosync link 1 is down"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn ignores_single_cables_and_dead_nodes() {
-        let mut world = World::healthy();
-        world.edit("pve-03", |report| dark(report, &[1, 2]));
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-04", |report| dark(report, &[1]));
-        assert!(world.found(RULE).is_empty());
-        world
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| dark(report, &[1, 2]));
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-04", |report| dark(report, &[1]));
+        assert!(fixture.found(RULE).is_empty());
+        fixture
             .hearing("pve-05", Hearing::Silent)
             .hearing("pve-06", Hearing::Silent);
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]
     fn simultaneous_carrier_losses_imply_an_unknown_switch() {
-        let mut world = World::healthy();
-        let forget = |world: &mut World| {
-            for node in world.cluster.nodes.values_mut() {
+        let mut fixture = ClusterFixture::healthy();
+        let forget = |fixture: &mut ClusterFixture| {
+            for node in fixture.cluster.nodes.values_mut() {
                 for port in std::sync::Arc::make_mut(&mut std::sync::Arc::make_mut(node).past)
                     .ports
                     .values_mut()
@@ -486,21 +486,21 @@ mod tests {
                 }
             }
         };
-        forget(&mut world);
+        forget(&mut fixture);
         for node in ["pve-01", "pve-02", "pve-03"] {
-            world.edit(node, |report| dark(report, &[2]));
+            fixture.edit(node, |report| dark(report, &[2]));
         }
-        forget(&mut world);
-        expect!["critical switch not known: 3 ports lost link together: eno3 of pve-01..03; their switch is unknown"].assert_eq(&world.sentences(RULE));
+        forget(&mut fixture);
+        expect!["critical switch not known: 3 ports lost link together: eno3 of pve-01..03; their switch is unknown"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn reports_switch_that_stopped_answering_lacp() {
-        let mut world = World::healthy();
-        world.edit_all(|_, report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit_all(|_, report| {
             let port = &mut value(&mut report.bonds)[0].slaves[0];
             port.partner_mac = Some("00:00:00:00:00:00".parse().unwrap());
         });
-        expect!["critical switch sw-a: switch sw-a passes no traffic, though its links are up: it stopped answering LACP (eno1 of pve-01..08)"].assert_eq(&world.sentences(RULE));
+        expect!["critical switch sw-a: switch sw-a passes no traffic, though its links are up: it stopped answering LACP (eno1 of pve-01..08)"].assert_eq(&fixture.sentences(RULE));
     }
 }

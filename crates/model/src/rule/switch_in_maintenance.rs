@@ -56,15 +56,15 @@ pub(super) fn losses(scene: &Scene<'_>, switch: &LeasedSwitch) -> BTreeSet<Thing
 #[cfg(test)]
 mod tests {
     use super::{RULE, RuleId};
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use crate::finding::Finding;
     use crate::fleet::Hearing;
     use crate::lease::testing::take_switch;
     use crate::rule;
     use expect_test::expect;
 
-    fn is_planned(world: &World, rule: RuleId) -> bool {
-        let found = rule::findings(&world.scene());
+    fn is_planned(fixture: &ClusterFixture, rule: RuleId) -> bool {
+        let found = rule::findings(&fixture.scene());
         let named = |name: RuleId| -> Vec<Finding> {
             let found = found.iter().filter(|found| found.rule == name);
             found.cloned().collect()
@@ -74,8 +74,8 @@ mod tests {
         others.iter().all(|other| plan[0].explains(other))
     }
 
-    fn goes_dark(world: &mut World) {
-        world.edit_all(|_, report| {
+    fn goes_dark(fixture: &mut ClusterFixture) {
+        fixture.edit_all(|_, report| {
             for place in [1, 2] {
                 value(&mut report.links)[place].carrier = Some(false);
             }
@@ -84,20 +84,20 @@ mod tests {
 
     #[test]
     fn lease_explains_the_switch_outage() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        take_switch(&mut world, "sw-b");
-        expect!["info switch sw-b: switch sw-b is in maintenance: reserved, planned 2027-01-15 08:00 to 08:10 UTC; begun by operator anna (new firmware)"].assert_eq(&world.sentences(RULE));
-        goes_dark(&mut world);
-        assert!(is_planned(&world, crate::rule::switch_down::RULE));
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        take_switch(&mut fixture, "sw-b");
+        expect!["info switch sw-b: switch sw-b is in maintenance: reserved, planned 2027-01-15 08:00 to 08:10 UTC; begun by operator anna (new firmware)"].assert_eq(&fixture.sentences(RULE));
+        goes_dark(&mut fixture);
+        assert!(is_planned(&fixture, crate::rule::switch_down::RULE));
     }
 
     #[test]
     fn lease_does_not_explain_a_silent_node() {
-        let mut world = World::healthy();
-        take_switch(&mut world, "sw-b");
-        goes_dark(&mut world);
-        world.hearing("pve-04", Hearing::Silent);
-        assert!(!is_planned(&world, crate::rule::switch_down::RULE));
+        let mut fixture = ClusterFixture::healthy();
+        take_switch(&mut fixture, "sw-b");
+        goes_dark(&mut fixture);
+        fixture.hearing("pve-04", Hearing::Silent);
+        assert!(!is_planned(&fixture, crate::rule::switch_down::RULE));
     }
 }

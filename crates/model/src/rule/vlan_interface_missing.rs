@@ -133,7 +133,7 @@ fn elsewhere(
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, iface, known, value};
+    use crate::cluster::testing::{ClusterFixture, iface, known, value};
     use expect_test::expect;
     use facts::interfaces::{ConfVlan, Configuration, Interface, Interfaces};
     use facts::link::Link;
@@ -169,9 +169,9 @@ mod tests {
         });
     }
 
-    fn all_but_the_third() -> World {
-        let mut world = World::healthy();
-        world.edit_all(|name, report| {
+    fn all_but_the_third() -> ClusterFixture {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit_all(|name, report| {
             if name.as_str() == "pve-03" {
                 configure(report, &[]);
             } else {
@@ -179,26 +179,26 @@ mod tests {
                 make(report, "bond0.30", 30);
             }
         });
-        world
+        fixture
     }
 
     #[test]
     fn a_vlan_in_which_one_node_takes_no_part_is_told() {
-        let mut world = all_but_the_third();
-        expect!["warning pve-03/bond0.30 VLAN 30: pve-03 has no interface in VLAN 30: 7 of 8 nodes have one (such as bond0.30)"].assert_eq(&world.sentences(RULE));
-        world.edit("pve-03", |report| configure(report, &[30]));
-        expect!["warning pve-03/bond0.30: bond0.30 is configured on pve-03 but missing: whatever uses it has no network"].assert_eq(&world.sentences(RULE));
+        let mut fixture = all_but_the_third();
+        expect!["warning pve-03/bond0.30 VLAN 30: pve-03 has no interface in VLAN 30: 7 of 8 nodes have one (such as bond0.30)"].assert_eq(&fixture.sentences(RULE));
+        fixture.edit("pve-03", |report| configure(report, &[30]));
+        expect!["warning pve-03/bond0.30: bond0.30 is configured on pve-03 but missing: whatever uses it has no network"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn another_name_and_a_bridge_that_carries_it_are_taking_part() {
-        let mut world = all_but_the_third();
-        world.edit("pve-03", |report| make(report, "storage", 30));
-        assert!(world.found(RULE).is_empty());
-        let mut world = all_but_the_third();
-        world.edit("pve-03", |report| {
+        let mut fixture = all_but_the_third();
+        fixture.edit("pve-03", |report| make(report, "storage", 30));
+        assert!(fixture.found(RULE).is_empty());
+        let mut fixture = all_but_the_third();
+        fixture.edit("pve-03", |report| {
             value(&mut report.bridges)[0].vlan_filtering = Some(true)
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

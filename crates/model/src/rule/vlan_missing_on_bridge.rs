@@ -110,12 +110,12 @@ fn finding(
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
     use facts::name::VlanId;
 
-    fn carry_up_to(world: &mut World, node: &str, last: u64) {
-        world.edit(node, |report| {
+    fn carry_up_to(fixture: &mut ClusterFixture, node: &str, last: u64) {
+        fixture.edit(node, |report| {
             let port = &mut value(&mut report.bridges)[0].ports[0];
             port.vlans.as_mut().unwrap()[1].last = VlanId::new(last).unwrap();
         });
@@ -123,28 +123,28 @@ mod tests {
 
     #[test]
     fn vlans_that_only_one_node_does_not_carry_are_told() {
-        let mut world = World::healthy();
-        assert!(world.found(RULE).is_empty());
-        carry_up_to(&mut world, "pve-03", 100);
-        expect!["warning pve-03/vmbr0: vmbr0 of pve-03 does not carry VLANs 101-4094 on bond0: 7 of 8 nodes do; a guest that needs it has no network there"].assert_eq(&world.sentences(RULE));
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        carry_up_to(&mut fixture, "pve-03", 100);
+        expect!["warning pve-03/vmbr0: vmbr0 of pve-03 does not carry VLANs 101-4094 on bond0: 7 of 8 nodes do; a guest that needs it has no network there"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn what_half_of_the_nodes_do_not_carry_and_what_is_not_known_is_nothing() {
-        let mut world = World::healthy();
+        let mut fixture = ClusterFixture::healthy();
         for node in ["pve-01", "pve-02", "pve-03", "pve-04"] {
-            carry_up_to(&mut world, node, 100);
+            carry_up_to(&mut fixture, node, 100);
         }
-        assert!(world.found(RULE).is_empty());
-        let mut world = World::healthy();
-        world.edit("pve-03", |report| {
+        assert!(fixture.found(RULE).is_empty());
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| {
             value(&mut report.bridges)[0].ports[0].vlans = None
         });
-        world.edit("pve-04", |report| {
+        fixture.edit("pve-04", |report| {
             let bridge = &mut value(&mut report.bridges)[0];
             bridge.vlan_filtering = Some(false);
             bridge.ports[0].vlans = Some(Vec::new());
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

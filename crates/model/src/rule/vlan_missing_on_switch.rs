@@ -105,7 +105,7 @@ fn finding(
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, value};
+    use crate::cluster::testing::{ClusterFixture, value};
     use expect_test::expect;
     use facts::name::VlanId;
     use facts::report::NodeReport;
@@ -117,18 +117,18 @@ mod tests {
 
     #[test]
     fn a_vlan_that_one_switch_port_does_not_announce_is_told() {
-        let mut world = World::healthy();
-        world.edit_all(|_, report| announce(report, &[1, 30, 40]));
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-03", |report| announce(report, &[1, 40]));
-        expect!["warning pve-03/eno1: sw-a does not announce VLAN 30 to eno1 of pve-03: 7 of 8 nodes hear it on eno1, so the switch port might not carry it"].assert_eq(&world.sentences(RULE));
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit_all(|_, report| announce(report, &[1, 30, 40]));
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| announce(report, &[1, 40]));
+        expect!["warning pve-03/eno1: sw-a does not announce VLAN 30 to eno1 of pve-03: 7 of 8 nodes hear it on eno1, so the switch port might not carry it"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
     fn a_switch_that_announces_no_vlans_says_nothing_of_them() {
-        let mut world = World::healthy();
-        world.edit_all(|_, report| announce(report, &[1, 30]));
-        world.edit("pve-03", |report| announce(report, &[]));
-        assert!(world.found(RULE).is_empty());
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit_all(|_, report| announce(report, &[1, 30]));
+        fixture.edit("pve-03", |report| announce(report, &[]));
+        assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -156,7 +156,7 @@ fn finding(
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{World, iface, value};
+    use crate::cluster::testing::{ClusterFixture, iface, value};
     use expect_test::expect;
     use facts::bridge::LearntAddresses;
     use facts::name::VlanId;
@@ -173,28 +173,28 @@ mod tests {
 
     #[test]
     fn a_vlan_that_all_hear_and_one_does_not_is_told() {
-        let mut world = World::healthy();
-        world.edit_all(|_, report| hear(report, &[(1, 20), (30, 12)]));
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-03", |report| hear(report, &[(1, 20)]));
-        expect!["warning pve-03/bond0: vmbr0 of pve-03 hears nothing in VLAN 30 by bond0: all 7 other nodes hear 3 systems or more, so the switch port might not carry it"].assert_eq(&world.sentences(RULE));
-        world.reboot("pve-03");
-        assert!(world.found(RULE).is_empty(), "it is still learning");
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit_all(|_, report| hear(report, &[(1, 20), (30, 12)]));
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| hear(report, &[(1, 20)]));
+        expect!["warning pve-03/bond0: vmbr0 of pve-03 hears nothing in VLAN 30 by bond0: all 7 other nodes hear 3 systems or more, so the switch port might not carry it"].assert_eq(&fixture.sentences(RULE));
+        fixture.reboot("pve-03");
+        assert!(fixture.found(RULE).is_empty(), "it is still learning");
     }
 
     #[test]
     fn a_quiet_vlan_one_that_is_not_carried_and_what_was_not_asked_are_nothing() {
         let quiet = |report: &mut NodeReport| hear(report, &[(1, 20), (30, 2)]);
-        let mut world = World::healthy();
-        world.edit_all(|_, report| quiet(report));
-        world.edit("pve-03", |report| hear(report, &[(1, 20)]));
-        assert!(world.found(RULE).is_empty());
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit_all(|_, report| quiet(report));
+        fixture.edit("pve-03", |report| hear(report, &[(1, 20)]));
+        assert!(fixture.found(RULE).is_empty());
 
-        let mut world = World::healthy();
-        world.edit_all(|_, report| hear(report, &[(1, 20), (30, 12)]));
-        world.edit("pve-03", |report| value(&mut report.bridges)[0].seen = None);
-        assert!(world.found(RULE).is_empty());
-        world.edit("pve-03", |report| {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit_all(|_, report| hear(report, &[(1, 20), (30, 12)]));
+        fixture.edit("pve-03", |report| value(&mut report.bridges)[0].seen = None);
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
             hear(report, &[(1, 20)]);
             let ranges = value(&mut report.bridges)[0].ports[0]
                 .vlans
@@ -202,6 +202,6 @@ mod tests {
                 .unwrap();
             ranges.pop();
         });
-        assert!(world.found(RULE).is_empty());
+        assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -88,7 +88,7 @@ fn hosts_of_qnetd(cluster: &Cluster, now: Now) -> Vec<NodeName> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::{World, known, name, value};
+    use crate::cluster::testing::{ClusterFixture, known, name, value};
     use crate::topology::Dependency;
     use facts::corosync_conf::DeviceSection;
     use facts::guests::{Guest, GuestKind, Guests};
@@ -96,8 +96,8 @@ mod tests {
     use facts::power::Power;
     use std::collections::BTreeSet;
 
-    fn qnetd_at(world: &mut World, host: &str) {
-        world.edit_all(|_, report| {
+    fn qnetd_at(fixture: &mut ClusterFixture, host: &str) {
+        fixture.edit_all(|_, report| {
             let conf = value(&mut report.corosync_conf).local.as_mut().unwrap();
             conf.quorum.device = Some(DeviceSection {
                 host: Some(host.to_owned()),
@@ -106,21 +106,21 @@ mod tests {
         });
     }
 
-    fn found(world: &World, site: &Site) -> Option<ServicePlace> {
-        place(&world.cluster, world.now, site, SharedService::Qdevice)
+    fn found(fixture: &ClusterFixture, site: &Site) -> Option<ServicePlace> {
+        place(&fixture.cluster, fixture.now, site, SharedService::Qdevice)
     }
 
     #[test]
     fn finds_qnetd_by_node_address_or_name() {
-        let mut world = World::healthy();
+        let mut fixture = ClusterFixture::healthy();
         let nothing = Site::default();
-        assert_eq!(found(&world, &nothing), None);
-        qnetd_at(&mut world, "192.0.2.7");
-        assert_eq!(found(&world, &nothing), None);
+        assert_eq!(found(&fixture, &nothing), None);
+        qnetd_at(&mut fixture, "192.0.2.7");
+        assert_eq!(found(&fixture, &nothing), None);
         for host in ["10.0.0.3", "pve-03"] {
-            qnetd_at(&mut world, host);
+            qnetd_at(&mut fixture, host);
             assert_eq!(
-                found(&world, &nothing),
+                found(&fixture, &nothing),
                 Some(ServicePlace::Node(name("pve-03"))),
                 "{host}"
             );
@@ -138,8 +138,8 @@ mod tests {
         }
     }
 
-    fn has(world: &mut World, node: &str, guest: Guest, with_qnetd: Option<u32>) {
-        world.edit(node, |report| {
+    fn has(fixture: &mut ClusterFixture, node: &str, guest: Guest, with_qnetd: Option<u32>) {
+        fixture.edit(node, |report| {
             report.guests = known(Guests {
                 here: vec![guest],
                 with_qnetd,
@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn locates_declared_guest_unless_on_two_nodes() {
-        let mut world = World::healthy();
+        let mut fixture = ClusterFixture::healthy();
         let site = Site {
             dependencies: vec![Dependency {
                 service: SharedService::Qdevice,
@@ -160,33 +160,33 @@ mod tests {
             }],
             ..Site::default()
         };
-        assert_eq!(found(&world, &site), None);
-        has(&mut world, "pve-02", guest(105, CARD), None);
+        assert_eq!(found(&fixture, &site), None);
+        has(&mut fixture, "pve-02", guest(105, CARD), None);
         assert_eq!(
-            found(&world, &site),
+            found(&fixture, &site),
             Some(ServicePlace::Node(name("pve-02")))
         );
-        has(&mut world, "pve-05", guest(105, CARD), None);
-        assert_eq!(found(&world, &site), None);
+        has(&mut fixture, "pve-05", guest(105, CARD), None);
+        assert_eq!(found(&fixture, &site), None);
     }
 
     #[test]
     fn locates_qnetd_guest_unless_on_two_nodes() {
-        let mut world = World::healthy();
-        qnetd_at(&mut world, "192.0.2.7");
-        has(&mut world, "pve-02", guest(105, CARD), Some(105));
+        let mut fixture = ClusterFixture::healthy();
+        qnetd_at(&mut fixture, "192.0.2.7");
+        has(&mut fixture, "pve-02", guest(105, CARD), Some(105));
         let nothing = Site::default();
         assert_eq!(
-            found(&world, &nothing),
+            found(&fixture, &nothing),
             Some(ServicePlace::Node(name("pve-02")))
         );
-        has(&mut world, "pve-05", guest(105, CARD), Some(105));
-        assert_eq!(found(&world, &nothing), None);
+        has(&mut fixture, "pve-05", guest(105, CARD), Some(105));
+        assert_eq!(found(&fixture, &nothing), None);
     }
 
     #[test]
     fn finds_collector_by_boot_id_or_mac() {
-        let mut world = World::healthy();
+        let mut fixture = ClusterFixture::healthy();
         let machine = |boot_id: &str, card: &str| Site {
             machine: CollectorMachine {
                 boot_id: Some(boot_id.to_owned()),
@@ -194,28 +194,33 @@ mod tests {
             },
             ..Site::default()
         };
-        let found = |world: &World, site: &Site| {
-            place(&world.cluster, world.now, site, SharedService::Collector)
+        let found = |fixture: &ClusterFixture, site: &Site| {
+            place(
+                &fixture.cluster,
+                fixture.now,
+                site,
+                SharedService::Collector,
+            )
         };
-        has(&mut world, "pve-04", guest(105, CARD), None);
+        has(&mut fixture, "pve-04", guest(105, CARD), None);
         let in_guest = machine("its own", CARD);
         assert_eq!(
-            found(&world, &in_guest),
+            found(&fixture, &in_guest),
             Some(ServicePlace::Node(name("pve-04")))
         );
         let elsewhere = machine("its own", "02:00:00:00:00:08");
-        assert_eq!(found(&world, &elsewhere), None);
-        world.edit("pve-03", |report| {
+        assert_eq!(found(&fixture, &elsewhere), None);
+        fixture.edit("pve-03", |report| {
             report.power = known(Power {
                 boot_id: Some("its own".to_owned()),
                 ..Power::default()
             });
         });
         assert_eq!(
-            found(&world, &elsewhere),
+            found(&fixture, &elsewhere),
             Some(ServicePlace::Node(name("pve-03")))
         );
         // Cloned guests share a hardware address.
-        assert_eq!(found(&world, &in_guest), None);
+        assert_eq!(found(&fixture, &in_guest), None);
     }
 }

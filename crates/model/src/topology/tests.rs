@@ -1,15 +1,15 @@
 //! Tests of stacks and switches, on ordinary and unusual nodes.
 
 use super::*;
-use crate::cluster::testing::{World, iface, name, value};
+use crate::cluster::testing::{ClusterFixture, iface, name, value};
 use expect_test::expect;
 use facts::bond::MiiStatus;
 
 const SW_A: &str = "00:1c:73:aa:01:10";
 const SW_B: &str = "00:1c:73:aa:01:11";
 
-fn topology(world: &World) -> Topology {
-    Topology::from_cluster(&world.cluster, world.now, &Site::default())
+fn topology(fixture: &ClusterFixture) -> Topology {
+    Topology::from_cluster(&fixture.cluster, fixture.now, &Site::default())
 }
 
 fn declared(rows: &[(&str, &str)]) -> Site {
@@ -29,7 +29,7 @@ fn known(id: &str) -> SwitchOf {
 
 #[test]
 fn stack_has_bridge_bond_and_ports() {
-    let topology = topology(&World::healthy());
+    let topology = topology(&ClusterFixture::healthy());
     let stack = topology.stacks[&(name("pve-03"), 0)].as_ref().unwrap();
     assert_eq!(stack.through, [iface("vmbr0"), iface("bond0")]);
     assert_eq!(stack.ports, [iface("eno1"), iface("eno2")]);
@@ -41,8 +41,8 @@ fn stack_has_bridge_bond_and_ports() {
 
 #[test]
 fn container_veth_is_not_an_uplink() {
-    let mut world = World::healthy();
-    world.edit("pve-03", |report| {
+    let mut fixture = ClusterFixture::healthy();
+    fixture.edit("pve-03", |report| {
         value(&mut report.links).push(Link {
             kind: Some("veth".to_owned()),
             link_type: Some("ether".to_owned()),
@@ -50,7 +50,7 @@ fn container_veth_is_not_an_uplink() {
             ..Link::named(iface("veth100i0"))
         });
     });
-    let topology = topology(&world);
+    let topology = topology(&fixture);
     let stack = topology.stacks[&(name("pve-03"), 0)].as_ref().unwrap();
     assert_eq!(stack.ports, [iface("eno1"), iface("eno2")]);
     assert!(matches!(stack.gathered, PortGrouping::Bond(_)));
@@ -63,7 +63,7 @@ fn container_veth_is_not_an_uplink() {
 
 #[test]
 fn lldp_distinguishes_mlag_switches() {
-    let topology = topology(&World::healthy());
+    let topology = topology(&ClusterFixture::healthy());
     assert_eq!(
         *topology.switch_of(&name("pve-03"), &iface("eno1")),
         known(SW_A)
@@ -78,9 +78,9 @@ fn lldp_distinguishes_mlag_switches() {
 
 #[test]
 fn port_without_lldp_falls_back_to_lacp_system() {
-    let mut world = World::healthy();
-    world.edit("pve-08", |report| value(&mut report.lldp).clear());
-    let topology = topology(&world);
+    let mut fixture = ClusterFixture::healthy();
+    fixture.edit("pve-08", |report| value(&mut report.lldp).clear());
+    let topology = topology(&fixture);
     let either = SwitchOf::OneOf(vec![SwitchId(SW_A.to_owned()), SwitchId(SW_B.to_owned())]);
     assert_eq!(*topology.switch_of(&name("pve-08"), &iface("eno1")), either);
     assert_eq!(
@@ -91,14 +91,14 @@ fn port_without_lldp_falls_back_to_lacp_system() {
 
 #[test]
 fn down_port_keeps_its_lacp_system() {
-    let mut world = World::healthy();
-    world.edit_all(|_, report| value(&mut report.lldp).clear());
-    world.edit("pve-01", |report| {
+    let mut fixture = ClusterFixture::healthy();
+    fixture.edit_all(|_, report| value(&mut report.lldp).clear());
+    fixture.edit("pve-01", |report| {
         let port = &mut value(&mut report.bonds)[0].slaves[0];
         port.mii_status = Some(MiiStatus::Down);
         port.partner_mac = Some(crate::cluster::testing::mac("00:00:00:00:00:00"));
     });
-    let topology = topology(&world);
+    let topology = topology(&fixture);
     let system = SwitchOf::System(SwitchId(crate::cluster::testing::MLAG.to_owned()));
     let port = &topology.ports[&(name("pve-01"), iface("eno1"))];
     assert_eq!((port.standing, &port.switch), (PathState::Down, &system));
@@ -106,37 +106,37 @@ fn down_port_keeps_its_lacp_system() {
 
 #[test]
 fn declaration_takes_precedence_over_lldp() {
-    let world = World::healthy();
+    let fixture = ClusterFixture::healthy();
     let site = declared(&[("left", "*/eno1"), ("right", "*/eno[23]")]);
-    let topology = Topology::from_cluster(&world.cluster, world.now, &site);
+    let topology = Topology::from_cluster(&fixture.cluster, fixture.now, &site);
     assert_eq!(
         *topology.switch_of(&name("pve-03"), &iface("eno1")),
         known("left")
     );
-    assert_eq!(contradicted(&world, &site), Vec::<String>::new());
+    assert_eq!(contradicted(&fixture, &site), Vec::<String>::new());
 }
 
-fn contradicted(world: &World, site: &Site) -> Vec<String> {
-    let found = contradictions(&world.cluster, world.now, site).into_iter();
+fn contradicted(fixture: &ClusterFixture, site: &Site) -> Vec<String> {
+    let found = contradictions(&fixture.cluster, fixture.now, site).into_iter();
     found.map(|found| found.sentence).collect()
 }
 
 #[test]
 fn reports_each_contradiction_once() {
-    let world = World::healthy();
+    let fixture = ClusterFixture::healthy();
     let site = declared(&[("left", "*/eno[12]"), ("right", "*/eno3")]);
-    expect!["switch left is declared as one, but LLDP shows 2 chassis behind its ports: 00:1c:73:aa:01:10 at pve-01/eno1 and 7 more, 00:1c:73:aa:01:11 at pve-01/eno2 and 7 more"].assert_eq(&contradicted(&world, &site).join("\n"));
+    expect!["switch left is declared as one, but LLDP shows 2 chassis behind its ports: 00:1c:73:aa:01:10 at pve-01/eno1 and 7 more, 00:1c:73:aa:01:11 at pve-01/eno2 and 7 more"].assert_eq(&contradicted(&fixture, &site).join("\n"));
     let site = declared(&[("left", "*/eno1"), ("up", "*/eno2"), ("right", "*/eno3")]);
-    expect!["the switches right, up are declared as different ones, but LLDP shows the same chassis 00:1c:73:aa:01:11 behind them"].assert_eq(&contradicted(&world, &site).join("\n"));
+    expect!["the switches right, up are declared as different ones, but LLDP shows the same chassis 00:1c:73:aa:01:11 behind them"].assert_eq(&contradicted(&fixture, &site).join("\n"));
     let site = declared(&[("left", "*/eno1"), ("all", "pve-03/*")]);
     expect!["pve-03/eno1 is declared for switch left and for switch all; the first one is used"]
-        .assert_eq(&contradicted(&world, &site).join("\n"));
+        .assert_eq(&contradicted(&fixture, &site).join("\n"));
 }
 
 #[test]
 fn miscabled_port_is_reported_under_its_declared_switch() {
-    let mut world = World::healthy();
-    world.edit("pve-03", |report| {
+    let mut fixture = ClusterFixture::healthy();
+    fixture.edit("pve-03", |report| {
         let neighbours = value(&mut report.lldp);
         for neighbour in neighbours {
             let other = match neighbour.interface.as_ref().map(IfaceName::as_str) {
@@ -150,17 +150,17 @@ fn miscabled_port_is_reported_under_its_declared_switch() {
     let site = declared(&[("left", "*/eno1"), ("right", "*/eno[23]")]);
     expect![[r#"
         switch left is declared as one, but LLDP shows 2 chassis behind its ports: 00:1c:73:aa:01:10 at pve-01/eno1 and 6 more, 00:1c:73:aa:01:11 at pve-03/eno1
-        switch right is declared as one, but LLDP shows 2 chassis behind its ports: 00:1c:73:aa:01:11 at pve-01/eno2 and 14 more, 00:1c:73:aa:01:10 at pve-03/eno2"#]].assert_eq(&contradicted(&world, &site).join("\n"));
+        switch right is declared as one, but LLDP shows 2 chassis behind its ports: 00:1c:73:aa:01:11 at pve-01/eno2 and 14 more, 00:1c:73:aa:01:10 at pve-03/eno2"#]].assert_eq(&contradicted(&fixture, &site).join("\n"));
 }
 
 #[test]
 fn unassigned_address_and_silent_node_have_no_stack() {
-    let mut world = World::healthy();
-    world.edit("pve-01", |report| {
+    let mut fixture = ClusterFixture::healthy();
+    fixture.edit("pve-01", |report| {
         value(&mut report.links).retain(|link| link.name != iface("eno3"));
     });
-    world.hearing("pve-02", crate::fleet::Hearing::Silent);
-    let topology = topology(&world);
+    fixture.hearing("pve-02", crate::fleet::Hearing::Silent);
+    let topology = topology(&fixture);
     let why = |node: &str| {
         topology.stacks[&(name(node), 1)]
             .clone()

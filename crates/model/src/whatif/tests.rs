@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use expect_test::expect;
 
 use super::*;
-use crate::cluster::testing::{World, iface, known, name, node_name, value};
+use crate::cluster::testing::{ClusterFixture, iface, known, name, node_name, value};
 use crate::fleet::Hearing;
 use crate::scene::Thresholds;
 use crate::topology::{DeclaredSwitch, Dependency, PortPattern};
@@ -18,18 +18,24 @@ use facts::reading::Reading;
 
 mod properties;
 
-pub(crate) fn what_if(world: &World, site: &Site) -> WhatIf {
+pub(crate) fn what_if(fixture: &ClusterFixture, site: &Site) -> WhatIf {
     let warning = Thresholds::default().reforming_warning_ms;
-    WhatIf::new(&world.cluster, world.now, site, warning).unwrap()
+    WhatIf::new(&fixture.cluster, fixture.now, site, warning).unwrap()
 }
 
-fn play(world: &World, failures: impl IntoIterator<Item = Failure>) -> Outcome {
-    play_at(world, &Site::default(), failures)
+fn play(fixture: &ClusterFixture, failures: impl IntoIterator<Item = Failure>) -> Outcome {
+    play_at(fixture, &Site::default(), failures)
 }
 
-fn play_at(world: &World, site: &Site, failures: impl IntoIterator<Item = Failure>) -> Outcome {
+fn play_at(
+    fixture: &ClusterFixture,
+    site: &Site,
+    failures: impl IntoIterator<Item = Failure>,
+) -> Outcome {
     let failures = failures.into_iter().collect();
-    what_if(world, site).play(&Hypothesis { failures }).unwrap()
+    what_if(fixture, site)
+        .play(&Hypothesis { failures })
+        .unwrap()
 }
 
 pub(crate) fn node(name: &str) -> Part {
@@ -67,11 +73,11 @@ fn qdevice_on(place: ServicePlace) -> Site {
 }
 
 /// Removes the HA manager from all nodes.
-pub(crate) fn without_ha(world: &mut World) {
-    world.edit_all(|_, report| report.ha = Reading::Absent);
+pub(crate) fn without_ha(fixture: &mut ClusterFixture) {
+    fixture.edit_all(|_, report| report.ha = Reading::Absent);
 }
 
-fn armed(world: &mut World, nodes: u32) {
+fn armed(fixture: &mut ClusterFixture, nodes: u32) {
     let lrm = |id: u32| {
         let status = LrmStatus {
             mode: Some(LrmMode::Active),
@@ -89,11 +95,11 @@ fn armed(world: &mut World, nodes: u32) {
         lrm: (1..=8).map(lrm).collect(),
         ..Ha::default()
     };
-    world.edit_all(|_, report| report.ha = known(ha.clone()));
+    fixture.edit_all(|_, report| report.ha = known(ha.clone()));
 }
 
-pub(crate) fn corosync_only_over_link_0(world: &mut World) {
-    world.edit_all(|_, report| {
+pub(crate) fn corosync_only_over_link_0(fixture: &mut ClusterFixture) {
+    fixture.edit_all(|_, report| {
         let links = &mut value(&mut report.corosync).links;
         links.as_mut().unwrap().truncate(1);
         let conf = value(&mut report.corosync_conf).local.as_mut().unwrap();
@@ -103,8 +109,8 @@ pub(crate) fn corosync_only_over_link_0(world: &mut World) {
     });
 }
 
-pub(crate) fn with_qdevice(world: &mut World) {
-    world.edit_all(|_, report| {
+pub(crate) fn with_qdevice(fixture: &mut ClusterFixture) {
+    fixture.edit_all(|_, report| {
         let corosync: &mut Corosync = value(&mut report.corosync);
         let all = corosync.total_votes.unwrap() + 1;
         corosync.total_votes = Some(all);
@@ -124,16 +130,16 @@ pub(crate) fn with_qdevice(world: &mut World) {
     });
 }
 
-pub(crate) fn token(world: &mut World, token_ms: u64, consensus_ms: u64) {
+pub(crate) fn token(fixture: &mut ClusterFixture, token_ms: u64, consensus_ms: u64) {
     let key = |name: &str, ms| (format!("runtime.config.totem.{name}"), CmapValue::U64(ms));
     let keys = [key("token", token_ms), key("consensus", consensus_ms)].into();
-    world.edit_all(|_, report| report.cmap = known(Cmap::from_iter(BTreeMap::clone(&keys))));
+    fixture.edit_all(|_, report| report.cmap = known(Cmap::from_iter(BTreeMap::clone(&keys))));
 }
 
 /// Disconnects two nodes from each other on one link.
-fn cut(world: &mut World, one: u32, other: u32, link: usize) {
+fn cut(fixture: &mut ClusterFixture, one: u32, other: u32, link: usize) {
     for (from, to) in [(one, other), (other, one)] {
-        world.edit(&format!("pve-{from:02}"), |report| {
+        fixture.edit(&format!("pve-{from:02}"), |report| {
             let Reading::Known { value, .. } = &mut report.corosync else {
                 return;
             };
@@ -151,9 +157,9 @@ fn cut(world: &mut World, one: u32, other: u32, link: usize) {
 
 #[test]
 fn empty_hypothesis_gives_the_current_state() {
-    let mut world = World::healthy();
-    without_ha(&mut world);
-    let outcome = play(&world, []);
+    let mut fixture = ClusterFixture::healthy();
+    without_ha(&mut fixture);
+    let outcome = play(&fixture, []);
     expect!["Now quorum is OK: 8 of 8 votes, 5 needed."].assert_eq(&outcome.sentence);
     assert_eq!(
         (outcome.rank, outcome.worst),
@@ -164,23 +170,23 @@ fn empty_hypothesis_gives_the_current_state() {
 
 #[test]
 fn one_mlag_switch_takes_only_unbonded_links() {
-    let mut world = World::healthy();
-    without_ha(&mut world);
-    let outcome = play(&world, [Failure::dark(switch("sw-a"))]);
+    let mut fixture = ClusterFixture::healthy();
+    without_ha(&mut fixture);
+    let outcome = play(&fixture, [Failure::dark(switch("sw-a"))]);
     expect!["If switch sw-a dies, quorum is kept: 8 of 8 votes, 5 needed."]
         .assert_eq(&outcome.sentence);
     assert_eq!(outcome.rank, Rank::RedundancyLost);
-    let outcome = play(&world, [Failure::dark(switch("sw-b"))]);
+    let outcome = play(&fixture, [Failure::dark(switch("sw-b"))]);
     expect!["If switch sw-b dies, all eight nodes lose corosync link 1; quorum is kept: 8 of 8 votes, 5 needed."].assert_eq(&outcome.sentence);
     expect!["Switch sw-b carries pve-01/eno2 and 15 ports more."].assert_eq(&outcome.trace[0]);
 }
 
 #[test]
 fn losing_both_switches_fences_armed_nodes() {
-    let mut world = World::healthy();
-    armed(&mut world, 6);
+    let mut fixture = ClusterFixture::healthy();
+    armed(&mut fixture, 6);
     let both = [Failure::dark(switch("sw-a")), Failure::dark(switch("sw-b"))];
-    let outcome = play(&world, both);
+    let outcome = play(&fixture, both);
     expect!["If switch sw-a dies and switch sw-b dies, all eight nodes lose corosync link 0, all eight nodes lose corosync link 1; quorum is lost everywhere: the largest of 8 parts has 1 of 8 votes, 5 needed; six nodes (pve-01 to pve-06) reset themselves (HA fencing) 45 s or more after corosync reports the loss; pve-07 and pve-08 will keep running with a read-only /etc/pve (only nodes with active HA are fenced)."].assert_eq(&outcome.sentence);
     assert_eq!(outcome.rank, Rank::QuorumLostEverywhere);
     assert_eq!(outcome.fencing.len(), 6);
@@ -194,70 +200,70 @@ fn losing_both_switches_fences_armed_nodes() {
 
 #[test]
 fn node_failures_reduce_votes_until_quorum_is_lost() {
-    let mut world = World::healthy();
-    without_ha(&mut world);
+    let mut fixture = ClusterFixture::healthy();
+    without_ha(&mut fixture);
     let of = |many: u32| (1..=many).map(|id| Failure::dark(Part::Node(node_name(id))));
     expect!["If node pve-01 fails, quorum is kept: 7 of 8 votes, 5 needed."]
-        .assert_eq(&play(&world, of(1)).sentence);
-    assert_eq!(play(&world, of(2)).rank, Rank::RedundancyLost);
-    assert_eq!(play(&world, of(3)).rank, Rank::NoMargin);
-    assert_eq!(play(&world, of(4)).rank, Rank::QuorumLostEverywhere);
-    assert_eq!(play(&world, of(8)).is_quorum_kept(), Certainty::No);
+        .assert_eq(&play(&fixture, of(1)).sentence);
+    assert_eq!(play(&fixture, of(2)).rank, Rank::RedundancyLost);
+    assert_eq!(play(&fixture, of(3)).rank, Rank::NoMargin);
+    assert_eq!(play(&fixture, of(4)).rank, Rank::QuorumLostEverywhere);
+    assert_eq!(play(&fixture, of(8)).is_quorum_kept(), Certainty::No);
 }
 
 #[test]
 fn losing_half_the_nodes_to_a_switch_costs_quorum() {
-    let mut world = World::healthy();
-    without_ha(&mut world);
-    corosync_only_over_link_0(&mut world);
+    let mut fixture = ClusterFixture::healthy();
+    without_ha(&mut fixture);
+    corosync_only_over_link_0(&mut fixture);
     let site = declared(&[
         ("left", &["pve-0[1-4]/eno[12]"]),
         ("right", &["pve-0[5-8]/eno[12]"]),
     ]);
-    let outcome = play_at(&world, &site, [Failure::dark(switch("left"))]);
+    let outcome = play_at(&fixture, &site, [Failure::dark(switch("left"))]);
     expect!["If switch left dies, pve-01, pve-02, pve-03 and pve-04 lose corosync link 0; quorum is lost everywhere: the largest of 5 parts has 4 of 8 votes, 5 needed; all eight nodes will keep running with a read-only /etc/pve (only nodes with active HA are fenced)."].assert_eq(&outcome.sentence);
     assert_eq!(outcome.rank, Rank::QuorumLostEverywhere);
 }
 
 #[test]
 fn switch_carrying_both_links_costs_quorum() {
-    let mut world = World::healthy();
-    without_ha(&mut world);
+    let mut fixture = ClusterFixture::healthy();
+    without_ha(&mut fixture);
     let site = declared(&[("core", &["*/*"])]);
-    let outcome = play_at(&world, &site, [Failure::dark(switch("core"))]);
+    let outcome = play_at(&fixture, &site, [Failure::dark(switch("core"))]);
     assert_eq!(outcome.rank, Rank::QuorumLostEverywhere);
     assert_eq!(outcome.networks.len(), 2);
 }
 
 #[test]
 fn partial_connectivity_is_unknown_unless_votes_are_too_few() {
-    let mut world = World::healthy();
-    without_ha(&mut world);
-    cut(&mut world, 1, 3, 0);
-    let outcome = play(&world, [Failure::dark(Part::Network(1))]);
+    let mut fixture = ClusterFixture::healthy();
+    without_ha(&mut fixture);
+    cut(&mut fixture, 1, 3, 0);
+    let outcome = play(&fixture, [Failure::dark(Part::Network(1))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Unknown);
     expect!["If corosync network 1 is gone, all eight nodes lose corosync link 1; quorum is uncertain: some connections between all eight nodes are missing, so it is unknown which of them stay together."].assert_eq(&outcome.sentence);
     let few = (5..=8).map(|id| Failure::dark(Part::Node(node_name(id))));
-    let outcome = play(&world, few.chain([Failure::dark(Part::Network(1))]));
+    let outcome = play(&fixture, few.chain([Failure::dark(Part::Network(1))]));
     assert_eq!(outcome.is_quorum_kept(), Certainty::No);
-    let outcome = play(&world, [Failure::dark(Part::Network(0))]);
+    let outcome = play(&fixture, [Failure::dark(Part::Network(0))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Yes);
 }
 
 #[test]
 fn with_two_node_one_node_is_enough() {
-    let mut world = World::with_nodes(2);
-    without_ha(&mut world);
-    world.edit_all(|_, report| {
+    let mut fixture = ClusterFixture::with_nodes(2);
+    without_ha(&mut fixture);
+    fixture.edit_all(|_, report| {
         value(&mut report.corosync).quorum = Some(1);
         let conf = value(&mut report.corosync_conf).local.as_mut().unwrap();
         conf.quorum.two_node = Some(true);
     });
-    let outcome = play(&world, [Failure::dark(node("pve-01"))]);
+    let outcome = play(&fixture, [Failure::dark(node("pve-01"))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Yes);
     expect!["If node pve-01 fails, quorum is kept: 1 of 2 votes, two_node lets one be enough while at most two are there."].assert_eq(&outcome.sentence);
     let both = [Part::Network(0), Part::Network(1)].map(Failure::dark);
-    let outcome = play(&world, both);
+    let outcome = play(&fixture, both);
     assert_eq!(outcome.camps.len(), 2);
     assert!(
         outcome
@@ -269,62 +275,62 @@ fn with_two_node_one_node_is_enough() {
 
 #[test]
 fn qdevice_fails_with_its_host() {
-    let mut world = World::with_nodes(4);
-    without_ha(&mut world);
-    with_qdevice(&mut world);
+    let mut fixture = ClusterFixture::with_nodes(4);
+    without_ha(&mut fixture);
+    with_qdevice(&mut fixture);
     let two = |one: &str, other: &str| [one, other].map(|name| Failure::dark(node(name)));
     let inside = qdevice_on(ServicePlace::Node(name("pve-01")));
-    let outcome = play_at(&world, &inside, two("pve-01", "pve-02"));
+    let outcome = play_at(&fixture, &inside, two("pve-01", "pve-02"));
     assert_eq!(outcome.is_quorum_kept(), Certainty::No);
     expect!["The qdevice runs on pve-01: its votes are lost too."]
         .assert_eq(outcome.trace.last().unwrap());
-    let outcome = play_at(&world, &inside, two("pve-03", "pve-04"));
+    let outcome = play_at(&fixture, &inside, two("pve-03", "pve-04"));
     assert_eq!(outcome.is_quorum_kept(), Certainty::Yes);
     let external = qdevice_on(ServicePlace::External);
-    let outcome = play_at(&world, &external, two("pve-01", "pve-02"));
+    let outcome = play_at(&fixture, &external, two("pve-01", "pve-02"));
     assert_eq!(outcome.is_quorum_kept(), Certainty::Yes);
 }
 
 #[test]
 fn unlocated_qdevice_is_not_relied_on() {
-    let mut world = World::with_nodes(4);
-    without_ha(&mut world);
-    with_qdevice(&mut world);
-    assert_eq!(play(&world, []).is_quorum_kept(), Certainty::Yes);
-    let outcome = play(&world, [Failure::dark(node("pve-01"))]);
+    let mut fixture = ClusterFixture::with_nodes(4);
+    without_ha(&mut fixture);
+    with_qdevice(&mut fixture);
+    assert_eq!(play(&fixture, []).is_quorum_kept(), Certainty::Yes);
+    let outcome = play(&fixture, [Failure::dark(node("pve-01"))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Yes);
     let two = ["pve-01", "pve-02"].map(|name| Failure::dark(node(name)));
-    let outcome = play(&world, two);
+    let outcome = play(&fixture, two);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Unknown);
     expect![[r#"The qdevice runs at an unknown place, so its votes do not count: declare it as [[dependency]] in collector.toml, with the node or the guest that it runs on, or "external"."#]].assert_eq(&outcome.unknown[0]);
 }
 
 #[test]
 fn switch_known_only_by_lacp_gives_unknown() {
-    let mut world = World::healthy();
-    without_ha(&mut world);
-    corosync_only_over_link_0(&mut world);
-    world.edit_all(|_, report| value(&mut report.lldp).clear());
+    let mut fixture = ClusterFixture::healthy();
+    without_ha(&mut fixture);
+    corosync_only_over_link_0(&mut fixture);
+    fixture.edit_all(|_, report| value(&mut report.lldp).clear());
     let system = crate::cluster::testing::MLAG;
-    let outcome = play(&world, [Failure::dark(switch(system))]);
+    let outcome = play(&fixture, [Failure::dark(switch(system))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Unknown);
     expect!["The switch of 16 ports (pve-01/eno1, …) is unknown. LACP alone does not tell the two switches of a pair apart. Install lldpd on the nodes, or declare the ports as [[switch]] in collector.toml."].assert_eq(&outcome.unknown[0]);
-    let outcome = play(&world, [Failure::dark(Part::System(system.to_owned()))]);
+    let outcome = play(&fixture, [Failure::dark(Part::System(system.to_owned()))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::No);
 }
 
 #[test]
 fn only_the_node_without_lldp_is_uncertain() {
-    let mut world = World::healthy();
-    without_ha(&mut world);
-    world.edit("pve-08", |report| value(&mut report.lldp).clear());
+    let mut fixture = ClusterFixture::healthy();
+    without_ha(&mut fixture);
+    fixture.edit("pve-08", |report| value(&mut report.lldp).clear());
     let both = || {
         [
             Failure::dark(port("pve-01", "eno1")),
             Failure::dark(switch("sw-b")),
         ]
     };
-    let outcome = play(&world, both());
+    let outcome = play(&fixture, both());
     let mut camps = outcome.camps.iter();
     assert!(camps.any(|camp| camp.nodes == [name("pve-01")] && camp.quorate == Certainty::No));
     assert_eq!(outcome.is_quorum_kept(), Certainty::Yes);
@@ -333,74 +339,74 @@ fn only_the_node_without_lldp_is_uncertain() {
         .iter()
         .find(|camp| camp.quorate == Certainty::Unknown);
     assert_eq!(doubtful.unwrap().nodes, [name("pve-08")]);
-    corosync_only_over_link_0(&mut world);
-    let outcome = play(&world, both());
+    corosync_only_over_link_0(&mut fixture);
+    let outcome = play(&fixture, both());
     assert_eq!(outcome.is_quorum_kept(), Certainty::Yes);
 }
 
 #[test]
 fn only_lacp_detects_a_mute_port() {
-    let mut world = World::healthy();
-    without_ha(&mut world);
-    corosync_only_over_link_0(&mut world);
-    token(&mut world, 7_000, 8_400);
+    let mut fixture = ClusterFixture::healthy();
+    without_ha(&mut fixture);
+    corosync_only_over_link_0(&mut fixture);
+    token(&mut fixture, 7_000, 8_400);
     let mute = || [Failure::mute(port("pve-01", "eno1"))];
-    let camps = |world: &World| play(world, mute()).camps.len();
-    assert_eq!(camps(&world), 1);
-    world.edit_all(|_, report| {
+    let camps = |fixture: &ClusterFixture| play(fixture, mute()).camps.len();
+    assert_eq!(camps(&fixture), 1);
+    fixture.edit_all(|_, report| {
         value(&mut report.bonds)[0].lacp.as_mut().unwrap().rate = Some(LacpRate::Slow);
     });
-    let outcome = play(&world, mute());
+    let outcome = play(&fixture, mute());
     assert_eq!(outcome.camps[1].nodes, [name("pve-01")]);
     assert_eq!(outcome.camps[1].quorate, Certainty::Unknown);
-    world.edit_all(|_, report| {
+    fixture.edit_all(|_, report| {
         let bond = &mut value(&mut report.bonds)[0];
         bond.mode = Some(BondMode::ActiveBackup);
         bond.active_slave = Some(iface("eno1"));
     });
-    let outcome = play(&world, mute());
+    let outcome = play(&fixture, mute());
     assert_eq!(outcome.camps[0].nodes, [name("pve-01")]);
     assert_eq!(outcome.camps[0].quorate, Certainty::No);
-    let other = play(&world, [Failure::mute(port("pve-01", "eno2"))]);
+    let other = play(&fixture, [Failure::mute(port("pve-01", "eno2"))]);
     assert_eq!(other.camps.len(), 1);
 }
 
 /// Corosync reports a lost link seconds after the kernel does.
 #[test]
 fn link_without_carrier_is_not_relied_on() {
-    let mut world = World::healthy();
-    without_ha(&mut world);
+    let mut fixture = ClusterFixture::healthy();
+    without_ha(&mut fixture);
     let other_network = || [Failure::dark(Part::Network(0))];
     assert_eq!(
-        play(&world, other_network()).is_quorum_kept(),
+        play(&fixture, other_network()).is_quorum_kept(),
         Certainty::Yes
     );
-    world.edit_all(|_, report| value(&mut report.links)[2].carrier = Some(false));
+    fixture.edit_all(|_, report| value(&mut report.links)[2].carrier = Some(false));
     assert_eq!(
-        play(&world, other_network()).is_quorum_kept(),
+        play(&fixture, other_network()).is_quorum_kept(),
         Certainty::Unknown
     );
     assert_eq!(
-        play(&world, [Failure::dark(node("pve-03"))]).is_quorum_kept(),
+        play(&fixture, [Failure::dark(node("pve-03"))]).is_quorum_kept(),
         Certainty::Yes
     );
     for (one, other) in (1..=8).flat_map(|one| (1..=8).map(move |other| (one, other))) {
         if one != other {
-            cut(&mut world, one, other, 1);
+            cut(&mut fixture, one, other, 1);
         }
     }
     assert_eq!(
-        play(&world, other_network()).is_quorum_kept(),
+        play(&fixture, other_network()).is_quorum_kept(),
         Certainty::No
     );
 }
 
 #[test]
 fn slow_regrouping_may_fence_despite_quorum() {
-    let mut world = World::healthy();
-    armed(&mut world, 8);
-    token(&mut world, 22_500, 27_000);
-    let outcome = play(&world, [Failure::dark(node("pve-01"))]);
+    let mut fixture = ClusterFixture::healthy();
+    armed(&mut fixture, 8);
+    token(&mut fixture, 22_500, 27_000);
+    let outcome = play(&fixture, [Failure::dark(node("pve-01"))]);
     expect!["If node pve-01 fails, quorum is kept: 7 of 8 votes, 5 needed; regrouping takes 49.5 s, so HA might reset seven nodes (pve-02 to pve-08) although quorum is kept."].assert_eq(&outcome.sentence);
     assert_eq!(
         (outcome.rank, outcome.worst),
@@ -411,9 +417,9 @@ fn slow_regrouping_may_fence_despite_quorum() {
 
 #[test]
 fn unknown_watchdog_counts_as_armed() {
-    let mut world = World::healthy();
-    corosync_only_over_link_0(&mut world);
-    let outcome = play(&world, [Failure::dark(port("pve-01", "bond0"))]);
+    let mut fixture = ClusterFixture::healthy();
+    corosync_only_over_link_0(&mut fixture);
+    let outcome = play(&fixture, [Failure::dark(port("pve-01", "bond0"))]);
     let fencing = &outcome.fencing[0];
     assert_eq!((fencing.armed, fencing.is_certain), (Armed::Unknown, false));
     expect!["If bond0 of pve-01 fails, pve-01 loses corosync link 0; quorum is kept: 7 of 8 votes, 5 needed; pve-01 is cut off without quorum: 1 of 8 votes, 5 needed; pve-01 might reset itself (HA fencing) 45 s or more after corosync reports the loss."].assert_eq(&outcome.sentence);
@@ -421,33 +427,33 @@ fn unknown_watchdog_counts_as_armed() {
 
 #[test]
 fn silent_member_keeps_its_vote() {
-    let mut world = World::healthy();
-    without_ha(&mut world);
-    world.hearing("pve-08", Hearing::Silent);
-    let outcome = play(&world, [Failure::dark(node("pve-01"))]);
+    let mut fixture = ClusterFixture::healthy();
+    without_ha(&mut fixture);
+    fixture.hearing("pve-08", Hearing::Silent);
+    let outcome = play(&fixture, [Failure::dark(node("pve-01"))]);
     expect!["If node pve-01 fails, quorum is kept: 7 of 8 votes, 5 needed."]
         .assert_eq(&outcome.sentence);
-    let outcome = play(&world, [Failure::dark(switch("sw-b"))]);
+    let outcome = play(&fixture, [Failure::dark(switch("sw-b"))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Yes);
     assert!(outcome.unknown.iter().any(|it| it.starts_with("pve-08 ")));
 }
 
 #[test]
 fn down_node_is_not_lost_twice() {
-    let mut world = World::with_nodes(4);
-    without_ha(&mut world);
-    world.hearing("pve-04", Hearing::Silent);
-    world.edit_all(|_, report| {
+    let mut fixture = ClusterFixture::with_nodes(4);
+    without_ha(&mut fixture);
+    fixture.hearing("pve-04", Hearing::Silent);
+    fixture.edit_all(|_, report| {
         let corosync = value(&mut report.corosync);
         corosync.members.as_mut().unwrap().truncate(3);
         corosync.total_votes = Some(3);
     });
-    let now = play(&world, []);
+    let now = play(&fixture, []);
     expect!["Now quorum is OK: 3 of 4 votes, 3 needed."].assert_eq(&now.sentence);
-    let again = play(&world, [Failure::dark(node("pve-04"))]);
+    let again = play(&fixture, [Failure::dark(node("pve-04"))]);
     assert_eq!((&again.camps, again.rank), (&now.camps, Rank::Nothing));
     let next = play(
-        &world,
+        &fixture,
         [Failure::dark(node("pve-03")), Failure::dark(node("pve-03"))],
     );
     expect!["If node pve-03 fails, quorum is lost everywhere: 2 of 4 votes, 3 needed; pve-01 and pve-02 will keep running with a read-only /etc/pve (only nodes with active HA are fenced)."]
@@ -456,8 +462,8 @@ fn down_node_is_not_lost_twice() {
 
 #[test]
 fn unknown_part_is_rejected_with_suggestions() {
-    let world = World::healthy();
-    let mut what_if = what_if(&world, &Site::default());
+    let fixture = ClusterFixture::healthy();
+    let mut what_if = what_if(&fixture, &Site::default());
     let mut refused = |part: Part| {
         what_if
             .play(&Hypothesis::dark([part]))

@@ -13,13 +13,13 @@ const CAUSE: &str = "the cause";
 
 /// The collector's loop in virtual time, with one receiver.
 struct AlertPipeline {
-    cluster: testing::World,
+    cluster: testing::ClusterFixture,
     watch: IncidentWatch,
     chat: AlertHarness,
 }
 
 impl AlertPipeline {
-    fn new(cluster: &testing::World, route: Route) -> Self {
+    fn new(cluster: &testing::ClusterFixture, route: Route) -> Self {
         let mut chat = AlertHarness::new(vec![route]);
         chat.now = cluster.now.unix_ms;
         Self {
@@ -101,7 +101,7 @@ const SEVERITIES: [Severity; 3] = [Severity::Info, Severity::Warning, Severity::
 
 #[test]
 fn urgent_finding_is_sent_under_any_cause() {
-    let cluster = testing::World::with_nodes(2);
+    let cluster = testing::ClusterFixture::with_nodes(2);
     let mut random = Rng::with_seed(40);
     for effect in rules_with_findings().filter(|rule| rule.urgency == Urgency::AtOnce) {
         for cause in rules_with_findings().filter(|cause| *cause != effect) {
@@ -133,7 +133,7 @@ fn urgent_finding_is_sent_under_any_cause() {
 
 #[test]
 fn critical_effect_leads_the_message_under_any_milder_fault() {
-    let cluster = testing::World::with_nodes(2);
+    let cluster = testing::ClusterFixture::with_nodes(2);
     let mut random = Rng::with_seed(41);
     let faults = rules_with_findings().filter(|rule| rule.maintenance != InMaintenance::Plan);
     let faults: Vec<RuleId> = faults.collect();
@@ -183,7 +183,8 @@ fn end_of_the_worst_effect_is_sent_while_its_cause_remains() {
         cause,
         (rule::corosync_quorum_lost::RULE, Severity::Critical),
     );
-    let mut pipeline = AlertPipeline::new(&testing::World::with_nodes(2), route(&["chat"]));
+    let mut pipeline =
+        AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));
     let mut run = |findings: &[Finding]| -> Vec<(MessageKind, Severity)> {
         let sent = pipeline.run(findings, &[0, 4, 61, 301]);
         sent.iter().map(|sent| (sent.kind, sent.severity)).collect()
@@ -205,7 +206,8 @@ fn silence_of_a_cause_includes_its_minor_effects() {
     let cause = rule::switch_down::RULE;
     let effect = (rule::corosync_network_down::RULE, Severity::Critical);
     let both = cause_and_effect((cause, Severity::Critical), effect);
-    let mut pipeline = AlertPipeline::new(&testing::World::with_nodes(2), route(&["chat"]));
+    let mut pipeline =
+        AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));
     pipeline.silence(cause);
     assert_eq!(pipeline.run(&both, &[0, 4, 61]), []);
 }
@@ -215,7 +217,8 @@ fn silenced_effect_does_not_escalate_its_cause() {
     let effect = rule::corosync_quorum_lost::RULE;
     let cause = (rule::corosync_captured_ring::RULE, Severity::Warning);
     let both = cause_and_effect(cause, (effect, Severity::Critical));
-    let mut pipeline = AlertPipeline::new(&testing::World::with_nodes(2), route(&["chat"]));
+    let mut pipeline =
+        AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));
     pipeline.silence(effect);
     let sent = pipeline.run(&both, &[0, 4, 61]);
     assert_eq!(
@@ -229,7 +232,8 @@ fn quorum_loss_of_all_is_sent_after_that_of_a_part() {
     let lost = (rule::corosync_quorum_lost::RULE, Severity::Critical);
     let mut both = cause_and_effect(lost, lost);
     both[0].subject = Thing::Cluster;
-    let mut pipeline = AlertPipeline::new(&testing::World::with_nodes(2), route(&["chat"]));
+    let mut pipeline =
+        AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));
     assert_eq!(pipeline.run(&both[1..], &[0, 4, 61]).len(), 1);
     let sent = pipeline.run(&both, &[0, 4]);
     assert_eq!(
@@ -245,7 +249,8 @@ fn acknowledged_cause_that_returns_with_an_alarm_is_sent() {
         cause,
         (rule::corosync_quorum_lost::RULE, Severity::Critical),
     );
-    let mut pipeline = AlertPipeline::new(&testing::World::with_nodes(2), route(&["chat"]));
+    let mut pipeline =
+        AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));
     pipeline.run(&both[..1], &[0, 4]);
     pipeline.acknowledge_all();
     assert_eq!(pipeline.run(&[], &[1, 31])[0].kind, MessageKind::Over);
@@ -264,7 +269,7 @@ fn acknowledging_a_cause_stops_reminders_of_its_worst_effect() {
         repeat_ms: Some(MIN),
         ..route(&["chat"])
     };
-    let mut pipeline = AlertPipeline::new(&testing::World::with_nodes(2), route);
+    let mut pipeline = AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route);
     assert_eq!(
         pipeline.run(&both, &[0, 4, 61]).last().unwrap().kind,
         MessageKind::Reminder

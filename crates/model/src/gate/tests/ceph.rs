@@ -56,10 +56,10 @@ pub(super) fn of_nodes(nodes: u32) -> Ceph {
     }
 }
 
-fn with_ceph() -> World {
-    let mut world = ordinary(5);
-    world.edit_all(|_, report| report.ceph = known(of_nodes(5)));
-    world
+fn with_ceph() -> ClusterFixture {
+    let mut fixture = ordinary(5);
+    fixture.edit_all(|_, report| report.ceph = known(of_nodes(5)));
+    fixture
 }
 
 fn ids(ids: &[&str]) -> BTreeSet<String> {
@@ -67,14 +67,19 @@ fn ids(ids: &[&str]) -> BTreeSet<String> {
 }
 
 /// Adds an answer to a question that was put to pve-05 a second ago.
-fn answer(world: &mut World, what: CephDaemons, of: &[&str], reply: Result<OkToStop, String>) {
+fn answer(
+    fixture: &mut ClusterFixture,
+    what: CephDaemons,
+    of: &[&str],
+    reply: Result<OkToStop, String>,
+) {
     let answer = CephAnswer {
         question: CephQuestion { what, ids: ids(of) },
         node: name("pve-05"),
-        asked_at_ms: world.now.mono_ms - 1_000,
+        asked_at_ms: fixture.now.mono_ms - 1_000,
         said: reply,
     };
-    world.ceph_answers.push(answer);
+    fixture.ceph_answers.push(answer);
 }
 
 fn ceph_reply(what: CephDaemons, of: &[&str], ok: Option<bool>, text: &str) -> OkToStop {
@@ -87,8 +92,8 @@ fn ceph_reply(what: CephDaemons, of: &[&str], ok: Option<bool>, text: &str) -> O
     }
 }
 
-fn yes(world: &mut World, what: CephDaemons, of: &[&str]) {
-    answer(world, what, of, Ok(ceph_reply(what, of, Some(true), "")));
+fn yes(fixture: &mut ClusterFixture, what: CephDaemons, of: &[&str]) {
+    answer(fixture, what, of, Ok(ceph_reply(what, of, Some(true), "")));
 }
 
 fn sentences(verdict: &Verdict, kind: ReasonKind) -> Vec<String> {
@@ -96,8 +101,12 @@ fn sentences(verdict: &Verdict, kind: ReasonKind) -> Vec<String> {
     of_kind.map(|reason| reason.text.to_string()).collect()
 }
 
-fn asked(world: &World, nodes: &[&str], action: Action) -> Option<(Vec<String>, Vec<String>)> {
-    let asking = ceph_asking(&world.scene(), &request(nodes, action))?;
+fn asked(
+    fixture: &ClusterFixture,
+    nodes: &[&str],
+    action: Action,
+) -> Option<(Vec<String>, Vec<String>)> {
+    let asking = ceph_asking(&fixture.scene(), &request(nodes, action))?;
     let questions = asking.questions.iter().map(ToString::to_string);
     let of = asking.of.iter().map(ToString::to_string);
     Some((questions.collect(), of.collect()))
@@ -105,12 +114,12 @@ fn asked(world: &World, nodes: &[&str], action: Action) -> Option<(Vec<String>, 
 
 #[test]
 fn remaining_nodes_are_asked_about_all_daemons() {
-    let world = with_ceph();
+    let fixture = with_ceph();
     let strings = |all: &[&str]| all.iter().map(|one| (*one).to_owned()).collect::<Vec<_>>();
-    let (questions, of) = asked(&world, &["pve-02"], Action::Reboot).unwrap();
+    let (questions, of) = asked(&fixture, &["pve-02"], Action::Reboot).unwrap();
     assert_eq!(questions, ["monitor pve-02", "OSDs 2 and 3", "MDS pve-02"]);
     assert_eq!(of, strings(&["pve-01", "pve-03", "pve-04", "pve-05"]));
-    let (questions, of) = asked(&world, &["pve-01", "pve-02"], Action::Network).unwrap();
+    let (questions, of) = asked(&fixture, &["pve-01", "pve-02"], Action::Network).unwrap();
     assert_eq!(
         questions,
         [
@@ -120,33 +129,33 @@ fn remaining_nodes_are_asked_about_all_daemons() {
         ]
     );
     assert_eq!(of, strings(&["pve-03", "pve-04", "pve-05"]));
-    let (questions, _) = asked(&world, &["pve-05"], Action::Shutdown).unwrap();
+    let (questions, _) = asked(&fixture, &["pve-05"], Action::Shutdown).unwrap();
     assert_eq!(questions, ["OSDs 8 and 9"]);
     assert_eq!(asked(&ordinary(5), &["pve-05"], Action::Reboot), None);
 }
 
 #[test]
 fn go_needs_a_yes_to_every_question() {
-    let mut world = with_ceph();
-    let not_asked = reboot(&world, "pve-03");
+    let mut fixture = with_ceph();
+    let not_asked = reboot(&fixture, "pve-03");
     expect(&not_asked, Answer::Unknown, ReasonKind::CephNotAsked);
     expect!["UNKNOWN - cannot tell if it is safe to reboot pve-03: Ceph has not confirmed that monitor pve-03 can stop: it was not asked yet (ok-to-stop) (and 1 more reason)"].assert_eq(&not_asked.sentence());
-    yes(&mut world, CephDaemons::Osd, &["4", "5"]);
+    yes(&mut fixture, CephDaemons::Osd, &["4", "5"]);
     expect(
-        &reboot(&world, "pve-03"),
+        &reboot(&fixture, "pve-03"),
         Answer::Unknown,
         ReasonKind::CephOk,
     );
-    yes(&mut world, CephDaemons::Mon, &["pve-03"]);
-    let verdict = reboot(&world, "pve-03");
+    yes(&mut fixture, CephDaemons::Mon, &["pve-03"]);
+    let verdict = reboot(&fixture, "pve-03");
     expect(&verdict, Answer::Go, ReasonKind::CephOk);
     expect![[r#"
         Ceph keeps its own quorum without monitor pve-03
         Ceph I/O goes on without OSDs 4 and 5 on pve-03: redundancy is lower meanwhile"#]]
     .assert_eq(&sentences(&verdict, ReasonKind::CephOk).join("\n"));
     // A yes for each node alone is not a yes for both together.
-    yes(&mut world, CephDaemons::Osd, &["6", "7"]);
-    let both = judged(&world, &["pve-03", "pve-04"], Action::Reboot);
+    yes(&mut fixture, CephDaemons::Osd, &["6", "7"]);
+    let both = judged(&fixture, &["pve-03", "pve-04"], Action::Reboot);
     assert_eq!(
         sentences(&both, ReasonKind::CephNotAsked).len(),
         1,
@@ -156,16 +165,16 @@ fn go_needs_a_yes_to_every_question() {
 
 #[test]
 fn refusal_is_no_go_and_quotes_ceph() {
-    let mut world = with_ceph();
-    yes(&mut world, CephDaemons::Mon, &["pve-03"]);
+    let mut fixture = with_ceph();
+    yes(&mut fixture, CephDaemons::Mon, &["pve-03"]);
     let (osds, text) = (
         ["4", "5"],
         "Error EBUSY: unsafe to stop osd(s) at this time",
     );
     let mut no = ceph_reply(CephDaemons::Osd, &osds, Some(false), text);
     no.inactive_pgs = (0..7).map(|nth| format!("1.{nth}")).collect();
-    answer(&mut world, CephDaemons::Osd, &osds, Ok(no.clone()));
-    let verdict = reboot(&world, "pve-03");
+    answer(&mut fixture, CephDaemons::Osd, &osds, Ok(no.clone()));
+    let verdict = reboot(&fixture, "pve-03");
     expect(&verdict, Answer::NoGo, ReasonKind::CephNotOk);
     expect!["Ceph says that OSDs 4 and 5 on pve-03 cannot stop now: Error EBUSY: unsafe to stop osd(s) at this time; placement groups that would block I/O: 1.0, 1.1, 1.2, 1.3, 1.4 and 2 more"].assert_eq(&sentences(&verdict, ReasonKind::CephNotOk).join("\n"));
     let blocker = verdict.of_weight(Weight::Blocker).next().unwrap();
@@ -173,10 +182,10 @@ fn refusal_is_no_go_and_quotes_ceph() {
     assert_eq!(blocker.evidence[0].age_ms, 1_000);
     // A no need not name the daemons.
     no.ids.clear();
-    world.ceph_answers.pop();
-    answer(&mut world, CephDaemons::Osd, &osds, Ok(no));
+    fixture.ceph_answers.pop();
+    answer(&mut fixture, CephDaemons::Osd, &osds, Ok(no));
     expect(
-        &reboot(&world, "pve-03"),
+        &reboot(&fixture, "pve-03"),
         Answer::NoGo,
         ReasonKind::CephNotOk,
     );
@@ -184,10 +193,10 @@ fn refusal_is_no_go_and_quotes_ceph() {
 
 #[track_caller]
 fn check_no_answer(reply: Result<OkToStop, String>, age_ms: u64, snapshot: &Expect) {
-    let mut world = with_ceph();
-    answer(&mut world, CephDaemons::Osd, &["8", "9"], reply);
-    world.ceph_answers[0].asked_at_ms = world.now.mono_ms - age_ms;
-    let verdict = reboot(&world, "pve-05");
+    let mut fixture = with_ceph();
+    answer(&mut fixture, CephDaemons::Osd, &["8", "9"], reply);
+    fixture.ceph_answers[0].asked_at_ms = fixture.now.mono_ms - age_ms;
+    let verdict = reboot(&fixture, "pve-05");
     expect(&verdict, Answer::Unknown, ReasonKind::CephNoAnswer);
     let actual = sentences(&verdict, ReasonKind::CephNoAnswer);
     snapshot.assert_eq(&format!("{}\n", actual[0]));
@@ -251,84 +260,88 @@ fn stale_mismatched_or_unclear_answer_is_unknown() {
 
 #[test]
 fn node_without_daemons_needs_a_complete_list() {
-    let without = |world: &mut World, node: &str| {
-        world.edit_all(|_, report| {
+    let without = |fixture: &mut ClusterFixture, node: &str| {
+        fixture.edit_all(|_, report| {
             let ceph = value(&mut report.ceph);
             let daemons = ceph.daemons.as_mut().unwrap();
             daemons.retain(|daemon| daemon.host != node);
             ceph.osdmap.as_mut().unwrap().num_osds = Some(8);
         });
     };
-    let mut world = with_ceph();
-    without(&mut world, "pve-04");
-    let verdict = reboot(&world, "pve-04");
+    let mut fixture = with_ceph();
+    without(&mut fixture, "pve-04");
+    let verdict = reboot(&fixture, "pve-04");
     assert_eq!(verdict.answer, Answer::Go, "{}", verdict.sentence());
     // An OSD with an unknown host could be on any node.
-    world.edit_all(|_, report| {
+    fixture.edit_all(|_, report| {
         value(&mut report.ceph).osdmap.as_mut().unwrap().num_osds = Some(9);
     });
-    let verdict = reboot(&world, "pve-04");
+    let verdict = reboot(&fixture, "pve-04");
     expect(&verdict, Answer::Unknown, ReasonKind::CephNotAsked);
     let actual = sentences(&verdict, ReasonKind::CephNotAsked);
     expect![[r#"
         the Ceph daemons on pve-04 are unknown: the monitors know the nodes of only 8 of 9 OSDs"#]]
     .assert_eq(&actual[0]);
     // So could a monitor.
-    let mut world = with_ceph();
-    world.edit_all(|_, report| {
+    let mut fixture = with_ceph();
+    fixture.edit_all(|_, report| {
         let daemons = value(&mut report.ceph).daemons.as_mut().unwrap();
         daemons.retain(|daemon| daemon.id != "pve-01");
     });
-    let actual = sentences(&reboot(&world, "pve-05"), ReasonKind::CephNotAsked);
+    let actual = sentences(&reboot(&fixture, "pve-05"), ReasonKind::CephNotAsked);
     expect!["the Ceph daemons on pve-05 are unknown: the node of monitor pve-01 is unknown"]
         .assert_eq(&actual[0]);
 }
 
 #[test]
 fn missing_ceph_report_still_needs_an_answer() {
-    let mut world = with_ceph();
-    yes(&mut world, CephDaemons::Osd, &["8", "9"]);
-    assert_eq!(reboot(&world, "pve-05").answer, Answer::Go);
+    let mut fixture = with_ceph();
+    yes(&mut fixture, CephDaemons::Osd, &["8", "9"]);
+    assert_eq!(reboot(&fixture, "pve-05").answer, Answer::Go);
     let limit = limit_ms(Family::Ceph).cast_signed();
-    let node = world.cluster.nodes.get_mut(&name("pve-05")).unwrap();
+    let node = fixture.cluster.nodes.get_mut(&name("pve-05")).unwrap();
     let seen = &mut std::sync::Arc::make_mut(node).seen;
     std::sync::Arc::make_mut(&mut seen.facts)
         .get_mut(&Family::Ceph)
         .unwrap()
         .read_at_ms -= limit + 1;
     expect(
-        &reboot(&world, "pve-05"),
+        &reboot(&fixture, "pve-05"),
         Answer::Unknown,
         ReasonKind::CephNotAsked,
     );
     // The node reports no Ceph, as it does without `/etc/pve`, but the monitors list its daemons.
-    world.edit("pve-05", |report| report.ceph = Reading::Absent);
-    world.ceph_answers.clear();
+    fixture.edit("pve-05", |report| report.ceph = Reading::Absent);
+    fixture.ceph_answers.clear();
     expect(
-        &reboot(&world, "pve-05"),
+        &reboot(&fixture, "pve-05"),
         Answer::Unknown,
         ReasonKind::CephNotAsked,
     );
-    let mut world = with_ceph();
-    world.leave(5);
-    world.hearing("pve-05", Hearing::Silent);
+    let mut fixture = with_ceph();
+    fixture.leave(5);
+    fixture.hearing("pve-05", Hearing::Silent);
     expect(
-        &reboot(&world, "pve-05"),
+        &reboot(&fixture, "pve-05"),
         Answer::Unknown,
         ReasonKind::CephNotAsked,
     );
-    yes(&mut world, CephDaemons::Osd, &["8", "9"]);
-    expect(&reboot(&world, "pve-05"), Answer::Warn, ReasonKind::CephOk);
+    yes(&mut fixture, CephDaemons::Osd, &["8", "9"]);
+    expect(
+        &reboot(&fixture, "pve-05"),
+        Answer::Warn,
+        ReasonKind::CephOk,
+    );
 }
 
 #[test]
 fn no_remaining_ceph_node_means_no_question() {
-    let mut world = with_ceph();
+    let mut fixture = with_ceph();
     for node in ["pve-01", "pve-02", "pve-03", "pve-04"] {
-        world.edit(node, |report| report.ceph = Reading::Absent);
+        fixture.edit(node, |report| report.ceph = Reading::Absent);
     }
-    assert_eq!(asked(&world, &["pve-05"], Action::Reboot), None);
-    let actual = sentences(&reboot(&world, "pve-05"), ReasonKind::CephNotAsked);
+    assert_eq!(asked(&fixture, &["pve-05"], Action::Reboot), None);
+    let actual = sentences(&reboot(&fixture, "pve-05"), ReasonKind::CephNotAsked);
     expect![
         "Ceph has not confirmed that OSDs 8 and 9 can stop: no other node with Ceph can ask it"
     ]
@@ -337,8 +350,8 @@ fn no_remaining_ceph_node_means_no_question() {
 
 #[test]
 fn too_many_osds_are_unknown() {
-    let mut world = with_ceph();
-    world.edit_all(|_, report| {
+    let mut fixture = with_ceph();
+    fixture.edit_all(|_, report| {
         let ceph = value(&mut report.ceph);
         let more = (10..80).map(|id: u32| Daemon {
             kind: DaemonKind::Osd,
@@ -348,12 +361,12 @@ fn too_many_osds_are_unknown() {
         ceph.daemons.as_mut().unwrap().extend(more);
         ceph.osdmap.as_mut().unwrap().num_osds = Some(80);
     });
-    let actual = sentences(&reboot(&world, "pve-05"), ReasonKind::CephNotAsked);
+    let actual = sentences(&reboot(&fixture, "pve-05"), ReasonKind::CephNotAsked);
     expect!["Ceph was not asked about the daemons on pve-05: 72 daemons are too many for one check; the limit is 64"].assert_eq(&actual[0]);
 }
 
-fn complains(world: &mut World, name: &str, severity: &HealthStatus, summary: &str) {
-    world.edit_all(|_, report| {
+fn complains(fixture: &mut ClusterFixture, name: &str, severity: &HealthStatus, summary: &str) {
+    fixture.edit_all(|_, report| {
         let health = value(&mut report.ceph).health.as_mut().unwrap();
         health.status = Some(severity.clone());
         let check = HealthCheck {
@@ -370,10 +383,10 @@ fn complains(world: &mut World, name: &str, severity: &HealthStatus, summary: &s
 #[test]
 fn only_unusual_health_warns() {
     let check = |name: &str, severity: HealthStatus, summary: &str, answer| {
-        let mut world = with_ceph();
-        yes(&mut world, CephDaemons::Osd, &["8", "9"]);
-        complains(&mut world, name, &severity, summary);
-        let verdict = reboot(&world, "pve-05");
+        let mut fixture = with_ceph();
+        yes(&mut fixture, CephDaemons::Osd, &["8", "9"]);
+        complains(&mut fixture, name, &severity, summary);
+        let verdict = reboot(&fixture, "pve-05");
         expect(&verdict, answer, ReasonKind::CephHealth);
         let actual = sentences(&verdict, ReasonKind::CephHealth);
         assert!(actual[0].contains(summary), "{actual:?}");
@@ -419,22 +432,22 @@ fn only_unusual_health_warns() {
         Answer::Warn,
     );
     // Unknown health is a warning too.
-    let mut world = with_ceph();
-    yes(&mut world, CephDaemons::Osd, &["8", "9"]);
-    world.edit_all(|_, report| value(&mut report.ceph).health = None);
+    let mut fixture = with_ceph();
+    yes(&mut fixture, CephDaemons::Osd, &["8", "9"]);
+    fixture.edit_all(|_, report| value(&mut report.ceph).health = None);
     expect(
-        &reboot(&world, "pve-05"),
+        &reboot(&fixture, "pve-05"),
         Answer::Warn,
         ReasonKind::CephHealth,
     );
-    world.edit_all(|_, report| {
+    fixture.edit_all(|_, report| {
         value(&mut report.ceph).health = Some(CephHealth {
             status: Some(Warn),
             ..CephHealth::default()
         });
     });
     expect(
-        &reboot(&world, "pve-05"),
+        &reboot(&fixture, "pve-05"),
         Answer::Warn,
         ReasonKind::CephHealth,
     );
@@ -442,21 +455,21 @@ fn only_unusual_health_warns() {
 
 #[test]
 fn only_the_last_manager_warns() {
-    let mut world = with_ceph();
+    let mut fixture = with_ceph();
     for (what, of) in [
         (CephDaemons::Mon, ["pve-01"].as_slice()),
         (CephDaemons::Osd, &["0", "1"]),
         (CephDaemons::Mds, &["pve-01"]),
     ] {
-        yes(&mut world, what, of);
+        yes(&mut fixture, what, of);
     }
-    assert_eq!(reboot(&world, "pve-01").answer, Answer::Go);
-    world.edit_all(|_, report| {
+    assert_eq!(reboot(&fixture, "pve-01").answer, Answer::Go);
+    fixture.edit_all(|_, report| {
         let daemons = value(&mut report.ceph).daemons.as_mut().unwrap();
         daemons.retain(|daemon| daemon.kind != DaemonKind::Mgr || daemon.host != "pve-02");
     });
     expect(
-        &reboot(&world, "pve-01"),
+        &reboot(&fixture, "pve-01"),
         Answer::Warn,
         ReasonKind::CephManager,
     );
@@ -467,13 +480,13 @@ fn only_the_last_manager_warns() {
 fn switch_can_go_down_if_ceph_networks_survive() {
     let (bond, card) = ("10.0.0.0/24", "10.1.0.0/24");
     let judged = |networks: Option<(&str, &str)>, thing: Part| {
-        let mut world = with_ceph();
+        let mut fixture = with_ceph();
         let networks = networks.map(|(public, cluster)| CephNetworks {
             public: vec![public.parse().unwrap()],
             cluster: vec![cluster.parse().unwrap()],
         });
-        world.edit_all(|_, report| value(&mut report.ceph).networks = networks.clone());
-        without_these(&world, &[thing])
+        fixture.edit_all(|_, report| value(&mut report.ceph).networks = networks.clone());
+        without_these(&fixture, &[thing])
     };
     let switch = |name: &str| Part::Switch(name.to_owned());
     let on_bond = |thing| judged(Some((bond, bond)), thing);
@@ -508,12 +521,12 @@ fn switch_can_go_down_if_ceph_networks_survive() {
 
 #[test]
 fn local_check_with_ceph_is_unknown() {
-    let world = with_ceph();
-    let seen = &world.cluster.nodes[&name("pve-05")].seen;
+    let fixture = with_ceph();
+    let seen = &fixture.cluster.nodes[&name("pve-05")].seen;
     let mut alone = Cluster::default();
-    alone.apply(&name("pve-05"), seen.clone(), world.now);
+    alone.apply(&name("pve-05"), seen.clone(), fixture.now);
     let (thresholds, site) = (Thresholds::default(), Site::default());
-    let scene = Scene::new(&alone, world.now, &thresholds, &site);
+    let scene = Scene::new(&alone, fixture.now, &thresholds, &site);
     let verdict = check_local(&scene, &[], &name("pve-05"), Action::Reboot);
     expect(&verdict, Answer::Unknown, ReasonKind::CephNotAsked);
 }

@@ -28,24 +28,24 @@ fn verdict(status: &str, node_ls: &str) -> Verdict {
     ];
     let parts = answers.into_iter().map(|text| parse(text).unwrap());
     let ceph = parts.reduce(Ceph::or).unwrap();
-    let mut world = ordinary(3);
-    world.edit_all(|_, report| report.ceph = known(ceph.clone()));
+    let mut fixture = ordinary(3);
+    fixture.edit_all(|_, report| report.ceph = known(ceph.clone()));
     let request = request(&["pve-03"], Action::Reboot);
-    let asking = ceph_asking(&world.scene(), &request).unwrap();
+    let asking = ceph_asking(&fixture.scene(), &request).unwrap();
     for question in asking.questions {
         let text = match question.what {
             CephDaemons::Mon => captured!("mon-ok-to-stop-yes.txt"),
             CephDaemons::Osd => captured!("osd-ok-to-stop-yes.json"),
             CephDaemons::Mds => captured!("mds-ok-to-stop-no.txt"),
         };
-        world.ceph_answers.push(CephAnswer {
+        fixture.ceph_answers.push(CephAnswer {
             said: Ok(ok_to_stop::parse(question.what.kind(), text).unwrap()),
             question,
             node: name("pve-01"),
-            asked_at_ms: world.now.mono_ms,
+            asked_at_ms: fixture.now.mono_ms,
         });
     }
-    reboot(&world, "pve-03")
+    reboot(&fixture, "pve-03")
 }
 
 fn edited(json: &str, edit: impl FnOnce(&mut Map<String, Value>)) -> String {

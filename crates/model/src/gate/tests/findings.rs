@@ -18,8 +18,8 @@ fn bond(of: &str) -> Thing {
     Thing::Iface(name(of), iface("bond0"))
 }
 
-fn answer(world: &World, found: &[Finding], request: &Request) -> Answer {
-    check(&world.scene(), found, request).answer
+fn answer(fixture: &ClusterFixture, found: &[Finding], request: &Request) -> Answer {
+    check(&fixture.scene(), found, request).answer
 }
 
 /// One request of each kind: reboot, shutdown, upgrade, network change, corosync network down.
@@ -64,24 +64,29 @@ fn random_finding(random: &mut Rng, rule: RuleId, others: &[Finding]) -> Finding
     }
 }
 
-fn try_to_accept(world: &mut World, found: &[Finding], kind: ReasonKind, subject: &Thing) -> bool {
+fn try_to_accept(
+    fixture: &mut ClusterFixture,
+    found: &[Finding],
+    kind: ReasonKind,
+    subject: &Thing,
+) -> bool {
     let asked = AcceptRequest {
         kind: kind.name().to_owned(),
         subject: subject.to_string(),
-        until_unix_ms: world.now.unix_ms + 86_400_000,
+        until_unix_ms: fixture.now.unix_ms + 86_400_000,
         reason: "known".to_owned(),
         by: "operator anna".to_owned(),
     };
-    let leases = world.leases.as_ref().unwrap();
-    let Ok(acceptance) = accept(&world.scene(), found, leases, &asked) else {
+    let leases = fixture.leases.as_ref().unwrap();
+    let Ok(acceptance) = accept(&fixture.scene(), found, leases, &asked) else {
         return false;
     };
     let transition = LeaseTransition {
         number: 0,
-        at_unix_ms: world.now.unix_ms,
+        at_unix_ms: fixture.now.unix_ms,
         step: LeaseStep::Accepted(Box::new(acceptance)),
     };
-    world.leases.as_mut().unwrap().fold(&transition);
+    fixture.leases.as_mut().unwrap().fold(&transition);
     true
 }
 
@@ -90,7 +95,7 @@ fn adding_a_finding_never_improves_a_verdict() {
     let mut random = Rng::with_seed(40);
     let (requests, mut explained) = (requests(), 0);
     for rule in rule::ALL {
-        let mut world = ordinary(5);
+        let mut fixture = ordinary(5);
         for _ in 0..12 {
             let mut found = Vec::new();
             for _ in 0..random.usize(1..=3) {
@@ -100,12 +105,12 @@ fn adding_a_finding_never_improves_a_verdict() {
             let added = random_finding(&mut random, *rule, &found);
             let all = [found.as_slice(), std::slice::from_ref(&added)].concat();
             if random.u8(0..4) == 0 {
-                try_to_accept(&mut world, &all, ReasonKind::Redundancy, &added.subject);
+                try_to_accept(&mut fixture, &all, ReasonKind::Redundancy, &added.subject);
             }
             let request = random.choice(&requests).unwrap();
             let (before, after) = (
-                answer(&world, &found, request),
-                answer(&world, &all, request),
+                answer(&fixture, &found, request),
+                answer(&fixture, &all, request),
             );
             assert!(
                 after >= before,
@@ -123,7 +128,7 @@ fn adding_a_finding_never_improves_a_verdict() {
 
 #[test]
 fn known_cause_keeps_the_warning_for_a_dead_link() {
-    let world = ordinary(3);
+    let fixture = ordinary(3);
     let link = Thing::Knet {
         from: name("pve-01"),
         to: name("pve-02"),
@@ -133,7 +138,7 @@ fn known_cause_keeps_the_warning_for_a_dead_link() {
     let down = of(rule::corosync_link_down::RULE).is_loss_of([link.clone()]);
     let cause = of(rule::corosync_captured_ring::RULE).takes([link]);
     let verdict = check(
-        &world.scene(),
+        &fixture.scene(),
         &[cause, down],
         &request(&[TARGET], Action::Reboot),
     );
@@ -157,7 +162,7 @@ fn rewording_keeps_acceptances() {
         let GateEffect::Counts { kind, .. } = rule.gate else {
             continue;
         };
-        let mut world = ordinary(5);
+        let mut fixture = ordinary(5);
         let worded = |headline| {
             [finding_of(
                 *rule,
@@ -166,12 +171,12 @@ fn rewording_keeps_acceptances() {
                 headline,
             )]
         };
-        let is_accepted = try_to_accept(&mut world, &worded("old words"), kind, &bond("pve-02"));
+        let is_accepted = try_to_accept(&mut fixture, &worded("old words"), kind, &bond("pve-02"));
         assert_eq!(is_accepted, rule.acceptable, "{rule}");
         for request in requests().iter().filter(|_| is_accepted) {
-            let without = answer(&world, &[], request);
+            let without = answer(&fixture, &[], request);
             assert_eq!(
-                answer(&world, &worded("new words"), request),
+                answer(&fixture, &worded("new words"), request),
                 without,
                 "{rule}"
             );
@@ -183,7 +188,7 @@ fn rewording_keeps_acceptances() {
 
 #[test]
 fn accepting_a_cause_covers_only_its_present_effects() {
-    let mut world = ordinary(5);
+    let mut fixture = ordinary(5);
     let switch = Thing::Switch("sw-a".to_owned());
     let cause = finding_of(
         rule::switch_down::RULE,
@@ -202,20 +207,20 @@ fn accepting_a_cause_covers_only_its_present_effects() {
     };
     let mut found = vec![cause, degraded("pve-01")];
     assert!(try_to_accept(
-        &mut world,
+        &mut fixture,
         &found,
         ReasonKind::Redundancy,
         &switch
     ));
     let reboot = request(&[TARGET], Action::Reboot);
-    assert_eq!(answer(&world, &found, &reboot), Answer::Go);
+    assert_eq!(answer(&fixture, &found, &reboot), Answer::Go);
     found.push(degraded("pve-02"));
-    assert_eq!(answer(&world, &found, &reboot), Answer::Warn);
+    assert_eq!(answer(&fixture, &found, &reboot), Answer::Warn);
 }
 
 #[test]
 fn weak_points_never_prevent_a_reboot() {
-    let world = ordinary(5);
+    let fixture = ordinary(5);
     for rule in rule::ALL
         .iter()
         .filter(|rule| rule.urgency == Urgency::WeakPoint)
@@ -227,7 +232,11 @@ fn weak_points_never_prevent_a_reboot() {
                 subject,
                 "a weak point",
             )];
-            let verdict = check(&world.scene(), &found, &request(&[TARGET], Action::Reboot));
+            let verdict = check(
+                &fixture.scene(),
+                &found,
+                &request(&[TARGET], Action::Reboot),
+            );
             assert_eq!(verdict.answer, Answer::Go, "{rule}");
             assert!(
                 verdict
@@ -242,7 +251,7 @@ fn weak_points_never_prevent_a_reboot() {
 
 #[test]
 fn settling_measurement_does_not_warn() {
-    let world = ordinary(5);
+    let fixture = ordinary(5);
     let mut slow = finding_of(
         rule::corosync_latency::RULE,
         Severity::Warning,
@@ -251,16 +260,16 @@ fn settling_measurement_does_not_warn() {
     );
     let reboot = request(&[TARGET], Action::Reboot);
     assert_eq!(
-        answer(&world, std::slice::from_ref(&slow), &reboot),
+        answer(&fixture, std::slice::from_ref(&slow), &reboot),
         Answer::Warn
     );
     slow.is_settling = true;
-    assert_eq!(answer(&world, &[slow], &reboot), Answer::Go);
+    assert_eq!(answer(&fixture, &[slow], &reboot), Answer::Go);
 }
 
 #[test]
 fn missing_vlan_counts_only_if_guests_can_move() {
-    let mut world = ordinary(5);
+    let mut fixture = ordinary(5);
     let found = [finding_of(
         rule::vlan_missing_on_bridge::RULE,
         Severity::Warning,
@@ -268,22 +277,22 @@ fn missing_vlan_counts_only_if_guests_can_move() {
         "no VLAN 30",
     )];
     let reboot = request(&[TARGET], Action::Reboot);
-    assert_eq!(answer(&world, &found, &reboot), Answer::Warn);
-    world.edit(TARGET, |report| value(&mut report.guests).here.clear());
-    assert_eq!(answer(&world, &found, &reboot), Answer::Go);
+    assert_eq!(answer(&fixture, &found, &reboot), Answer::Warn);
+    fixture.edit(TARGET, |report| value(&mut report.guests).here.clear());
+    assert_eq!(answer(&fixture, &found, &reboot), Answer::Go);
 }
 
 /// The policy in one table, so that a changed declaration shows up in review.
 #[test]
 fn effect_of_every_rule() {
-    let world = ordinary(5);
+    let fixture = ordinary(5);
     let mut table = "# A critical finding on the target | on another node. Columns: reboot, network change, corosync network down.\n".to_owned();
     let requests = requests();
     for rule in rule::ALL {
         let cells = |of: &str, columns: &[usize]| -> String {
             let found = [finding_of(*rule, Severity::Critical, node(of), "a fault")];
             let cell = |column: &usize| {
-                let reasons = check(&world.scene(), &found, &requests[*column]).reasons;
+                let reasons = check(&fixture.scene(), &found, &requests[*column]).reasons;
                 let own = reasons.iter().find(|reason| reason.rule == Some(*rule));
                 format!(
                     "{:8}",

@@ -5,18 +5,18 @@ use expect_test::{Expect, expect};
 use facts::ha::{Disarm, FencingState, HaNodeState};
 use facts::read_error::ReadError;
 
-fn manager(world: &mut World, edit: impl Fn(&mut ManagerStatus)) {
-    world.edit_all(|_, report| {
+fn manager(fixture: &mut ClusterFixture, edit: impl Fn(&mut ManagerStatus)) {
+    fixture.edit_all(|_, report| {
         if let Some(manager) = &mut value(&mut report.ha).manager {
             edit(manager);
         }
     });
 }
 
-fn with(state: &ServiceState) -> World {
-    let mut world = ordinary(8);
-    with_service(&mut world, None, state);
-    world
+fn with(state: &ServiceState) -> ClusterFixture {
+    let mut fixture = ordinary(8);
+    with_service(&mut fixture, None, state);
+    fixture
 }
 
 #[track_caller]
@@ -28,49 +28,49 @@ fn check_service_reason(verdict: &Verdict, expect: &Expect) {
 
 #[test]
 fn missing_master_blocks_a_node_with_services() {
-    let mut world = with(&ServiceState::Started);
-    assert_eq!(reboot(&world, "pve-03").answer, Answer::Go);
-    manager(&mut world, |manager| manager.is_old = Some(true));
+    let mut fixture = with(&ServiceState::Started);
+    assert_eq!(reboot(&fixture, "pve-03").answer, Answer::Go);
+    manager(&mut fixture, |manager| manager.is_old = Some(true));
     expect(
-        &reboot(&world, "pve-03"),
+        &reboot(&fixture, "pve-03"),
         Answer::NoGo,
         ReasonKind::HaMaster,
     );
-    assert_eq!(reboot(&world, "pve-04").answer, Answer::Go);
+    assert_eq!(reboot(&fixture, "pve-04").answer, Answer::Go);
 }
 
 #[test]
 fn masters_own_report_of_staleness_counts() {
-    let mut world = with(&ServiceState::Started);
-    manager(&mut world, |manager| {
+    let mut fixture = with(&ServiceState::Started);
+    manager(&mut fixture, |manager| {
         manager.master_node = Some(name("pve-01"))
     });
-    world.edit("pve-01", |report| {
+    fixture.edit("pve-01", |report| {
         let manager = value(&mut report.ha).manager.as_mut().unwrap();
         manager.is_old = Some(true);
     });
     expect(
-        &reboot(&world, "pve-03"),
+        &reboot(&fixture, "pve-03"),
         Answer::NoGo,
         ReasonKind::HaMaster,
     );
 }
 
-fn disarmed(service: &ServiceState) -> World {
-    let mut world = with(service);
-    manager(&mut world, |manager| {
+fn disarmed(service: &ServiceState) -> ClusterFixture {
+    let mut fixture = with(service);
+    manager(&mut fixture, |manager| {
         manager.disarm = Some(Disarm {
             state: Some(FencingState::Disarmed),
             ..Disarm::default()
         });
     });
-    world
+    fixture
 }
 
 #[test]
 fn disarmed_service_goes_down_with_its_node() {
-    let world = disarmed(&ServiceState::Freeze);
-    let verdict = reboot(&world, "pve-03");
+    let fixture = disarmed(&ServiceState::Freeze);
+    let verdict = reboot(&fixture, "pve-03");
     assert_eq!(verdict.answer, Answer::Warn);
     check_service_reason(
         &verdict,
@@ -78,18 +78,18 @@ fn disarmed_service_goes_down_with_its_node() {
             vm:100 goes down with pve-03: HA is disarmed and does not move it
         "#]],
     );
-    assert_eq!(reboot(&world, "pve-04").answer, Answer::Go);
+    assert_eq!(reboot(&fixture, "pve-04").answer, Answer::Go);
 }
 
 #[test]
 fn disarm_with_ignore_blocks_the_shutdown() {
-    let world = disarmed(&ServiceState::Started);
+    let fixture = disarmed(&ServiceState::Started);
     expect(
-        &reboot(&world, "pve-03"),
+        &reboot(&fixture, "pve-03"),
         Answer::NoGo,
         ReasonKind::HaMaster,
     );
-    assert_eq!(reboot(&world, "pve-04").answer, Answer::Go);
+    assert_eq!(reboot(&fixture, "pve-04").answer, Answer::Go);
 }
 
 #[test]
@@ -100,26 +100,26 @@ fn queued_ha_command_blocks_affected_nodes() {
         ("enable-node-maintenance pve-03", Answer::NoGo),
         ("migrate vm:200 pve-01", Answer::Go),
     ] {
-        let mut world = with(&ServiceState::Started);
-        world.edit_all(|_, report| value(&mut report.ha).commands = vec![command.to_owned()]);
-        assert_eq!(reboot(&world, "pve-03").answer, answer, "{command}");
-        assert_eq!(reboot(&world, "pve-04").answer, Answer::Go, "{command}");
+        let mut fixture = with(&ServiceState::Started);
+        fixture.edit_all(|_, report| value(&mut report.ha).commands = vec![command.to_owned()]);
+        assert_eq!(reboot(&fixture, "pve-03").answer, answer, "{command}");
+        assert_eq!(reboot(&fixture, "pve-04").answer, Answer::Go, "{command}");
     }
 }
 
 #[test]
 fn other_node_in_ha_maintenance_warns() {
-    let mut world = with(&ServiceState::Started);
-    manager(&mut world, |manager| {
+    let mut fixture = with(&ServiceState::Started);
+    manager(&mut fixture, |manager| {
         let states = &mut manager.node_status;
         states.insert(name("pve-05"), HaNodeState::Maintenance);
     });
     expect(
-        &reboot(&world, "pve-03"),
+        &reboot(&fixture, "pve-03"),
         Answer::Warn,
         ReasonKind::NodeGoing,
     );
-    assert_eq!(reboot(&world, "pve-05").answer, Answer::Go);
+    assert_eq!(reboot(&fixture, "pve-05").answer, Answer::Go);
 }
 
 #[test]
@@ -147,8 +147,8 @@ fn migration_blocks_source_and_destination() {
         let moving = task(TaskKind::MigrateVm, Some(true));
         value(&mut report.tasks).running = vec![RunningTask { to, ..moving }];
     });
-    for world in [by_ha, by_hand] {
-        let answers = ["pve-03", "pve-04", "pve-05"].map(|node| reboot(&world, node).answer);
+    for fixture in [by_ha, by_hand] {
+        let answers = ["pve-03", "pve-04", "pve-05"].map(|node| reboot(&fixture, node).answer);
         assert_eq!(answers, [Answer::NoGo, Answer::Go, Answer::NoGo]);
     }
 }
@@ -157,36 +157,36 @@ fn migration_blocks_source_and_destination() {
 #[test]
 fn hung_pmxcfs_elsewhere_blocks_a_reboot() {
     let hangs = |error: ReadError| {
-        let mut world = with(&ServiceState::Started);
-        world.edit("pve-05", |report| report.members = Reading::Failed(error));
-        world
+        let mut fixture = with(&ServiceState::Started);
+        fixture.edit("pve-05", |report| report.members = Reading::Failed(error));
+        fixture
     };
-    let world = hangs(ReadError::timeout(
+    let fixture = hangs(ReadError::timeout(
         "/etc/pve/.members did not answer within 5 s",
     ));
     expect(
-        &reboot(&world, "pve-04"),
+        &reboot(&fixture, "pve-04"),
         Answer::NoGo,
         ReasonKind::NodeGoing,
     );
-    let world = hangs(ReadError::other(
+    let fixture = hangs(ReadError::other(
         "etc/pve/.members: Transport endpoint is not connected",
     ));
-    expect(&reboot(&world, "pve-04"), Answer::Warn, ReasonKind::Fault);
+    expect(&reboot(&fixture, "pve-04"), Answer::Warn, ReasonKind::Fault);
 }
 
 #[test]
 fn master_with_hung_pmxcfs_counts_as_missing() {
-    let mut world = with(&ServiceState::Started);
-    manager(&mut world, |manager| {
+    let mut fixture = with(&ServiceState::Started);
+    manager(&mut fixture, |manager| {
         manager.master_node = Some(name("pve-05"));
         manager.is_old = Some(false);
     });
-    assert_eq!(reboot(&world, "pve-03").answer, Answer::Go);
+    assert_eq!(reboot(&fixture, "pve-03").answer, Answer::Go);
     let error = ReadError::timeout("/etc/pve/.members did not answer within 5 s");
-    world.edit("pve-05", |report| report.members = Reading::Failed(error));
+    fixture.edit("pve-05", |report| report.members = Reading::Failed(error));
     expect(
-        &reboot(&world, "pve-03"),
+        &reboot(&fixture, "pve-03"),
         Answer::NoGo,
         ReasonKind::HaMaster,
     );
@@ -194,22 +194,22 @@ fn master_with_hung_pmxcfs_counts_as_missing() {
 
 #[test]
 fn imminent_reset_elsewhere_blocks_a_reboot() {
-    let mut world = with(&ServiceState::Started);
+    let mut fixture = with(&ServiceState::Started);
     let lrm = facts::ha::LrmStatus {
         state: Some(facts::ha::LrmState::Active),
         ..facts::ha::LrmStatus::default()
     };
-    world.edit_all(|_, report| {
+    fixture.edit_all(|_, report| {
         value(&mut report.ha)
             .lrm
             .insert(name("pve-03"), lrm.clone());
     });
-    world.edit("pve-03", |report| {
+    fixture.edit("pve-03", |report| {
         let error = ReadError::other("etc/pve/.members: Transport endpoint is not connected");
         report.members = Reading::Failed(error);
     });
     expect(
-        &reboot(&world, "pve-04"),
+        &reboot(&fixture, "pve-04"),
         Answer::NoGo,
         ReasonKind::NodeGoing,
     );

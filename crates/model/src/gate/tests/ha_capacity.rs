@@ -7,26 +7,26 @@ use facts::ha_config::{Affinity, HaRule, HaRuleKind};
 use facts::storage::{ReplicationJob, Storage, StorageConfig, StorageKind, StorageSeen};
 
 /// A cluster in which HA fails over guest 100 of pve-03, with the given memory.
-fn failover(memory_gib: u64) -> World {
-    let mut world = ordinary(3);
+fn failover(memory_gib: u64) -> ClusterFixture {
+    let mut fixture = ordinary(3);
     let policy = ShutdownPolicy::Failover;
-    with_service(&mut world, Some(&policy), &ServiceState::Started);
-    edit_guest(&mut world, |config| {
+    with_service(&mut fixture, Some(&policy), &ServiceState::Started);
+    edit_guest(&mut fixture, |config| {
         config.memory_mib = Some(memory_gib << 10);
     });
-    world
+    fixture
 }
 
-fn edit_guest(world: &mut World, change: impl FnOnce(&mut GuestConfig)) {
-    world.edit("pve-03", |report| {
+fn edit_guest(fixture: &mut ClusterFixture, change: impl FnOnce(&mut GuestConfig)) {
+    fixture.edit("pve-03", |report| {
         let guest = &mut value(&mut report.guests).here[0];
         change(guest.config.as_mut().unwrap());
     });
 }
 
 #[track_caller]
-fn nowhere(world: &World) -> String {
-    let verdict = reboot(world, "pve-03");
+fn nowhere(fixture: &ClusterFixture) -> String {
+    let verdict = reboot(fixture, "pve-03");
     expect(&verdict, Answer::Warn, ReasonKind::FitsNowhere);
     let mut of_kind = verdict.reasons.into_iter();
     let found = of_kind.find(|reason| reason.kind == ReasonKind::FitsNowhere);
@@ -41,29 +41,29 @@ fn service_that_fits_elsewhere_is_go() {
 
 #[test]
 fn service_too_large_for_any_node_warns() {
-    let mut world = failover(64);
-    world.edit("pve-02", |report| report.host = known(free_memory(40)));
+    let mut fixture = failover(64);
+    fixture.edit("pve-02", |report| report.host = known(free_memory(40)));
     expect![
         "no other node has enough free memory for vm:100 (64.0 GiB): pve-02 has the most, 40.0 GiB"
     ]
-    .assert_eq(&nowhere(&world));
-    world.edit_all(|_, report| report.host = Reading::NeverHeard);
-    expect!["no other node has enough free memory for vm:100 (64.0 GiB): no node that can run it reports its memory"].assert_eq(&nowhere(&world));
+    .assert_eq(&nowhere(&fixture));
+    fixture.edit_all(|_, report| report.host = Reading::NeverHeard);
+    expect!["no other node has enough free memory for vm:100 (64.0 GiB): no node that can run it reports its memory"].assert_eq(&nowhere(&fixture));
 }
 
 #[test]
 fn earlier_placements_use_up_memory() {
-    let mut world = failover(20);
-    world.edit("pve-02", |report| report.host = known(free_memory(1)));
-    assert_eq!(reboot(&world, "pve-03").answer, Answer::Go);
-    world.edit_all(|_, report| {
+    let mut fixture = failover(20);
+    fixture.edit("pve-02", |report| report.host = known(free_memory(1)));
+    assert_eq!(reboot(&fixture, "pve-03").answer, Answer::Go);
+    fixture.edit_all(|_, report| {
         let ha = value(&mut report.ha);
         let manager = ha.manager.as_mut().unwrap();
         let services = manager.service_status.as_mut().unwrap();
         let another = services["vm:100"].clone();
         services.insert("vm:101".to_owned(), another);
     });
-    world.edit("pve-03", |report| {
+    fixture.edit("pve-03", |report| {
         let guests = value(&mut report.guests);
         let mut another = guests.here[0].clone();
         another.id = 101;
@@ -72,13 +72,13 @@ fn earlier_placements_use_up_memory() {
     expect![
         "no other node has enough free memory for vm:101 (20.0 GiB): pve-01 has the most, 12.0 GiB"
     ]
-    .assert_eq(&nowhere(&world));
+    .assert_eq(&nowhere(&fixture));
 }
 
 #[test]
 fn tied_or_restricted_service_fits_nowhere() {
-    let mut world = failover(8);
-    edit_guest(&mut world, |config| {
+    let mut fixture = failover(8);
+    edit_guest(&mut fixture, |config| {
         config.passthrough = vec![Passthrough {
             slot: "hostpci0".to_owned(),
             mapping: None,
@@ -86,11 +86,11 @@ fn tied_or_restricted_service_fits_nowhere() {
         }];
     });
     expect!["no other node can run vm:100: it uses hostpci0 of the host"]
-        .assert_eq(&nowhere(&world));
+        .assert_eq(&nowhere(&fixture));
 
-    let mut world = failover(8);
-    world.edit("pve-02", |report| report.host = known(free_memory(4)));
-    world.edit_all(|_, report| {
+    let mut fixture = failover(8);
+    fixture.edit("pve-02", |report| report.host = known(free_memory(4)));
+    fixture.edit_all(|_, report| {
         let rule = HaRule {
             id: "pinned".to_owned(),
             kind: HaRuleKind::NodeAffinity,
@@ -105,12 +105,12 @@ fn tied_or_restricted_service_fits_nowhere() {
     expect![
         "no other node has enough free memory for vm:100 (8.0 GiB): pve-02 has the most, 4.0 GiB"
     ]
-    .assert_eq(&nowhere(&world));
+    .assert_eq(&nowhere(&fixture));
 }
 
 /// Puts the guest's only disk on a storage that is active on the nodes in `seen_on`.
-fn on_storage(world: &mut World, kind: StorageKind, seen_on: &[&str]) {
-    edit_guest(world, |config| {
+fn on_storage(fixture: &mut ClusterFixture, kind: StorageKind, seen_on: &[&str]) {
+    edit_guest(fixture, |config| {
         config.disks = vec![GuestDisk {
             slot: "scsi0".to_owned(),
             storage: Some("store".to_owned()),
@@ -123,7 +123,7 @@ fn on_storage(world: &mut World, kind: StorageKind, seen_on: &[&str]) {
         storage: "store".to_owned(),
         at: None,
     };
-    world.edit("pve-03", |report| {
+    fixture.edit("pve-03", |report| {
         report.storage = known(Storage {
             configured: Some(vec![StorageConfig {
                 id: "store".to_owned(),
@@ -142,27 +142,27 @@ fn on_storage(world: &mut World, kind: StorageKind, seen_on: &[&str]) {
 
 #[test]
 fn storage_must_be_active_on_the_destination() {
-    let mut world = failover(8);
-    on_storage(&mut world, StorageKind::Nfs, &["pve-02", "pve-03"]);
-    assert_eq!(reboot(&world, "pve-03").answer, Answer::Go);
-    on_storage(&mut world, StorageKind::Nfs, &["pve-03"]);
-    expect!["no other node has enough free memory for vm:100 (8.0 GiB): no node that can run it reports its memory"].assert_eq(&nowhere(&world));
+    let mut fixture = failover(8);
+    on_storage(&mut fixture, StorageKind::Nfs, &["pve-02", "pve-03"]);
+    assert_eq!(reboot(&fixture, "pve-03").answer, Answer::Go);
+    on_storage(&mut fixture, StorageKind::Nfs, &["pve-03"]);
+    expect!["no other node has enough free memory for vm:100 (8.0 GiB): no node that can run it reports its memory"].assert_eq(&nowhere(&fixture));
     // If the storage is not reported active anywhere, no node counts as having it.
-    on_storage(&mut world, StorageKind::Nfs, &[]);
-    nowhere(&world);
+    on_storage(&mut fixture, StorageKind::Nfs, &[]);
+    nowhere(&fixture);
 }
 
 #[test]
 fn replicated_disk_limits_the_destination() {
-    let mut world = failover(8);
+    let mut fixture = failover(8);
     on_storage(
-        &mut world,
+        &mut fixture,
         StorageKind::Zfs,
         &["pve-01", "pve-02", "pve-03"],
     );
     expect!["no other node can run vm:100: its disk scsi0 is on local storage"]
-        .assert_eq(&nowhere(&world));
-    world.edit("pve-03", |report| {
+        .assert_eq(&nowhere(&fixture));
+    fixture.edit("pve-03", |report| {
         let storage = value(&mut report.storage);
         storage.replication = Some(vec![ReplicationJob {
             id: "100-0".to_owned(),
@@ -173,33 +173,33 @@ fn replicated_disk_limits_the_destination() {
             removed: false,
         }]);
     });
-    assert_eq!(reboot(&world, "pve-03").answer, Answer::Go);
-    world.edit("pve-02", |report| report.host = known(free_memory(4)));
+    assert_eq!(reboot(&fixture, "pve-03").answer, Answer::Go);
+    fixture.edit("pve-02", |report| report.host = known(free_memory(4)));
     expect![
         "no other node has enough free memory for vm:100 (8.0 GiB): pve-02 has the most, 4.0 GiB"
     ]
-    .assert_eq(&nowhere(&world));
+    .assert_eq(&nowhere(&fixture));
 }
 
 #[test]
 fn node_in_maintenance_takes_no_services() {
-    let mut world = failover(8);
-    world.edit_all(|_, report| {
+    let mut fixture = failover(8);
+    fixture.edit_all(|_, report| {
         let manager = value(&mut report.ha).manager.as_mut().unwrap();
         let both = [name("pve-01"), name("pve-02")];
         manager
             .node_status
             .extend(both.map(|node| (node, HaNodeState::Maintenance)));
     });
-    nowhere(&world);
+    nowhere(&fixture);
 }
 
 #[test]
 fn services_of_all_targets_compete_for_memory() {
-    let mut world = ordinary(5);
+    let mut fixture = ordinary(5);
     let policy = ShutdownPolicy::Failover;
-    with_service(&mut world, Some(&policy), &ServiceState::Started);
-    world.edit_all(|node, report| {
+    with_service(&mut fixture, Some(&policy), &ServiceState::Started);
+    fixture.edit_all(|node, report| {
         report.host = known(free_memory(if *node == name("pve-05") { 24 } else { 1 }));
         let manager = value(&mut report.ha).manager.as_mut().unwrap();
         let services = manager.service_status.as_mut().unwrap();
@@ -213,16 +213,16 @@ fn services_of_all_targets_compete_for_memory() {
         }
     });
     for one in ["pve-03", "pve-04"] {
-        assert_eq!(reboot(&world, one).answer, Answer::Go, "{one}");
+        assert_eq!(reboot(&fixture, one).answer, Answer::Go, "{one}");
     }
-    let both = judged(&world, &["pve-03", "pve-04"], Action::Reboot);
+    let both = judged(&fixture, &["pve-03", "pve-04"], Action::Reboot);
     expect(&both, Answer::Warn, ReasonKind::FitsNowhere);
 }
 
 #[test]
 fn resource_affinity_rule_warns() {
-    let mut world = failover(8);
-    world.edit_all(|_, report| {
+    let mut fixture = failover(8);
+    fixture.edit_all(|_, report| {
         let rule = HaRule {
             id: "apart".to_owned(),
             kind: HaRuleKind::ResourceAffinity,
@@ -235,16 +235,16 @@ fn resource_affinity_rule_warns() {
         value(&mut report.ha).config.rules = Some(vec![rule]);
     });
     expect!["no other node can run vm:100: the HA rule apart might forbid it"]
-        .assert_eq(&nowhere(&world));
+        .assert_eq(&nowhere(&fixture));
 }
 
 #[test]
 fn lost_node_finding_says_where_to_free_memory() {
-    let mut world = failover(64);
-    world.edit_all(|_, report| report.host = known(free_memory(8)));
-    world.edit("pve-02", |report| report.host = known(free_memory(32)));
-    world.leave(3);
-    let found = crate::rule::findings(&world.scene());
+    let mut fixture = failover(64);
+    fixture.edit_all(|_, report| report.host = known(free_memory(8)));
+    fixture.edit("pve-02", |report| report.host = known(free_memory(32)));
+    fixture.leave(3);
+    let found = crate::rule::findings(&fixture.scene());
     let left = found
         .iter()
         .find(|found| found.rule == crate::rule::corosync_node_left::RULE)

@@ -11,10 +11,10 @@ use facts::report::{Family, NodeReport};
 const NODE: &str = "pve-03";
 
 /// The node's report, read a second ago.
-fn word(world: &World) -> NodeReport {
+fn word(fixture: &ClusterFixture) -> NodeReport {
     let mut report = NodeReport::never_heard();
-    let at = Timestamp::from_millisecond(world.now.unix_ms - 1_000).unwrap();
-    for (family, held) in world.cluster.nodes[&name(NODE)].seen.facts.iter() {
+    let at = Timestamp::from_millisecond(fixture.now.unix_ms - 1_000).unwrap();
+    for (family, held) in fixture.cluster.nodes[&name(NODE)].seen.facts.iter() {
         let fact = match held.fact.to_json() {
             Reading::Known {
                 value, problems, ..
@@ -33,8 +33,8 @@ fn judged_alone(report: &NodeReport, now: Now) -> Verdict {
     check_local(&scene, &rule::findings(&scene), &name(NODE), Action::Reboot)
 }
 
-fn alone(world: &World) -> Verdict {
-    judged_alone(&word(world), world.now)
+fn alone(fixture: &ClusterFixture) -> Verdict {
+    judged_alone(&word(fixture), fixture.now)
 }
 
 #[test]
@@ -53,20 +53,20 @@ fn report_round_trips_through_json() {
 
 #[test]
 fn missing_member_or_votes_prevent_warn() {
-    let mut world = ordinary(8);
-    world.leave(8);
-    expect(&alone(&world), Answer::NoGo, ReasonKind::NodeDown);
+    let mut fixture = ordinary(8);
+    fixture.leave(8);
+    expect(&alone(&fixture), Answer::NoGo, ReasonKind::NodeDown);
     for id in 5..8 {
-        world.leave(id);
+        fixture.leave(id);
     }
-    let verdict = alone(&world);
+    let verdict = alone(&fixture);
     assert_ne!(verdict.answer, Answer::Warn, "{}", verdict.sentence());
 }
 
 #[test]
 fn missing_own_fact_is_unknown() {
-    let world = ordinary(8);
-    let whole = word(&world);
+    let fixture = ordinary(8);
+    let whole = word(&fixture);
     for family in [
         Family::Corosync,
         Family::CorosyncConf,
@@ -82,7 +82,7 @@ fn missing_own_fact_is_unknown() {
         for spoiled in [family.failed(ReadError::other("no")), family.never_heard()] {
             let mut report = whole.clone();
             report.replace(spoiled);
-            let verdict = judged_alone(&report, world.now);
+            let verdict = judged_alone(&report, fixture.now);
             let is_as_bad = matches!(verdict.answer, Answer::Unknown | Answer::NoGo);
             assert!(is_as_bad, "{family:?}: {}", verdict.sentence());
         }
@@ -91,10 +91,10 @@ fn missing_own_fact_is_unknown() {
 
 #[test]
 fn stale_or_future_report_is_unknown() {
-    let world = ordinary(8);
-    let report = word(&world);
+    let fixture = ordinary(8);
+    let report = word(&fixture);
     for by_ms in [-60_000, 24 * 3_600_000] {
-        let mut now = world.now;
+        let mut now = fixture.now;
         now.unix_ms += by_ms;
         let verdict = judged_alone(&report, now);
         assert_eq!(verdict.answer, Answer::Unknown, "{}", verdict.sentence());

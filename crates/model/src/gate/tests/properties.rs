@@ -113,7 +113,7 @@ fn spoiled_reading_never_produces_a_go() {
     for _ in 0..cases {
         let situation = draw::anything(&mut random);
         let question = draw::question(&mut random, &situation);
-        let before = question.ask(&situation.world());
+        let before = question.ask(&situation.fixture());
         if before.answer == Answer::Go {
             continue;
         }
@@ -129,9 +129,9 @@ fn spoiled_reading_never_produces_a_go() {
                 continue;
             }
             tried += 1;
-            let mut world = situation.world();
-            how.spoil(&mut random, &mut world, node, other);
-            if question.ask(&world).answer == Answer::Go {
+            let mut fixture = situation.fixture();
+            how.spoil(&mut random, &mut fixture, node, other);
+            if question.ask(&fixture).answer == Answer::Go {
                 let is_own = question.nodes.contains(&node);
                 let whose = if is_own { "its own" } else { "another's" };
                 let row = format!("{} [{}] {how:?}, {whose}", before.answer, named(&before));
@@ -156,7 +156,7 @@ fn allowed_request_leaves_enough_votes() {
     for _ in 0..cases {
         let situation = draw::anything(&mut random);
         let question = draw::question(&mut random, &situation);
-        let verdict = question.ask(&situation.world());
+        let verdict = question.ask(&situation.fixture());
         *answers.entry(verdict.answer).or_default() += 1;
         if !is_allowed(&verdict) {
             continue;
@@ -189,10 +189,10 @@ fn renaming_nodes_does_not_change_verdicts() {
     for _ in 0..case_count(500) {
         let situation = draw::anything(&mut random);
         let question = draw::question(&mut random, &situation);
-        let world = situation.world();
+        let fixture = situation.fixture();
         let judge = |names: &Names| {
-            let world = names.world(&situation, &world);
-            question.ask_by(&world, |id| names.of(id))
+            let fixture = names.fixture(&situation, &fixture);
+            question.ask_by(&fixture, |id| names.of(id))
         };
         let one = judge(&Names::as_they_are(situation.nodes));
         let two = judge(&Names::random(&mut random, situation.nodes));
@@ -227,7 +227,7 @@ fn healthy_cluster_of_any_size_is_go() {
                 ..Situation::nothing_wrong(nodes)
             };
             let question = Question::of(random.u32(1..=nodes), draw::action(&mut random));
-            let verdict = question.ask(&situation.world());
+            let verdict = question.ask(&situation.fixture());
             let actual = (verdict.answer, against(&verdict));
             let expect = (Answer::Go, BTreeSet::new());
             assert_eq!(actual, expect, "{situation:?}: {}", verdict.sentence());
@@ -258,7 +258,7 @@ fn only_harmless_requests_are_allowed() {
             ceph: draw::ceph_reply(&mut random),
             ..Question::of(target, draw::action(&mut random))
         };
-        let verdict = question.ask(&situation.world());
+        let verdict = question.ask(&situation.fixture());
         let case = || format!("{question:?}; {situation:?}");
         if let Some(harm) = by_hand::harm(&situation, &question) {
             harmful.add(format!("{harm}: {}", verdict.answer), String::new());
@@ -304,7 +304,7 @@ fn one_of_two_nodes_needs_surviving_quorum() {
             ..Situation::nothing_wrong(2)
         };
         let question = Question::of(1, Action::Reboot);
-        let verdict = question.ask(&situation.world());
+        let verdict = question.ask(&situation.fixture());
         let is_kept = by_hand::machine_confirms(&situation, &question.nodes);
         assert_eq!(
             is_allowed(&verdict),
@@ -324,22 +324,22 @@ fn stored_basis_reproduces_the_verdict() {
     for _ in 0..case_count(300) {
         let situation = draw::anything(&mut random);
         let question = draw::question(&mut random, &situation);
-        let world = situation.world();
-        let found = rule::findings(&world.scene());
+        let fixture = situation.fixture();
+        let found = rule::findings(&fixture.scene());
         let nodes = question.nodes.iter().copied().map(node_name);
         let request = Request::of_nodes(nodes, question.action);
         let basis = Basis {
-            cluster: world.cluster.clone(),
-            now: world.now,
-            thresholds: Arc::new(world.thresholds.clone()),
-            site: Arc::new(world.site.clone()),
-            leases: world.leases.clone().map(Arc::new),
-            ceph_answers: question.ceph.answers(&world.scene(), &request),
+            cluster: fixture.cluster.clone(),
+            now: fixture.now,
+            thresholds: Arc::new(fixture.thresholds.clone()),
+            site: Arc::new(fixture.site.clone()),
+            leases: fixture.leases.clone().map(Arc::new),
+            ceph_answers: question.ceph.answers(&fixture.scene(), &request),
             found: Arc::new(found),
             request,
             is_holder: question.is_holder,
         };
-        let given = question.ask(&world);
+        let given = question.ask(&fixture);
         assert_eq!(basis.judge(), given, "{question:?}; {situation:?}");
         let text = basis.to_json(|piece| piece.to_json()).unwrap().to_string();
         let again = Basis::from_json(serde_json::from_str(&text).unwrap()).unwrap();

@@ -1,7 +1,7 @@
 //! Tests of the corosync, HA and node rules together: a healthy cluster has no findings, and one
 //! failure has one root cause.
 
-use crate::cluster::testing::{World, name, value};
+use crate::cluster::testing::{ClusterFixture, name, value};
 use crate::finding::Thing;
 use crate::fleet::Hearing;
 use crate::rule::ha_testing::with_ha;
@@ -9,8 +9,8 @@ use crate::rule::*;
 use facts::corosync::Qdevice;
 use facts::corosync_conf::DeviceSection;
 
-fn found(world: &World) -> Vec<Finding> {
-    let mut found = findings(&world.scene());
+fn found(fixture: &ClusterFixture) -> Vec<Finding> {
+    let mut found = findings(&fixture.scene());
     let mut keys = std::collections::BTreeSet::new();
     for finding in &found {
         assert!(
@@ -29,8 +29,8 @@ fn found(world: &World) -> Vec<Finding> {
 }
 
 #[track_caller]
-fn check(world: &World, expect: &[&str]) {
-    let actual: Vec<&str> = found(world)
+fn check(fixture: &ClusterFixture, expect: &[&str]) {
+    let actual: Vec<&str> = found(fixture)
         .iter()
         .map(|finding| finding.rule.name)
         .collect();
@@ -39,8 +39,8 @@ fn check(world: &World, expect: &[&str]) {
 
 /// Checks the findings that no other finding explains.
 #[track_caller]
-fn check_roots(world: &World, expect: &[(&str, Thing)]) {
-    let all = found(world);
+fn check_roots(fixture: &ClusterFixture, expect: &[(&str, Thing)]) {
+    let all = found(fixture);
     let roots = all
         .iter()
         .filter(|finding| !all.iter().any(|other| other.explains(finding)));
@@ -52,9 +52,9 @@ fn check_roots(world: &World, expect: &[(&str, Thing)]) {
 }
 
 /// Splits the cluster into `part` and the rest, as corosync would report it.
-fn cut_off(world: &mut World, part: &[u32], all: u32) {
+fn cut_off(fixture: &mut ClusterFixture, part: &[u32], all: u32) {
     let needed = all / 2 + 1;
-    world.edit_all(|own, report| {
+    fixture.edit_all(|own, report| {
         let corosync = value(&mut report.corosync);
         let is_inside = part.contains(&corosync.node_id.unwrap());
         let with = |id: u32| part.contains(&id) == is_inside;
@@ -74,22 +74,22 @@ fn cut_off(world: &mut World, part: &[u32], all: u32) {
 
 #[test]
 fn eight_healthy_nodes_yield_one_info() {
-    check(&World::healthy(), &["corosync-even-votes"]);
-    let mut world = World::healthy();
-    with_ha(&mut world);
-    check(&world, &["corosync-even-votes"]);
+    check(&ClusterFixture::healthy(), &["corosync-even-votes"]);
+    let mut fixture = ClusterFixture::healthy();
+    with_ha(&mut fixture);
+    check(&fixture, &["corosync-even-votes"]);
 }
 
 #[test]
 fn healthy_clusters_of_other_kinds_yield_nothing() {
-    let mut alone = World::with_nodes(1);
+    let mut alone = ClusterFixture::with_nodes(1);
     alone.edit_all(|_, report| {
         report.corosync = facts::reading::Reading::Absent;
         report.corosync_conf = facts::reading::Reading::Absent;
     });
     check(&alone, &[]);
 
-    let mut two = World::with_nodes(2);
+    let mut two = ClusterFixture::with_nodes(2);
     two.edit_all(|_, report| {
         let files = value(&mut report.corosync_conf);
         for conf in [&mut files.cluster, &mut files.local] {
@@ -99,7 +99,7 @@ fn healthy_clusters_of_other_kinds_yield_nothing() {
     });
     check(&two, &[]);
 
-    let mut qdevice = World::healthy();
+    let mut qdevice = ClusterFixture::healthy();
     qdevice.edit_all(|_, report| {
         let files = value(&mut report.corosync_conf);
         for conf in [&mut files.cluster, &mut files.local] {
@@ -115,14 +115,14 @@ fn healthy_clusters_of_other_kinds_yield_nothing() {
         corosync.expected_votes = Some(9);
     });
     check(&qdevice, &[]);
-    check(&World::with_nodes(3), &[]);
+    check(&ClusterFixture::with_nodes(3), &[]);
 }
 
 #[test]
 fn removed_node_is_not_missed() {
-    let mut world = World::with_nodes(4);
-    world.hearing("pve-04", Hearing::Silent);
-    world.edit_all(|_, report| {
+    let mut fixture = ClusterFixture::with_nodes(4);
+    fixture.hearing("pve-04", Hearing::Silent);
+    fixture.edit_all(|_, report| {
         let files = value(&mut report.corosync_conf);
         for conf in [&mut files.cluster, &mut files.local] {
             conf.as_mut()
@@ -146,19 +146,19 @@ fn removed_node_is_not_missed() {
                 .retain(|peer| peer.node_id != 4);
         }
     });
-    check(&world, &[]);
+    check(&fixture, &[]);
 }
 
 #[test]
 fn dead_node_is_one_root() {
-    let mut world = World::healthy();
-    world.hearing("pve-04", Hearing::Silent);
-    cut_off(&mut world, &[4], 8);
+    let mut fixture = ClusterFixture::healthy();
+    fixture.hearing("pve-04", Hearing::Silent);
+    cut_off(&mut fixture, &[4], 8);
     check_roots(
-        &world,
+        &fixture,
         &[("corosync-node-left", Thing::Node(name("pve-04")))],
     );
-    let all: Vec<&str> = found(&world)
+    let all: Vec<&str> = found(&fixture)
         .iter()
         .map(|finding| finding.rule.name)
         .collect();
@@ -174,38 +174,38 @@ fn dead_node_is_one_root() {
 
 #[test]
 fn cut_off_reporting_node_is_one_root() {
-    let mut world = World::healthy();
-    cut_off(&mut world, &[4], 8);
+    let mut fixture = ClusterFixture::healthy();
+    cut_off(&mut fixture, &[4], 8);
     check_roots(
-        &world,
+        &fixture,
         &[("corosync-quorum-lost", Thing::Node(name("pve-04")))],
     );
 }
 
 #[test]
 fn half_of_eight_cut_off_is_one_root() {
-    let mut world = World::healthy();
-    cut_off(&mut world, &[5, 6, 7, 8], 8);
-    check_roots(&world, &[("corosync-quorum-lost", Thing::Cluster)]);
+    let mut fixture = ClusterFixture::healthy();
+    cut_off(&mut fixture, &[5, 6, 7, 8], 8);
+    check_roots(&fixture, &[("corosync-quorum-lost", Thing::Cluster)]);
     for node in ["pve-05", "pve-06", "pve-07", "pve-08"] {
-        world.hearing(node, Hearing::Silent);
+        fixture.hearing(node, Hearing::Silent);
     }
-    check_roots(&world, &[("corosync-quorum-lost", Thing::Cluster)]);
+    check_roots(&fixture, &[("corosync-quorum-lost", Thing::Cluster)]);
 }
 
 #[test]
 fn all_agents_silent_at_once_are_one_root() {
-    let mut world = World::healthy();
+    let mut fixture = ClusterFixture::healthy();
     for id in 1..=8 {
-        world.hearing(&format!("pve-{id:02}"), Hearing::Silent);
+        fixture.hearing(&format!("pve-{id:02}"), Hearing::Silent);
     }
-    check_roots(&world, &[("cluster-out-of-sight", Thing::Cluster)]);
+    check_roots(&fixture, &[("cluster-out-of-sight", Thing::Cluster)]);
 }
 
 #[test]
 fn down_network_explains_its_links() {
-    let mut world = World::healthy();
-    world.edit_all(|_, report| {
+    let mut fixture = ClusterFixture::healthy();
+    fixture.edit_all(|_, report| {
         for peer in value(&mut report.corosync).links.as_mut().unwrap()[0]
             .peers
             .as_mut()
@@ -214,26 +214,26 @@ fn down_network_explains_its_links() {
             peer.connected = Some(false);
         }
     });
-    check_roots(&world, &[("corosync-network-down", Thing::Network(0))]);
+    check_roots(&fixture, &[("corosync-network-down", Thing::Network(0))]);
 }
 
 #[test]
 fn cut_off_partition_is_one_root() {
-    let mut world = World::healthy();
-    cut_off(&mut world, &[6, 7, 8], 8);
+    let mut fixture = ClusterFixture::healthy();
+    cut_off(&mut fixture, &[6, 7, 8], 8);
     let root = [("corosync-quorum-lost", Thing::Node(name("pve-06")))];
-    check_roots(&world, &root);
-    world.hearing("pve-07", Hearing::Silent);
-    check_roots(&world, &root);
+    check_roots(&fixture, &root);
+    fixture.hearing("pve-07", Hearing::Silent);
+    check_roots(&fixture, &root);
 }
 
 #[test]
 fn cut_off_armed_node_is_one_root() {
-    let mut world = World::healthy();
-    with_ha(&mut world);
-    cut_off(&mut world, &[4], 8);
+    let mut fixture = ClusterFixture::healthy();
+    with_ha(&mut fixture);
+    cut_off(&mut fixture, &[4], 8);
     check_roots(
-        &world,
+        &fixture,
         &[("corosync-quorum-lost", Thing::Node(name("pve-04")))],
     );
 }

@@ -1,7 +1,7 @@
 //! Ordinary clusters, and unusual but valid ones, for which no rule may raise a false alarm.
 
 use crate::cluster::NodePast;
-use crate::cluster::testing::{World, iface, known, value};
+use crate::cluster::testing::{ClusterFixture, iface, known, value};
 use crate::finding::Severity;
 use facts::bond::{BondMode, BondPort};
 use facts::bridge::{Bridge, BridgePort};
@@ -15,10 +15,10 @@ use facts::report::NodeReport;
 const FAMILIES: &[&str] = &["bond-", "link-", "mtu-", "vlan-", "bridge-"];
 
 #[track_caller]
-fn check(world: &mut World) {
+fn check(fixture: &mut ClusterFixture) {
     for wait_s in [0, 120, 3_600] {
-        world.advance_s(wait_s);
-        let findings = crate::rule::findings(&world.scene()).into_iter();
+        fixture.advance_s(wait_s);
+        let findings = crate::rule::findings(&fixture.scene()).into_iter();
         let is_reported = |found: &crate::finding::Finding| {
             found.severity > Severity::Info
                 || FAMILIES
@@ -34,8 +34,8 @@ fn check(world: &mut World) {
 }
 
 /// Clears the history as a collector restart does, so that earlier edits do not count as changes.
-fn clear_history(world: &mut World) {
-    world
+fn clear_history(fixture: &mut ClusterFixture) {
+    fixture
         .cluster
         .nodes
         .values_mut()
@@ -83,19 +83,19 @@ fn port(report: &mut NodeReport, place: usize) -> (&mut BondPort, &mut Link) {
 
 #[test]
 fn healthy_clusters_raise_no_alarm() {
-    check(&mut World::healthy());
-    let mut world = World::healthy();
-    world.edit_all(|_, report| conf(report, &["eno1", "eno2"]));
-    check(&mut world);
+    check(&mut ClusterFixture::healthy());
+    let mut fixture = ClusterFixture::healthy();
+    fixture.edit_all(|_, report| conf(report, &["eno1", "eno2"]));
+    check(&mut fixture);
     for nodes in 1..=4 {
-        check(&mut World::with_nodes(nodes));
+        check(&mut ClusterFixture::with_nodes(nodes));
     }
 }
 
 #[test]
 fn unusual_bonds_raise_no_alarm() {
-    let mut world = World::healthy();
-    world.edit("pve-01", |report| {
+    let mut fixture = ClusterFixture::healthy();
+    fixture.edit("pve-01", |report| {
         // A lab of virtual machines: a virtio card reports no speed.
         value(&mut report.bonds)[0].mode = Some(BondMode::ActiveBackup);
         for place in 0..2 {
@@ -106,12 +106,12 @@ fn unusual_bonds_raise_no_alarm() {
             link.driver = Some("virtio_net".to_owned());
         }
     });
-    world.edit("pve-02", |report| {
+    fixture.edit("pve-02", |report| {
         conf(report, &["eno1"]);
         value(&mut report.bonds)[0].slaves.pop();
         value(&mut report.links)[1].master = None;
     });
-    world.edit("pve-03", |report| {
+    fixture.edit("pve-03", |report| {
         let bond = &mut value(&mut report.bonds)[0];
         bond.mode = Some(BondMode::ActiveBackup);
         bond.lacp = None;
@@ -123,41 +123,41 @@ fn unusual_bonds_raise_no_alarm() {
         (port.speed_mbps, link.speed_mbps) = (Some(1_000), Some(1_000));
         link.driver = Some("igb".to_owned());
     });
-    clear_history(&mut world);
-    check(&mut world);
+    clear_history(&mut fixture);
+    check(&mut fixture);
 }
 
 #[test]
 fn different_hardware_and_agents_raise_no_alarm() {
-    let mut world = World::healthy();
-    world.edit("pve-04", |report| {
+    let mut fixture = ClusterFixture::healthy();
+    fixture.edit("pve-04", |report| {
         let link = &mut value(&mut report.links)[2];
         link.speed_mbps = Some(1_000);
         link.driver = Some("tg3".to_owned());
     });
     // No lldpd, no permission to read LACP partners, and no VLAN table.
-    world.edit("pve-05", |report| {
+    fixture.edit("pve-05", |report| {
         report.lldp = Reading::Absent;
         for port in &mut value(&mut report.bonds)[0].slaves {
             (port.partner_mac, port.aggregator_id) = (None, None);
         }
         value(&mut report.bridges)[0].ports[0].vlans = None;
     });
-    world.edit("pve-06", |report| {
+    fixture.edit("pve-06", |report| {
         value(&mut report.links)[0].statistics = Some(Statistics {
             rx_crc_errors: Some(12),
             carrier_changes: Some(9),
             ..Statistics::default()
         });
     });
-    clear_history(&mut world);
-    check(&mut world);
+    clear_history(&mut fixture);
+    check(&mut fixture);
 }
 
 #[test]
 fn internal_bridges_and_jumbo_vlans_raise_no_alarm() {
-    let mut world = World::healthy();
-    world.edit_all(|name, report| {
+    let mut fixture = ClusterFixture::healthy();
+    fixture.edit_all(|name, report| {
         let links = value(&mut report.links);
         for link in &mut links[..4] {
             if link.name.as_str() != "eno3" {
@@ -195,25 +195,25 @@ fn internal_bridges_and_jumbo_vlans_raise_no_alarm() {
             });
         }
     });
-    clear_history(&mut world);
-    check(&mut world);
+    clear_history(&mut fixture);
+    check(&mut fixture);
 }
 
 #[test]
 fn missing_readings_raise_no_network_alarm() {
-    let mut world = World::healthy();
+    let mut fixture = ClusterFixture::healthy();
     let why = || "not allowed".to_owned();
-    world.edit("pve-01", |report| {
+    fixture.edit("pve-01", |report| {
         report.bonds = Reading::Failed(ReadError::other(why()))
     });
-    world.edit("pve-02", |report| {
+    fixture.edit("pve-02", |report| {
         report.links = Reading::Failed(ReadError::other(why()))
     });
-    world.edit("pve-03", |report| report.bridges = Reading::NeverHeard);
-    world.edit("pve-04", |report| {
+    fixture.edit("pve-03", |report| report.bridges = Reading::NeverHeard);
+    fixture.edit("pve-04", |report| {
         report.interfaces = Reading::Failed(ReadError::other(why()))
     });
-    let findings = crate::rule::findings(&world.scene());
+    let findings = crate::rule::findings(&fixture.scene());
     let reported = findings.iter().filter(|found| {
         FAMILIES
             .iter()

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 
-use crate::cluster::testing::{World, iface, known, mac, value};
+use crate::cluster::testing::{ClusterFixture, iface, known, mac, value};
 use crate::finding::Finding;
 use facts::bond::{Churn, MiiStatus};
 use facts::cmap::Cmap;
@@ -11,8 +11,8 @@ use facts::report::NodeReport;
 
 /// Checks the root findings and the hidden ones, by rule name. Corosync rules are left out.
 #[track_caller]
-fn check(world: &World, causes: &[&str], hidden: &[&str]) {
-    let findings = crate::rule::findings(&world.scene());
+fn check(fixture: &ClusterFixture, causes: &[&str], hidden: &[&str]) {
+    let findings = crate::rule::findings(&fixture.scene());
     let is_of_a_network = |found: &&Finding| !found.rule.name.starts_with("corosync");
     let (explained, standing): (Vec<&Finding>, Vec<&Finding>) = findings
         .iter()
@@ -42,15 +42,15 @@ fn port_down(report: &mut NodeReport, place: usize, is_down: bool) {
 
 #[test]
 fn slow_port_after_an_outage_is_the_cause() {
-    let mut world = World::healthy();
-    world.edit("pve-03", |report| {
+    let mut fixture = ClusterFixture::healthy();
+    fixture.edit("pve-03", |report| {
         port_down(report, 0, true);
         port_down(report, 1, true);
         value(&mut report.links)[3].carrier = Some(false);
     });
-    check(&world, &["bond-no-active-port"], &[]);
-    world.advance_s(20);
-    world.edit("pve-03", |report| {
+    check(&fixture, &["bond-no-active-port"], &[]);
+    fixture.advance_s(20);
+    fixture.edit("pve-03", |report| {
         port_down(report, 0, false);
         port_down(report, 1, false);
         value(&mut report.links)[3].carrier = Some(true);
@@ -62,7 +62,7 @@ fn slow_port_after_an_outage_is_the_cause() {
         port.actor_port_state = Some(7);
     });
     check(
-        &world,
+        &fixture,
         &["link-slower-than-before"],
         &["bond-speeds-differ"],
     );
@@ -70,30 +70,30 @@ fn slow_port_after_an_outage_is_the_cause() {
 
 #[test]
 fn unanswered_churned_port_is_one_finding() {
-    let mut world = World::healthy();
-    world.edit("pve-03", |report| {
+    let mut fixture = ClusterFixture::healthy();
+    fixture.edit("pve-03", |report| {
         let port = &mut value(&mut report.bonds)[0].slaves[1];
         port.partner_mac = Some(mac("00:00:00:00:00:00"));
         port.aggregator_id = Some(2);
         port.actor_churn = Some(Churn::Churned);
         port.actor_port_state = Some(69);
     });
-    check(&world, &["bond-no-lacp-partner"], &[]);
+    check(&fixture, &["bond-no-lacp-partner"], &[]);
 }
 
 #[test]
 fn flapping_bond_explains_its_ports() {
-    let mut world = World::healthy();
+    let mut fixture = ClusterFixture::healthy();
     for is_down in [true, false].repeat(3) {
-        world.edit("pve-03", |report| {
+        fixture.edit("pve-03", |report| {
             port_down(report, 0, is_down);
             port_down(report, 1, is_down);
             value(&mut report.links)[3].carrier = Some(!is_down);
         });
-        world.advance_s(5);
+        fixture.advance_s(5);
     }
     check(
-        &world,
+        &fixture,
         &["bond-flapping"],
         &["link-flapping", "link-flapping"],
     );
@@ -101,7 +101,7 @@ fn flapping_bond_explains_its_ports() {
 
 #[test]
 fn renamed_bond_ports_are_one_cause() {
-    let mut world = World::healthy();
+    let mut fixture = ClusterFixture::healthy();
     let rename = |report: &mut NodeReport| {
         value(&mut report.bonds)[0].slaves.clear();
         let links = value(&mut report.links);
@@ -110,14 +110,14 @@ fn renamed_bond_ports_are_one_cause() {
         links[1].master = None;
         links[1].name = iface("enp1s0f1");
     };
-    world.edit("pve-03", rename);
+    fixture.edit("pve-03", rename);
     // No configuration lists the bond's ports yet.
-    check(&world, &["bond-no-active-port"], &[]);
-    world.edit("pve-03", |report| {
+    check(&fixture, &["bond-no-active-port"], &[]);
+    fixture.edit("pve-03", |report| {
         super::ordinary::conf(report, &["eno1", "eno2"])
     });
     check(
-        &world,
+        &fixture,
         &["bond-ports-missing"],
         &["bond-no-active-port", "node-would-not-return"],
     );
@@ -125,8 +125,8 @@ fn renamed_bond_ports_are_one_cause() {
 
 #[test]
 fn hung_card_explains_its_one_way_link() {
-    let mut world = World::healthy();
-    world.edit("pve-03", |report| {
+    let mut fixture = ClusterFixture::healthy();
+    fixture.edit("pve-03", |report| {
         let text = "e1000e 0000:00:1f.6 eno3: Detected Hardware Unit Hang:";
         report.journal = known(Journal {
             events: vec![JournalEvent {
@@ -141,13 +141,13 @@ fn hung_card_explains_its_one_way_link() {
         });
     });
     // pve-03 sends nothing: pve-01 has lost it, while pve-03 still receives from pve-01.
-    world.edit("pve-01", |report| {
+    fixture.edit("pve-01", |report| {
         let links = value(&mut report.corosync).links.as_mut().unwrap();
         let peers = links[1].peers.as_mut().unwrap();
         let peer = peers.iter_mut().find(|peer| peer.node_id == 3);
         peer.unwrap().connected = Some(false);
     });
-    let findings = crate::rule::findings(&world.scene());
+    let findings = crate::rule::findings(&fixture.scene());
     let named = |rule: &str| {
         findings
             .iter()
@@ -159,8 +159,8 @@ fn hung_card_explains_its_one_way_link() {
 
 #[test]
 fn dropped_jumbo_frames_are_one_finding() {
-    let mut world = World::healthy();
-    world.edit_all(|_, report| {
+    let mut fixture = ClusterFixture::healthy();
+    fixture.edit_all(|_, report| {
         report.cmap = known(Cmap::default());
         value(&mut report.links)[2].mtu_bytes = Some(9_000);
         let links = value(&mut report.corosync).links.as_mut().unwrap();
@@ -168,5 +168,5 @@ fn dropped_jumbo_frames_are_one_finding() {
             peer.mtu_bytes = Some(1_397);
         }
     });
-    check(&world, &["mtu-path-smaller"], &[]);
+    check(&fixture, &["mtu-path-smaller"], &[]);
 }

@@ -8,27 +8,27 @@ use crate::whatif::play::UnknownReason;
 const ROUNDS: u64 = 300;
 
 /// Generates a random cluster in which some parts are down or unknown.
-fn draw(rng: &mut Rng) -> World {
-    let mut world = World::with_nodes(rng.u32(2..=6));
-    let nodes = u32::try_from(world.cluster.nodes.len()).unwrap();
-    without_ha(&mut world);
+fn draw(rng: &mut Rng) -> ClusterFixture {
+    let mut fixture = ClusterFixture::with_nodes(rng.u32(2..=6));
+    let nodes = u32::try_from(fixture.cluster.nodes.len()).unwrap();
+    without_ha(&mut fixture);
     if rng.u32(0..3) == 0 {
-        with_qdevice(&mut world);
+        with_qdevice(&mut fixture);
     }
     if rng.u32(0..3) == 0 {
-        corosync_only_over_link_0(&mut world);
+        corosync_only_over_link_0(&mut fixture);
     }
     for _ in 0..rng.u32(0..4) {
-        spoil(&mut world, rng, nodes);
+        spoil(&mut fixture, rng, nodes);
     }
-    world
+    fixture
 }
 
-fn spoil(world: &mut World, rng: &mut Rng, nodes: u32) {
+fn spoil(fixture: &mut ClusterFixture, rng: &mut Rng, nodes: u32) {
     let node = node_name(rng.u32(1..=nodes)).to_string();
     match rng.u32(0..4) {
         0 => {
-            world.edit(&node, |report| {
+            fixture.edit(&node, |report| {
                 if let Reading::Known { value, .. } = &mut report.links {
                     value[0].carrier = Some(false);
                 }
@@ -37,44 +37,44 @@ fn spoil(world: &mut World, rng: &mut Rng, nodes: u32) {
         1 => {
             let (one, other) = (rng.u32(1..=nodes), rng.u32(1..=nodes));
             if one != other {
-                cut(world, one, other, 0);
+                cut(fixture, one, other, 0);
             }
         }
-        _ => forget(world, rng, nodes),
+        _ => forget(fixture, rng, nodes),
     }
 }
 
 /// Removes a random reading.
-fn forget(world: &mut World, rng: &mut Rng, nodes: u32) {
+fn forget(fixture: &mut ClusterFixture, rng: &mut Rng, nodes: u32) {
     let node = node_name(rng.u32(1..=nodes)).to_string();
     match rng.u32(0..6) {
         0 => {
-            world.edit(&node, |report| report.lldp = Reading::Absent);
+            fixture.edit(&node, |report| report.lldp = Reading::Absent);
         }
         1 => {
-            world.edit(&node, |report| report.links = Reading::NeverHeard);
+            fixture.edit(&node, |report| report.links = Reading::NeverHeard);
         }
         2 => {
-            world.edit(&node, |report| report.bonds = Reading::NeverHeard);
+            fixture.edit(&node, |report| report.bonds = Reading::NeverHeard);
         }
         3 => {
-            world.edit(&node, |report| report.corosync = Reading::NeverHeard);
+            fixture.edit(&node, |report| report.corosync = Reading::NeverHeard);
         }
         4 => {
-            world.edit(&node, |report| {
+            fixture.edit(&node, |report| {
                 if let Reading::Known { value, .. } = &mut report.corosync {
                     value.links = None;
                 }
             });
         }
         _ => {
-            world.hearing(&node, Hearing::Silent);
+            fixture.hearing(&node, Hearing::Silent);
         }
     }
 }
 
-fn ask(world: &World, site: &Site) -> Option<WhatIf> {
-    WhatIf::new(&world.cluster, world.now, site, 25_000).ok()
+fn ask(fixture: &ClusterFixture, site: &Site) -> Option<WhatIf> {
+    WhatIf::new(&fixture.cluster, fixture.now, site, 25_000).ok()
 }
 
 fn some_parts(what_if: &WhatIf, rng: &mut Rng) -> Vec<Part> {
@@ -88,8 +88,8 @@ fn some_parts(what_if: &WhatIf, rng: &mut Rng) -> Vec<Part> {
 fn empty_hypothesis_matches_corosync() {
     let mut rng = Rng::with_seed(1);
     for _ in 0..ROUNDS {
-        let world = draw(&mut rng);
-        let Some(mut what_if) = ask(&world, &Site::default()) else {
+        let fixture = draw(&mut rng);
+        let Some(mut what_if) = ask(&fixture, &Site::default()) else {
             continue;
         };
         let outcome = what_if.play(&Hypothesis::default()).unwrap();
@@ -98,7 +98,7 @@ fn empty_hypothesis_matches_corosync() {
             (Rank::Nothing, Rank::Nothing)
         );
         assert!(outcome.networks.is_empty() && outcome.gone.is_empty());
-        let reports = world.cluster.fresh(world.now);
+        let reports = fixture.cluster.fresh(fixture.now);
         let reports = reports.filter_map(|node| facts::report::Facts::corosync(&node).cloned());
         for corosync in reports {
             let mut camps = outcome.camps.iter();
@@ -117,17 +117,17 @@ fn empty_hypothesis_matches_corosync() {
 fn missing_reading_never_improves_the_outcome() {
     let mut rng = Rng::with_seed(2);
     for _ in 0..ROUNDS {
-        let mut world = draw(&mut rng);
-        let nodes = u32::try_from(world.cluster.nodes.len()).unwrap();
-        let Some(mut what_if) = ask(&world, &Site::default()) else {
+        let mut fixture = draw(&mut rng);
+        let nodes = u32::try_from(fixture.cluster.nodes.len()).unwrap();
+        let Some(mut what_if) = ask(&fixture, &Site::default()) else {
             continue;
         };
         let asked: Vec<Hypothesis> = (0..20)
             .map(|_| Hypothesis::dark(some_parts(&what_if, &mut rng)))
             .collect();
         let before: Vec<Outcome> = asked.iter().map(|it| what_if.play(it).unwrap()).collect();
-        forget(&mut world, &mut rng, nodes);
-        let Some(mut less) = ask(&world, &Site::default()) else {
+        forget(&mut fixture, &mut rng, nodes);
+        let Some(mut less) = ask(&fixture, &Site::default()) else {
             continue;
         };
         for (hypothesis, before) in asked.iter().zip(before) {
@@ -147,8 +147,8 @@ fn missing_reading_never_improves_the_outcome() {
 fn more_failures_never_improve_the_outcome() {
     let mut rng = Rng::with_seed(3);
     for _ in 0..ROUNDS {
-        let world = draw(&mut rng);
-        let Some(mut what_if) = ask(&world, &Site::default()) else {
+        let fixture = draw(&mut rng);
+        let Some(mut what_if) = ask(&fixture, &Site::default()) else {
             continue;
         };
         for _ in 0..20 {
@@ -188,11 +188,11 @@ fn more_failures_never_improve_the_outcome() {
 fn renaming_nodes_keeps_the_outcome() {
     let mut rng = Rng::with_seed(4);
     for _ in 0..ROUNDS {
-        let world = draw(&mut rng);
-        let Some(mut what_if) = ask(&world, &Site::default()) else {
+        let fixture = draw(&mut rng);
+        let Some(mut what_if) = ask(&fixture, &Site::default()) else {
             continue;
         };
-        let (other, rename) = renamed(&world);
+        let (other, rename) = renamed(&fixture);
         let mut renamed = ask(&other, &Site::default()).unwrap();
         for _ in 0..10 {
             let parts = some_parts(&what_if, &mut rng);
@@ -213,14 +213,14 @@ fn renaming_nodes_keeps_the_outcome() {
 }
 
 /// Renames the nodes to reverse their alphabetical order. Their ids stay the same.
-fn renamed(world: &World) -> (World, impl Fn(&NodeName) -> NodeName) {
+fn renamed(fixture: &ClusterFixture) -> (ClusterFixture, impl Fn(&NodeName) -> NodeName) {
     let rename = |node: &NodeName| {
         let number: u32 = node.as_str().strip_prefix("pve-").unwrap().parse().unwrap();
         crate::cluster::testing::name(&format!("x{}", 99 - number))
     };
-    let mut other = World::with_nodes(0);
-    other.now = world.now;
-    for (name, node) in &world.cluster.nodes {
+    let mut other = ClusterFixture::with_nodes(0);
+    other.now = fixture.now;
+    for (name, node) in &fixture.cluster.nodes {
         let mut seen = node.seen.clone();
         let conf =
             std::sync::Arc::make_mut(&mut seen.facts).get_mut(&facts::report::Family::CorosyncConf);
@@ -234,7 +234,7 @@ fn renamed(world: &World) -> (World, impl Fn(&NodeName) -> NodeName) {
             }
             held.fact = std::sync::Arc::new(facts::report::Fact::CorosyncConf(conf));
         }
-        other.cluster.apply(&rename(name), seen, world.now);
+        other.cluster.apply(&rename(name), seen, fixture.now);
     }
     (other, rename)
 }

@@ -130,25 +130,25 @@ fn only_a_valid_yes_allows_a_request() {
     for _ in 0..cases {
         let mut situation = draw::anything(&mut random);
         situation.ceph = Ceph::Listed;
-        let world = situation.world();
+        let fixture = situation.fixture();
         let question = Question {
             ceph: CephSays::Yes,
             ..draw::question(&mut random, &situation)
         };
-        allowed += u32::from(is_allowed(&question.ask(&world)));
+        allowed += u32::from(is_allowed(&question.ask(&fixture)));
         for ceph in CephSays::ALL.into_iter().skip(1) {
             let spoiled = Question {
                 ceph,
                 ..question.clone()
             };
-            let verdict = spoiled.ask(&world);
+            let verdict = spoiled.ask(&fixture);
             assert!(!is_allowed(&verdict), "{spoiled:?}; {situation:?}");
             refused += 1;
             let is_no = verdict
                 .reasons
                 .iter()
                 .any(|it| it.kind == ReasonKind::CephNotOk);
-            let expects_refusal = ceph == CephSays::No && question.asks_ceph(&world);
+            let expects_refusal = ceph == CephSays::No && question.asks_ceph(&fixture);
             assert_eq!(is_no, expects_refusal, "{spoiled:?}; {situation:?}");
             assert!(!is_no || verdict.answer == Answer::NoGo);
         }
@@ -166,7 +166,7 @@ fn every_node_is_go_when_ceph_agrees() {
         };
         for node in 1..=nodes {
             let question = Question::of(node, crate::gate::Action::Reboot);
-            let verdict = question.ask(&situation.world());
+            let verdict = question.ask(&situation.fixture());
             assert_eq!(verdict.answer, Answer::Go, "{}", verdict.sentence());
         }
     }

@@ -1,4 +1,4 @@
-//! Renames the nodes of a world. Names occur in many facts, so they are replaced in each fact's
+//! Renames the nodes of a fixture. Names occur in many facts, so they are replaced in each fact's
 //! JSON.
 
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::situation::{Situation, id_of};
-use crate::cluster::testing::{World, name, node_name};
+use crate::cluster::testing::{ClusterFixture, name, node_name};
 use facts::name::NodeName;
 use facts::reading::Reading;
 use facts::report::Fact;
@@ -59,19 +59,25 @@ impl Names {
     }
 
     /// The current state under these names, without any history.
-    pub(super) fn world(&self, situation: &Situation, world: &World) -> World {
-        let mut other = World::with_nodes(0);
-        other.now = world.now;
-        other.site = self.of_any(&world.site);
-        for (name, node) in &world.cluster.nodes {
+    pub(super) fn fixture(
+        &self,
+        situation: &Situation,
+        fixture: &ClusterFixture,
+    ) -> ClusterFixture {
+        let mut other = ClusterFixture::with_nodes(0);
+        other.now = fixture.now;
+        other.site = self.of_any(&fixture.site);
+        for (name, node) in &fixture.cluster.nodes {
             let mut seen = node.seen.clone();
             for held in std::sync::Arc::make_mut(&mut seen.facts).values_mut() {
                 held.fact = Arc::new(self.fact(&held.fact));
             }
-            other.cluster.apply(&self.of(id_of(name)), seen, world.now);
+            other
+                .cluster
+                .apply(&self.of(id_of(name)), seen, fixture.now);
         }
         let leases = other.leases.as_mut().unwrap();
-        for transition in situation.transitions(world) {
+        for transition in situation.transitions(fixture) {
             leases.fold(&self.of_any(&transition));
         }
         other

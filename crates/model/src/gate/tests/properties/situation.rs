@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::super::ordinary;
 use super::ceph::{Ceph, CephSays};
 use super::fault::Fault;
-use crate::cluster::testing::{World, node_name, value};
+use crate::cluster::testing::{ClusterFixture, node_name, value};
 use crate::finding::Thing;
 use crate::fleet::Hearing;
 use crate::gate::{Action, ReasonKind};
@@ -128,12 +128,12 @@ impl Situation {
         !self.silent.contains(&id) && (self.is_split || !self.away.contains(&id))
     }
 
-    pub(super) fn world(&self) -> World {
-        let mut world = ordinary(self.nodes);
-        let now = Timestamp::from_millisecond(world.now.unix_ms).unwrap();
-        let config = QuorumConfig::new(&self.conf(&world)).unwrap();
+    pub(super) fn fixture(&self) -> ClusterFixture {
+        let mut fixture = ordinary(self.nodes);
+        let now = Timestamp::from_millisecond(fixture.now.unix_ms).unwrap();
+        let config = QuorumConfig::new(&self.conf(&fixture)).unwrap();
         let voters = self.voters(config);
-        world.edit_all(|name, report| {
+        fixture.edit_all(|name, report| {
             let id = id_of(name);
             self.configure(report);
             if let Some(partition) = partition_of(&voters, id) {
@@ -146,18 +146,18 @@ impl Situation {
         });
         for id in 1..=self.nodes {
             if !self.is_reporting(id) {
-                world.hearing(node_name(id).as_str(), Hearing::Silent);
+                fixture.hearing(node_name(id).as_str(), Hearing::Silent);
             }
         }
-        world.site = self.site();
-        for transition in self.transitions(&world) {
-            world.leases.as_mut().unwrap().fold(&transition);
+        fixture.site = self.site();
+        for transition in self.transitions(&fixture) {
+            fixture.leases.as_mut().unwrap().fold(&transition);
         }
-        world
+        fixture
     }
 
-    fn conf(&self, world: &World) -> CorosyncConf {
-        let scene = world.scene();
+    fn conf(&self, fixture: &ClusterFixture) -> CorosyncConf {
+        let scene = fixture.scene();
         let first = scene.nodes().next().unwrap();
         let mut files: Box<CorosyncConfFiles> = facts::report::Facts::corosync_conf(&first)
             .cloned()
@@ -219,7 +219,7 @@ impl Situation {
     }
 
     pub(super) fn config(&self) -> QuorumConfig {
-        QuorumConfig::new(&self.conf(&World::with_nodes(self.nodes))).unwrap()
+        QuorumConfig::new(&self.conf(&ClusterFixture::with_nodes(self.nodes))).unwrap()
     }
 
     fn report_votes(
@@ -300,29 +300,29 @@ impl Situation {
     }
 
     /// The transitions that create the acceptances and the lease.
-    pub(super) fn transitions(&self, world: &World) -> Vec<LeaseTransition> {
+    pub(super) fn transitions(&self, fixture: &ClusterFixture) -> Vec<LeaseTransition> {
         let accepted = |id: &u32| LeaseTransition {
             number: 0,
-            at_unix_ms: world.now.unix_ms,
+            at_unix_ms: fixture.now.unix_ms,
             step: LeaseStep::Accepted(Box::new(Acceptance {
                 kind: ReasonKind::NodeDown,
                 subject: Thing::Node(node_name(*id)),
                 findings: Vec::new(),
                 by: "operator anna".to_owned(),
                 reason: "it is a spare".to_owned(),
-                until_unix_ms: world.now.unix_ms + 1_000_000,
+                until_unix_ms: fixture.now.unix_ms + 1_000_000,
             })),
         };
         let accepted = self.accepted.iter().map(accepted);
-        accepted.chain(self.lease_steps(world)).collect()
+        accepted.chain(self.lease_steps(fixture)).collect()
     }
 
-    fn lease_steps(&self, world: &World) -> Vec<LeaseTransition> {
+    fn lease_steps(&self, fixture: &ClusterFixture) -> Vec<LeaseTransition> {
         let Some((nodes, state)) = &self.lease else {
             return Vec::new();
         };
         let first = node_name(*nodes.first().unwrap());
-        let mut begin = granted(world, 1, first.as_str());
+        let mut begin = granted(fixture, 1, first.as_str());
         if let LeaseStep::Granted(grant) = &mut begin.step {
             grant.nodes = nodes.iter().copied().map(node_name).collect();
         }
@@ -366,25 +366,25 @@ impl Question {
         }
     }
 
-    pub(super) fn asks_ceph(&self, world: &World) -> bool {
+    pub(super) fn asks_ceph(&self, fixture: &ClusterFixture) -> bool {
         let nodes = self.nodes.iter().copied().map(node_name);
         let request = crate::gate::Request::of_nodes(nodes, self.action);
-        crate::gate::ceph_asking(&world.scene(), &request).is_some()
+        crate::gate::ceph_asking(&fixture.scene(), &request).is_some()
     }
 
-    pub(super) fn ask(&self, world: &World) -> crate::gate::Verdict {
-        self.ask_by(world, node_name)
+    pub(super) fn ask(&self, fixture: &ClusterFixture) -> crate::gate::Verdict {
+        self.ask_by(fixture, node_name)
     }
 
     /// Like `ask`, with other node names.
     pub(super) fn ask_by(
         &self,
-        world: &World,
+        fixture: &ClusterFixture,
         called: impl Fn(u32) -> NodeName,
     ) -> crate::gate::Verdict {
         let nodes = self.nodes.iter().copied().map(called);
         let request = crate::gate::Request::of_nodes(nodes, self.action);
-        let scene = world.scene();
+        let scene = fixture.scene();
         let answers = self.ceph.answers(&scene, &request);
         let scene = scene.with_ceph_answers(&answers);
         let found = crate::rule::findings(&scene);

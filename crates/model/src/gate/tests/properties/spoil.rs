@@ -6,7 +6,7 @@ use super::draw;
 use super::fault::known_mut;
 use super::situation::guest_of;
 use crate::cluster::limit_ms;
-use crate::cluster::testing::{World, node_name};
+use crate::cluster::testing::{ClusterFixture, node_name};
 use crate::fleet::Hearing;
 use facts::corosync::Corosync;
 use facts::read_error::ReadError;
@@ -82,45 +82,45 @@ impl Spoiling {
     }
 
     /// Spoils the report of the reporting node `id`. Contradictions are about the node `other`.
-    pub(super) fn spoil(self, random: &mut Rng, world: &mut World, id: u32, other: u32) {
+    pub(super) fn spoil(self, random: &mut Rng, fixture: &mut ClusterFixture, id: u32, other: u32) {
         let name = node_name(id);
         match self {
             Self::Forget(family) => {
-                replace(world, id, |_| family.never_heard());
+                replace(fixture, id, |_| family.never_heard());
             }
             Self::Fail(family) => {
-                replace(world, id, |_| {
+                replace(fixture, id, |_| {
                     family.failed(ReadError::other("it could not be read"))
                 });
             }
-            Self::Flaw(family) => replace(world, id, |report| flawed(&report.fact(family))),
+            Self::Flaw(family) => replace(fixture, id, |report| flawed(&report.fact(family))),
             Self::Age(family) => {
                 let limit = limit_ms(family).cast_signed();
-                let read_at_ms = world.now.mono_ms.cast_signed() - limit - 1;
-                let node = world.cluster.nodes.get_mut(&name).unwrap();
+                let read_at_ms = fixture.now.mono_ms.cast_signed() - limit - 1;
+                let node = fixture.cluster.nodes.get_mut(&name).unwrap();
                 std::sync::Arc::make_mut(&mut std::sync::Arc::make_mut(node).seen.facts)
                     .get_mut(&family)
                     .unwrap()
                     .read_at_ms = read_at_ms;
             }
             Self::Silence(hearing) => {
-                world.hearing(name.as_str(), hearing);
+                fixture.hearing(name.as_str(), hearing);
             }
             Self::SayNothing => {
-                let node = world.cluster.nodes.get_mut(&name).unwrap();
-                std::sync::Arc::make_mut(node).seen.heard_at_ms = Some(world.now.mono_ms - 9_000);
+                let node = fixture.cluster.nodes.get_mut(&name).unwrap();
+                std::sync::Arc::make_mut(node).seen.heard_at_ms = Some(fixture.now.mono_ms - 9_000);
             }
             Self::Contradict(Word::BootId) => {
-                world.reboot(name.as_str());
-                world.edit(name.as_str(), |report| {
+                fixture.reboot(name.as_str());
+                fixture.edit(name.as_str(), |report| {
                     if let Some(power) = known_mut(&mut report.power) {
                         power.boot_id = Some(format!("boot-{other}"));
                     }
                 });
             }
-            Self::Contradict(Word::LinkState) => deny_a_link(world, id, other),
+            Self::Contradict(Word::LinkState) => deny_a_link(fixture, id, other),
             Self::Contradict(word) => {
-                world.edit(name.as_str(), |report| {
+                fixture.edit(name.as_str(), |report| {
                     contradict(word, random, other, report);
                 });
             }
@@ -128,8 +128,8 @@ impl Spoiling {
     }
 }
 
-fn replace(world: &mut World, id: u32, by: impl FnOnce(&NodeReport) -> Fact) {
-    world.edit(node_name(id).as_str(), |report| {
+fn replace(fixture: &mut ClusterFixture, id: u32, by: impl FnOnce(&NodeReport) -> Fact) {
+    fixture.edit(node_name(id).as_str(), |report| {
         let fact = by(report);
         report.replace(fact);
     });
@@ -217,15 +217,15 @@ fn miscount(word: Word, random: &mut Rng, other: u32, corosync: &mut Corosync) {
 }
 
 /// Flips a link's state, but only if the other end reports too. Otherwise nobody is contradicted.
-fn deny_a_link(world: &mut World, id: u32, other: u32) {
-    let scene = world.scene();
+fn deny_a_link(fixture: &mut ClusterFixture, id: u32, other: u32) {
+    let scene = fixture.scene();
     let is_reported = scene
         .node(&node_name(other))
         .is_some_and(|node| node.corosync().is_some());
     if other == id || !is_reported {
         return;
     }
-    world.edit(node_name(id).as_str(), |report| {
+    fixture.edit(node_name(id).as_str(), |report| {
         let links = known_mut(&mut report.corosync).and_then(|it| it.links.as_mut());
         let first = links.and_then(|links| links.first_mut());
         let peers = first.and_then(|link| link.peers.as_mut());
