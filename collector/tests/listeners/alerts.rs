@@ -11,9 +11,8 @@ use serde_json::Value;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
-use crate::fixture::{ClientCert, Fixture, TIMEOUT, VERSION};
+use crate::fixture::{ClientCert, Fixture, VERSION};
 use crate::fleet::{Line, hello};
-use crate::house::{Badge, House, VERSION};
 use crate::wait::wait_until;
 
 type Alerts = AlertsClient<Channel>;

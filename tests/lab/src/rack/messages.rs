@@ -1,7 +1,7 @@
 //! `cargo xtask rack messages`: the alerts for each kind of failure, on real clusters.
 
 use anyhow::{Result, bail};
-use quorate_tests::messages::{Told, Trouble, drawn, play};
+use quorate_tests::messages::{self, Outcome, Trouble, random_troubles};
 use xtask::command::rack::Messages;
 use xtask::record;
 
@@ -13,7 +13,7 @@ pub(super) fn run(args: &Messages) -> Result<()> {
         0 => Trouble::each(),
         count => {
             println!("seed {seed}");
-            drawn(seed, count)
+            random_troubles(seed, count)
         }
     };
     println!(
@@ -21,11 +21,11 @@ pub(super) fn run(args: &Messages) -> Result<()> {
         troubles.len(),
         args.racks
     );
-    let all = play(&troubles, args.racks, &|report| println!("{report}"))?;
+    let all = messages::run(&troubles, args.racks, &|outcome| println!("{outcome}"))?;
     let wrong: Vec<String> = all
         .iter()
-        .filter(|report| !report.is_right())
-        .map(Told::to_string)
+        .filter(|outcome| !outcome.is_right())
+        .map(Outcome::to_string)
         .collect();
     let right = all.len() - wrong.len();
     println!(
@@ -33,7 +33,7 @@ pub(super) fn run(args: &Messages) -> Result<()> {
         all.len()
     );
     if args.record {
-        let lines: Vec<String> = all.iter().map(Told::to_string).collect();
+        let lines: Vec<String> = all.iter().map(Outcome::to_string).collect();
         let table = format!("{HEAD}{}", lines.join("\n"));
         record::keep("messages", "cargo xtask rack messages --record", &table)?;
     }

@@ -144,7 +144,7 @@ fn round(site: &mut MemberSite, fault: MemberFault, begins_before: bool) -> (Dur
         let status = crate::json(
             &site
                 .member(victim)
-                .asked(&site.cluster.rack, &["status", "--json"])
+                .cli_output(&site.cluster.rack, &["status", "--json"])
                 .unwrap(),
         );
         let store = &status["store"];

@@ -46,7 +46,7 @@ fn database_outage_allows_alerts_but_no_leases() {
 fn members_share_identities_and_reject_forged_ones() {
     let site = MemberSite::build(2);
     let (rack, first, second) = (&site.cluster.rack, site.member(0), site.member(1));
-    eprintln!("{}", text(&second.asked(rack, &["status"]).unwrap()));
+    eprintln!("{}", text(&second.cli_output(rack, &["status"]).unwrap()));
     assert_eq!(
         site.status()["store"]["synchronous_standbys"],
         "ANY 1 (pg1, pg2, pg3)"

@@ -144,7 +144,7 @@ impl MemberSite {
     }
 
     /// `quorate` on a member, about the real cluster.
-    fn asking(&self, member: usize, words: &[&str]) -> Command {
+    fn cli_command(&self, member: usize, words: &[&str]) -> Command {
         let mut command = self
             .member(member)
             .cli_command(&self.cluster.rack, words)
