@@ -10,9 +10,8 @@ use crate::agent::{Agent, give_cluster_id};
 use crate::clock::{TIMEOUT, wait_until};
 use crate::collector::Collector;
 use crate::journal::{Journal, Speaker};
-use crate::plan::Plan;
+use crate::plan::{Plan, switch_name};
 use crate::rack::Rack;
-use crate::truth::switch_name;
 
 /// The ID of every [`TestCluster`].
 pub const CLUSTER_ID: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";

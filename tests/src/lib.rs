@@ -41,6 +41,6 @@ pub use disk::Disk;
 pub use history::History;
 pub use hook::{Delivery, Hook, Reply};
 pub use journal::{Journal, Speaker, spoken};
-pub use plan::Plan;
+pub use plan::{Plan, switch_name};
 pub use program::{Line, Lines, Program, children};
 pub use rack::Rack;

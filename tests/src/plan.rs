@@ -7,6 +7,11 @@ const MAX_NODES: usize = 99;
 /// corosync has eight links.
 const MAX_LINKS: usize = 8;
 
+/// Returns the switch's name in collector.toml.
+pub fn switch_name(switch: usize) -> String {
+    format!("sw-{switch}")
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
     pub nodes: usize,

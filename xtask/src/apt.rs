@@ -26,7 +26,8 @@ pub(crate) fn install(packages: &[&str], as_root: impl Fn(&str) -> Command) -> R
         // sudo clears the environment, so the variables go through env(1).
         let mut command = as_root("env");
         command.args(["LC_ALL=C", "DEBIAN_FRONTEND=noninteractive", "apt-get"]);
-        command.args(["-qq", "-y", "-o", SCRIPT_PATH]).args(args);
+        command.args(["-qq", "-y", "-o", "Dpkg::Use-Pty=0", "-o", SCRIPT_PATH]);
+        command.args(args);
         command
     };
     // An unreachable source might not be needed. Only the installation has to succeed.

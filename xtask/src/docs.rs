@@ -47,7 +47,7 @@ fn links(text: &str) -> impl Iterator<Item = &str> {
 /// `docs/agent.md`.
 fn named_files(text: &str) -> impl Iterator<Item = &str> {
     text.split('`').skip(1).step_by(2).filter(|word| {
-        let is_in_project = |(top, _)| top != "target" && Path::new(top).is_dir();
+        let is_in_project = |(top, _)| !["target", ".."].contains(&top) && Path::new(top).is_dir();
         let is_ours = word.split_once('/').is_some_and(is_in_project)
             || (word.contains('/') && word.ends_with(".rs"));
         is_ours && !word.contains(['*', '<', ' ', '{', '…']) && !word.contains("NAME")

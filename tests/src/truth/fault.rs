@@ -8,6 +8,7 @@ use proto::v1;
 use proto::v1::failure::Part;
 
 use crate::plan::Plan;
+use crate::plan::switch_name;
 use crate::rack::Rack;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,11 +29,6 @@ impl fmt::Display for RackFault {
             Self::Mute(switch) => write!(f, "mute switch {}", switch_name(*switch)),
         }
     }
-}
-
-/// Returns the switch's name in collector.toml.
-pub fn switch_name(switch: usize) -> String {
-    format!("sw-{switch}")
 }
 
 impl RackFault {

@@ -19,7 +19,6 @@ use fastrand::Rng;
 
 use crate::cluster::TestCluster;
 use crate::plan::Plan;
-pub use fault::switch_name;
 use judge::Judgement;
 
 /// Shorter than corosync's default, so that a failure takes seconds. A node that is not scheduled

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use quorate_tests::truth::switch_name;
+use quorate_tests::switch_name;
 use quorate_tests::{Collector, Plan, Rack, TIMEOUT, TestCluster, children, wait_until};
 use serde_json::Value;
 

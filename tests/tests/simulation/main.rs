@@ -1,6 +1,6 @@
 //! Runs uplink, keeper and ledger in one thread with a simulated clock. A seed decides how network
 //! and store fail. The state machines are the real ones, without sockets and disks.
-//! [`World::check`] has the final checks; `centre`, `node` and `history` have the invariants.
+//! [`Simulator::check`] has the final checks; `centre`, `node` and `history` have the invariants.
 //!
 //! `QUORATE_SEEDS=1 QUORATE_SEED=N cargo test -p quorate-tests --test simulation` reruns one seed;
 //! `cargo xtask gather simulation` runs more.
