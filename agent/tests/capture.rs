@@ -57,6 +57,7 @@ fn facts(report: &Value) -> Value {
 }
 
 #[test]
+#[ignore = "needs iproute2"]
 fn captured_report_matches_live_report() {
     let dir = tempfile::tempdir().unwrap();
     let out = dir.path().join("node");

@@ -88,7 +88,7 @@ const FIGURES: [Figure; 13] = [
         unit: "rounds",
         part: 10,
         command: "QUORATE_ASKERS=50 QUORATE_ROUNDS={many} QUORATE_SEED={seed} \
-            cargo test -p quorate-tests --test clusters leases::never_two -- --ignored --nocapture",
+            cargo test -p quorate-tests --test clusters leases::lease_stays_exclusive -- --ignored --nocapture",
     },
     Figure {
         name: "failovers",

@@ -39,8 +39,14 @@ fn cargo_test(scope: Scope) -> Command {
     cargo
 }
 
-pub(super) fn run_doctests(scope: Scope) -> Result<()> {
-    shell::run(cargo_test(scope).args(["--doc", "--quiet"]))
+pub(super) fn doctests(scope: Scope) -> Job {
+    let mut command = cargo_test(scope);
+    command.arg("--doc");
+    Job {
+        name: "doctests".to_owned(),
+        command,
+        kind: Kind::CpuBound,
+    }
 }
 
 /// Returns the arguments that select every test target except the cluster tests.

@@ -52,13 +52,13 @@ pub(crate) fn run(args: &Test) -> Result<()> {
     section("layers, cycles and links", lint::quick)?;
     let scope = if args.all { Scope::All } else { Scope::Quick };
     let tests = section("build", || binaries::build(scope))?;
-    section("doctests", || binaries::run_doctests(scope))?;
-    let jobs = if args.all {
+    let mut jobs = if args.all {
         section("build of the programs", programs::build_workspace)?;
         all(&tests)?
     } else {
         quick(&tests)
     };
+    jobs.push(binaries::doctests(scope));
     println!("\n== tests");
     runner::summarize(runner::run(jobs, Path::new(LOGS))?)?;
     if !args.all {

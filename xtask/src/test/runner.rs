@@ -104,7 +104,10 @@ fn low_priority(command: &Command) -> Command {
     nice.args(["-n", "10"]);
     nice.arg(command.get_program()).args(command.get_args());
     for (name, value) in command.get_envs() {
-        nice.env(name, value.unwrap_or_default());
+        match value {
+            Some(value) => nice.env(name, value),
+            None => nice.env_remove(name),
+        };
     }
     if let Some(dir) = command.get_current_dir() {
         nice.current_dir(dir);
