@@ -74,6 +74,7 @@ pub struct Message {
     pub cluster: String,
     /// The cluster's id. Names need not be unique.
     pub cluster_id: String,
+    /// 0 if the message is about no incident: the weekly one, or a fault of the collector itself.
     pub incident: Number,
     pub severity: Severity,
     pub rule: String,
@@ -187,7 +188,7 @@ impl Message {
             }
             line("do", numbered(&self.remedy).join("\n"));
         }
-        if self.kind != MessageKind::Weekly {
+        if self.incident != 0 {
             line("incident", format!("#{} {}", self.incident, self.rule));
         }
         if !self.link.is_empty() {

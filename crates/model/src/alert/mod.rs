@@ -7,6 +7,7 @@
 //! therefore need no special case.
 
 mod decide;
+mod delayed;
 mod deliveries;
 mod due;
 mod lead;
@@ -18,6 +19,7 @@ mod silence;
 mod tests;
 mod weekly;
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -38,6 +40,7 @@ pub use policy::{Grouping, Policy, Route, Times};
 pub use silence::{Acknowledgement, Silence, SilenceRefusal, SilenceRequest};
 
 /// The limit of pending messages per receiver. More are created once some have been delivered.
+/// Critical messages have the same limit of their own, so that warnings cannot keep them out.
 pub const MAX_OWED: usize = 1_000;
 /// The limit of active silences.
 pub const MAX_SILENCES: usize = 500;
@@ -150,6 +153,8 @@ pub struct Thread {
     /// The time of the last notification. Editing a message notifies nobody.
     pub called_unix_ms: i64,
     pub is_over: bool,
+    /// The number of `Worse` messages.
+    pub worsenings: u32,
     /// The receipt of the thread's first message.
     pub receipt: Option<String>,
 }
@@ -345,8 +350,12 @@ impl Alerts {
             week.told.extend(&pending.members);
         }
         // An incident that has been over for this long cannot come back under its number.
-        self.threads.retain(|_, thread| {
-            !thread.is_over || at < thread.last.at_unix_ms.saturating_add(FORGOTTEN_AFTER_MS)
+        let heads = self.owed.values().map(|pending| pending.head);
+        let undelivered = LazyCell::new(|| heads.collect::<BTreeSet<_>>());
+        self.threads.retain(|(_, head), thread| {
+            !thread.is_over
+                || at < thread.last.at_unix_ms.saturating_add(FORGOTTEN_AFTER_MS)
+                || undelivered.contains(head)
         });
     }
 
@@ -372,6 +381,7 @@ impl Alerts {
             });
         let calls = !matches!(message.kind, MessageKind::Changed | MessageKind::Joined);
         let called = before.as_ref().map(|thread| thread.called_unix_ms);
+        let worsenings = before.as_ref().map_or(0, |thread| thread.worsenings);
         let thread = Thread {
             members: pending.members.clone(),
             group: pending.group.clone(),
@@ -380,6 +390,7 @@ impl Alerts {
             last: Arc::clone(message),
             called_unix_ms: if calls { at } else { called.unwrap_or(at) },
             is_over: message.kind.is_end(),
+            worsenings: worsenings.saturating_add((message.kind == MessageKind::Worse).into()),
             receipt: before.and_then(|thread| thread.receipt),
         };
         self.threads.insert(key, thread);

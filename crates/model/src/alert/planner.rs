@@ -10,7 +10,7 @@ use super::message::{
 };
 use super::policy::Route;
 use super::{Alerts, MAX_OWED, Owed, Thread};
-use crate::finding::{Finding, Thing};
+use crate::finding::{Finding, Severity, Thing};
 use crate::glance::PartitionVotes;
 use crate::incident::{Incident, IncidentGroup, Incidents, Number, RETURN_MS};
 use crate::rule::{InMaintenance, RuleInput};
@@ -56,7 +56,11 @@ pub(super) fn updates(
     groups: &[IncidentGroup<'_>],
 ) -> Vec<Update> {
     let is_pending = |pending: &&Arc<Owed>| pending.to.contains(receiver);
-    if alerts.owed().filter(is_pending).count() >= MAX_OWED {
+    let pending = || alerts.owed().filter(is_pending);
+    let is_critical = |message: &Message| {
+        message.severity == Severity::Critical && message.kind != MessageKind::Changed
+    };
+    if pending().filter(|one| is_critical(&one.message)).count() >= MAX_OWED {
         return Vec::new();
     }
     let threads: BTreeMap<Number, &Thread> = alerts.threads_of(receiver).collect();
@@ -105,6 +109,9 @@ pub(super) fn updates(
         {
             words.push(word);
         }
+    }
+    if pending().count() >= MAX_OWED {
+        words.retain(|update| is_critical(&update.message));
     }
     words
 }

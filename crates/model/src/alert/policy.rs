@@ -85,17 +85,16 @@ impl Times {
 impl Route {
     /// Whether the route matches this incident of this cluster at `unix_ms`.
     pub fn fits(&self, incident: &Incident, cluster: [&str; 2], unix_ms: i64) -> bool {
-        let any = |patterns: &[Pattern], names: &[&str]| {
-            patterns.is_empty()
-                || names
-                    .iter()
-                    .any(|name| patterns.iter().any(|pattern| pattern.fits(name)))
-        };
         let nodes: Vec<&str> = incident.said.nodes.iter().map(NodeName::as_str).collect();
-        incident.said.severity >= self.severity
-            && any(&self.rules, &[incident.rule.name])
+        self.fits_rule(incident.rule.name, incident.said.severity, unix_ms)
             && any(&self.nodes, &nodes)
             && any(&self.clusters, &cluster)
+    }
+
+    /// Like [`Self::fits`], regardless of nodes and clusters.
+    pub fn fits_rule(&self, rule: &str, severity: Severity, unix_ms: i64) -> bool {
+        severity >= self.severity
+            && any(&self.rules, &[rule])
             && self
                 .times
                 .as_ref()
@@ -116,7 +115,30 @@ impl Route {
     }
 }
 
+fn any(patterns: &[Pattern], names: &[&str]) -> bool {
+    let fits = |name: &&str| patterns.iter().any(|pattern| pattern.fits(name));
+    patterns.is_empty() || names.iter().any(fits)
+}
+
 impl Policy {
+    /// Whether any route sends a loss of quorum in this cluster, given by name and id, at any hour.
+    pub fn covers(&self, cluster: [&str; 2]) -> bool {
+        let rule = crate::rule::corosync_quorum_lost::RULE.name;
+        self.routes.iter().any(|route| {
+            !route.to.is_empty() && any(&route.rules, &[rule]) && any(&route.clusters, &cluster)
+        })
+    }
+
+    /// The cluster patterns of the routes that match none of these names and ids. Empty while no
+    /// cluster is known.
+    pub fn unmatched_clusters(&self, known: &[&str]) -> BTreeSet<String> {
+        let patterns = self.routes.iter().flat_map(|route| &route.clusters);
+        patterns
+            .filter(|pattern| !known.is_empty() && !known.iter().any(|name| pattern.fits(name)))
+            .map(ToString::to_string)
+            .collect()
+    }
+
     /// The receivers of the weekly message: those that get all warnings of this cluster.
     pub(super) fn weekly_receivers(&self, cluster: [&str; 2]) -> BTreeSet<String> {
         let fits = |route: &&Route| {

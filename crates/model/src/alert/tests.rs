@@ -521,6 +521,65 @@ fn pending_alerts_keep_order_and_coalesce_updates() {
 }
 
 #[test]
+fn full_queue_holds_back_only_warnings() {
+    let mut harness = AlertHarness::one();
+    harness.delivers = false;
+    harness.degrades(1, "pve-01");
+    harness.after(0);
+    let warning = Owed::clone(harness.alerts.owed().next().unwrap());
+    for id in (2..).take(MAX_OWED - 1) {
+        let warning = warning.clone();
+        harness.fold(AlertStep::Owed(Box::new(Owed { id, ..warning })));
+    }
+    harness.degrades(2, "pve-02");
+    let rule = "corosync-quorum-lost";
+    harness.opens(3, rule, Thing::Cluster, Severity::Critical);
+    harness.after(0);
+    let added = harness.alerts.owed().skip(MAX_OWED);
+    assert_eq!(Vec::from_iter(added.map(|pending| pending.head)), [3]);
+}
+
+#[test]
+fn delayed_message_drops_an_old_countdown() {
+    let mut harness = AlertHarness::one();
+    harness.delivers = false;
+    let rule = "corosync-quorum-lost";
+    harness.opens(1, rule, Thing::Cluster, Severity::Critical);
+    let mut findings = harness.findings();
+    findings[0].text = crate::text::Text::new("no quorum", "pve-02 will reset itself at 08:01");
+    harness.decide_with(&findings);
+    let decided = &harness.alerts.owed().next().unwrap().message;
+    findings[0].text.detail = "1 vote, 2 needed".to_owned();
+    let after = |ms, findings: &[Finding]| {
+        let mut message = decided.clone();
+        message.refresh(&AlertInput {
+            incidents: &harness.incidents,
+            findings,
+            cluster_name: "pve",
+            cluster_id: "",
+            votes: &[],
+            endings: &[],
+            unix_ms: harness.now + ms,
+        });
+        message.summary()
+    };
+    let mut over = decided.clone();
+    over.mark_as_over();
+    let summaries = [
+        after(20_000, &[]),
+        after(5 * MIN, &findings),
+        after(5 * MIN, &[]),
+        over.summary(),
+    ];
+    expect![[r#"
+        CRITICAL pve: no quorum: pve-02 will reset itself at 08:01
+        CRITICAL pve: no quorum: 1 vote, 2 needed
+        CRITICAL pve: 5 min ago: no quorum
+        CRITICAL pve: already over: no quorum"#]]
+    .assert_eq(&summaries.join("\n"));
+}
+
+#[test]
 fn invalid_silence_requests_are_refused() {
     let harness = AlertHarness::one();
     let silence = |subject: Option<&str>, until_unix_ms| {
