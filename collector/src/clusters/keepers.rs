@@ -80,6 +80,8 @@ pub struct Keepers {
     keepers: RwLock<BTreeMap<ClusterId, Keeper>>,
     /// The time of the collector's newest backup.
     newest_backup: watch::Sender<Option<Timestamp>>,
+    /// Problems of the collector that affect all clusters, one sentence each.
+    own_findings: watch::Sender<Vec<String>>,
 }
 
 impl std::fmt::Debug for Keepers {
@@ -113,6 +115,7 @@ impl Keepers {
             other_members: watch::Sender::default(),
             keepers: RwLock::new(BTreeMap::new()),
             newest_backup: watch::channel(None).0,
+            own_findings: watch::Sender::default(),
         }
     }
 
@@ -156,6 +159,14 @@ impl Keepers {
 
     pub fn was_backed_up(&self, newest: Option<Timestamp>) {
         self.newest_backup.send_replace(newest);
+    }
+
+    pub(crate) fn own_findings(&self) -> Vec<String> {
+        self.own_findings.borrow().clone()
+    }
+
+    pub(crate) fn set_own_findings(&self, sentences: Vec<String>) {
+        self.own_findings.send_replace(sentences);
     }
 
     pub fn version(&self) -> &'static str {

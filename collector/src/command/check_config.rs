@@ -2,7 +2,10 @@
 //! summary.
 
 use super::ConfigArg;
-use crate::exit::print;
+use crate::config::Config;
+use crate::exit::{note, print};
+use crate::identity::Identities;
+use crate::notify::unmatched_routes;
 
 /// Checks the configuration
 #[derive(Debug, clap::Args)]
@@ -15,6 +18,10 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let config = args.place.read_as_owner()?;
     // Find unreadable secrets now, not when an alert is due.
     let receivers = config.receivers.open()?;
+    if let Some(heartbeat) = config.heartbeat() {
+        heartbeat.reveal_url()?;
+    }
+    warn_about_routes(&config);
     let site = config.site();
     print(format!(
         "the configuration is valid: state in {}, agents and people on {}, enrolment on {}; declared: {}, {}; {}; {}",
@@ -30,6 +37,21 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         ),
         counted(receivers.len(), "receiver of alerts", "receivers of alerts"),
     ))
+}
+
+/// Points out routes that match no cluster. That is not an error, because the cluster may join later.
+fn warn_about_routes(config: &Config) {
+    let policy = config.policy();
+    if policy.routes.iter().all(|route| route.clusters.is_empty()) {
+        return;
+    }
+    // Before `init`, no cluster is known.
+    let clusters = Identities::open(&config.state_dir).and_then(|known| known.clusters());
+    let clusters = clusters.unwrap_or_default();
+    let names = clusters.iter().flat_map(|it| [it.id.as_str(), &it.name]);
+    for sentence in unmatched_routes(&policy, &Vec::from_iter(names)) {
+        note(format!("warning: {sentence}"));
+    }
 }
 
 fn counted(count: usize, one: &str, several: &str) -> String {

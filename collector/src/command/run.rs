@@ -14,7 +14,7 @@ use model::topology::Site;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use systemd_service::Systemd;
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 use tonic::service::Routes;
 use tonic_health::server::HealthReporter;
@@ -80,7 +80,7 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
     let ended = signals(Arc::clone(&systemd)).context("cannot install the signal handlers")?;
     // Install the handler before announcing readiness: an unhandled SIGHUP terminates the process.
     let hangup = signal(SignalKind::hangup()).context("cannot install the SIGHUP handler")?;
-    let (orders, transport) = (config.orders()?, Transport::new()?);
+    let (orders, transport) = (config.orders(), Transport::new()?);
     let ledger = Arc::new(open_ledger(config, &identities).await?);
     let collector = Collector::bind(identities, &config.listen()).await?;
     let http = config.http_listen.and_then(open_http);
@@ -97,11 +97,15 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
     );
     let (give, taken) = mpsc::channel(1);
     give.send(orders).await?;
+    let reload_failed = watch::Sender::new(false);
     let delivery = DeliveryService {
         keepers: Arc::clone(&keepers),
         transport,
         health: Arc::default(),
         can_write: ledger.can_write(),
+        has_reload_failed: reload_failed.subscribe(),
+        state_dir: config.state_dir.clone(),
+        identities: collector.identities(),
     };
     let receivers = delivery.receivers();
     let http = answer_http(http, sources(config, &collector, &delivery, &gate));
@@ -125,7 +129,7 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
             () = departures.run() => bail!("the task that finds removed nodes stopped"),
             _ = &mut delivery => bail!("alert delivery stopped"),
             () = supervised.attend() => bail!("the task that reports to systemd stopped"),
-            failed = reload(hangup, place, give, &systemd) => failed,
+            failed = reload(hangup, place, give, &reload_failed, &systemd) => failed,
             () = member => bail!("this member's heartbeat stopped"),
     () = page => bail!("the web server stopped"),
             () = http => bail!("the server for /healthz, /readyz and /metrics stopped"),
@@ -291,12 +295,14 @@ async fn reload(
     mut hangup: Signal,
     place: &ConfigArg,
     give: mpsc::Sender<DeliveryConfig>,
+    has_failed: &watch::Sender<bool>,
     systemd: &Systemd,
 ) -> anyhow::Result<()> {
     while hangup.recv().await.is_some() {
         systemd.reloading("Reloading the configuration");
         let read = place.read().map_err(anyhow::Error::from);
-        match read.and_then(|config| config.orders()) {
+        has_failed.send_replace(read.is_err());
+        match read.map(|config| config.orders()) {
             Ok(orders) => {
                 tracing::info!("{RELOADED}");
                 give.send(orders).await?;

@@ -13,7 +13,7 @@ use model::pattern::Pattern;
 use model::rule;
 
 use super::Config;
-use crate::notify::{DeliveryConfig, Heartbeat, SecretError};
+use crate::notify::{DeliveryConfig, Heartbeat, OWN_RULES};
 
 /// The upper limit of `alerts.settle_ms`, the wait for all effects of one failure to arrive.
 const MAX_SETTLE_MS: u32 = 60_000;
@@ -66,15 +66,15 @@ impl Default for Zone {
 }
 
 impl Config {
-    /// Builds the delivery configuration and reads its secrets.
+    /// Builds the delivery configuration. Its secrets are read later.
     ///
     /// Without routes, all receivers get every warning and critical alert.
-    pub(crate) fn orders(&self) -> anyhow::Result<DeliveryConfig> {
-        Ok(DeliveryConfig {
-            receivers: self.receivers.open()?,
+    pub(crate) fn orders(&self) -> DeliveryConfig {
+        DeliveryConfig {
+            receivers: self.receivers.clone(),
             policy: self.policy(),
-            heartbeat: self.heartbeat()?,
-        })
+            heartbeat: self.heartbeat(),
+        }
     }
 
     pub(crate) fn policy(&self) -> Policy {
@@ -105,15 +105,11 @@ impl Config {
     }
 
     /// Returns `None` if no heartbeat is configured.
-    pub(crate) fn heartbeat(&self) -> Result<Option<Heartbeat>, SecretError> {
-        if !self.heartbeat_url.is_set() {
-            return Ok(None);
-        }
-        let url = self.heartbeat_url.reveal("alerts", "heartbeat_url")?;
-        Ok(Some(Heartbeat {
-            url,
+    pub(crate) fn heartbeat(&self) -> Option<Heartbeat> {
+        self.heartbeat_url.is_set().then(|| Heartbeat {
+            url: self.heartbeat_url.clone(),
             every: Duration::from_secs(u64::from(self.heartbeat_every_s)),
-        }))
+        })
     }
 }
 
@@ -236,7 +232,8 @@ fn patterns(value: &Value<'_>) -> Taken<Vec<Pattern>> {
 /// Rejects patterns that match no rule: a typo would silently suppress that rule's alerts.
 fn rules(value: &Value<'_>) -> Taken<Vec<Pattern>> {
     let patterns = patterns(value)?;
-    let is_known = |pattern: &&Pattern| rule::ALL.iter().any(|rule| pattern.fits(rule.name));
+    let names = || rule::ALL.iter().map(|rule| rule.name).chain(OWN_RULES);
+    let is_known = |pattern: &&Pattern| names().any(|name| pattern.fits(name));
     match patterns.iter().find(|pattern| !is_known(pattern)) {
         None => Ok(patterns),
         Some(pattern) => Err(format!(

@@ -81,9 +81,11 @@ impl Query for QueryService {
             )));
         }
         let receivers = (self.receivers)();
-        let clusters = found
-            .iter()
-            .map(|keeper| cluster_status(&keeper.view(), &receivers, with_closed, keeper.now()));
+        let clusters = found.iter().map(|keeper| {
+            let mut status = cluster_status(&keeper.view(), &receivers, with_closed, keeper.now());
+            status.findings.extend(self.keepers.own_findings());
+            status
+        });
         Ok(Response::new(v1::GetStatusResponse {
             collector: Some(v1::Software {
                 version: self.keepers.version().to_owned(),

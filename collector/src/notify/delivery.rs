@@ -1,30 +1,39 @@
 //! Starts and stops the delivery workers, one per receiver.
 //!
 //! A configuration reload replaces all workers. The new workers take over the messages that are not
-//! confirmed as delivered.
+//! confirmed as delivered. Each receiver is opened on its own, so a broken one affects no other.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
+use facts::text::error_chain;
 use model::alert::Policy;
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::{sleep, timeout};
 
-use super::Transport;
 use super::health::DeliveryHealth;
-use super::heartbeat::{Heartbeat, HeartbeatConditions};
+use super::heartbeat::Heartbeat;
 use super::outbox::Outbox;
 use super::receivers::OpenReceiver;
+use super::self_check::SelfCheck;
 use super::worker::Worker;
+use super::{ReceiverTables, Transport};
 use crate::clusters::keepers::Keepers;
-use crate::keeper::handle::ClustersWithPendingAlerts;
 
 use crate::grpc::receivers::Receivers;
+use crate::identity::Identities;
+
+/// The pause before a receiver is opened again. It is also the time after which one that is still
+/// being opened counts as disabled.
+const OPEN_AGAIN: Duration = Duration::from_secs(3);
 
 /// The receivers and the policy.
 #[derive(Debug)]
 pub(crate) struct DeliveryConfig {
-    pub(crate) receivers: Vec<OpenReceiver>,
+    pub(crate) receivers: ReceiverTables,
     pub(crate) policy: Policy,
     pub(crate) heartbeat: Option<Heartbeat>,
 }
@@ -36,6 +45,9 @@ pub(crate) struct DeliveryService {
     pub(crate) health: Arc<DeliveryHealth>,
     /// Whether the ledger can be written.
     pub(crate) can_write: watch::Receiver<bool>,
+    pub(crate) has_reload_failed: watch::Receiver<bool>,
+    pub(crate) state_dir: PathBuf,
+    pub(crate) identities: Arc<Identities>,
 }
 
 impl DeliveryService {
@@ -48,84 +60,171 @@ impl DeliveryService {
     /// Delivers alerts using the latest configuration from `orders`. When the channel closes,
     /// finishes the messages in flight and returns.
     pub(crate) async fn run(self, mut orders: mpsc::Receiver<DeliveryConfig>) {
-        let awaits = self.keepers.alert_news();
-        let mut outboxes = BTreeMap::new();
         let mut next = orders.recv().await;
-        while let Some(given) = next {
-            let workers = self.begin(given, &mut outboxes, &awaits).await;
-            next = orders.recv().await;
-            // Stop all old workers before starting new ones, so that no message is sent twice at
-            // once.
-            outboxes = workers.end().await;
+        let Some(first) = &next else { return };
+        let policy = watch::Sender::new(Arc::new(first.policy.clone()));
+        let check = SelfCheck {
+            keepers: Arc::clone(&self.keepers),
+            health: Arc::clone(&self.health),
+            can_write: self.can_write.clone(),
+            has_reload_failed: self.has_reload_failed.clone(),
+            policy: policy.subscribe(),
+        };
+        let delivering = async {
+            let mut outboxes = BTreeMap::new();
+            while let Some(given) = next {
+                policy.send_replace(Arc::new(given.policy.clone()));
+                let workers = self.begin(given, &mut outboxes, &check);
+                next = orders.recv().await;
+                // Stop all old workers before starting new ones, so that no message is sent twice at
+                // once.
+                outboxes = workers.end().await;
+            }
+        };
+        tokio::select! {
+            () = delivering => {}
+            () = check.clone().run(&self.state_dir, &self.identities) => {}
         }
     }
 
-    async fn begin(
+    fn begin(
         &self,
         orders: DeliveryConfig,
         outboxes: &mut BTreeMap<String, Outbox>,
-        news: &watch::Receiver<ClustersWithPendingAlerts>,
+        check: &SelfCheck,
     ) -> WorkerSet {
-        self.keepers.alert_by(Arc::new(orders.policy)).await;
-        let names = orders.receivers.iter();
+        let tables = Arc::new(orders.receivers);
+        let rows = tables.named();
         self.health
-            .are(names.map(|receiver| (receiver.name.as_str(), receiver.kind)));
+            .are(rows.iter().map(|row| (row.receiver.name(), row.kind)));
         let (stop, stops) = watch::channel(false);
         let mut workers = JoinSet::new();
-        for receiver in orders.receivers {
-            let name = receiver.name.clone();
+        for row in &rows {
+            let name = row.receiver.name().to_owned();
             let outbox = outboxes.remove(&name);
             let outbox = outbox.unwrap_or_else(|| Outbox::new(&name));
+            let supervisor = Supervisor {
+                name: name.clone(),
+                tables: Arc::clone(&tables),
+                keepers: Arc::clone(&self.keepers),
+                transport: self.transport.clone(),
+                health: Arc::clone(&self.health),
+                stops: stops.clone(),
+            };
+            workers.spawn(async move { (name, supervisor.run(outbox).await) });
+        }
+        // A stuck keeper can block this task, but not the workers.
+        let mut background = JoinSet::new();
+        let (check, transport) = (check.clone(), self.transport.clone());
+        background.spawn(async move {
+            check.keepers.alert_by(Arc::new(orders.policy)).await;
+            if let Some(heartbeat) = orders.heartbeat {
+                // After this, each receiver is either open or disabled.
+                sleep(OPEN_AGAIN * 2).await;
+                heartbeat.run(&check, &transport).await;
+            }
+        });
+        WorkerSet {
+            stop,
+            workers,
+            background,
+        }
+    }
+}
+
+/// Keeps one receiver's worker running.
+struct Supervisor {
+    name: String,
+    tables: Arc<ReceiverTables>,
+    keepers: Arc<Keepers>,
+    transport: Transport,
+    health: Arc<DeliveryHealth>,
+    stops: watch::Receiver<bool>,
+}
+
+impl Supervisor {
+    async fn run(self, mut outbox: Outbox) -> Outbox {
+        let (mut stops, mut pause) = (self.stops.clone(), Duration::ZERO);
+        loop {
+            let receiver = tokio::select! {
+                receiver = self.open(pause) => receiver,
+                _ = stops.wait_for(|stops| *stops) => return outbox,
+            };
             let worker = Worker {
                 receiver,
                 keepers: Arc::clone(&self.keepers),
                 transport: self.transport.clone(),
                 health: Arc::clone(&self.health),
-                news: news.clone(),
-                stops: stops.clone(),
+                news: self.keepers.alert_news(),
+                stops: self.stops.clone(),
             };
-            workers.spawn(async move { (name, worker.run(outbox).await) });
-        }
-        let mut heart = JoinSet::new();
-        if let Some(heartbeat) = orders.heartbeat {
-            heart.spawn(self.body().beat(heartbeat));
-        }
-        WorkerSet {
-            stop,
-            workers,
-            heart,
+            match tokio::spawn(worker.run(outbox)).await {
+                Ok(outbox) => return outbox,
+                Err(error) => {
+                    tracing::error!(receiver = self.name, "alert worker crashed: {error}")
+                }
+            }
+            let why = "its worker crashed; this is a bug, please report it";
+            self.health.failed(&self.name, why, false);
+            (outbox, pause) = (Outbox::new(&self.name), OPEN_AGAIN);
         }
     }
 
-    fn body(&self) -> HeartbeatConditions {
-        HeartbeatConditions {
-            keepers: Arc::clone(&self.keepers),
-            transport: self.transport.clone(),
-            health: Arc::clone(&self.health),
-            can_write: self.can_write.clone(),
+    /// Waits for `pause`, and then tries to open the receiver until that succeeds.
+    async fn open(&self, mut pause: Duration) -> OpenReceiver {
+        loop {
+            sleep(std::mem::replace(&mut pause, OPEN_AGAIN)).await;
+            let (tables, name) = (Arc::clone(&self.tables), self.name.clone());
+            // A secret can be on a file system that hangs, such as /etc/pve.
+            let mut opening = spawn_blocking(move || {
+                let rows = tables.named();
+                let row = rows.iter().find(|row| row.receiver.name() == name)?;
+                Some(row.open())
+            });
+            let opened = match timeout(OPEN_AGAIN, &mut opening).await {
+                Ok(opened) => opened,
+                Err(_) => {
+                    self.disable("reading its files hangs");
+                    opening.await
+                }
+            };
+            match opened.ok().flatten() {
+                Some(Ok(receiver)) => {
+                    if self.health.opened(&self.name) {
+                        tracing::info!(receiver = self.name, "receiver enabled again");
+                    }
+                    return receiver;
+                }
+                Some(Err(error)) => self.disable(&error_chain(&error)),
+                None => self.disable("opening it crashed; this is a bug, please report it"),
+            }
+        }
+    }
+
+    fn disable(&self, why: &str) {
+        if self.health.disabled(&self.name, why) {
+            tracing::error!(receiver = self.name, "receiver disabled, retrying: {why}");
         }
     }
 }
 
-/// The workers and the heartbeat task of one configuration.
+/// The tasks of one configuration.
 struct WorkerSet {
     stop: watch::Sender<bool>,
     workers: JoinSet<(String, Outbox)>,
-    heart: JoinSet<()>,
+    /// Passes the policy to the keepers, and then sends heartbeats.
+    background: JoinSet<()>,
 }
 
 impl WorkerSet {
     /// Waits for the messages in flight and returns the outboxes. The next workers need them to
     /// avoid resending messages whose delivery is not on disk yet.
     async fn end(mut self) -> BTreeMap<String, Outbox> {
-        self.heart.abort_all();
+        self.background.shutdown().await;
         self.stop.send_replace(true);
         let mut outboxes = BTreeMap::new();
         while let Some(ended) = self.workers.join_next().await {
-            match ended {
-                Ok((name, outbox)) => drop(outboxes.insert(name, outbox)),
-                Err(error) => tracing::error!("alert worker crashed: {error}"),
-            }
+            outboxes.extend(ended.ok());
         }
         outboxes
     }

@@ -1,14 +1,35 @@
-//! The health of each receiver: whether deliveries fail, and since when.
+//! The health of each receiver, and the faults of the collector itself.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use jiff::Timestamp;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::own_faults::OwnFaults;
 use crate::grpc::receivers::ReceiverHealth;
 
-/// The health of all receivers, shared by the workers and the code that displays it.
+/// The state that the workers share with the code that monitors and displays them.
 #[derive(Debug, Default)]
 pub(crate) struct DeliveryHealth {
-    receivers: Mutex<BTreeMap<String, ReceiverHealth>>,
+    receivers: Mutex<BTreeMap<String, (&'static str, Option<ReceiverFailure>)>>,
+    /// Announces each new message about the collector itself.
+    pub(super) own_faults: watch::Sender<OwnFaults>,
+}
+
+/// The failure of a receiver, which lasts until its next delivery.
+#[derive(Debug, Clone)]
+pub(super) struct ReceiverFailure {
+    pub(super) since: Instant,
+    since_unix_ms: i64,
+    pub(super) why: String,
+    /// The receiver cannot be opened, so nothing is even tried.
+    pub(super) is_disabled: bool,
+    /// A critical alert did not get through.
+    pub(super) is_critical: bool,
+    /// No message was left to try, so only a new one can show that the receiver works.
+    pub(super) needs_probe: bool,
 }
 
 impl DeliveryHealth {
@@ -17,46 +38,93 @@ impl DeliveryHealth {
         let mut known = self.lock();
         let mut before = std::mem::take(&mut *known);
         for (name, kind) in receivers {
-            let health = ReceiverHealth {
-                name: name.to_owned(),
-                kind: kind.to_owned(),
-                ..before.remove(name).unwrap_or_default()
-            };
-            known.insert(name.to_owned(), health);
+            let failure = before.remove(name).and_then(|(_, failure)| failure);
+            known.insert(name.to_owned(), (kind, failure));
         }
     }
 
     /// Records a delivery. Returns whether the receiver was failing before.
     pub(super) fn arrived(&self, name: &str) -> bool {
-        let mut known = self.lock();
-        let Some(health) = known.get_mut(name) else {
-            return false;
-        };
-        health.why.clear();
-        std::mem::take(&mut health.failing_since_unix_ms) != 0
+        self.change(name, |failure| failure.take().is_some())
     }
 
     /// Records a failure. Returns whether it is the first one since the last delivery.
-    pub(super) fn failed(&self, name: &str, why: &str, now_unix_ms: i64) -> bool {
-        let mut known = self.lock();
-        let Some(health) = known.get_mut(name) else {
-            return false;
-        };
-        let is_first = health.failing_since_unix_ms == 0;
-        if is_first {
-            health.failing_since_unix_ms = now_unix_ms;
+    pub(super) fn failed(&self, name: &str, why: &str, is_critical: bool) -> bool {
+        self.change(name, |failure| {
+            let is_first = failure.is_none();
+            renew(failure, why).is_critical |= is_critical;
+            is_first
+        })
+    }
+
+    /// Records that the receiver cannot be opened. Returns whether that is new.
+    pub(super) fn disabled(&self, name: &str, why: &str) -> bool {
+        self.change(name, |failure| {
+            !std::mem::replace(&mut renew(failure, why).is_disabled, true)
+        })
+    }
+
+    /// Records that the receiver was opened. Returns whether it was disabled before.
+    pub(super) fn opened(&self, name: &str) -> bool {
+        self.change(name, |failure| {
+            failure.take_if(|failure| failure.is_disabled).is_some()
+        })
+    }
+
+    /// Records that the receiver's worker has nothing to send.
+    pub(super) fn idle(&self, name: &str) {
+        if let Some((_, Some(failure))) = self.lock().get_mut(name) {
+            failure.needs_probe = true;
         }
-        why.clone_into(&mut health.why);
-        is_first
+    }
+
+    pub(super) fn failures(&self) -> Vec<(String, ReceiverFailure)> {
+        let known = self.lock();
+        known
+            .iter()
+            .filter_map(|(name, (_, failure))| Some((name.clone(), failure.clone()?)))
+            .collect()
     }
 
     pub(crate) fn all(&self) -> Vec<ReceiverHealth> {
-        self.lock().values().cloned().collect()
+        let known = self.lock();
+        let health = known.iter().map(|(name, (kind, failure))| ReceiverHealth {
+            name: name.clone(),
+            kind: (*kind).to_owned(),
+            failing_since_unix_ms: failure.as_ref().map_or(0, |it| it.since_unix_ms),
+            why: failure.as_ref().map_or(String::new(), |it| it.why.clone()),
+        });
+        health.collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, ReceiverHealth>> {
+    fn change(
+        &self,
+        name: &str,
+        change: impl FnOnce(&mut Option<ReceiverFailure>) -> bool,
+    ) -> bool {
+        let mut known = self.lock();
+        known
+            .get_mut(name)
+            .is_some_and(|(_, failure)| change(failure))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, (&'static str, Option<ReceiverFailure>)>> {
         self.receivers
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Starts a failure, or gives the current one a new reason.
+fn renew<'a>(failure: &'a mut Option<ReceiverFailure>, why: &str) -> &'a mut ReceiverFailure {
+    let failure = failure.get_or_insert_with(|| ReceiverFailure {
+        since: Instant::now(),
+        since_unix_ms: Timestamp::now().as_millisecond(),
+        why: String::new(),
+        is_disabled: false,
+        is_critical: false,
+        needs_probe: false,
+    });
+    why.clone_into(&mut failure.why);
+    failure
 }

@@ -3,58 +3,44 @@
 //! The service at that URL raises an alarm when the requests stop, which a dead collector cannot
 //! do.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use jiff::Timestamp;
+use facts::text::error_chain;
 use model::fleet::Hearing;
-use tokio::sync::watch;
+use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::health::DeliveryHealth;
-use super::{ChatRequest, HttpRequest, SecretText, Transport};
-use crate::clusters::keepers::Keepers;
+use super::own_faults::RECEIVER_FAILS_MS;
+use super::self_check::SelfCheck;
+use super::{ChatRequest, HttpRequest, Secret, SecretError, SecretText, Transport};
 use crate::keeper::view::ClusterView;
-
-/// How long a receiver can fail before the heartbeat stops. Allows for a restart of its service.
-const RECEIVER_MAY_FAIL_MS: i64 = 600_000;
+use crate::process::systemd::check_responsive;
 
 /// The URL and interval of the heartbeat.
 #[derive(Debug, Clone)]
 pub(crate) struct Heartbeat {
-    pub(crate) url: SecretText,
+    pub(crate) url: Secret,
     pub(crate) every: Duration,
 }
 
-/// The components that must be healthy for a heartbeat to be sent.
-pub(super) struct HeartbeatConditions {
-    pub(super) keepers: Arc<Keepers>,
-    pub(super) transport: Transport,
-    pub(super) health: Arc<DeliveryHealth>,
-    /// Whether the ledger can be written.
-    pub(super) can_write: watch::Receiver<bool>,
-}
+impl Heartbeat {
+    pub(crate) fn reveal_url(&self) -> Result<SecretText, SecretError> {
+        self.url.reveal("alerts", "heartbeat_url")
+    }
 
-impl HeartbeatConditions {
     /// Sends heartbeats until the future is dropped.
-    pub(super) async fn beat(self, heartbeat: Heartbeat) {
-        let mut pace = interval(heartbeat.every);
+    pub(super) async fn run(self, check: &SelfCheck, transport: &Transport) {
+        let mut pace = interval(self.every);
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let request = ChatRequest::Http(HttpRequest {
-            method: "GET",
-            url: heartbeat.url.get().to_owned(),
-            headers: Vec::new(),
-            body: String::new(),
-        });
         let mut logged_reason = None;
         loop {
             pace.tick().await;
-            let why = match self.ailment().await {
+            let why = match reason_to_pause(check).await {
                 Some(why) => Some(format!("heartbeat paused: {why}")),
-                None => self
-                    .call(&request)
-                    .await
-                    .map(|why| format!("heartbeat failed: {why}")),
+                None => {
+                    let failure = self.call(transport).await.err();
+                    failure.map(|why| format!("heartbeat failed: {why}"))
+                }
             };
             if why != logged_reason {
                 match &why {
@@ -66,33 +52,53 @@ impl HeartbeatConditions {
         }
     }
 
-    async fn call(&self, request: &ChatRequest) -> Option<String> {
-        match self.transport.carry(request).await {
-            Ok(answer) if (200..300).contains(&answer.status) => None,
-            Ok(answer) => Some(format!("answered {}", answer.status)),
-            Err(why) => Some(why),
+    async fn call(&self, transport: &Transport) -> Result<(), String> {
+        // The URL is read for each call, so an unreadable one stops only the heartbeat.
+        let heartbeat = self.clone();
+        let url = spawn_blocking(move || heartbeat.reveal_url()).await;
+        let url = url.map_err(|error| error.to_string())?;
+        let url = url.map_err(|error| error_chain(&error))?;
+        let request = ChatRequest::Http(HttpRequest {
+            method: "GET",
+            url: url.get().to_owned(),
+            headers: Vec::new(),
+            body: String::new(),
+        });
+        match transport.carry(&request).await?.status {
+            200..300 => Ok(()),
+            status => Err(format!("answered {status}")),
         }
     }
+}
 
-    /// Returns the reason to pause the heartbeat, if there is one.
-    async fn ailment(&self) -> Option<String> {
-        if !*self.can_write.borrow() {
-            return Some("cannot write the ledger".to_owned());
-        }
-        let oldest = Timestamp::now().as_millisecond() - RECEIVER_MAY_FAIL_MS;
-        let fails = self
-            .health
-            .all()
-            .into_iter()
-            .find(|receiver| (1..oldest).contains(&receiver.failing_since_unix_ms));
-        if let Some(receiver) = fails {
-            return Some(format!("delivery to receiver {} fails", receiver.name));
-        }
-        let keepers = self.keepers.all().await;
-        let mut views = keepers.iter().map(|(_, keeper)| keeper.view());
-        let silent = views.find(|view| has_no_connected_node(view))?;
-        Some(format!("no agent of cluster {} reports", silent.name))
+/// Returns the reason why a critical fault might not be reported, if there is one.
+async fn reason_to_pause(check: &SelfCheck) -> Option<String> {
+    let (views, policy) = (check.views().await, check.policy());
+    if let Some(why) = check.store_error(&views) {
+        return Some(format!("cannot use the store: {why}"));
     }
+    if policy.receivers.is_empty() {
+        return Some("no receiver is configured".to_owned());
+    }
+    for (name, failure) in check.health.failures() {
+        let has_lasted = failure.since.elapsed() >= Duration::from_millis(RECEIVER_FAILS_MS);
+        if failure.is_disabled || has_lasted {
+            return Some(format!("alerts do not reach receiver {name}"));
+        }
+    }
+    if let Err(hang) = check_responsive(check.keepers.all().await).await {
+        return Some(hang.to_string());
+    }
+    views.iter().find_map(|view| {
+        let name = &view.name;
+        if !view.sends_alerts() {
+            Some(format!("another collector has taken over cluster {name}"))
+        } else if !policy.covers([name, view.cluster.as_str()]) {
+            Some(format!("no route sends a loss of quorum in cluster {name}"))
+        } else {
+            has_no_connected_node(view).then(|| format!("no agent of cluster {name} reports"))
+        }
+    })
 }
 
 /// Whether the cluster has enrolled nodes but none of them is connected.
@@ -103,4 +109,67 @@ fn has_no_connected_node(view: &ClusterView) -> bool {
         .filter(|hearing| *hearing != Hearing::Revoked)
         .collect();
     !enrolled.is_empty() && !enrolled.contains(&Hearing::Connected)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use facts::identity::ClusterId;
+    use model::alert::Policy;
+    use model::pattern::Pattern;
+    use tokio::sync::watch;
+
+    use super::*;
+    use crate::clusters::keepers::Keepers;
+    use crate::keeper::CollectorRole;
+    use crate::ledger::testing::Memory;
+    use crate::notify::testing::policy;
+
+    #[tokio::test(start_paused = true)]
+    async fn pauses_whenever_alerts_cannot_be_sent() {
+        let role = |_: &ClusterId| CollectorRole {
+            collector: "collector".to_owned(),
+            epoch: 1,
+            member_epoch: None,
+        };
+        let (can_write, routes) = (watch::Sender::new(true), watch::Sender::default());
+        let check = SelfCheck {
+            keepers: Arc::new(Keepers::new(Arc::new(Memory::new()), None, "0", 7, role)),
+            health: Arc::default(),
+            can_write: can_write.subscribe(),
+            has_reload_failed: watch::channel(false).1,
+            policy: routes.subscribe(),
+        };
+        let cluster = ClusterId::new("00000000-0000-4000-8000-000000000001").unwrap();
+        let keeper = check.keepers.keeper(&cluster).await.unwrap();
+        keeper.called("pve".to_owned()).await;
+        let reason = async || reason_to_pause(&check).await.unwrap_or_default();
+        let set = |policy: Policy| routes.send_replace(Arc::new(policy));
+        assert_eq!(reason().await, "no receiver is configured");
+        set(policy(&["ops"]));
+        check.health.are([("ops", "webhook")]);
+        assert_eq!(reason().await, "");
+
+        check.health.disabled("ops", "no secret");
+        assert_eq!(reason().await, "alerts do not reach receiver ops");
+        check.health.opened("ops");
+        check.health.failed("ops", "answered 503", false);
+        assert_eq!(reason().await, "");
+        // Only the monotonic clock advances here.
+        tokio::time::sleep(Duration::from_millis(RECEIVER_FAILS_MS)).await;
+        assert_eq!(reason().await, "alerts do not reach receiver ops");
+        check.health.arrived("ops");
+
+        let mut misspelt = policy(&["ops"]);
+        misspelt.routes[0].clusters = vec![Pattern::new("pev").unwrap()];
+        set(misspelt);
+        assert!(reason().await.starts_with("no route sends"));
+        set(policy(&["ops"]));
+
+        can_write.send_replace(false);
+        assert!(reason().await.starts_with("cannot use the store"));
+        can_write.send_replace(true);
+        assert_eq!(reason().await, "");
+    }
 }

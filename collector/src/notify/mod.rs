@@ -10,11 +10,13 @@ mod heartbeat;
 mod mask;
 mod message_json;
 pub(crate) mod outbox;
+mod own_faults;
 mod parts;
 pub(crate) mod receivers;
 mod row;
 pub(crate) mod sample;
 mod secret;
+mod self_check;
 mod template;
 #[cfg(test)]
 mod testing;
@@ -29,8 +31,10 @@ use model::alert::Message;
 pub(crate) use delivery::{DeliveryConfig, DeliveryService};
 pub(crate) use heartbeat::Heartbeat;
 pub(crate) use mask::SecretMask;
+pub(crate) use own_faults::OWN_RULES;
 use receivers::ReceiverRow;
 pub(crate) use secret::{Secret, SecretError, SecretText, secret};
+pub(crate) use self_check::unmatched_routes;
 pub(crate) use transport::Transport;
 
 // The supported services.
@@ -187,7 +191,7 @@ pub(crate) struct ChatAnswer {
 pub(crate) enum DeliveryOutcome {
     /// The message arrived. The receipt is the service's id for it, used for edits and replies.
     Delivered { receipt: Option<String> },
-    /// A retry may succeed. `after` is the minimum delay, if the service gave one.
+    /// A retry may succeed. `after` is the minimum delay, if the service limits its rate.
     Later {
         after: Option<Duration>,
         why: String,
@@ -217,6 +221,12 @@ pub(crate) trait Chat: Send + Sync + std::fmt::Debug {
     /// Whether the service lists open incidents. If so, it needs even the end messages that would
     /// otherwise be suppressed.
     fn shows_what_is_open(&self) -> bool {
+        false
+    }
+
+    /// Whether the service notifies only once per thread. Each worsening then starts another
+    /// thread there, and the end of the incident ends all of them.
+    fn notifies_once(&self) -> bool {
         false
     }
 

@@ -1,4 +1,5 @@
-//! The pending messages of one receiver across all clusters, taken from the keepers' views.
+//! The pending messages of one receiver: those of all clusters, taken from the keepers' views, and
+//! those about the collector itself.
 //!
 //! Nothing here needs to survive a restart: a message is pending until the ledger records its
 //! delivery.
@@ -11,19 +12,32 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use facts::identity::ClusterId;
-use model::alert::{Alerts, MessageId, MessageKind, Owed};
+use model::alert::{Alerts, Message, MessageId, MessageKind, Owed};
+use model::finding::Severity;
 use model::incident::Number;
 
 use crate::keeper::view::ClusterView;
 
+/// The cluster that a message is about, or `None` for a fault of the collector itself.
+pub(super) type Origin = Option<ClusterId>;
+
 /// Identifies a message. The time is included because ids are reused after a lost decision.
-type Key = (ClusterId, MessageId, i64);
+type Key = (Origin, MessageId, i64);
 
 /// The next message to one receiver.
 #[derive(Debug, Clone)]
 pub(crate) struct NextMessage {
-    pub(crate) cluster: ClusterId,
+    pub(crate) cluster: Origin,
+    /// The pending message whose key is used.
     pub(crate) alert: Arc<Owed>,
+    /// Older pending messages of the thread that this one stands for.
+    pub(super) replaced: Vec<Arc<Owed>>,
+    /// The newest content that was decided for the thread.
+    pub(super) message: Message,
+    /// Whether the end of the incident is pending too.
+    pub(super) is_over: bool,
+    /// How often the thread has become worse.
+    pub(super) worsenings: u32,
     /// The receipt of the thread's first message.
     pub(crate) first: Option<String>,
     pub(crate) is_recorded: bool,
@@ -33,14 +47,18 @@ pub(crate) struct NextMessage {
 #[derive(Debug)]
 pub(crate) struct Outbox {
     receiver: String,
+    /// The alerts about the collector itself.
+    own: Arc<Alerts>,
     /// Messages that were delivered or abandoned, but that the ledger still lists as pending.
     settled: BTreeSet<Key>,
     /// Receipts that the ledger does not show yet.
-    receipts: BTreeMap<(ClusterId, Number), String>,
+    receipts: BTreeMap<(Origin, Number), String>,
     /// Threads whose next message keeps failing.
-    demoted: BTreeMap<(ClusterId, Number), Demotion>,
+    demoted: BTreeMap<(Origin, Number), Demotion>,
     /// The last turn that [`Self::demote`] assigned.
     last_turn: u64,
+    /// Whether the next attempt goes by turn first, and by priority second.
+    goes_by_turn: bool,
 }
 
 #[derive(Debug, Default)]
@@ -51,30 +69,136 @@ struct Demotion {
     was_restored: bool,
 }
 
+/// The priority of a thread, highest first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Priority {
+    /// A pending message announces a critical incident that is still open.
+    Critical,
+    /// Any other message about a critical incident, such as its end.
+    CriticalUpdate,
+    Normal,
+}
+
+impl Priority {
+    /// The priority of a thread after one more pending message.
+    fn with(self, message: &Message) -> Self {
+        match (message.kind, message.severity) {
+            (kind, _) if kind.is_end() && self == Self::Critical => Self::CriticalUpdate,
+            (_, Severity::Info | Severity::Warning) => self,
+            (kind, _) if kind.is_end() || kind == MessageKind::Changed => {
+                self.min(Self::CriticalUpdate)
+            }
+            _ => Self::Critical,
+        }
+    }
+}
+
+/// The place of a thread in the outbox. The lowest one goes first.
+type Place = (u64, Priority, u64);
+
+/// The alerts of one origin.
+#[derive(Clone, Copy)]
+struct Queue<'a> {
+    cluster: Option<&'a ClusterId>,
+    alerts: &'a Alerts,
+    on_disk: &'a Alerts,
+    is_recorded: bool,
+    is_sending: bool,
+}
+
+impl Queue<'_> {
+    fn key(&self, alert: &Owed) -> Key {
+        (self.cluster.cloned(), alert.id, alert.message.at_unix_ms)
+    }
+}
+
+fn queues<'a>(own: &'a Alerts, views: &'a [Arc<ClusterView>]) -> impl Iterator<Item = Queue<'a>> {
+    let own = Queue {
+        cluster: None,
+        alerts: own,
+        on_disk: own,
+        is_recorded: true,
+        is_sending: true,
+    };
+    let clusters = views.iter().map(|view| Queue {
+        cluster: Some(&view.cluster),
+        alerts: &view.alerts,
+        on_disk: &view.alerts_kept,
+        is_recorded: view.are_alerts_kept,
+        is_sending: view.sends_alerts(),
+    });
+    clusters.chain([own])
+}
+
 impl Outbox {
     pub(crate) fn new(receiver: &str) -> Self {
         Self {
             receiver: receiver.to_owned(),
+            own: Arc::default(),
             settled: BTreeSet::new(),
             receipts: BTreeMap::new(),
             demoted: BTreeMap::new(),
             last_turn: 0,
+            goes_by_turn: false,
         }
     }
 
-    /// Returns the oldest pending message of any cluster. Within a cluster, messages keep the order
-    /// of their decisions. Demoted threads come last.
+    pub(super) fn set_own_alerts(&mut self, own: Arc<Alerts>) {
+        self.own = own;
+    }
+
+    /// Returns the first pending message of the thread with the highest priority. Among equals,
+    /// the oldest goes first, and demoted threads come last.
     pub(crate) fn next(&mut self, views: &[Arc<ClusterView>]) -> Option<NextMessage> {
         self.forget(views);
-        let (view, alert) = self
+        let (_, queue, alert) = self
             .heads(views)
-            .min_by_key(|(view, alert)| (self.turn(view, alert), alert.message.at_unix_ms))?;
-        Some(NextMessage {
-            cluster: view.cluster.clone(),
-            alert: Arc::clone(alert),
-            first: self.first(view, alert.head, alert.message.kind),
-            is_recorded: view.are_alerts_kept,
-        })
+            .min_by_key(|(place, _, alert)| (*place, alert.message.at_unix_ms))?;
+        Some(self.merged(queue, alert))
+    }
+
+    /// Merges the first pending message of a thread with those that follow it, up to an end.
+    ///
+    /// The result has the key of the newest one that notifies. An earlier attempt may have arrived
+    /// unconfirmed, and a receiver that drops repeated keys must not drop the worse news.
+    fn merged(&self, queue: Queue<'_>, oldest: &Arc<Owed>) -> NextMessage {
+        let (mut alert, mut replaced) = (Arc::clone(oldest), Vec::new());
+        let (mut content, mut kind) = (&oldest.message, oldest.message.kind);
+        let mut is_over = false;
+        let follows = |later: &&Arc<Owed>| {
+            later.head == oldest.head && later.id > oldest.id && !oldest.message.kind.is_end()
+        };
+        for later in self.pending(queue).filter(follows) {
+            let later_kind = later.message.kind;
+            if later_kind.is_end() {
+                is_over = later_kind != MessageKind::Joined;
+                break;
+            }
+            content = &later.message;
+            if later_kind != MessageKind::Changed {
+                replaced.push(std::mem::replace(&mut alert, Arc::clone(later)));
+            }
+            if kind == MessageKind::More && later_kind == MessageKind::Worse {
+                kind = later_kind;
+            }
+        }
+        let thread = queue.alerts.thread(&self.receiver, alert.head);
+        let receipt = thread
+            .and_then(|thread| thread.receipt.as_ref())
+            .or_else(|| self.receipts.get(&(queue.cluster.cloned(), alert.head)));
+        NextMessage {
+            cluster: queue.cluster.cloned(),
+            alert,
+            replaced,
+            message: Message {
+                kind,
+                ..content.clone()
+            },
+            is_over,
+            worsenings: thread.map_or(0, |thread| thread.worsenings),
+            first: receipt.filter(|_| kind != MessageKind::Opened).cloned(),
+            is_recorded: queue.is_recorded,
+        }
     }
 
     /// Returns the clusters that the next `count` messages can belong to.
@@ -84,75 +208,88 @@ impl Outbox {
         count: usize,
     ) -> BTreeSet<ClusterId> {
         let mut heads = Vec::from_iter(self.heads(views));
-        heads.sort_by_key(|(view, alert)| (self.turn(view, alert), alert.message.at_unix_ms));
+        heads.sort_by_key(|(place, _, alert)| (*place, alert.message.at_unix_ms));
         heads
             .iter()
             .take(count)
-            .map(|(view, _)| view.cluster.clone())
+            .filter_map(|(_, queue, _)| queue.cluster.cloned())
             .collect()
     }
 
-    /// The next message of each cluster.
+    fn pending<'a>(&'a self, queue: Queue<'a>) -> impl Iterator<Item = &'a Arc<Owed>> {
+        let pending = queue.alerts.owed_to(&self.receiver);
+        pending.filter(move |alert| queue.is_sending && !self.settled.contains(&queue.key(alert)))
+    }
+
+    /// The next message of each origin. Within one, the order of decisions counts, not their time.
     fn heads<'a>(
         &'a self,
         views: &'a [Arc<ClusterView>],
-    ) -> impl Iterator<Item = (&'a ClusterView, &'a Arc<Owed>)> {
-        views
-            .iter()
-            .filter(|view| view.sends_alerts())
-            .filter_map(|view| {
-                let pending = || {
-                    let alert = view.alerts.owed_to(&self.receiver);
-                    alert.filter(|alert| !self.settled.contains(&key(view, alert)))
-                };
-                let next = pending()
-                    .find(|alert| self.turn(view, alert) == 0)
-                    .or_else(|| pending().min_by_key(|alert| self.turn(view, alert)))?;
-                Some((&**view, next))
-            })
-    }
-
-    fn turn(&self, view: &ClusterView, alert: &Owed) -> u64 {
-        let demotion = self.demoted.get(&(view.cluster.clone(), alert.head));
-        demotion.map_or(0, |demotion| demotion.turn)
+    ) -> impl Iterator<Item = (Place, Queue<'a>, &'a Arc<Owed>)> {
+        queues(&self.own, views).filter_map(move |queue| {
+            let mut threads = BTreeMap::new();
+            for alert in self.pending(queue) {
+                let thread = threads.entry(alert.head);
+                let (priority, _) = thread.or_insert((Priority::Normal, alert));
+                *priority = priority.with(&alert.message);
+            }
+            let heads = threads.into_values().map(|(priority, alert)| {
+                let demotion = self.demoted.get(&(queue.cluster.cloned(), alert.head));
+                let turn = demotion.map_or(0, |demotion| demotion.turn);
+                let place = (if self.goes_by_turn { turn } else { 0 }, priority, turn);
+                (place, queue, alert)
+            });
+            heads.min_by_key(|(place, _, alert)| (*place, alert.id))
+        })
     }
 
     /// Returns the clusters that the outbox has state for. [`Self::next`] needs their views.
     pub(super) fn clusters(&self) -> impl Iterator<Item = &ClusterId> {
         let settled = self.settled.iter().map(|(cluster, ..)| cluster);
         let threads = self.receipts.keys().chain(self.demoted.keys());
-        settled.chain(threads.map(|(cluster, _)| cluster))
+        settled.chain(threads.map(|(cluster, _)| cluster)).flatten()
     }
 
     /// Returns the pending messages that are obsolete and need not be sent.
-    pub(super) fn overtaken(&self, views: &[Arc<ClusterView>]) -> Vec<(ClusterId, Arc<Owed>)> {
-        let of_view = |view: &Arc<ClusterView>| {
-            let overtaken = view.alerts.overtaken(&self.receiver);
-            let new = overtaken.filter(|alert| !self.settled.contains(&key(view, alert)));
-            new.map(|alert| (view.cluster.clone(), Arc::clone(alert)))
-                .collect::<Vec<_>>()
-        };
-        let decided = views.iter().filter(|view| view.sends_alerts());
-        decided.flat_map(of_view).collect()
+    pub(super) fn overtaken(&self, views: &[Arc<ClusterView>]) -> Vec<(Origin, Arc<Owed>)> {
+        let mut all = Vec::new();
+        for queue in queues(&self.own, views).filter(|queue| queue.is_sending) {
+            let overtaken = queue.alerts.overtaken(&self.receiver);
+            let new = overtaken.filter(|alert| !self.settled.contains(&queue.key(alert)));
+            all.extend(new.map(|alert| (queue.cluster.cloned(), Arc::clone(alert))));
+        }
+        all
     }
 
-    pub(crate) fn settle(&mut self, cluster: &ClusterId, alert: &Owed, receipt: Option<&str>) {
+    pub(crate) fn settle<'a>(
+        &mut self,
+        cluster: impl Into<Option<&'a ClusterId>>,
+        alert: &Owed,
+        receipt: Option<&str>,
+    ) {
+        let cluster = cluster.into().cloned();
         let key = (cluster.clone(), alert.id, alert.message.at_unix_ms);
         self.settled.insert(key);
-        self.demoted.remove(&(cluster.clone(), alert.head));
+        let thread = (cluster, alert.head);
+        self.demoted.remove(&thread);
         if let Some(receipt) = receipt {
-            let thread = (cluster.clone(), alert.head);
             self.receipts
                 .entry(thread)
                 .or_insert_with(|| receipt.to_owned());
         }
     }
 
-    /// Moves the thread of a message behind all others. It is not delayed while nothing else is pending.
+    /// Moves the thread of a message behind all others of its priority. It is not delayed while nothing else is pending.
     pub(super) fn demote(&mut self, failed: &NextMessage) {
         self.last_turn += 1;
         let thread = (failed.cluster.clone(), failed.alert.head);
         self.demoted.entry(thread).or_default().turn = self.last_turn;
+    }
+
+    /// Lets every second attempt after a failure ignore priorities, so that a poisoned critical
+    /// message does not block all warnings. Under a rate limit, priority alone decides.
+    pub(super) fn alternate(&mut self, is_rate_limited: bool) {
+        self.goes_by_turn = !self.goes_by_turn && !is_rate_limited;
     }
 
     pub(super) fn was_demoted(&self, next: &NextMessage) -> bool {
@@ -163,6 +300,7 @@ impl Outbox {
     /// Restores the order of demoted threads after a delivery, because they may only have failed
     /// due to an outage. Each thread gets this chance once.
     pub(super) fn restore_order(&mut self) {
+        self.goes_by_turn = false;
         for demotion in self.demoted.values_mut() {
             if !std::mem::replace(&mut demotion.was_restored, true) {
                 demotion.turn = 0;
@@ -170,44 +308,31 @@ impl Outbox {
         }
     }
 
-    fn first(&self, view: &ClusterView, head: Number, kind: MessageKind) -> Option<String> {
-        if kind == MessageKind::Opened {
-            return None;
-        }
-        let kept = view.alerts.thread(&self.receiver, head);
-        let kept = kept.and_then(|thread| thread.receipt.clone());
-        kept.or_else(|| self.receipts.get(&(view.cluster.clone(), head)).cloned())
-    }
-
     /// Drops the state that the ledger has recorded by now.
     fn forget(&mut self, views: &[Arc<ClusterView>]) {
-        let views: BTreeMap<&ClusterId, &ClusterView> =
-            views.iter().map(|view| (&view.cluster, &**view)).collect();
+        let queues = queues(&self.own, views).map(|queue| (queue.cluster, queue));
+        let queues: BTreeMap<_, _> = queues.collect();
         let receiver = &self.receiver;
         self.settled.retain(|(cluster, id, at)| {
-            views.get(cluster).is_some_and(|view| {
-                let is_to_come = *id >= view.alerts_kept.next_message();
-                is_to_come || view.alerts_kept.owes(*id, *at, receiver)
+            queues.get(&cluster.as_ref()).is_some_and(|queue| {
+                let is_to_come = *id >= queue.on_disk.next_message();
+                is_to_come || queue.on_disk.owes(*id, *at, receiver)
             })
         });
         self.demoted.retain(|(cluster, _), _| {
-            let view = views.get(cluster);
-            view.is_some_and(|view| view.alerts.owed_to(receiver).next().is_some())
+            let queue = queues.get(&cluster.as_ref());
+            queue.is_some_and(|queue| queue.alerts.owed_to(receiver).next().is_some())
         });
         self.receipts.retain(|(cluster, head), _| {
             let thread = |alerts: &Alerts| {
                 let thread = alerts.thread(receiver, *head);
                 thread.map(|thread| thread.receipt.is_some())
             };
-            views.get(cluster).is_some_and(|view| {
-                let is_on_disk = thread(&view.alerts_kept);
+            queues.get(&cluster.as_ref()).is_some_and(|queue| {
+                let is_on_disk = thread(queue.on_disk);
                 is_on_disk == Some(false)
-                    || (is_on_disk.is_none() && thread(&view.alerts).is_some())
+                    || (is_on_disk.is_none() && thread(queue.alerts).is_some())
             })
         });
     }
-}
-
-fn key(view: &ClusterView, alert: &Owed) -> Key {
-    (view.cluster.clone(), alert.id, alert.message.at_unix_ms)
 }

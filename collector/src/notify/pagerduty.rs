@@ -2,8 +2,8 @@
 //!
 //! Based on PagerDuty's page "Events API v2: Send an alert event" and its limits: 1,024 characters
 //! for a summary, 255 for a `dedup_key`, and 512 KB for an event. An event with the key of an open
-//! alert updates that alert. Resolving an alert that is not open does nothing. PagerDuty replies
-//! 202 before it processes an event, so the final result is unknown here.
+//! alert updates that alert and pages nobody. Resolving an alert that is not open does nothing.
+//! PagerDuty replies 202 before it processes an event, so the final result is unknown here.
 
 use model::alert::MessageKind;
 use model::finding::Severity;
@@ -107,6 +107,10 @@ impl Chat for PagerDuty {
     }
 
     fn shows_what_is_open(&self) -> bool {
+        true
+    }
+
+    fn notifies_once(&self) -> bool {
         true
     }
 

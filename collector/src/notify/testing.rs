@@ -1,6 +1,7 @@
 //! Test helpers: open a receiver from TOML, build its requests and interpret responses.
 
-use model::alert::{Message, MessageKind};
+use model::alert::{Grouping, Message, MessageKind, Policy, Route};
+use model::finding::Severity;
 use serde_json::Value as Json;
 
 use super::sample::{self, BEGAN_UNIX_MS};
@@ -64,6 +65,27 @@ pub(super) fn sending<'a>(message: &'a Message, first: Option<&'a str>) -> Outgo
         first,
         is_recorded: true,
         now_unix_ms: BEGAN_UNIX_MS + 430_000,
+    }
+}
+
+/// A policy that sends every warning to these receivers.
+pub(super) fn policy(receivers: &[&str]) -> Policy {
+    let names = || receivers.iter().map(|name| (*name).to_owned()).collect();
+    let route = Route {
+        to: names(),
+        severity: Severity::Warning,
+        rules: Vec::new(),
+        nodes: Vec::new(),
+        clusters: Vec::new(),
+        times: None,
+        grouping: Grouping::Incident,
+        repeat_ms: None,
+        tells_end: true,
+    };
+    Policy {
+        receivers: names(),
+        routes: vec![route],
+        ..Policy::default()
     }
 }
 

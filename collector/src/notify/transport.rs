@@ -37,12 +37,6 @@ impl Transport {
         // reqwest and lettre use the process-wide provider. If one is already installed, it is the
         // same: the program has only one.
         let _ = rustls::crypto::ring::default_provider().install_default();
-        let client = || {
-            reqwest::Client::builder()
-                .timeout(HTTP_TIMEOUT)
-                .redirect(reqwest::redirect::Policy::none())
-                .user_agent(concat!("quorate-collector/", env!("CARGO_PKG_VERSION")))
-        };
         let trusting = client().build();
         let has_no_ca_certificates = trusting.is_err();
         if let Err(error) = &trusting {
@@ -68,10 +62,13 @@ impl Transport {
     }
 
     async fn http(&self, request: &HttpRequest) -> Result<ChatAnswer, String> {
+        let lacks_ca = self.has_no_ca_certificates && request.url.starts_with("https:");
+        // The certificates may have been installed since the start.
+        let trusting = lacks_ca.then(|| client().build().ok()).flatten();
         let failed = |error: reqwest::Error| {
             let why = if error.is_timeout() {
                 "timed out after 10 s"
-            } else if self.has_no_ca_certificates && request.url.starts_with("https:") {
+            } else if lacks_ca && trusting.is_none() {
                 "this system has no CA certificates, install ca-certificates"
             } else if error.is_connect() {
                 "no connection"
@@ -82,7 +79,8 @@ impl Transport {
         };
         let method = reqwest::Method::from_bytes(request.method.as_bytes());
         let method = method.map_err(|_| format!("{} is not an HTTP method", request.method))?;
-        let mut going = self.http.request(method, &request.url);
+        let http = trusting.as_ref().unwrap_or(&self.http);
+        let mut going = http.request(method, &request.url);
         for (name, value) in &request.headers {
             going = going.header(*name, value);
         }
@@ -119,6 +117,13 @@ impl Transport {
             body: String::from_utf8_lossy(&body).into_owned(),
         })
     }
+}
+
+fn client() -> reqwest::ClientBuilder {
+    reqwest::Client::builder()
+        .timeout(HTTP_TIMEOUT)
+        .redirect(reqwest::redirect::Policy::none())
+        .user_agent(concat!("quorate-collector/", env!("CARGO_PKG_VERSION")))
 }
 
 /// Appends the error's chain of sources to `why`, without repeating any text.

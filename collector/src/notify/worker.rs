@@ -1,4 +1,4 @@
-//! Delivers the messages of one receiver, one at a time and the oldest first, and retries each until it arrives.
+//! Delivers the messages of one receiver, one at a time and the critical ones first, and retries each until it arrives.
 //!
 //! A failure does not tell whether the receiver is down or only this message is poisoned. So the worker never stops trying, and when
 //! the failure persists, the threads take turns ([`Outbox::demote`]). The messages of one thread always stay in order.
@@ -10,13 +10,15 @@ use std::time::Duration;
 
 use facts::identity::ClusterId;
 use jiff::Timestamp;
-use model::alert::{AlertStep, GIVEN_UP_AFTER_MS, MessageId, MessageKind};
+use model::alert::{AlertInput, AlertStep, Message, MessageId, MessageKind, Owed};
+use model::finding::Severity;
+use model::glance;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::backoff::DeliveryBackoff;
 use super::health::DeliveryHealth;
-use super::outbox::{NextMessage, Outbox};
+use super::outbox::{NextMessage, Origin, Outbox};
 use super::receivers::OpenReceiver;
 use super::{ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, SecretMask, Transport};
 use crate::clusters::keepers::Keepers;
@@ -26,6 +28,15 @@ use crate::keeper::view::ClusterView;
 
 /// With more clusters pending than this, all of them are scanned only once per this many messages.
 const BATCH: usize = 32;
+/// The longest time between two such scans, which find new critical alerts.
+const BATCH_TIME: Duration = Duration::from_secs(1);
+/// The time after which a mail or a program that has not finished gets a parallel attempt.
+const PARALLEL_AFTER: Duration = Duration::from_secs(10);
+/// The time that a request in flight gets once the worker is stopped. On a reload, all receivers
+/// wait for it.
+const STOP_GRACE: Duration = Duration::from_millis(2_500);
+/// The number of threads that one incident uses on a service that notifies once per thread.
+const MAX_THREADS: u32 = 8;
 /// The number of attempts for a refused message. The refusal may have come from a proxy.
 const REFUSALS: u32 = 3;
 
@@ -59,16 +70,9 @@ pub(super) struct Worker<S> {
 struct WorkerState {
     outbox: Outbox,
     backoff: DeliveryBackoff,
-    refusals: BTreeMap<(ClusterId, MessageId), u32>,
+    refusals: BTreeMap<(Origin, MessageId), u32>,
     /// The earliest time for the next request.
     free_at: Instant,
-}
-
-impl WorkerState {
-    fn forget(&mut self, next: &NextMessage) {
-        let key = (next.cluster.clone(), next.alert.id);
-        self.refusals.remove(&key);
-    }
 }
 
 impl<S: RequestSender> Worker<S> {
@@ -82,23 +86,28 @@ impl<S: RequestSender> Worker<S> {
             free_at: Instant::now(),
         };
         let mut repeat_at = self.next_repeat();
-        while !*self.stops.borrow() {
+        let mut own = self.health.own_faults.subscribe();
+        // The next message is chosen after the pause, because a critical one can arrive during it.
+        while self.waits_until(state.free_at).await {
+            // A poisoned message keeps the worker busy indefinitely, and open alerts must not
+            // expire meanwhile.
+            if state.backoff.is_failing() && repeat_at.is_some_and(|at| at <= Instant::now()) {
+                repeat_at = self.repeat_all().await;
+            }
+            own.mark_unchanged();
             let owing = self.news.borrow_and_update().0.clone();
             if self.deliver_next(&mut state, &owing).await {
                 if owing.len() > BATCH {
                     self.deliver_batch(&mut state, &owing).await;
                 }
-                // A poisoned message keeps the worker busy indefinitely, and open alerts must not
-                // expire meanwhile.
-                if state.backoff.is_failing() && repeat_at.is_some_and(|at| at <= Instant::now()) {
-                    repeat_at = self.repeat_all().await;
-                }
                 continue;
             }
+            self.health.idle(&self.receiver.name);
             tokio::select! {
                 changed = self.news.changed() => if changed.is_err() {
                     break;
                 },
+                _ = own.changed() => {}
                 _ = self.stops.changed() => {}
                 () = until(repeat_at) => repeat_at = self.repeat_all().await,
             }
@@ -123,9 +132,13 @@ impl<S: RequestSender> Worker<S> {
         let next = state
             .outbox
             .next_clusters(&self.keepers.views_of(owing).await, BATCH);
+        let deadline = Instant::now() + BATCH_TIME;
         for _ in 0..BATCH {
-            let is_over = *self.stops.borrow() || state.backoff.is_failing();
-            if is_over || !self.deliver_next(state, &next).await {
+            if state.backoff.is_failing()
+                || state.free_at > deadline
+                || !self.waits_until(state.free_at).await
+                || !self.deliver_next(state, &next).await
+            {
                 break;
             }
         }
@@ -139,15 +152,15 @@ impl<S: RequestSender> Worker<S> {
             .cloned()
             .collect();
         let views = self.keepers.views_of(&clusters).await;
+        let own = self.health.own_faults.borrow().alerts();
+        state.outbox.set_own_alerts(own);
         for (cluster, alert) in state.outbox.overtaken(&views) {
-            state.outbox.settle(&cluster, &alert, None);
-            let (id, receiver) = (alert.id, self.receiver.name.clone());
-            self.record(&cluster, AlertStep::Overtaken { id, receiver })
-                .await;
+            self.skip(state, &cluster, &alert).await;
         }
-        let Some(next) = state.outbox.next(&views) else {
+        let Some(mut next) = state.outbox.next(&views) else {
             return false;
         };
+        self.bring_up_to_date(&mut next).await;
         self.deliver(state, next).await;
         true
     }
@@ -157,27 +170,40 @@ impl<S: RequestSender> Worker<S> {
         keepers.iter().map(|(_, keeper)| keeper.view()).collect()
     }
 
-    async fn deliver(&self, state: &mut WorkerState, next: NextMessage) {
-        let now_unix_ms = Timestamp::now().as_millisecond();
-        let age_ms = now_unix_ms.saturating_sub(next.alert.message.at_unix_ms);
-        if age_ms > GIVEN_UP_AFTER_MS {
-            let why = "it did not arrive within seven days".to_owned();
-            return self.give_up(state, &next, why).await;
+    async fn bring_up_to_date(&self, next: &mut NextMessage) {
+        if next.is_over {
+            return next.message.mark_as_over();
         }
-        if !self.waits_until(state.free_at).await {
+        let Some(cluster) = &next.cluster else { return };
+        let Some(keeper) = self.keepers.running(cluster).await else {
             return;
-        }
+        };
+        let (view, now) = (keeper.view(), keeper.now());
+        next.message.refresh(&AlertInput {
+            incidents: &view.incidents,
+            findings: &view.found,
+            cluster_name: &view.name,
+            cluster_id: cluster.as_str(),
+            votes: &glance::votes(&view.seen, now),
+            endings: &[],
+            unix_ms: now.unix_ms,
+        });
+    }
+
+    async fn deliver(&self, state: &mut WorkerState, next: NextMessage) {
         let first = next.first.as_deref().and_then(|first| self.of_here(first));
         let started = Instant::now();
-        let mut outcome = self.send(&next, first, now_unix_ms).await;
+        let mut outcome = self.send(&next, first).await;
         if outcome == Some(DeliveryOutcome::FirstIsGone) {
             // A change to a deleted message is useless. Any other kind is sent as a new message.
-            outcome = match next.alert.message.kind {
+            outcome = match next.message.kind {
                 MessageKind::Changed => None,
-                _ => self.send(&next, None, now_unix_ms).await,
+                _ => self.send(&next, None).await,
             };
         }
-        state.free_at = Instant::now() + self.receiver.chat.pause();
+        if outcome.is_some() {
+            state.free_at = Instant::now() + self.receiver.chat.pause();
+        }
         match outcome {
             None => self.arrived(state, &next, None).await,
             Some(DeliveryOutcome::Delivered { receipt }) => {
@@ -189,12 +215,12 @@ impl<S: RequestSender> Worker<S> {
                 self.arrived(state, &next, receipt).await;
             }
             Some(DeliveryOutcome::Later { after, why }) => {
-                self.failed(state, &next, started, after, &why).await
+                self.failed(state, &next, started, after, &why);
             }
             Some(DeliveryOutcome::FirstIsGone) => {
                 let why =
                     "the receiver reports a missing earlier message, but this alert refers to none";
-                self.failed(state, &next, started, None, why).await;
+                self.failed(state, &next, started, None, why);
             }
             Some(DeliveryOutcome::Refused { why }) => {
                 let key = (next.cluster.clone(), next.alert.id);
@@ -204,28 +230,43 @@ impl<S: RequestSender> Worker<S> {
                     let why = format!("it was refused {REFUSALS} times: {why}");
                     return self.give_up(state, &next, why).await;
                 }
-                self.failed(state, &next, started, None, &why).await;
+                self.failed(state, &next, started, None, &why);
             }
         }
     }
 
     /// Sends a message. Returns `None` if the service skips it.
-    async fn send(
-        &self,
-        next: &NextMessage,
-        first: Option<&str>,
-        now_unix_ms: i64,
-    ) -> Option<DeliveryOutcome> {
-        let alert = &next.alert;
-        let sending = OutgoingMessage {
-            message: &alert.message,
-            key: &alert.key(&self.receiver.name),
-            thread: &alert.thread(),
-            first,
-            is_recorded: next.is_recorded,
-            now_unix_ms,
+    async fn send(&self, next: &NextMessage, first: Option<&str>) -> Option<DeliveryOutcome> {
+        let mut outcome = None;
+        for thread in self.threads(next) {
+            let sending = OutgoingMessage {
+                message: &next.message,
+                key: &next.alert.key(&self.receiver.name),
+                thread: &thread,
+                first,
+                is_recorded: next.is_recorded,
+                now_unix_ms: Timestamp::now().as_millisecond(),
+            };
+            outcome = self.carry(&sending).await;
+            if !matches!(outcome, Some(DeliveryOutcome::Delivered { .. })) {
+                break;
+            }
+        }
+        outcome
+    }
+
+    /// The service's threads that a message goes to; see [`super::Chat::notifies_once`].
+    fn threads(&self, next: &NextMessage) -> Vec<String> {
+        let numbers = match next.worsenings {
+            _ if !self.receiver.chat.notifies_once() => 0..=0,
+            worsenings if next.message.kind.is_end() => 0..=worsenings.min(MAX_THREADS - 1),
+            worsenings => worsenings % MAX_THREADS..=worsenings % MAX_THREADS,
         };
-        self.carry(&sending).await
+        let thread = |number| match number {
+            0 => next.alert.thread(),
+            number => format!("{}-worse-{number}", next.alert.thread()),
+        };
+        numbers.map(thread).collect()
     }
 
     async fn carry(&self, sending: &OutgoingMessage<'_>) -> Option<DeliveryOutcome> {
@@ -243,28 +284,83 @@ impl<S: RequestSender> Worker<S> {
         let Ok(request) = made else {
             return Some(worker_crashed());
         };
-        Some(match self.transport.send(&request?).await {
+        Some(match self.exchange(&request?).await {
             Ok(answer) => {
                 let answer = SecretMask::new(&**chat).answer(answer);
                 let read = catch_unwind(AssertUnwindSafe(|| chat.read(sending, &answer)));
-                read.unwrap_or_else(|_| worker_crashed())
+                let mut outcome = read.unwrap_or_else(|_| worker_crashed());
+                if let (429, DeliveryOutcome::Later { after, .. }) = (answer.status, &mut outcome) {
+                    after.get_or_insert_default();
+                }
+                outcome
             }
             Err(why) => DeliveryOutcome::Later { after: None, why },
         })
     }
 
+    /// Sends a request. Abandons it soon after the worker is stopped.
+    async fn exchange(&self, request: &ChatRequest) -> Result<ChatAnswer, String> {
+        let abandoned = async {
+            let mut stops = self.stops.clone();
+            drop(stops.wait_for(|stops| *stops).await);
+            sleep(STOP_GRACE).await;
+        };
+        // HTTP times out early enough.
+        let is_http = matches!(request, ChatRequest::Http(_));
+        tokio::select! {
+            result = self.transport.send(request) => result,
+            answer = self.parallel_attempts(request), if !is_http => Ok(answer),
+            () = abandoned => Err("no answer before a reload or shutdown".to_owned()),
+        }
+    }
+
+    /// Starts another attempt every `PARALLEL_AFTER`, until one succeeds.
+    ///
+    /// A mail server or a program can be slow and still work, so its timeout is long. If it hangs
+    /// instead, these attempts find out sooner that it works again. Their failures are ignored,
+    /// because the first attempt can be the cause, for example by holding a lock.
+    async fn parallel_attempts(&self, request: &ChatRequest) -> ChatAnswer {
+        sleep(PARALLEL_AFTER).await;
+        loop {
+            let next_at = Instant::now() + PARALLEL_AFTER;
+            // The exit code 0, or a positive SMTP reply.
+            if let Ok(Ok(answer)) = timeout_at(next_at, self.transport.send(request)).await
+                && matches!(answer.status, 0 | 200..300)
+            {
+                return answer;
+            }
+            sleep_until(next_at).await;
+        }
+    }
+
     async fn arrived(&self, state: &mut WorkerState, next: &NextMessage, receipt: Option<String>) {
         let receipt = receipt.map(|receipt| format!("{} {receipt}", self.receiver.place));
-        state
-            .outbox
-            .settle(&next.cluster, &next.alert, receipt.as_deref());
-        state.forget(next);
+        self.settle(state, next, receipt.as_deref()).await;
         let step = AlertStep::Delivered {
             id: next.alert.id,
             receiver: self.receiver.name.clone(),
             receipt,
         };
         self.record(&next.cluster, step).await;
+    }
+
+    /// Removes a message from the outbox, with those that it stands for.
+    async fn settle(&self, state: &mut WorkerState, next: &NextMessage, receipt: Option<&str>) {
+        for alert in &next.replaced {
+            self.skip(state, &next.cluster, alert).await;
+        }
+        state.outbox.settle(&next.cluster, &next.alert, receipt);
+        state
+            .refusals
+            .remove(&(next.cluster.clone(), next.alert.id));
+    }
+
+    async fn skip(&self, state: &mut WorkerState, cluster: &Origin, alert: &Owed) {
+        state.outbox.settle(cluster, alert, None);
+        state.refusals.remove(&(cluster.clone(), alert.id));
+        let (id, receiver) = (alert.id, self.receiver.name.clone());
+        self.record(cluster, AlertStep::Overtaken { id, receiver })
+            .await;
     }
 
     async fn give_up(&self, state: &mut WorkerState, next: &NextMessage, why: String) {
@@ -274,10 +370,7 @@ impl<S: RequestSender> Worker<S> {
             "giving up on an alert: {}",
             self.masked(&why)
         );
-        // A receiver that refuses a message is at least reachable.
-        self.health.arrived(&self.receiver.name);
-        state.outbox.settle(&next.cluster, &next.alert, None);
-        state.forget(next);
+        self.settle(state, next, None).await;
         let step = AlertStep::GivenUp {
             id: next.alert.id,
             receiver: self.receiver.name.clone(),
@@ -286,7 +379,7 @@ impl<S: RequestSender> Worker<S> {
         self.record(&next.cluster, step).await;
     }
 
-    async fn failed(
+    fn failed(
         &self,
         state: &mut WorkerState,
         next: &NextMessage,
@@ -294,35 +387,43 @@ impl<S: RequestSender> Worker<S> {
         retry_after: Option<Duration>,
         why: &str,
     ) {
-        let (now, now_unix_ms) = (Instant::now(), Timestamp::now().as_millisecond());
+        let now = Instant::now();
         let retry_at = state.backoff.failed(started, now, retry_after);
+        state.free_at = state.free_at.max(retry_at);
+        state.outbox.alternate(retry_after.is_some());
         if state.backoff.is_persistent(now) || state.outbox.was_demoted(next) {
             state.outbox.demote(next);
         }
         let why = self.masked(why);
-        if self.health.failed(&self.receiver.name, &why, now_unix_ms) {
+        if self
+            .health
+            .failed(&self.receiver.name, &why, is_critical(&next.message))
+        {
             tracing::error!(
                 receiver = self.receiver.name,
                 "alert delivery fails, retrying: {why}"
             );
         }
-        self.waits_until(retry_at).await;
     }
 
     /// Sleeps until `at`. Returns `false` if the worker is stopped first.
     async fn waits_until(&self, at: Instant) -> bool {
         let mut stops = self.stops.clone();
         tokio::select! {
-            () = sleep_until(at) => true,
+            biased;
             _ = stops.wait_for(|stops| *stops) => false,
+            () = sleep_until(at) => true,
         }
     }
 
     /// Resends the open alerts, for services whose alerts expire.
     async fn repeat(&self, views: &[Arc<ClusterView>]) {
         let now_unix_ms = Timestamp::now().as_millisecond();
-        for view in views.iter().filter(|view| view.sends_alerts()) {
-            for (head, thread) in view.alerts.threads_of(&self.receiver.name) {
+        let own = self.health.own_faults.borrow().alerts();
+        let sending = views.iter().filter(|view| view.sends_alerts());
+        let clusters = sending.map(|view| (&view.alerts, view.are_alerts_kept));
+        for (alerts, is_recorded) in Vec::from_iter(clusters.chain([(&own, true)])) {
+            for (head, thread) in alerts.threads_of(&self.receiver.name) {
                 if thread.is_over {
                     continue;
                 }
@@ -339,7 +440,7 @@ impl<S: RequestSender> Worker<S> {
                         .receipt
                         .as_deref()
                         .and_then(|first| self.of_here(first)),
-                    is_recorded: view.are_alerts_kept,
+                    is_recorded,
                     now_unix_ms,
                 };
                 match self.carry(&sending).await {
@@ -348,7 +449,8 @@ impl<S: RequestSender> Worker<S> {
                     }
                     Some(DeliveryOutcome::Later { why, .. } | DeliveryOutcome::Refused { why }) => {
                         let why = self.masked(&why);
-                        self.health.failed(&self.receiver.name, &why, now_unix_ms);
+                        self.health
+                            .failed(&self.receiver.name, &why, is_critical(&thread.last));
                         return;
                     }
                     Some(DeliveryOutcome::FirstIsGone) => {}
@@ -364,7 +466,12 @@ impl<S: RequestSender> Worker<S> {
         (place == self.receiver.place).then_some(receipt)
     }
 
-    async fn record(&self, cluster: &ClusterId, step: AlertStep) {
+    async fn record(&self, cluster: &Origin, step: AlertStep) {
+        let Some(cluster) = cluster else {
+            let now_unix_ms = Timestamp::now().as_millisecond();
+            let own = &self.health.own_faults;
+            return own.send_modify(|own| own.record(step, now_unix_ms));
+        };
         if let Some(keeper) = self.keepers.running(cluster).await {
             keeper.settled(step).await;
         }
@@ -374,6 +481,10 @@ impl<S: RequestSender> Worker<S> {
     fn masked(&self, text: &str) -> String {
         SecretMask::new(&*self.receiver.chat).hide(text)
     }
+}
+
+fn is_critical(message: &Message) -> bool {
+    message.severity == Severity::Critical && !message.kind.is_end()
 }
 
 fn worker_crashed() -> DeliveryOutcome {

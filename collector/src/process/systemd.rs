@@ -38,7 +38,7 @@ const TRIED: &str = "tried-whether-the-disk-writes";
 
 /// A hang that a restart would fix.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-enum CollectorHang {
+pub(crate) enum CollectorHang {
     #[error("the task of cluster {cluster} is stuck for {} s", TURN_TIMEOUT.as_secs())]
     Keeper { cluster: ClusterId },
     #[error("the task of cluster {cluster} stopped")]
@@ -162,7 +162,10 @@ fn sentence(clusters: usize, node_counts: (usize, usize), can_write: bool) -> St
     }
 }
 
-async fn check_responsive(keepers: Vec<(ClusterId, Keeper)>) -> Result<(), CollectorHang> {
+/// Returns an error if a keeper has ended or does not respond.
+pub(crate) async fn check_responsive(
+    keepers: Vec<(ClusterId, Keeper)>,
+) -> Result<(), CollectorHang> {
     let mut turns = JoinSet::new();
     for (cluster, keeper) in keepers {
         turns.spawn(async move {

@@ -273,12 +273,13 @@ fn inject_and_repair(
 }
 
 /// Checks the accepted messages of each thread: it starts with an opening, and only a reopening
-/// follows a resolution. Messages with the same key must be equal.
+/// follows a resolution. Messages with the same key must have the same kind and thread; their text
+/// is brought up to date. Returns the openings and ends, because other messages can be merged.
 fn check_order(hook: &Hook) -> BTreeMap<String, Vec<String>> {
     let mut bodies: BTreeMap<String, String> = BTreeMap::new();
     for one in hook.deliveries() {
         assert!(!one.key.is_empty());
-        let label = format!("{} {}", kind(&one), one.body["incident"]);
+        let label = format!("{} {}", kind(&one), one.body["thread"]);
         let before = bodies.insert(one.key.clone(), label.clone());
         assert!(before.is_none_or(|before| before == label), "{}", one.key);
     }
@@ -287,13 +288,20 @@ fn check_order(hook: &Hook) -> BTreeMap<String, Vec<String>> {
         let thread = one.body["thread"].as_str().unwrap().to_owned();
         let of = threads.entry(thread).or_default();
         let is_open = of.last().map(|last| last != "over" && last != "joined");
+        // An opening that arrived unconfirmed is sent again if the incident got worse meanwhile.
+        let is_repeated = of.last().is_some_and(|last| last == kind(&one));
+        if is_repeated && is_open == Some(true) && one.body["incident"]["severity"] == "critical" {
+            continue;
+        }
         let fits = match kind(&one) {
             "opened" => is_open.is_none(),
             "again" => is_open == Some(false),
             _ => is_open == Some(true),
         };
         assert!(fits, "{} behind {of:?}: {}", kind(&one), one.body);
-        of.push(kind(&one).to_owned());
+        if !["worse", "more", "reminder"].contains(&kind(&one)) {
+            of.push(kind(&one).to_owned());
+        }
     }
     threads
 }

@@ -10,7 +10,7 @@ use super::*;
 use crate::keeper::CollectorRole;
 use crate::ledger::decision::{Decision, DecisionId, Revision};
 use crate::ledger::testing::Memory;
-use crate::notify::{Chat, HttpRequest, sample};
+use crate::notify::{Chat, HttpRequest, ProgramCall, sample};
 
 const RECEIVER: &str = "ops";
 const DEADLINE: Duration = Duration::from_secs(15);
@@ -23,6 +23,9 @@ enum Fault {
     Unavailable,
     ConnectionRefused,
     Hangs,
+    Refuses,
+    /// Succeeds after 25 s.
+    Slow,
 }
 
 const FAULTS: [Fault; 4] = [
@@ -70,10 +73,12 @@ impl<F: Fn(Number, Duration) -> Option<Fault> + Send + Sync> RequestSender
     for SimulatedReceiver<F>
 {
     async fn send(&self, request: &ChatRequest) -> Result<ChatAnswer, String> {
-        let ChatRequest::Http(request) = request else {
-            panic!("{request:?}");
+        let (body, time_limit) = match request {
+            ChatRequest::Http(request) => (&request.body, HTTP_TIMEOUT),
+            ChatRequest::Command(call) => (&call.input, Duration::from_secs(60)),
+            ChatRequest::Mail(_) => panic!("{request:?}"),
         };
-        let (incident, at) = (request.body.parse().unwrap(), self.start.elapsed());
+        let (incident, at) = (body.parse().unwrap(), self.start.elapsed());
         let fault = (self.fault)(incident, at);
         self.attempts.lock().unwrap().push(Attempt {
             incident,
@@ -91,39 +96,84 @@ impl<F: Fn(Number, Duration) -> Option<Fault> + Send + Sync> RequestSender
                 ..answer(429)
             }),
             Some(Fault::Unavailable) => Ok(answer(503)),
+            Some(Fault::Refuses) => Ok(answer(400)),
+            Some(Fault::Slow) => {
+                sleep(Duration::from_secs(25)).await;
+                Ok(answer(200))
+            }
             Some(Fault::ConnectionRefused) => Err("no connection".to_owned()),
             Some(Fault::Hangs) => {
-                sleep(HTTP_TIMEOUT).await;
+                sleep(time_limit).await;
                 Err("timed out".to_owned())
             }
         }
     }
 }
 
-/// Creates keepers with pending alerts for incidents 1, 2 and so on. `clusters` gives the cluster
-/// of each incident.
-async fn keepers(clusters: &[u32]) -> Arc<Keepers> {
+/// Sends every message as a program call, notifies once per thread, and logs what it sends.
+#[derive(Debug, Default)]
+struct LoggingChat(Arc<Mutex<Vec<String>>>);
+
+impl Chat for LoggingChat {
+    fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
+        let (_, thread) = sending.thread.split_once('-').unwrap();
+        let (kind, title) = (sending.message.kind.name(), sending.message.title());
+        self.0
+            .lock()
+            .unwrap()
+            .push(format!("{thread} {kind}: {title}"));
+        Some(ChatRequest::Command(ProgramCall {
+            program: "/page".into(),
+            arguments: Vec::new(),
+            environment: BTreeMap::new(),
+            input: sending.message.incident.to_string(),
+        }))
+    }
+
+    fn pause(&self) -> Duration {
+        Duration::from_secs(3)
+    }
+
+    fn notifies_once(&self) -> bool {
+        true
+    }
+
+    fn secrets(&self) -> Vec<&str> {
+        Vec::new()
+    }
+}
+
+/// A pending message: its cluster, incident, kind and severity.
+type Pending = (u32, Number, MessageKind, Severity);
+
+fn step(id: MessageId, (_, incident, kind, severity): Pending) -> AlertStep {
+    AlertStep::Owed(Box::new(Owed {
+        id,
+        to: [RECEIVER.to_owned()].into(),
+        head: incident,
+        members: [incident].into(),
+        group: String::new(),
+        ends_quietly: false,
+        message: Message {
+            kind,
+            incident,
+            severity,
+            text: format!("text {id}").into(),
+            at_unix_ms: Timestamp::now().as_millisecond() - 1_000 + id.cast_signed(),
+            ..sample::quorum_lost()
+        },
+    }))
+}
+
+/// Creates keepers with these pending messages.
+async fn keepers(messages: &[Pending]) -> Arc<Keepers> {
     let ledger = Memory::new();
-    let now_unix_ms = Timestamp::now().as_millisecond();
+    let at_unix_ms = Timestamp::now().as_millisecond();
     let mut pending = BTreeMap::<ClusterId, Vec<AlertTransition>>::new();
-    for (incident, cluster) in (1..).zip(clusters) {
-        let cluster = format!("00000000-0000-4000-8000-{cluster:012}");
-        let at_unix_ms = now_unix_ms - 1_000 + i64::try_from(incident).unwrap();
-        let step = AlertStep::Owed(Box::new(Owed {
-            id: incident,
-            to: [RECEIVER.to_owned()].into(),
-            head: incident,
-            members: [incident].into(),
-            group: String::new(),
-            ends_quietly: false,
-            message: Message {
-                kind: MessageKind::Opened,
-                incident,
-                at_unix_ms,
-                ..sample::quorum_lost()
-            },
-        }));
+    for (id, message) in (1..).zip(messages) {
+        let cluster = format!("00000000-0000-4000-8000-{:012}", message.0);
         let alerts = pending.entry(ClusterId::new(cluster).unwrap()).or_default();
+        let step = step(id, *message);
         alerts.push(AlertTransition { at_unix_ms, step });
     }
     for (cluster, alerts) in &pending {
@@ -145,29 +195,43 @@ async fn keepers(clusters: &[u32]) -> Arc<Keepers> {
         member_epoch: None,
     };
     let keepers = Keepers::new(Arc::new(ledger), None, "0.1.0", 7, own);
-    let mut policy = model::alert::Policy::default();
-    policy.receivers.insert(RECEIVER.to_owned());
-    keepers.alert_by(Arc::new(policy)).await;
     for cluster in pending.keys() {
         keepers.keeper(cluster).await.unwrap();
     }
     Arc::new(keepers)
 }
 
-/// Runs a worker for a while. `fault` gets the incident and the time of each request.
+/// Runs a worker with critical alerts for incidents 1, 2 and so on. `clusters` gives the cluster of
+/// each incident.
 async fn attempts(
     clusters: &[u32],
     duration: Duration,
     fault: impl Fn(Number, Duration) -> Option<Fault> + Send + Sync,
 ) -> Vec<Attempt> {
-    let keepers = keepers(clusters).await;
+    let critical = |(incident, cluster): (Number, &u32)| {
+        (*cluster, incident, MessageKind::Opened, Severity::Critical)
+    };
+    let messages = Vec::from_iter((1..).zip(clusters).map(critical));
+    run(&messages, NumberChat, Arc::default(), duration, fault).await
+}
+
+/// Runs a worker for a while. `fault` gets the incident and the time of each request.
+async fn run(
+    messages: &[Pending],
+    chat: impl Chat + 'static,
+    health: Arc<DeliveryHealth>,
+    duration: Duration,
+    fault: impl Fn(Number, Duration) -> Option<Fault> + Send + Sync,
+) -> Vec<Attempt> {
+    let keepers = keepers(messages).await;
+    health.are([(RECEIVER, "webhook")]);
     let (stop, stops) = watch::channel(false);
     let attempts = Arc::default();
     let worker = Worker {
         receiver: OpenReceiver {
             name: RECEIVER.to_owned(),
             kind: "webhook",
-            chat: Box::new(NumberChat),
+            chat: Box::new(chat),
             place: String::new(),
         },
         news: keepers.alert_news(),
@@ -177,7 +241,7 @@ async fn attempts(
             fault,
             attempts: Arc::clone(&attempts),
         },
-        health: Arc::default(),
+        health,
         stops,
     };
     let stopping = async {
@@ -270,4 +334,119 @@ async fn a_poisoned_message_is_still_retried() {
     let fails = |incident, at| (incident == 1 && at < cured).then_some(Fault::Unavailable);
     let attempts = attempts(&[1, 1], cured + DEADLINE, fails).await;
     assert_eq!(delivered(&attempts), [2, 1]);
+}
+
+/// Warnings in 40 clusters, and then the critical incident 100 in the last one.
+fn warnings_and_a_critical_alert() -> Vec<Pending> {
+    let warning = |at: u32| (at, at.into(), MessageKind::Opened, Severity::Warning);
+    let critical = (40, 100, MessageKind::Opened, Severity::Critical);
+    (1..=40).map(warning).chain([critical]).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn critical_alert_overtakes_warnings_after_an_outage() {
+    let messages = warnings_and_a_critical_alert();
+    for fault in FAULTS {
+        for seconds in [0, 3, 21, 31, 47] {
+            let outage = Duration::from_secs(seconds);
+            let fails = |_, at| (at < outage).then_some(fault);
+            let duration = outage + DEADLINE;
+            let attempts = run(&messages, NumberChat, Arc::default(), duration, fails).await;
+            let place = delivered(&attempts).iter().position(|it| *it == 100);
+            // Only the request that finds the receiver working again can be a warning.
+            let is_limited = matches!(fault, Fault::RateLimited(_));
+            let is_first = place == Some(0) || (place == Some(1) && !is_limited);
+            assert!(is_first, "{fault:?} for {seconds} s: {place:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn poisoned_critical_alert_does_not_block_warnings() {
+    let messages = warnings_and_a_critical_alert();
+    let fails = |incident, _| (incident == 100).then_some(Fault::Unavailable);
+    let attempts = run(&messages, NumberChat, Arc::default(), DEADLINE * 8, fails).await;
+    assert_eq!(delivered(&attempts), Vec::from_iter(1..=40));
+}
+
+#[tokio::test(start_paused = true)]
+async fn critical_alert_that_arrives_during_a_pause_goes_next() {
+    let health = Arc::<DeliveryHealth>::default();
+    let messages = &warnings_and_a_critical_alert()[..40];
+    let chat = LoggingChat::default();
+    let running = run(messages, chat, Arc::clone(&health), DEADLINE, |_, _| None);
+    let arriving = async {
+        sleep(Duration::from_secs(4)).await;
+        let critical = step(1, (0, 100, MessageKind::Opened, Severity::Critical));
+        health.own_faults.send_modify(|own| own.record(critical, 0));
+    };
+    let (attempts, ()) = tokio::join!(running, arriving);
+    assert_eq!(delivered(&attempts)[..4], [1, 2, 100, 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn delayed_messages_of_a_thread_are_merged_in_order() {
+    use MessageKind::{Again, Changed, Opened, Over, Worse};
+    use Severity::{Critical, Warning};
+
+    let messages = [
+        (1, 1, Opened, Warning),
+        (1, 2, Opened, Critical),
+        (1, 2, Over, Critical),
+        (1, 3, Opened, Warning),
+        (1, 3, Worse, Critical),
+        (1, 3, Over, Critical),
+        (1, 3, Again, Critical),
+        (1, 1, Changed, Warning),
+    ];
+    let chat = LoggingChat::default();
+    let log = Arc::clone(&chat.0);
+    run(&messages, chat, Arc::default(), DEADLINE * 4, |_, _| None).await;
+    expect_test::expect![[r#"
+        3-worse-1 opened: CRITICAL test: already over: text 5
+        3 over: RESOLVED test: text 6
+        3-worse-1 over: RESOLVED test: text 6
+        3-worse-1 again: CRITICAL test: again: text 7
+        2 opened: CRITICAL test: already over: text 2
+        2 over: RESOLVED test: text 3
+        1 opened: WARNING test: text 8
+        1 changed: WARNING test: text 8"#]]
+    .assert_eq(&log.lock().unwrap().join("\n"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn hanging_program_is_tried_again_before_its_timeout() {
+    let messages = [(1, 1, MessageKind::Opened, Severity::Critical)];
+    for seconds in [1, 11, 35, 59, 61, 200] {
+        let outage = Duration::from_secs(seconds);
+        let fails = |_, at| (at < outage).then_some(Fault::Hangs);
+        let (chat, duration) = (LoggingChat::default(), outage + DEADLINE);
+        let attempts = run(&messages, chat, Arc::default(), duration, fails).await;
+        assert_eq!(delivered(&attempts), [1], "{seconds} s");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_program_that_holds_a_lock_still_delivers() {
+    let messages = [(1, 1, MessageKind::Opened, Severity::Critical)];
+    let is_first = |at| at < Duration::from_secs(1);
+    let fails = |_, at| {
+        is_first(at)
+            .then_some(Fault::Slow)
+            .or(Some(Fault::Unavailable))
+    };
+    let (chat, health) = (LoggingChat::default(), Arc::default());
+    let attempts = run(&messages, chat, Arc::clone(&health), DEADLINE * 8, fails).await;
+    assert_eq!((attempts.len(), health.failures().len()), (3, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn receiver_that_refuses_everything_stays_failing() {
+    let (messages, health) = (warnings_and_a_critical_alert(), Arc::default());
+    let refuses = |_, _| Some(Fault::Refuses);
+    let (last, duration) = (&messages[39..], DEADLINE * 8);
+    let attempts = run(last, NumberChat, Arc::clone(&health), duration, refuses).await;
+    assert_eq!(attempts.len(), 6);
+    let (_, failure) = health.failures().remove(0);
+    assert!(failure.is_critical && failure.needs_probe);
 }

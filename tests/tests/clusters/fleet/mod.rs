@@ -6,6 +6,7 @@
 mod disk;
 mod flood;
 mod harness;
+mod own_faults;
 mod storm;
 
 use nix::sys::signal::Signal;

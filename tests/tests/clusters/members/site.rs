@@ -247,26 +247,29 @@ impl MemberSite {
         (kept, wanted.len())
     }
 
-    /// The keys of the alerts that notify. A silent edit can be superseded by the next one.
+    /// The keys of the alerts that notify, except those that were merged into a later one.
     fn decided_alerts(&self) -> BTreeSet<String> {
         use model::alert::{AlertStep, AlertTransition, MessageKind};
 
-        let key = |body| match serde_json::from_str::<AlertTransition>(body).unwrap().step {
-            AlertStep::Owed(owed)
-                if owed.to.contains("hook")
-                    && !matches!(
-                        owed.message.kind,
-                        MessageKind::Changed | MessageKind::Closed
-                    ) =>
-            {
-                Some(owed.key("hook"))
+        let (mut keys, mut merged) = (Vec::new(), BTreeSet::new());
+        let rows = self.sql("SELECT cluster || ' ' || body FROM alert_step");
+        for (cluster, body) in rows.lines().filter_map(|row| row.split_once(' ')) {
+            match serde_json::from_str::<AlertTransition>(body).unwrap().step {
+                AlertStep::Owed(owed)
+                    if owed.to.contains("hook")
+                        && !matches!(
+                            owed.message.kind,
+                            MessageKind::Changed | MessageKind::Closed
+                        ) =>
+                {
+                    keys.push(((cluster, owed.id), owed.key("hook")));
+                }
+                AlertStep::Overtaken { id, .. } => drop(merged.insert((cluster, id))),
+                _ => {}
             }
-            _ => None,
-        };
-        self.sql("SELECT body FROM alert_step")
-            .lines()
-            .filter_map(key)
-            .collect()
+        }
+        keys.retain(|(message, _)| !merged.contains(message));
+        keys.into_iter().map(|(_, key)| key).collect()
     }
 }
 
