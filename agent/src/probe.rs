@@ -9,7 +9,7 @@ use facts::ceph::DaemonKind;
 use facts::name::NodeName;
 use facts::parse::ceph;
 use facts::read_error::{ReadError, ReadErrorKind};
-use facts::report::Family;
+use facts::report::{Fact, Family};
 use proto::v1;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
@@ -21,7 +21,7 @@ use crate::source::pve_version::CounterChecks;
 use crate::source::{self, Wake};
 
 /// Maximum number of Ceph probes per daemon kind within `IN`.
-const MAX_CEPH_PROBES: usize = 6;
+const MAX_CEPH_PROBES: usize = 60;
 /// The limit for `/etc/pve` probes, each of which is one small read.
 const MAX_ETC_PVE_PROBES: usize = 600;
 const IN: Duration = Duration::from_secs(60);
@@ -150,8 +150,9 @@ impl Prober {
             }
             ProbeQuestion::CephOkToStop { what, ids } => {
                 let turn = Arc::clone(&self.turn).lock_owned().await;
+                let is_listed = is_listed(&self.latest_facts, &what, &ids);
                 spawn_blocking(move || {
-                    let found = ok_to_stop(&Host::live(&timeouts), what, &ids);
+                    let found = ok_to_stop(&Host::live(&timeouts), what, &ids, is_listed);
                     drop(turn);
                     found
                 })
@@ -266,15 +267,34 @@ fn is_name(id: &str) -> bool {
         && id.bytes().all(is_usual)
 }
 
-/// Runs `ceph … ok-to-stop`. Looks the daemons up first, because ceph also says yes for unknown
-/// ones.
-fn ok_to_stop(host: &Host, what: DaemonKind, ids: &[String]) -> Result<String, ProbeRefusal> {
+/// Returns whether the last reading of Ceph's state lists all of these daemons.
+fn is_listed(latest_facts: &LatestFacts, what: &DaemonKind, ids: &[String]) -> bool {
+    let read = latest_facts.newest(Family::Ceph);
+    let Some(Fact::Ceph(reading)) = read.as_ref().map(|read| &*read.fact) else {
+        return false;
+    };
+    let daemons = reading.known().and_then(|ceph| ceph.daemons.as_ref());
+    let of_kind = || daemons.into_iter().flatten().filter(|it| it.kind == *what);
+    ids.iter()
+        .all(|id| of_kind().any(|daemon| daemon.id == *id))
+}
+
+/// Runs `ceph … ok-to-stop`. Looks the daemons up first unless they are known to exist, because
+/// ceph also says yes for unknown ones.
+fn ok_to_stop(
+    host: &Host,
+    what: DaemonKind,
+    ids: &[String],
+    is_listed: bool,
+) -> Result<String, ProbeRefusal> {
     if !source::is_ceph_set_up(host) {
         return Err(ProbeRefusal::NoCeph);
     }
-    let known = known_to_ceph(host, &what)?;
-    if let Some(id) = ids.iter().find(|id| !known.contains(id)) {
-        return Err(ProbeRefusal::NoSuchDaemon { id: id.clone() });
+    if !is_listed {
+        let known = known_to_ceph(host, &what)?;
+        if let Some(id) = ids.iter().find(|id| !known.contains(id)) {
+            return Err(ProbeRefusal::NoSuchDaemon { id: id.clone() });
+        }
     }
     let word = match what {
         DaemonKind::Mon => "mon",

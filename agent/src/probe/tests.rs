@@ -168,7 +168,7 @@ impl Node {
     fn answer(&self, what: DaemonKind, ids: &[&str], timeouts: Duration) -> Result<Value, String> {
         let ids: Vec<String> = ids.iter().map(|id| (*id).to_owned()).collect();
         let host = Host::live_below(self.root.path(), &Timeouts::new(timeouts));
-        let answer = ok_to_stop(&host, what, &ids);
+        let answer = ok_to_stop(&host, what, &ids, false);
         answer
             .map(|json| serde_json::from_str(&json).unwrap())
             .map_err(|why| why.to_string())
@@ -320,6 +320,23 @@ fn monitor_is_looked_up_before_ok_to_stop() {
         1,
         "nothing was asked about it"
     );
+}
+
+#[test]
+fn only_reported_daemons_skip_the_lookup() {
+    let latest_facts = LatestFacts::default();
+    let listed = |what, id: &str| is_listed(&latest_facts, &what, &[id.to_owned()]);
+    assert!(!listed(DaemonKind::Osd, "4"));
+    latest_facts.post(ReadFact {
+        fact: Arc::new(Fact::Ceph(facts::reading::Reading::Known {
+            value: ceph::parse(NODE_LS).unwrap(),
+            at: jiff::Timestamp::UNIX_EPOCH,
+            problems: Vec::new(),
+        })),
+        read_at_boottime_ms: 1,
+    });
+    assert!(listed(DaemonKind::Osd, "4"));
+    assert!(!listed(DaemonKind::Osd, "5") && !listed(DaemonKind::Mds, "4"));
 }
 
 #[test]
