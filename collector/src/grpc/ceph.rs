@@ -1,14 +1,16 @@
 //! Queries Ceph before a verdict that depends on it.
 //!
-//! The queries go to nodes that stay up. They run outside the keeper, so they do not block it. The
-//! answers are attached to the request, each with the time of its query, and the gate compares them
-//! with the daemons that exist when it judges. A cluster without Ceph has no delay.
+//! Each question goes to two nodes, and to more if they fail or disagree. The queries run outside
+//! the keeper, so they do not block it. The answers are attached to the request, each with the time
+//! of its query, and the gate compares them with the daemons that exist when it judges. A cluster
+//! without Ceph has no delay.
 
 use std::time::Duration;
 
 use facts::ceph::OkToStop;
 use facts::name::NodeName;
 use facts::report::Family;
+use model::cluster::witness::NEEDED;
 use model::gate::{
     CephAnswer, CephDaemons, CephQuestion, CephQuestions, OLDEST_ANSWER_MS, Request, ceph_asking,
 };
@@ -17,18 +19,19 @@ use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::declarations::Declarations;
+use crate::keeper::fresh_answers::CachedAnswers;
 use crate::keeper::handle::Keeper;
 use crate::keeper::view::ClusterView;
 
-/// The timeout for one node. Its agent gives `ceph` 3 s to find a monitor.
-const ONE_NODE: Duration = Duration::from_secs(4);
+/// After this time without an answer, one more node is asked. The slow ones can still answer.
+const NEXT_NODE_AFTER: Duration = Duration::from_secs(3);
 /// The timeout for all nodes, including the wait behind other queries. The CLI waits 10 s.
 const ALL_NODES: Duration = Duration::from_secs(7);
-/// How long an answer is reused for the same question. An agent answers six queries of a kind per
-/// minute.
-const SHARED_MS: u64 = 10_000;
-/// How long a failure is reused, for the callers that queued behind it.
-const NONE_SHARED_MS: u64 = 2_000;
+/// The most nodes that one question goes to.
+const MAX_NODES: usize = 4;
+/// How long answers are reused for the same question. This keeps a caller that polls below the
+/// agents' rate limit.
+const SHARED_MS: u64 = 3_000;
 /// The most cached answers per kind of daemon.
 const MAX_CACHED: usize = 32;
 
@@ -49,35 +52,22 @@ pub(crate) async fn answers(
     let mut asked = JoinSet::new();
     for (nth, question) in asking.questions.into_iter().enumerate() {
         // Spread the questions over the nodes, because each node answers them sequentially.
-        let Some(of) = Candidates::choose(&asking.of, nth) else {
-            continue;
-        };
+        let nodes = asking.of.iter().cycle().skip(nth * NEEDED);
+        let of: Vec<NodeName> = nodes
+            .take(MAX_NODES.min(asking.of.len()))
+            .cloned()
+            .collect();
         let keeper = keeper.clone();
         asked.spawn(async move { answer(&keeper, question, &of).await });
     }
     let mut answers = Vec::new();
     while let Some(done) = asked.join_next().await {
         match done {
-            Ok(answer) => answers.push(answer),
+            Ok(of_question) => answers.extend(of_question),
             Err(error) => tracing::error!("a query to Ceph was aborted: {error}"),
         }
     }
     answers
-}
-
-/// The node to ask, and a fallback. Any node would give the same answer.
-struct Candidates {
-    first: NodeName,
-    second: Option<NodeName>,
-}
-
-impl Candidates {
-    fn choose(nodes: &[NodeName], nth: usize) -> Option<Self> {
-        let mut from = nodes.iter().cycle().skip(nth);
-        let first = from.next()?.clone();
-        let second = from.next().filter(|second| **second != first).cloned();
-        Some(Self { first, second })
-    }
 }
 
 async fn asking(
@@ -104,78 +94,89 @@ fn may_have_ceph(view: &ClusterView) -> bool {
     facts.any(|fact| **fact != Family::Ceph.absent())
 }
 
-async fn answer(keeper: &Keeper, question: CephQuestion, of: &Candidates) -> CephAnswer {
+async fn answer(keeper: &Keeper, question: CephQuestion, of: &[NodeName]) -> Vec<CephAnswer> {
     let until = Instant::now() + ALL_NODES;
-    let Ok(mut kept) = timeout_at(until, keeper.answer_cache().of_ceph(question.what).lock()).await
-    else {
-        let why = "timed out waiting for other queries to Ceph";
-        return none(keeper, question, of.first.clone(), why.to_owned());
+    let cache = keeper.answer_cache().of_ceph(question.what);
+    let Ok(mut cache) = timeout_at(until, cache.lock()).await else {
+        let timed_out = |node: &NodeName| CephAnswer {
+            question,
+            node: node.clone(),
+            asked_at_ms: keeper.now().mono_ms,
+            said: Err("timed out waiting for other queries to Ceph".to_owned()),
+        };
+        return Vec::from_iter(of.first().map(timed_out));
     };
     let now_ms = keeper.now().mono_ms;
-    kept.retain(|answer| is_shared(answer, now_ms));
-    if let Some(same) = kept.iter().find(|answer| answer.question == question) {
-        return same.clone();
+    cache.retain(|cached| now_ms.saturating_sub(cached.done_ms) <= SHARED_MS);
+    if let Some(same) = cache.iter().find(|cached| cached.question == question) {
+        return same.answers.clone();
     }
-    let answer = ask(keeper, question, of, until).await;
-    if kept.len() >= MAX_CACHED {
-        kept.remove(0);
+    let answers = ask(keeper, &question, of, until).await;
+    if cache.len() >= MAX_CACHED {
+        cache.remove(0);
     }
-    kept.push(answer.clone());
-    answer
+    cache.push(CachedAnswers {
+        question,
+        done_ms: keeper.now().mono_ms,
+        answers: answers.clone(),
+    });
+    answers
 }
 
-fn is_shared(answer: &CephAnswer, now_ms: u64) -> bool {
-    let limit_ms = if answer.said.is_ok() {
-        SHARED_MS
-    } else {
-        NONE_SHARED_MS
-    };
-    now_ms.saturating_sub(answer.asked_at_ms) <= limit_ms
-}
-
-/// Asks the candidates in turn until one gives a clear yes or no.
+/// Asks nodes until two give the same answer. Returns all answers and failures.
 async fn ask(
     keeper: &Keeper,
-    question: CephQuestion,
-    of: &Candidates,
+    question: &CephQuestion,
+    of: &[NodeName],
     until: Instant,
-) -> CephAnswer {
-    let (mut unclear, mut why) = (None, Vec::new());
-    for node in std::iter::once(&of.first).chain(&of.second) {
-        let asked_at_ms = keeper.now().mono_ms;
-        let within = ONE_NODE.min(until.saturating_duration_since(Instant::now()));
-        let reply = match timeout(within, keeper.ask(node, probe(&question))).await {
-            Ok(Ok(json)) => serde_json::from_str::<OkToStop>(&json)
-                .map_err(|error| format!("cannot read the answer of {node}: {error}")),
-            Ok(Err(none)) => Err(none.to_string()),
-            Err(_) => Err(format!("the Ceph query via {node} timed out")),
-        };
-        match reply {
-            Err(reason) => why.push(reason),
-            Ok(reply) => {
-                let is_clear = reply.ok.is_some();
-                let answer = CephAnswer {
-                    question: question.clone(),
-                    node: node.clone(),
-                    asked_at_ms,
-                    said: Ok(reply),
-                };
-                if is_clear {
-                    return answer;
-                }
-                unclear = Some(answer);
-            }
+) -> Vec<CephAnswer> {
+    let (mut answers, mut running) = (Vec::new(), JoinSet::new());
+    let (mut unasked, mut slow) = (of.iter(), 0);
+    while agreeing(&answers) < NEEDED {
+        let wanted = (NEEDED + slow).saturating_sub(agreeing(&answers) + running.len());
+        for node in unasked.by_ref().take(wanted) {
+            running.spawn(ask_node(
+                keeper.clone(),
+                question.clone(),
+                node.clone(),
+                until,
+            ));
+        }
+        match timeout(NEXT_NODE_AFTER, running.join_next()).await {
+            Ok(None) => break,
+            Ok(Some(Ok(answer))) => answers.push(answer),
+            Ok(Some(Err(error))) => tracing::error!("a query to Ceph was aborted: {error}"),
+            Err(_) => slow += 1,
         }
     }
-    unclear.unwrap_or_else(|| none(keeper, question, of.first.clone(), why.join("; ")))
+    answers
 }
 
-fn none(keeper: &Keeper, question: CephQuestion, node: NodeName, why: String) -> CephAnswer {
+/// Returns the size of the largest group of equal answers.
+fn agreeing(answers: &[CephAnswer]) -> usize {
+    let replies = || answers.iter().filter_map(|it| it.said.as_ref().ok());
+    let groups = replies().map(|one| replies().filter(|other| other.ok == one.ok).count());
+    groups.max().unwrap_or(0)
+}
+
+async fn ask_node(
+    keeper: Keeper,
+    question: CephQuestion,
+    node: NodeName,
+    until: Instant,
+) -> CephAnswer {
+    let asked_at_ms = keeper.now().mono_ms;
+    let said = match timeout_at(until, keeper.ask(&node, probe(&question))).await {
+        Ok(Ok(json)) => serde_json::from_str::<OkToStop>(&json)
+            .map_err(|error| format!("cannot read the answer of {node}: {error}")),
+        Ok(Err(error)) => Err(error.to_string()),
+        Err(_) => Err(format!("the Ceph query via {node} timed out")),
+    };
     CephAnswer {
         question,
         node,
-        asked_at_ms: keeper.now().mono_ms,
-        said: Err(why),
+        asked_at_ms,
+        said,
     }
 }
 

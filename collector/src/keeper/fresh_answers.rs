@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use model::finding::Finding;
-use model::gate::{CephAnswer, CephDaemons};
+use model::gate::{CephAnswer, CephDaemons, CephQuestion};
 use tokio::sync::Mutex;
 
 /// The answers that nodes gave for one verdict.
@@ -30,18 +30,27 @@ impl FreshAnswers {
     }
 }
 
+/// The answers of all nodes to one question to Ceph.
+#[derive(Debug)]
+pub(crate) struct CachedAnswers {
+    pub(crate) question: CephQuestion,
+    /// When the last answer arrived.
+    pub(crate) done_ms: u64,
+    pub(crate) answers: Vec<CephAnswer>,
+}
+
 /// Allows one question of each kind at a time. Callers that wait share its answer.
 #[derive(Debug, Default)]
 pub(crate) struct AnswerCache {
     /// When the nodes were asked, and the findings for those whose `/etc/pve` hangs.
     pub(crate) hanging: Mutex<Option<(u64, Vec<Finding>)>>,
-    mons: Mutex<Vec<CephAnswer>>,
-    osds: Mutex<Vec<CephAnswer>>,
-    mds: Mutex<Vec<CephAnswer>>,
+    mons: Mutex<Vec<CachedAnswers>>,
+    osds: Mutex<Vec<CachedAnswers>>,
+    mds: Mutex<Vec<CachedAnswers>>,
 }
 
 impl AnswerCache {
-    pub(crate) fn of_ceph(&self, what: CephDaemons) -> &Mutex<Vec<CephAnswer>> {
+    pub(crate) fn of_ceph(&self, what: CephDaemons) -> &Mutex<Vec<CachedAnswers>> {
         match what {
             CephDaemons::Mon => &self.mons,
             CephDaemons::Osd => &self.osds,

@@ -166,7 +166,9 @@ impl RuleEngine {
             .found
             .iter()
             .filter(|found| !is_recorded(found) && !is_hidden(found));
-        let not = not.map(|found| FleetFinding::NotWritten {
+        let mut not: Vec<&Finding> = not.collect();
+        not.sort_by_key(|found| std::cmp::Reverse(found.severity));
+        let not = not.into_iter().map(|found| FleetFinding::NotWritten {
             sentence: found.text.to_string(),
         });
         not.take(MAX_NOT_WRITTEN).collect()

@@ -286,6 +286,11 @@ impl Finding {
         nodes.into_iter().cloned().collect()
     }
 
+    /// The nodes whose reports are the evidence.
+    pub fn reporters(&self) -> BTreeSet<&NodeName> {
+        self.evidence.iter().map(|seen| &seen.node).collect()
+    }
+
     /// Whether this finding is a cause of `other`: it takes everything that `other` reports as lost, and more.
     pub fn explains(&self, other: &Self) -> bool {
         !other.symptoms.is_empty()

@@ -5,10 +5,9 @@
 use std::collections::BTreeSet;
 
 use facts::name::NodeName;
-use facts::report::Facts as _;
 
 use crate::finding::Thing;
-use crate::rule::membership::names;
+use crate::rule::membership::{names, nodelist};
 use crate::scene::Scene;
 use crate::topology::Topology;
 use crate::unknown_name::UnknownName;
@@ -56,9 +55,9 @@ fn check_node(scene: &Scene<'_>, node: &NodeName) -> Result<(), UnknownName> {
         return Ok(());
     }
     let mut known: BTreeSet<NodeName> = scene.cluster.nodes.keys().cloned().collect();
-    for reporting in scene.nodes() {
-        let conf = reporting.corosync_conf().and_then(|it| it.local.as_ref());
-        known.extend(conf.into_iter().flat_map(names).map(|(_, name)| name));
+    let reporting: Vec<_> = scene.nodes().collect();
+    if let Some((_, conf)) = nodelist(&reporting) {
+        known.extend(names(conf).map(|(_, name)| name));
     }
     if known.is_empty() || known.contains(node) {
         return Ok(());

@@ -67,15 +67,44 @@ fn install(cluster: &mut TestCluster, ceph: &Path) {
     }
 }
 
-fn osd_is_needed(cluster: &TestCluster, is_needed: bool) {
-    for node in cluster.rack.nodes() {
+/// Makes the fake refuse on these nodes, and agree on the others.
+fn osd_is_needed_on(cluster: &TestCluster, nodes: &[&str]) {
+    for node in ["pve-01", "pve-02", "pve-03"] {
         let path = cluster.rack.path(node, "/run/osd-is-needed").unwrap();
-        if is_needed {
+        if nodes.contains(&node) {
             std::fs::write(path, "").unwrap();
-        } else {
+        } else if path.exists() {
             std::fs::remove_file(path).unwrap();
         }
     }
+}
+
+/// Waits for a refusal that rests on pve-01 alone.
+fn pve_01_alone_refuses(cluster: &TestCluster) {
+    osd_is_needed_on(cluster, &["pve-01"]);
+    wait_until("the refusal to name pve-01", TIMEOUT, || {
+        let verdict = check(cluster);
+        let remedy = verdict["reasons"][0]["remedy"].to_string();
+        let is_named = remedy.contains("quorate-collector node revoke pve-01");
+        Ok((is_named && verdict["answer"] == "NO-GO").then_some(()))
+    })
+    .unwrap();
+}
+
+/// pve-01 says yes while Ceph says no.
+fn pve_01_cannot_lift_the_refusal(cluster: &TestCluster) {
+    osd_is_needed_on(cluster, &["pve-02", "pve-03"]);
+    wait_until("the refusal of another node", TIMEOUT, || {
+        let verdict = check(cluster);
+        assert!(
+            verdict["answer"] != "GO" && verdict["answer"] != "WARN",
+            "{verdict:#}"
+        );
+        // Answers are in the order of the nodes, so the evidence is from pve-01 if it refuses.
+        let is_from_pve_02 = verdict["reasons"][0]["evidence"][0]["node"] == "pve-02";
+        Ok((is_from_pve_02 && kinds(&verdict, "blocker") == ["ceph-not-ok"]).then_some(()))
+    })
+    .unwrap();
 }
 
 /// A wall display must not query Ceph every few seconds.
@@ -110,7 +139,7 @@ fn reboot_verdict_follows_ceph() {
     let ceph = dir.path().join("ceph");
     std::fs::write(&ceph, FAKE).unwrap();
     std::fs::set_permissions(&ceph, std::fs::Permissions::from_mode(0o755)).unwrap();
-    osd_is_needed(&cluster, true);
+    osd_is_needed_on(&cluster, &["pve-01", "pve-02", "pve-03"]);
     install(&mut cluster, &ceph);
 
     wait_until("Ceph's no to be reported", TIMEOUT, || {
@@ -131,8 +160,12 @@ fn reboot_verdict_follows_ceph() {
     assert_eq!(kinds(&refused["verdict"], "blocker"), ["ceph-not-ok"]);
     the_page_asks_ceph_only_for_who_opens_the_node(&cluster);
 
+    pve_01_cannot_lift_the_refusal(&cluster);
+    pve_01_alone_refuses(&cluster);
+
     // Ceph's refusal is cached for a while and shared by all requests.
-    osd_is_needed(&cluster, false);
+    let revoke = ["node", "revoke", "pve-01"];
+    cluster.collector.command(&cluster.rack, &revoke).unwrap();
     wait_until("Ceph's yes to be reported", TIMEOUT, || {
         let verdict = check(&cluster);
         let notes = kinds(&verdict, "note");

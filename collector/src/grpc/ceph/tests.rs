@@ -22,6 +22,7 @@ type Received = Arc<Shared<Vec<String>>>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Reply {
     Yes,
+    No,
     Nothing,
     TooOften,
     Nonsense,
@@ -131,16 +132,16 @@ fn answer(reply: Reply, question: &v1::CephOkToStop) -> Option<v1::probe_answer:
         v1::ceph_ok_to_stop::Kind::Mds => DaemonKind::Mds,
         _ => DaemonKind::Osd,
     };
-    let yes = OkToStop {
+    let clear = OkToStop {
         what,
         ids: question.ids.clone(),
-        ok: Some(true),
+        ok: Some(reply != Reply::No),
         text: String::new(),
         inactive_pgs: Vec::new(),
     };
     match reply {
-        Reply::Yes => Some(v1::probe_answer::Answer::Json(
-            serde_json::to_string(&yes).unwrap(),
+        Reply::Yes | Reply::No => Some(v1::probe_answer::Answer::Json(
+            serde_json::to_string(&clear).unwrap(),
         )),
         Reply::Nothing => None,
         Reply::TooOften => Some(v1::probe_answer::Answer::Failed(
@@ -170,7 +171,7 @@ impl FakeCephCluster {
 
     async fn ask(&self) -> Vec<CephAnswer> {
         let mut answers = answers(&self.keeper, &Declarations::default(), &request()).await;
-        answers.sort_by_key(|answer| answer.question.what);
+        answers.sort_by_key(|answer| (answer.question.what, answer.node.clone()));
         answers
     }
 
@@ -180,6 +181,7 @@ impl FakeCephCluster {
         for received in &self.received {
             all.append(&mut received.lock().unwrap());
         }
+        all.sort();
         all
     }
 }
@@ -195,7 +197,7 @@ fn are_yes(answers: &[CephAnswer]) -> bool {
             .as_ref()
             .is_ok_and(|reply| reply.ok == Some(true))
     };
-    answers.len() == 2 && answers.iter().all(is_yes)
+    answers.len() == 4 && answers.iter().all(is_yes)
 }
 
 #[tokio::test(start_paused = true)]
@@ -204,7 +206,12 @@ async fn concurrent_callers_share_one_query() {
     let (one, other) = tokio::join!(cluster.ask(), cluster.ask());
     assert!(are_yes(&one), "{one:?}");
     assert_eq!(one, other);
-    let expect = ["pve-02 KIND_MON pve-01", "pve-03 KIND_OSD 0 1"];
+    let expect = [
+        "pve-01 KIND_MON pve-01",
+        "pve-01 KIND_OSD 0 1",
+        "pve-02 KIND_MON pve-01",
+        "pve-03 KIND_OSD 0 1",
+    ];
     assert_eq!(cluster.received(), expect);
     tokio::time::sleep(Duration::from_millis(SHARED_MS)).await;
     assert_eq!(cluster.ask().await, one);
@@ -235,31 +242,40 @@ async fn silent_node_falls_back_to_another() {
     let before = Instant::now();
     let answers = cluster.ask().await;
     assert!(are_yes(&answers), "{answers:?}");
-    assert_eq!(answers[0].node.as_str(), "pve-03");
-    assert!(before.elapsed() <= ONE_NODE + Duration::from_millis(10));
+    assert_eq!(answers[1].node.as_str(), "pve-03");
+    assert!(before.elapsed() <= NEXT_NODE_AFTER + Duration::from_millis(10));
     // The answer's age counts from the query to the fallback node.
-    assert!(answers[0].asked_at_ms >= answers[1].asked_at_ms + 4_000);
+    assert!(answers[1].asked_at_ms >= answers[0].asked_at_ms + 3_000);
 
     let cluster = FakeCephCluster::of(Reply::Nothing, Reply::Nothing).await;
     let before = Instant::now();
     let answers = cluster.ask().await;
     let why = answers[1].said.clone().unwrap_err();
-    expect!["the Ceph query via pve-03 timed out; the Ceph query via pve-02 timed out"]
-        .assert_eq(&why);
+    expect!["the Ceph query via pve-02 timed out"].assert_eq(&why);
     assert!(before.elapsed() <= ALL_NODES + Duration::from_millis(10));
+}
+
+#[tokio::test(start_paused = true)]
+async fn third_node_is_asked_if_two_disagree() {
+    let cluster = FakeCephCluster::of(Reply::No, Reply::Yes).await;
+    let verdict = begin(&cluster, cluster.ask().await).await.verdict.unwrap();
+    expect!["Ceph says that monitor pve-01 cannot stop now: it does not say why; the other nodes contradict pve-02"].assert_eq(&verdict.summary);
 }
 
 #[tokio::test(start_paused = true)]
 async fn failure_is_reported_and_cached_briefly() {
     let cluster = FakeCephCluster::of(Reply::TooOften, Reply::Nonsense).await;
-    let why = cluster.ask().await[0].said.clone().unwrap_err();
+    let answers = cluster.ask().await;
+    let why = [1, 2]
+        .map(|nth| answers[nth].said.clone().unwrap_err())
+        .join("; ");
     expect!["pve-02 cannot answer: asked 6 times in 60 s; ask again later; cannot read the answer of pve-03: missing field `what` at line 1 column 2"].assert_eq(&why);
-    assert_eq!(cluster.received().len(), 4);
+    assert_eq!(cluster.received().len(), 6);
     cluster.ask().await;
     assert!(cluster.received().is_empty());
-    tokio::time::sleep(Duration::from_millis(NONE_SHARED_MS + 1)).await;
+    tokio::time::sleep(Duration::from_millis(SHARED_MS + 1)).await;
     cluster.ask().await;
-    assert_eq!(cluster.received().len(), 4);
+    assert_eq!(cluster.received().len(), 6);
 }
 
 async fn begin(cluster: &FakeCephCluster, ceph: Vec<CephAnswer>) -> LeaseAnswer {
@@ -294,7 +310,9 @@ async fn lease_verdict_uses_attached_answers_and_their_age() {
     assert_eq!(of_ceph(&response), [CephNotAsked, CephNotAsked, CephHealth]);
     // The node has one more OSD than the question covered.
     let mut fewer = answers.clone();
-    fewer[1].question.ids.remove("1");
+    for answer in &mut fewer {
+        answer.question.ids.remove("1");
+    }
     let response = begin(&cluster, fewer).await;
     assert_eq!(of_ceph(&response), [CephNotAsked, CephHealth, CephOk]);
     tokio::time::sleep(Duration::from_millis(OLDEST_ANSWER_MS + 1)).await;

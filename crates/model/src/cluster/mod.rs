@@ -9,6 +9,7 @@ mod node;
 mod past;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
+pub mod witness;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -125,28 +126,27 @@ impl Cluster {
         self.nodes
             .values()
             .filter(move |node| node.is_speaking(now))
-            .map(move |node| FreshNode { node, now })
+            .map(move |node| FreshNode {
+                cluster: self,
+                node,
+                now,
+            })
     }
 
-    /// Looks up a node's name by its id, in the newest nodelist of any reporting node.
+    /// Looks up a node's name by its id, in the agreed nodelist.
     pub fn name_of(&self, id: NodeId, now: Now) -> Option<NodeName> {
-        let named = |node: FreshNode<'_>| {
-            let conf = node.corosync_conf()?.local.as_ref()?;
-            let version = conf.totem.config_version?;
-            let found = conf
-                .nodes
-                .iter()
-                .find(|entry| entry.node_id == Some(id.get()))?;
-            Some((version, NodeName::new(found.name.clone()?).ok()?))
-        };
-        let newest = self.fresh(now).filter_map(named);
-        newest.max().map(|(_, name)| name)
+        let nodes: Vec<FreshNode<'_>> = self.fresh(now).collect();
+        let (_, conf) = witness::nodelist(&nodes)?;
+        let mut entries = conf.nodes.iter();
+        let found = entries.find(|entry| entry.node_id == Some(id.get()))?;
+        NodeName::new(found.name.clone()?).ok()
     }
 }
 
 /// A view of a reporting node that exposes only its fresh facts.
 #[derive(Debug, Clone, Copy)]
 pub struct FreshNode<'a> {
+    pub cluster: &'a Cluster,
     pub node: &'a Node,
     pub now: Now,
 }

@@ -95,9 +95,10 @@ impl Node {
         self.seen.facts.get(&family)
     }
 
-    /// Returns the remembered shutdown, unless the node has booted since.
+    /// Returns the remembered shutdown, unless the node has booted or was revoked since.
     pub fn going_down(&self) -> Option<&GoingDown> {
         let going = self.past.going_down.as_ref();
+        let going = going.filter(|_| self.seen.hearing != Hearing::Revoked);
         going.filter(|going| going.is_of(&self.seen.boot_id))
     }
 

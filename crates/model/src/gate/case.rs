@@ -8,7 +8,7 @@ use crate::cluster::FreshNode;
 use crate::finding::{Finding, Thing};
 use crate::kind::ReasonKind;
 use crate::lease::accepted::Acceptance;
-use crate::rule::membership::{all_have, names};
+use crate::rule::membership::{all_have, names, nodelist};
 use crate::scene::Scene;
 use crate::text::Text;
 use facts::name::NodeName;
@@ -21,20 +21,19 @@ pub(super) struct Case<'a> {
     pub(super) is_holder: bool,
     /// All reporting nodes.
     pub(super) fresh_nodes: Vec<FreshNode<'a>>,
-    /// The union of all reported nodelists. If they differ, a node in any of them must be present.
+    /// The agreed nodelist.
     pub(super) names: BTreeSet<(u32, NodeName)>,
 }
 
 impl<'a> Case<'a> {
     pub(super) fn new(scene: &'a Scene<'a>, request: &'a Request, is_holder: bool) -> Self {
         let fresh_nodes: Vec<FreshNode<'a>> = scene.nodes().collect();
-        let confs = fresh_nodes.iter();
-        let confs = confs.filter_map(|node| node.corosync_conf()?.local.as_ref());
+        let agreed = nodelist(&fresh_nodes).map(|(_, conf)| names(conf).collect());
         Self {
             scene,
             request,
             is_holder,
-            names: confs.flat_map(names).collect(),
+            names: agreed.unwrap_or_default(),
             fresh_nodes,
         }
     }

@@ -2,79 +2,128 @@
 
 use super::case::Case;
 use super::ha_capacity::{self, MovingService};
-use super::verdict::Reason;
+use super::verdict::{Reason, Weight};
+use super::witnesses::worst;
 use crate::cluster::FreshNode;
-use crate::finding::Thing;
+use crate::finding::{Finding, Severity, Thing};
 use crate::kind::ReasonKind;
 use crate::request::Action;
-use crate::rule::ha_view::{best, has_master};
+use crate::rule::ha_view::{lacks_master, witnesses};
+use crate::rule::membership::is_quorate;
+use crate::rule::{ha_lrm_lost_lock, ha_lrm_silent};
 use crate::text::Text;
-use facts::ha::{Armed, Ha, HaNodeState, HaService, ServiceState};
+use facts::ha::{Armed, Ha, HaNodeState, HaService, LrmState, ServiceState};
 use facts::ha_config::{HaConfig, ShutdownPolicy};
 use facts::name::NodeName;
-use facts::report::{Facts as _, Family};
+use facts::report::Family;
 
 /// Proof that HA's handling of every service on the targets is known, and that nothing holds up
 /// their shutdown.
 #[derive(Debug)]
 pub(super) struct NothingStuck(());
 
-pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<NothingStuck> {
-    let before = reasons.len();
-    let (mut notes, mut leaving) = (Vec::new(), Vec::new());
-    for node in case.targets() {
-        match ha_of(case, node) {
-            Some(ha) => leaving.extend(services(case, node, ha, reasons, &mut notes)),
-            None if case.is_absent(node, Family::Ha) => {}
-            None => {
-                let name = node.name();
-                let text = match is_quorate(node) {
-                    true => case.gap(node, Family::Ha),
-                    false => {
-                        format!("{name} reports no quorum, so its HA state can be outdated").into()
-                    }
-                };
-                reasons.push(
-                    Reason::missing(ReasonKind::HaUnknown, Thing::Node(name.clone()), text)
-                        .remedy(format!(
-                            "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
-                        )),
-                );
-            }
-        }
-    }
-    let is_clear = reasons.len() == before;
-    reasons.extend(notes);
-    reasons.extend(in_maintenance(case));
-    ha_capacity::evaluate(case, &leaving, reasons);
+/// The HA state as one witness reports it.
+#[derive(Clone, Copy)]
+struct HaReport<'a> {
+    witness: &'a FreshNode<'a>,
+    ha: &'a Ha,
+}
+
+pub(super) fn evaluate(
+    case: &Case<'_>,
+    found: &[Finding],
+    reasons: &mut Vec<Reason>,
+) -> Option<NothingStuck> {
+    let mut witnesses = witnesses(&case.fresh_nodes);
+    witnesses.sort_by_key(|(witness, _)| !case.is_target(witness.name()));
+    let mut results = worst(witnesses.iter().map(|&(witness, ha)| {
+        let report = HaReport { witness, ha };
+        (witness.name(), according_to(case, report, found))
+    }));
+    // For a node outside the membership, the report of a quorate member is enough.
+    let is_reported = |node: &FreshNode<'_>| {
+        let mut whole = witnesses
+            .iter()
+            .filter(|(it, _)| case.is_whole(it, Family::Ha));
+        whole.any(|(it, _)| it.name() == node.name() || case.is_out(node.name()))
+    };
+    let unread = case.targets();
+    let unread = unread.filter(|node| !is_reported(node) && !case.is_absent(node, Family::Ha));
+    results.extend(unread.map(|node| unknown(case, node)));
+    let is_clear = results.iter().all(|it| it.weight < Weight::Missing);
+    reasons.extend(results);
     is_clear.then_some(NothingStuck(()))
 }
 
-/// The node's own HA state. For a node outside the membership, that of a quorate member.
-fn ha_of<'a>(case: &'a Case<'_>, node: &'a FreshNode<'_>) -> Option<&'a Ha> {
-    // Without quorum, HA's files are readable but can be stale.
-    let has_ha_view = |node: &&FreshNode<'_>| is_quorate(node) && case.is_whole(node, Family::Ha);
-    let of_others = || {
-        case.others()
-            .find(has_ha_view)
-            .filter(|_| case.is_out(node.name()))
+fn unknown(case: &Case<'_>, node: &FreshNode<'_>) -> Reason {
+    let name = node.name();
+    let text = if !is_quorate(node) {
+        format!("{name} reports no quorum, so its HA state can be outdated").into()
+    } else if case.is_whole(node, Family::Ha) {
+        format!("no other node confirms the quorum and the HA state of {name}").into()
+    } else {
+        case.gap(node, Family::Ha)
     };
-    Some(node).filter(has_ha_view).or_else(of_others)?.ha()
+    Reason::missing(ReasonKind::HaUnknown, Thing::Node(name.clone()), text).remedy(format!(
+        "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
+    ))
 }
 
-fn is_quorate(node: &FreshNode<'_>) -> bool {
-    node.corosync().and_then(|corosync| corosync.quorate) == Some(true)
+/// Runs all checks on one report. The gaps in an incomplete report are no cause for a warning.
+fn according_to(case: &Case<'_>, report: HaReport<'_>, found: &[Finding]) -> Vec<Reason> {
+    let (mut reasons, mut leaving) = (Vec::new(), Vec::new());
+    for node in case.targets() {
+        leaving.extend(services(case, node, report, &mut reasons));
+    }
+    reasons.extend(in_maintenance(case, report));
+    reasons.extend(stalled_elsewhere(case, report, found));
+    ha_capacity::evaluate(case, &leaving, &mut reasons);
+    if !case.is_whole(report.witness, Family::Ha) {
+        reasons.retain(|reason| reason.weight == Weight::Blocker);
+    }
+    reasons
+}
+
+/// Blocks while another member's LRM has stopped or lost its lock. The rules find that only in the
+/// member's own report.
+fn stalled_elsewhere(case: &Case<'_>, report: HaReport<'_>, found: &[Finding]) -> Vec<Reason> {
+    let HaReport { witness, ha } = report;
+    let stalled = |name: &NodeName| {
+        let lrm = ha.lrm.get(name).filter(|_| !case.is_target(name))?;
+        let what = if lrm.state == Some(LrmState::LostAgentLock) {
+            "has lost its lock"
+        } else if lrm.is_old == Some(true) && ha.has_services() {
+            "has stopped, or its clock is wrong"
+        } else {
+            return None;
+        };
+        let subject = Thing::Node(name.clone());
+        let is_found = found.iter().any(|it| {
+            let is_of_lrm = [ha_lrm_lost_lock::RULE, ha_lrm_silent::RULE].contains(&it.rule);
+            is_of_lrm && it.subject == subject && it.severity == Severity::Critical
+        });
+        let text = format!("the HA manager on {name} {what}");
+        let reason = Reason::blocker(ReasonKind::NodeGoing, subject, text)
+            .seen(case.evidence(witness, Family::Ha, format!("lrm_status of {name}")))
+            .remedy(format!(
+                "Run `ha-manager status`, and `systemctl status pve-ha-lrm` on {name}."
+            ));
+        (!is_found && !case.is_out(name)).then_some(reason)
+    };
+    case.names
+        .iter()
+        .filter_map(|(_, name)| stalled(name))
+        .collect()
 }
 
 /// Adds reasons about the node's services. Returns those that HA moves elsewhere.
 fn services<'a>(
     case: &Case<'_>,
     node: &'a FreshNode<'_>,
-    ha: &'a Ha,
+    report: HaReport<'a>,
     reasons: &mut Vec<Reason>,
-    notes: &mut Vec<Reason>,
 ) -> Vec<MovingService<'a>> {
-    let name = node.name();
+    let (name, HaReport { witness, ha }) = (node.name(), report);
     let here: Vec<(&String, &HaService)> = ha
         .services()
         // A service with an unreadable node counts on every node, and a moving one on both ends.
@@ -84,11 +133,11 @@ fn services<'a>(
         })
         .collect();
     if case.request.action == Action::Network {
-        notes.extend(watchdog(case, node, ha));
+        reasons.extend(watchdog(case, name, report));
         return Vec::new();
     }
-    reasons.extend(would_hang(case, node, ha));
-    reasons.extend(not_taken_up(case, node, ha, &here));
+    reasons.extend(would_hang(case, name, report));
+    reasons.extend(not_taken_up(case, name, report, &here));
     let mut leaving = Vec::new();
     for (id, service) in &here {
         let subject = Thing::Service((*id).clone());
@@ -100,18 +149,19 @@ fn services<'a>(
             let text = Text::new(format!("HA is moving {id}{way}"), "wait about a minute");
             reasons.push(
                 Reason::blocker(ReasonKind::ServiceStuck, subject, text)
-                    .seen(case.evidence(node, Family::Ha, "manager_status"))
+                    .seen(case.evidence(witness, Family::Ha, "manager_status"))
                     .remedy("`ha-manager status` shows when it is done."),
             );
             continue;
         }
-        if let Some(reason) = stays(case, node, ha, id, service) {
-            notes.push(reason);
+        if let Some(reason) = stays(case, name, report, id, service) {
+            reasons.push(reason);
             continue;
         }
         let what = what_becomes(&ha.config, case.request.action);
+        let moving = MovingService::new(case, node, witness, id);
         if what == ServiceFate::Moves
-            && let Some(why) = ha_capacity::tied(case, node, id)
+            && let Some(why) = ha_capacity::tied(case, moving)
         {
             let text = Text::new(
                 format!("{id} cannot leave {name}"),
@@ -127,13 +177,9 @@ fn services<'a>(
             );
         } else {
             let text = format!("{id}: HA {}", what.words(name));
-            notes.push(Reason::note(ReasonKind::ServiceMoves, subject, text));
+            reasons.push(Reason::note(ReasonKind::ServiceMoves, subject, text));
             let is_to_run = service.state != Some(ServiceState::Stopped);
-            let service = id.as_str();
-            leaving.extend(
-                (what != ServiceFate::Freezes && is_to_run)
-                    .then_some(MovingService { node, service }),
-            );
+            leaving.extend((what != ServiceFate::Freezes && is_to_run).then_some(moving));
         }
     }
     leaving
@@ -142,12 +188,12 @@ fn services<'a>(
 /// A reason if HA does nothing for this service when its node goes down.
 fn stays(
     case: &Case<'_>,
-    node: &FreshNode<'_>,
-    ha: &Ha,
+    name: &NodeName,
+    HaReport { witness, ha }: HaReport<'_>,
     id: &str,
     service: &HaService,
 ) -> Option<Reason> {
-    let (name, subject) = (node.name(), Thing::Service(id.to_owned()));
+    let subject = Thing::Service(id.to_owned());
     if ha.is_disarmed() || ha.is_disarming() {
         let text = Text::new(
             format!("{id} goes down with {name}"),
@@ -155,7 +201,7 @@ fn stays(
         );
         return Some(
             Reason::warning(ReasonKind::ServiceMoves, subject, text)
-                .seen(case.evidence(node, Family::Ha, "manager_status: disarm"))
+                .seen(case.evidence(witness, Family::Ha, "manager_status: disarm"))
                 .remedy("`ha-manager crm-command arm-ha`")
                 .undo("`ha-manager crm-command disarm-ha freeze`"),
         );
@@ -166,17 +212,20 @@ fn stays(
 }
 
 /// Warns of other nodes in HA maintenance. Somebody could take them down at any moment.
-fn in_maintenance<'a>(case: &'a Case<'_>) -> impl Iterator<Item = Reason> + 'a {
-    let view = best(&case.fresh_nodes).into_iter();
-    let all = view.flat_map(|(reader, ha)| {
-        let states = ha.manager.iter().flat_map(|manager| &manager.node_status);
-        states.map(move |(node, state)| (reader, node, state))
-    });
+fn in_maintenance<'a>(
+    case: &'a Case<'_>,
+    report: HaReport<'a>,
+) -> impl Iterator<Item = Reason> + 'a {
+    let all = report
+        .ha
+        .manager
+        .iter()
+        .flat_map(|manager| &manager.node_status);
     let others =
-        all.filter(|(_, node, state)| **state == HaNodeState::Maintenance && !case.is_target(node));
-    others.map(|(reader, node, _)| {
+        all.filter(|(node, state)| **state == HaNodeState::Maintenance && !case.is_target(node));
+    others.map(move |(node, _)| {
         let text = Text::new(format!("{node} is in HA maintenance"), "somebody could take it down at any moment");
-        let seen = case.node(reader).and_then(|reader| case.evidence(reader, Family::Ha, format!("{node}: maintenance")));
+        let seen = case.evidence(report.witness, Family::Ha, format!("{node}: maintenance"));
         Reason::warning(ReasonKind::NodeGoing, Thing::Node(node.clone()), text)
             .seen(seen)
             .remedy(format!(
@@ -199,8 +248,11 @@ fn is_in_transit(service: &HaService) -> bool {
 
 /// Blocks a shutdown that would hang. The node's LRM waits until a master has frozen or moved its
 /// services. If HA is disarmed with `freeze`, that has happened; with `ignore`, it never will.
-fn would_hang(case: &Case<'_>, node: &FreshNode<'_>, ha: &Ha) -> Option<Reason> {
-    let name = node.name();
+fn would_hang(
+    case: &Case<'_>,
+    name: &NodeName,
+    HaReport { witness, ha }: HaReport<'_>,
+) -> Option<Reason> {
     if ha.manager.as_ref()?.active_services(name) == Some(0) {
         return None;
     }
@@ -210,7 +262,7 @@ fn would_hang(case: &Case<'_>, node: &FreshNode<'_>, ha: &Ha) -> Option<Reason> 
             "manager_status: disarm",
             "`ha-manager crm-command arm-ha`",
         )
-    } else if has_master(&case.fresh_nodes) == Some(false) {
+    } else if lacks_master(&case.fresh_nodes, ha) {
         (
             "no HA manager leads the cluster",
             "manager_status is no longer updated",
@@ -223,7 +275,7 @@ fn would_hang(case: &Case<'_>, node: &FreshNode<'_>, ha: &Ha) -> Option<Reason> 
     let text = Text::new(why, format!("the shutdown of {name} would hang"));
     Some(
         Reason::blocker(ReasonKind::HaMaster, Thing::Node(name.clone()), text)
-            .seen(case.evidence(node, Family::Ha, seen))
+            .seen(case.evidence(witness, Family::Ha, seen))
             .remedy(remedy),
     )
 }
@@ -231,11 +283,10 @@ fn would_hang(case: &Case<'_>, node: &FreshNode<'_>, ha: &Ha) -> Option<Reason> 
 /// Blocks while an HA command is queued that affects the node or its services.
 fn not_taken_up(
     case: &Case<'_>,
-    node: &FreshNode<'_>,
-    ha: &Ha,
+    name: &NodeName,
+    HaReport { witness, ha }: HaReport<'_>,
     here: &[(&String, &HaService)],
 ) -> Option<Reason> {
-    let name = node.name();
     let concerns = |command: &&String| {
         let mut words = command.split_whitespace();
         let is_of_all = words.next().is_some_and(|word| word.ends_with("arm-ha"));
@@ -249,14 +300,17 @@ fn not_taken_up(
     );
     Some(
         Reason::blocker(ReasonKind::ServiceStuck, Thing::Node(name.clone()), text)
-            .seen(case.evidence(node, Family::Ha, format!("crm_commands: {command}")))
+            .seen(case.evidence(witness, Family::Ha, format!("crm_commands: {command}")))
             .remedy("Watch `ha-manager status`."),
     )
 }
 
 /// Warns of an armed watchdog. A network change moves no service, and can cut the node off.
-fn watchdog(case: &Case<'_>, node: &FreshNode<'_>, ha: &Ha) -> Option<Reason> {
-    let name = node.name();
+fn watchdog(
+    case: &Case<'_>,
+    name: &NodeName,
+    HaReport { witness, ha }: HaReport<'_>,
+) -> Option<Reason> {
     if ha.armed(name) == Armed::No {
         return None;
     }
@@ -270,7 +324,7 @@ fn watchdog(case: &Case<'_>, node: &FreshNode<'_>, ha: &Ha) -> Option<Reason> {
             Thing::Node(name.clone()),
             text,
         )
-        .seen(case.evidence(node, Family::Ha, "lrm_status"))
+        .seen(case.evidence(witness, Family::Ha, "lrm_status"))
         .remedy(format!(
             "`ha-manager crm-command node-maintenance enable {name}` moves its services away first."
         ))

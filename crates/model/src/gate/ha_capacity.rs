@@ -10,12 +10,13 @@ use super::verdict::Reason;
 use crate::cluster::FreshNode;
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
+use crate::rule::ha_view::witnesses;
 use crate::text::Text;
 use facts::guests::{Guest, GuestDisk};
 use facts::ha::HaNodeState;
 use facts::ha_config::HaRuleKind;
 use facts::name::NodeName;
-use facts::report::Facts as _;
+use facts::report::{Facts as _, Family};
 use facts::storage::{ReplicationJob, Storage};
 
 const MIB: u64 = 1 << 20;
@@ -26,16 +27,42 @@ const USUAL_MIB: u64 = 512;
 /// A service that HA moves to, or restarts on, another node.
 #[derive(Clone, Copy)]
 pub(super) struct MovingService<'a> {
-    pub(super) node: &'a FreshNode<'a>,
-    pub(super) service: &'a str,
+    /// The guest's node. Only it reports the guest's configuration.
+    node: &'a FreshNode<'a>,
+    /// The node whose report of the HA rules is used.
+    witness: &'a FreshNode<'a>,
+    /// The storage configuration from the witness, or else from the guest's node.
+    storage: Option<&'a Storage>,
+    service: &'a str,
+}
+
+impl<'a> MovingService<'a> {
+    pub(super) fn new(
+        case: &Case<'_>,
+        node: &'a FreshNode<'a>,
+        witness: &'a FreshNode<'a>,
+        service: &'a str,
+    ) -> Self {
+        let is_whole = case.is_whole(witness, Family::Storage);
+        let storage = if is_whole { witness } else { node }.storage();
+        Self {
+            node,
+            witness,
+            storage,
+            service,
+        }
+    }
 }
 
 /// Places the services of all targets together, because they compete for the same nodes.
 pub(super) fn evaluate(case: &Case<'_>, leaving: &[MovingService<'_>], reasons: &mut Vec<Reason>) {
+    if leaving.is_empty() {
+        return;
+    }
     let mut wanting: Vec<(u64, MovingService<'_>)> = Vec::new();
     for one in leaving {
-        let MovingService { node, service } = *one;
-        match tied(case, node, service).or_else(|| beside_others(node, service)) {
+        let MovingService { node, service, .. } = *one;
+        match tied(case, *one).or_else(|| beside_others(one.witness, service)) {
             Some(why) => {
                 let text = Text::new(format!("no other node can run {service}"), why);
                 reasons.push(nowhere(service, text));
@@ -45,17 +72,17 @@ pub(super) fn evaluate(case: &Case<'_>, leaving: &[MovingService<'_>], reasons: 
     }
     wanting.sort_by_key(|(bytes, one)| (std::cmp::Reverse(*bytes), one.service));
     let mut free = free(case);
-    for (bytes, MovingService { node, service }) in wanting {
+    for (bytes, one) in wanting {
         let mut may: Vec<(&NodeName, &mut u64)> = free
             .iter_mut()
-            .filter(|(name, _)| may_run(node, service, name))
+            .filter(|(name, _)| may_run(one, name))
             .map(|(name, free)| (*name, free))
             .collect();
         may.sort_by_key(|(_, free)| **free);
         match may.pop() {
             Some((_, free)) if *free >= bytes => *free -= bytes,
             largest => reasons.push(too_large(
-                service,
+                one.service,
                 bytes,
                 largest.map(|(name, free)| (name, *free)),
             )),
@@ -98,13 +125,11 @@ fn gib(bytes: u64) -> String {
 
 /// The free memory of the other nodes that HA can use and that report it.
 fn free<'a>(case: &'a Case<'_>) -> BTreeMap<&'a NodeName, u64> {
+    let witnesses = witnesses(&case.fresh_nodes);
     let takes = |name: &NodeName| {
-        let mut reports = case
-            .fresh_nodes
-            .iter()
-            .filter_map(|node| node.ha()?.manager.as_ref());
+        let mut reports = witnesses.iter().filter_map(|(_, ha)| ha.manager.as_ref());
         let online = Some(&HaNodeState::Online);
-        // Even a stale copy of the manager status can exclude a node.
+
         reports.all(|manager| manager.node_status.get(name) == online)
     };
     let members = case.others().filter(|node| !case.is_out(node.name()));
@@ -132,31 +157,35 @@ fn guest<'a>(node: &'a FreshNode<'_>, id: u32) -> Option<&'a Guest> {
 }
 
 /// Whether `other` has the service's disks, and no rule or group excludes it.
-fn may_run(node: &FreshNode<'_>, service: &str, other: &NodeName) -> bool {
+fn may_run(one: MovingService<'_>, other: &NodeName) -> bool {
+    let MovingService { node, service, .. } = one;
     let guest = id_of(service).and_then(|id| guest(node, id));
     let has_disks = guest.is_none_or(|guest| {
         let disks = guest.config.iter().flat_map(|config| &config.disks);
         let mut kept = disks.filter(|disk| !disk.cdrom && !disk.slot.starts_with("unused"));
-        kept.all(|disk| has_disk(node, guest, disk, other))
+        kept.all(|disk| has_disk(one, guest, disk, other))
     });
-    has_disks && kept_to(node, service).iter().all(|set| set.has(other))
+    has_disks
+        && kept_to(one.witness, service)
+            .iter()
+            .all(|set| set.has(other))
 }
 
 /// Whether the disk is usable on `other`. The storage must be active there according to pvestatd,
 /// and either shared or replicated to that node. Unknown counts as unavailable.
-fn has_disk(node: &FreshNode<'_>, guest: &Guest, disk: &GuestDisk, other: &NodeName) -> bool {
+fn has_disk(one: MovingService<'_>, guest: &Guest, disk: &GuestDisk, other: &NodeName) -> bool {
     let Some(storage) = &disk.storage else {
         // The drive is empty or declared shared. Otherwise `tied` has already rejected the guest.
         return true;
     };
-    let Some(known) = node.storage() else {
+    let Some((known, own)) = one.storage.zip(one.node.storage()) else {
         return false;
     };
     let mut configured = known.configured.iter().flatten();
     let Some(config) = configured.find(|config| config.id == *storage) else {
         return false;
     };
-    let mut seen = known.seen.iter().flatten();
+    let mut seen = own.seen.iter().flatten();
     let is_active = seen.any(|seen| seen.node == *other && seen.storage == *storage);
     let is_there = config.is_shared() == Some(true)
         || disk.shared
@@ -171,9 +200,11 @@ fn copies<'a>(known: &'a Storage, guest: &Guest) -> impl Iterator<Item = &'a Rep
 }
 
 /// The reason why no other node can take the service. An unknown configuration is such a reason.
-pub(super) fn tied(case: &Case<'_>, node: &FreshNode<'_>, service: &str) -> Option<String> {
-    let id = id_of(service)?;
-    node.guests()?;
+pub(super) fn tied(case: &Case<'_>, one: MovingService<'_>) -> Option<String> {
+    let MovingService { node, service, .. } = one;
+    let Some(id) = id_of(service).filter(|_| node.guests().is_some()) else {
+        return strictly_here(case, one);
+    };
     let Some(guest) = guest(node, id) else {
         return Some("its configuration is unknown".to_owned());
     };
@@ -190,20 +221,20 @@ pub(super) fn tied(case: &Case<'_>, node: &FreshNode<'_>, service: &str) -> Opti
     let tied = config
         .disks
         .iter()
-        .find(|disk| !disk.cdrom && is_local(node, guest, disk));
+        .find(|disk| !disk.cdrom && is_local(one.storage, guest, disk));
     if let Some(disk) = tied {
         return Some(format!("its disk {} is on local storage", disk.slot));
     }
-    strictly_here(case, node, service)
+    strictly_here(case, one)
 }
 
 /// Whether the disk is neither shared nor replicated. A migration can copy local disks, but HA does
 /// not do that.
-fn is_local(node: &FreshNode<'_>, guest: &Guest, disk: &GuestDisk) -> bool {
+fn is_local(storage: Option<&Storage>, guest: &Guest, disk: &GuestDisk) -> bool {
     if disk.shared || disk.slot.starts_with("unused") {
         return false;
     }
-    let Some(storage) = node.storage() else {
+    let Some(storage) = storage else {
         return true;
     };
     let configured = storage.configured.iter().flatten();
@@ -214,9 +245,9 @@ fn is_local(node: &FreshNode<'_>, guest: &Guest, disk: &GuestDisk) -> bool {
 }
 
 /// A reason if a rule or a group allows the service no other node.
-fn strictly_here(case: &Case<'_>, node: &FreshNode<'_>, service: &str) -> Option<String> {
-    let is_other = |name: &NodeName| name != node.name() && !case.is_target(name);
-    let mut sets = kept_to(node, service).into_iter();
+fn strictly_here(case: &Case<'_>, one: MovingService<'_>) -> Option<String> {
+    let is_other = |name: &NodeName| name != one.node.name() && !case.is_target(name);
+    let mut sets = kept_to(one.witness, one.service).into_iter();
     let here = sets.find(|set| !set.nodes.iter().any(|(name, _)| is_other(name)))?;
     Some(format!("{} keeps it there", here.by))
 }

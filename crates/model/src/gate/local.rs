@@ -30,7 +30,7 @@ pub fn check_local(
     let members = members::look_alone(&case, &mut reasons);
     let returns = next_boot::evaluate(&case, &mut reasons);
     let tasks = tasks::evaluate(&case, &mut reasons);
-    let ha = ha::evaluate(&case, &mut reasons);
+    let ha = ha::evaluate(&case, found, &mut reasons);
     let ceph = ceph::evaluate(&case, &mut reasons);
     dependencies::look_alone(&case, &mut reasons);
     findings::evaluate(&case, found, &mut reasons);

@@ -2,9 +2,12 @@
 
 use super::case::Case;
 use super::verdict::{Reason, ReasonEvidence};
+use super::witnesses::disputed;
 use crate::cluster::FreshNode;
+use crate::cluster::witness::{self, Topic};
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
+use crate::rule::membership;
 use crate::text::Text;
 use facts::name::NodeName;
 use facts::power::PowerState;
@@ -39,6 +42,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
         // The check of the votes reports the missing nodelist.
         return None;
     }
+    reasons.extend(other_nodelist(case));
     let mut is_known = true;
     let mut silent = Vec::new();
     for (id, name) in names.iter().filter(|(_, name)| !case.is_target(name)) {
@@ -90,19 +94,49 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
     is_known.then_some(AllThere(()))
 }
 
-/// Whether all reported links to and from the node are disconnected. `false` if corosync reports no
-/// links.
+/// A reason if no two witnesses agree on the nodelist, or if one of them lists an additional node.
+fn other_nodelist(case: &Case<'_>) -> Option<Reason> {
+    let dispute = Topic::Nodelist.dispute(&case.fresh_nodes)?;
+    let lists_more = |name: &NodeName| {
+        let conf = case.node(name).and_then(witness::local_conf);
+        let mut listed = conf.into_iter().flat_map(membership::names);
+        listed.any(|entry| !case.names.contains(&entry))
+    };
+    if dispute.dissenter().is_some_and(|node| !lists_more(node)) {
+        return None;
+    }
+    let text = "the nodes have different nodelists".to_owned();
+    let reason = Reason::missing(ReasonKind::VotesUnconfirmed, Thing::Cluster, text)
+        .remedy("If corosync.conf was just changed, wait a few seconds and try again.");
+    Some(disputed(reason, &dispute))
+}
+
+/// Whether the witnesses report all links to and from the node as disconnected. `false` if corosync
+/// reports no links.
 fn is_cut_off(case: &Case<'_>, id: u32, name: &NodeName) -> bool {
-    let reported = case.fresh_nodes.iter().flat_map(|node| {
-        let links = node.corosync().and_then(|it| it.links.as_ref());
-        let peers = links
-            .into_iter()
-            .flatten()
-            .flat_map(|link| link.peers.iter().flatten());
-        peers.filter(move |peer| peer.node_id == id || node.name() == name)
-    });
-    let mut peers = reported.filter(|peer| peer.local != Some(true)).peekable();
-    peers.peek().is_some() && peers.all(|peer| peer.connected == Some(false))
+    let (mut reporting, mut isolated, mut denying) = (0, 0, 0);
+    for node in &case.fresh_nodes {
+        let peers = || {
+            let links = node.corosync().and_then(|it| it.links.as_ref());
+            let peers = links
+                .into_iter()
+                .flatten()
+                .flat_map(|link| link.peers.iter().flatten());
+            peers.filter(|peer| peer.local != Some(true))
+        };
+        let its_links = || peers().filter(|peer| peer.node_id == id || node.name() == name);
+        if its_links().any(|peer| peer.connected != Some(false)) {
+            denying += 1;
+        } else if its_links().next().is_none() {
+            continue;
+        } else if node.name() == name || peers().any(|peer| peer.connected == Some(true)) {
+            reporting += 1;
+        } else {
+            isolated += 1;
+        }
+    }
+    // A witness that reaches nobody may be cut off itself, so it counts only if nobody denies.
+    witness::is_fault(reporting, denying) || (isolated > 0 && denying == 0)
 }
 
 fn unreachable(case: &Case<'_>, name: &NodeName) -> Reason {

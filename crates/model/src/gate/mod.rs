@@ -27,6 +27,7 @@ mod tests;
 mod things;
 mod verdict;
 mod votes;
+mod witnesses;
 
 use crate::finding::{Finding, Thing};
 use crate::scene::Scene;
@@ -65,7 +66,7 @@ fn judge(case: &Case<'_>, found: &[Finding]) -> Verdict {
     let members = members::evaluate(case, &mut reasons);
     let returns = next_boot::evaluate(case, &mut reasons);
     let tasks = tasks::evaluate(case, &mut reasons);
-    let ha = ha::evaluate(case, &mut reasons);
+    let ha = ha::evaluate(case, found, &mut reasons);
     let ceph = ceph::evaluate(case, &mut reasons);
     dependencies::evaluate(case, &mut reasons);
     guests::evaluate(case, &mut reasons);

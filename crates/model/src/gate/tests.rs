@@ -300,8 +300,8 @@ fn unreachable_member_counts_as_down() {
             peer.connected = Some(false);
         }
     });
-    // By its own report, pve-05 still reaches the others.
-    assert_ne!(reboot(&fixture, "pve-03").answer, Answer::NoGo);
+    // By its own report, pve-05 still reaches the others. No second node confirms that.
+    assert_eq!(reboot(&fixture, "pve-03").answer, Answer::NoGo);
     fixture.hearing("pve-05", Hearing::Silent);
     expect(
         &reboot(&fixture, "pve-03"),

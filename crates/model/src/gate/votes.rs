@@ -1,11 +1,14 @@
 //! Checks that enough votes remain. It simulates the quorum with numbers that two nodes confirm.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use super::case::Case;
 use super::things;
 use super::verdict::{Reason, ReasonEvidence};
+use super::witnesses::disputed;
 use crate::cluster::FreshNode;
+use crate::cluster::witness::{self, Dispute};
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
 use crate::text::Text;
@@ -142,13 +145,7 @@ fn confirmed(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
     type VoteView = (u32, u32, Vec<u32>);
     let view = |node: &FreshNode<'_>| -> Option<VoteView> {
         let corosync = node.corosync().filter(|it| it.quorate == Some(true))?;
-        let mut members: Vec<u32> = corosync
-            .members
-            .as_ref()?
-            .iter()
-            .map(|member| member.node_id)
-            .collect();
-        members.sort_unstable();
+        let members = witness::member_ids(node)?;
         Some((corosync.total_votes?, corosync.quorum?, members))
     };
     let views: Vec<(&NodeName, VoteView)> = case
@@ -172,11 +169,7 @@ fn confirmed(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
     if let Some((other, otherwise)) = views.iter().find(|(_, other)| other != view) {
         let text = format!("{first} and {other} disagree about votes and members");
         let evidence = [seen(first, view), seen(other, otherwise)];
-        reasons.push(
-            Reason::missing(ReasonKind::VotesUnconfirmed, Thing::Cluster, text)
-                .seen(evidence.into_iter().flatten())
-                .remedy("Wait a few seconds for corosync to settle, and try again."),
-        );
+        reasons.push(unconfirmed(case, text.into()).seen(evidence.into_iter().flatten()));
         return None;
     }
     if let Some(other) = denies(case, &view.2) {
@@ -186,11 +179,7 @@ fn confirmed(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
             format!("{first} lists it as a quorate member"),
         );
         let own = case.evidence(other, Family::Corosync, "it is not quorate");
-        reasons.push(
-            Reason::missing(ReasonKind::VotesUnconfirmed, Thing::Cluster, text)
-                .seen(seen(first, view).into_iter().chain(own))
-                .remedy("Wait a few seconds for corosync to settle, and try again."),
-        );
+        reasons.push(unconfirmed(case, text).seen(seen(first, view).into_iter().chain(own)));
         return None;
     }
     if views.len() < 2 {
@@ -203,6 +192,28 @@ fn confirmed(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
         return None;
     }
     Some(view.0)
+}
+
+fn unconfirmed(case: &Case<'_>, text: Text) -> Reason {
+    let reason = Reason::missing(ReasonKind::VotesUnconfirmed, Thing::Cluster, text);
+    let remedy = "Wait a few seconds for corosync to settle, and try again.";
+    with_dissenter(case, reason.remedy(remedy))
+}
+
+/// Names the member whose numbers alone differ from those of the others, if there is one.
+fn with_dissenter(case: &Case<'_>, reason: Reason) -> Reason {
+    let members = case.fresh_nodes.iter().filter(|it| !case.is_out(it.name()));
+    let dispute = Dispute::among(witness::accounts(members, |node| {
+        let corosync = node.corosync()?;
+        let rows = corosync.members.as_ref()?.iter();
+        let rows: BTreeSet<_> = rows.map(|row| (row.node_id, row.votes)).collect();
+        let votes = (corosync.total_votes, corosync.expected_votes);
+        Some((corosync.quorate, corosync.quorum, votes, rows))
+    }));
+    match dispute.filter(|dispute| dispute.dissenter().is_some()) {
+        Some(dispute) => disputed(reason, &dispute),
+        None => reason,
+    }
 }
 
 /// The first of these members that itself reports having no quorum.
@@ -235,7 +246,10 @@ fn remaining_part<'a>(
         Certainty::Yes => {}
         Certainty::Unknown => {
             let why = outcome.unknown.first().unwrap_or(&largest.reason);
-            reasons.push(unknown(Text::new("quorum might be lost", why)));
+            reasons.push(with_dissenter(
+                case,
+                unknown(Text::new("quorum might be lost", why)),
+            ));
             return None;
         }
         Certainty::No => {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::cluster::{FreshNode, Node, Now, limit_ms};
+use crate::cluster::{Cluster, FreshNode, Node, Now, limit_ms};
 use crate::finding::{Finding, Severity, Thing};
 use crate::fleet::Hearing;
 use facts::bond::Bond;
@@ -51,7 +51,7 @@ impl BondState {
 }
 
 impl NodeBonds {
-    pub(super) fn from_node(node: &Node, found: &[Finding], now: Now) -> Self {
+    pub(super) fn from_node(cluster: &Cluster, node: &Node, found: &[Finding], now: Now) -> Self {
         let unknown = |why: &str| Self::Unknown {
             why: why.to_owned(),
         };
@@ -73,7 +73,7 @@ impl NodeBonds {
             facts::reading::Reading::Failed(error) => return unknown(&error.detail),
             facts::reading::Reading::NeverHeard => return unknown("not reported yet"),
         };
-        let fresh = FreshNode { node, now };
+        let fresh = FreshNode { cluster, node, now };
         let ovs = fresh.ovs().and_then(|ovs| ovs.bonds.as_ref());
         states.extend(ovs.into_iter().flatten().map(of_ovs));
         for state in &mut states {
@@ -168,7 +168,7 @@ mod tests {
     fn check(fixture: &ClusterFixture, node: &str, expect: &Expect) {
         let found = crate::rule::findings(&fixture.scene());
         let node = &fixture.cluster.nodes[&name(node)];
-        let summary = match NodeBonds::from_node(node, &found, fixture.now) {
+        let summary = match NodeBonds::from_node(&fixture.cluster, node, &found, fixture.now) {
             NodeBonds::Unknown { why } => format!("unknown: {why}"),
             NodeBonds::Known(bonds) => {
                 let bonds: Vec<String> = bonds.iter().map(ToString::to_string).collect();

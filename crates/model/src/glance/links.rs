@@ -7,10 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
+use crate::cluster::witness::nodelist;
 use crate::cluster::{Cluster, FreshNode, Now};
 use crate::fleet::Hearing;
 use crate::topology::dark_ports;
-use facts::corosync_conf::CorosyncConf;
+
 use facts::name::{LinkNumber, NodeName};
 use facts::report::Facts as _;
 
@@ -88,7 +89,7 @@ impl<'a> MatrixInput<'a> {
             connected_by_pair: BTreeMap::new(),
         };
         let mut names = BTreeMap::new();
-        if let Some(conf) = nodelist(fresh) {
+        if let Some((_, conf)) = nodelist(fresh) {
             for entry in &conf.nodes {
                 let name = entry.name.as_deref().map(NodeName::new);
                 let (Some(Ok(name)), Some(id)) = (name, entry.node_id) else {
@@ -143,16 +144,6 @@ impl<'a> MatrixInput<'a> {
             None => LinkState::Unknown,
         }
     }
-}
-
-/// Returns the newest configuration with a nodelist among the reporting nodes.
-fn nodelist<'a>(fresh: &'a [FreshNode<'_>]) -> Option<&'a CorosyncConf> {
-    let copies = fresh
-        .iter()
-        .filter_map(|node| node.corosync_conf()?.local.as_ref());
-    copies
-        .filter(|conf| !conf.nodes.is_empty())
-        .max_by_key(|conf| conf.totem.config_version)
 }
 
 #[cfg(test)]

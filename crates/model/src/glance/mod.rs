@@ -39,10 +39,12 @@ impl Glance {
             .nodes
             .values()
             .filter(|node| node.seen.hearing != Hearing::Revoked);
-        let bonds = cluster
-            .nodes
-            .values()
-            .map(|node| (node.name.clone(), NodeBonds::from_node(node, found, now)));
+        let bonds = cluster.nodes.values().map(|node| {
+            (
+                node.name.clone(),
+                NodeBonds::from_node(cluster, node, found, now),
+            )
+        });
         Self {
             votes: votes::partitions(cluster, now),
             nodes: enrolled.count(),

@@ -9,6 +9,7 @@ mod cause;
 mod group;
 pub mod late;
 mod past;
+mod share;
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -25,18 +26,19 @@ use facts::report::Family;
 
 pub(crate) use cause::Causes;
 pub use group::IncidentGroup;
+pub use share::MAX_OPEN;
 pub use watch::{IncidentWatch, WINDOW_MS};
 
 /// An incident's sequence number within its cluster.
 pub type Number = u64;
 
 /// The number of closed incidents that are still shown; the ledger has them all. Those that can
-/// still come back under their number are kept beyond this, up to [`MAX_OPEN`].
+/// still come back under their number are kept beyond this, up to [`MAX_RETURNING`].
 pub const MAX_CLOSED: usize = 200;
 /// A finding that returns within this time after its incident closed reopens that incident.
 pub(crate) const RETURN_MS: i64 = 600_000;
-/// The limit of open incidents. Further findings are counted, and open once others close.
-pub const MAX_OPEN: usize = 2_000;
+/// The limit of closed incidents that can still come back under their number.
+pub const MAX_RETURNING: usize = 2_000;
 /// The limit of history lines per incident. The first and the newest are kept.
 pub const MAX_LINES: usize = 50;
 
@@ -353,7 +355,7 @@ impl Incidents {
     fn is_oldest_to_go(&self, at: i64) -> bool {
         let oldest = self.closed.front().and_then(|oldest| oldest.closed_unix_ms);
         let is_late = oldest.is_none_or(|over| over.saturating_add(RETURN_MS) <= at);
-        is_late || self.closed.len() > MAX_OPEN
+        is_late || self.closed.len() > MAX_RETURNING
     }
 }
 

@@ -391,3 +391,61 @@ fn causes_never_form_a_cycle() {
         }
     }
 }
+
+#[test]
+fn flood_from_one_node_takes_only_its_own_share() {
+    let mut watched = Watched::of(ClusterFixture::with_nodes(3));
+    let unmonitored = |count: usize| {
+        move |report: &mut facts::report::NodeReport| {
+            let bonds = value(&mut report.bonds);
+            let template = facts::bond::Bond {
+                mii_polling_ms: Some(0),
+                ..bonds[0].clone()
+            };
+            bonds.extend((1..=count).map(|nth| facts::bond::Bond {
+                name: iface(&format!("bond{nth}")),
+                ..template.clone()
+            }));
+        }
+    };
+    let look = |watched: &mut Watched| {
+        for _ in 0..2 {
+            let found = rule::findings(&watched.fixture.advance_s(3).scene());
+            assert!(found.len() < 4 * rule::MAX_FINDINGS, "{}", found.len());
+            watched.look_at(&found);
+        }
+    };
+    watched.fixture.edit("pve-01", unmonitored(2_100));
+    look(&mut watched);
+    watched.fixture.edit("pve-02", unmonitored(1));
+    watched.fixture.leave(3).hearing("pve-03", Hearing::Silent);
+    look(&mut watched);
+    let count = |rule, node| {
+        let open = watched.incidents.open();
+        open.filter(|it| it.rule == rule && it.said.nodes.contains(&name(node)))
+            .count()
+    };
+    assert_eq!(count(rule::bond_no_monitoring::RULE, "pve-01"), MAX_OPEN);
+    assert_eq!(count(rule::bond_no_monitoring::RULE, "pve-02"), 1);
+    assert_eq!(count(rule::corosync_node_left::RULE, "pve-03"), 1);
+}
+
+#[test]
+fn incident_closes_without_a_revoked_witness() {
+    let mut watched = Watched::of(ClusterFixture::with_nodes(3));
+    let watch_for_a_minute = |watched: &mut Watched| {
+        for _ in 0..6 {
+            let scene = watched.fixture.advance_s(10).scene();
+            let found = rule::findings_of(rule::corosync_node_left::RULE, &scene);
+            watched.look_at(&found);
+        }
+        watched.incidents.open().count()
+    };
+    watched.fixture.leave(3);
+    assert_eq!(watch_for_a_minute(&mut watched), 1);
+    watched
+        .fixture
+        .hearing("pve-01", Hearing::Revoked)
+        .all_are_members();
+    assert_eq!(watch_for_a_minute(&mut watched), 0);
+}

@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::cause::{CauseTree, Causes, Move, Numbers, moves};
 use super::past::FindingPast;
+use super::share::Shares;
 use super::{
-    CloseReason, Incident, IncidentDetails, IncidentStep, IncidentTransition, Incidents, MAX_OPEN,
-    Number, RETURN_MS,
+    CloseReason, Incident, IncidentDetails, IncidentStep, IncidentTransition, Incidents, Number,
+    RETURN_MS,
 };
 use crate::finding::{Finding, SETTLES_MS, Severity, Thing};
+use crate::fleet::Hearing;
 use crate::rule::{self, InMaintenance, RuleId, RuleInput, Urgency};
 use crate::scene::Scene;
 use crate::text::Text;
@@ -58,7 +60,7 @@ pub struct IncidentWatch {
     leaves_ms: BTreeMap<Number, u64>,
     /// The number of late lines in each incident, and the time that number last changed.
     late_counts: BTreeMap<Number, (u64, u64)>,
-    /// The number of findings that could not open an incident because too many were open.
+    /// The number of findings that could not open an incident because their share was full.
     pub not_opened: u64,
 }
 
@@ -173,6 +175,7 @@ impl IncidentWatch {
         let unsettled = self.unsettled(incidents, findings, causes, scene);
         let mut next = incidents.last();
         let mut numbers = Numbers::new();
+        let mut shares = Shares::of(incidents);
         for finding in findings {
             let number = match incidents.about(finding.rule, &finding.subject) {
                 Some(open) if open.is_open() => {
@@ -180,16 +183,16 @@ impl IncidentWatch {
                     open.number
                 }
                 _ if unsettled.contains(&finding.key()) => continue,
+                _ if !shares.admit(finding) => {
+                    self.not_opened = self.not_opened.saturating_add(1);
+                    continue;
+                }
                 Some(over) if returns(over, scene) => {
                     let current = details(finding);
                     steps.push((over.number, IncidentStep::CameBack { said: current }));
                     over.number
                 }
                 _ => {
-                    if incidents.open.len() + numbers.len() >= MAX_OPEN {
-                        self.not_opened = self.not_opened.saturating_add(1);
-                        continue;
-                    }
                     next += 1;
                     steps.push((next, opened(finding)));
                     next
@@ -394,10 +397,15 @@ fn is_known(open: &Incident, scene: &Scene<'_>) -> bool {
         standing.is_some_and(|fact| fact.standing().failed.is_none())
     };
     let rests_on = &open.said.rests_on;
+    // A revoked node reports no more, so the other witnesses decide.
+    let is_revoked = |node| {
+        let known = scene.cluster.nodes.get(node);
+        known.is_some_and(|node| node.seen.hearing == Hearing::Revoked)
+    };
     let mut others = rests_on
         .iter()
-        .filter(|(node, _)| !scene.cluster.gone.contains(node));
-    !rests_on.is_empty()
+        .filter(|(node, _)| !scene.cluster.gone.contains(node) && !is_revoked(node));
+    !rests_on.iter().all(|(node, _)| is_revoked(node))
         && if open.said.is_over_by_any {
             others.any(is_read)
         } else {

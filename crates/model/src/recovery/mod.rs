@@ -5,7 +5,7 @@ mod switch;
 
 use std::collections::BTreeSet;
 
-use crate::cluster::FreshNode;
+use crate::cluster::{FreshNode, witness};
 use crate::lease::{HealthBefore, Lease, LeaseState, Sign};
 use crate::request::Action;
 use crate::rule::membership::{all_have, id_of, is_quorate, name_of, nodelist};
@@ -81,6 +81,21 @@ fn signs(scene: &Scene<'_>, node: &FreshNode<'_>) -> BTreeSet<Sign> {
             .flat_map(|ceph| ceph_signs(node, ceph)),
     );
     signs
+}
+
+/// Like `signs`, but Ceph's numbers are the worst that a witness reports.
+fn confirmed_signs(scene: &Scene<'_>, node: &FreshNode<'_>) -> BTreeSet<Sign> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let witnesses = witness::of_ceph(&nodes, |ceph| ceph.osdmap.is_some());
+    let reports = || witnesses.iter().filter_map(|node| node.ceph());
+    let osds_up = || reports().filter_map(|ceph| ceph.osdmap.as_ref()?.num_up_osds);
+    let unclean = || reports().filter_map(|ceph| unclean(ceph.pgmap.as_ref()?));
+    let worst = |sign| match sign {
+        Sign::CephOsds(own) => Sign::CephOsds(osds_up().fold(own, u64::min)),
+        Sign::CephUnclean(own) => Sign::CephUnclean(unclean().fold(own, u64::max)),
+        other => other,
+    };
+    signs(scene, node).into_iter().map(worst).collect()
 }
 
 fn services<'a>(node: &'a FreshNode<'_>) -> impl Iterator<Item = (&'a String, &'a HaService)> {
@@ -292,7 +307,7 @@ fn missing_for_switch(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<M
         let sentences = match scene.node(name) {
             None => vec![format!("the agent on {name} does not report")],
             Some(node) => {
-                let now = signs(scene, &node);
+                let now = confirmed_signs(scene, &node);
                 let gone = before.signs.difference(&now);
                 let gone = gone.filter(|sign| {
                     sign.is_of_network() && sign.is_demanded(scene, lease.grant.action, &now)
@@ -321,7 +336,7 @@ fn not_as_before(scene: &Scene<'_>, lease: &Lease, node: &FreshNode<'_>) -> Vec<
     {
         sentences.push(format!("{name} is still starting its guests"));
     }
-    let now = signs(scene, node);
+    let now = confirmed_signs(scene, node);
     let before = lease.grant.before.get(name);
     let gone = before
         .into_iter()

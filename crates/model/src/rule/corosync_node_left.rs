@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 
 use super::Scene;
-use super::membership::{between, has_member, is_quorate, names, nodelist};
+use super::membership::{between, has_member, names, nodelist};
 use super::outage::{guests_of, guests_without_room, resets, votes_left};
-use crate::cluster::FreshNode;
+use crate::cluster::{FreshNode, witness};
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -25,27 +25,26 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "back in the cluster",
 });
 
+/// A single peer that has the node may only be the last to miss it, or the first to see it return.
+const DISPUTED_SETTLES_MS: u64 = 6_000;
+
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let Some((_, conf)) = nodelist(&nodes) else {
         return Vec::new();
     };
+    let quorate = witness::quorate(&nodes);
     let mut found = Vec::new();
     for (id, name) in names(conf) {
-        let peers = nodes.iter().filter(|node| *node.name() != name);
-        let views: Vec<(&FreshNode<'_>, bool)> = peers
-            .filter_map(|node| Some((node, has_member(node, id)?)))
-            .collect();
-        let is_any_quorate = views.iter().any(|(node, _)| is_quorate(node));
-        let voices: Vec<&(&FreshNode<'_>, bool)> = views
-            .iter()
-            .filter(|(node, _)| !is_any_quorate || is_quorate(node))
-            .collect();
-        if voices.is_empty() || voices.iter().any(|(_, has)| *has) {
+        let Some(peers) = peers_that_miss(&nodes, &quorate, id, &name) else {
             continue;
+        };
+        let mut left = left(scene, &name, &peers, &nodes);
+        let has_it =
+            |peer: &FreshNode<'_>| *peer.name() != name && has_member(peer, id) == Some(true);
+        if quorate.iter().any(|peer| has_it(peer)) {
+            left = left.settles_in(DISPUTED_SETTLES_MS);
         }
-        let peers: Vec<&NodeName> = voices.iter().map(|(node, _)| node.name()).collect();
-        let left = left(scene, &name, &peers, &nodes);
         let Some(itself) = nodes.iter().find(|node| *node.name() == name) else {
             found.push(left.takes([Thing::Node(name)]));
             continue;
@@ -72,6 +71,28 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         });
     }
     found
+}
+
+/// Returns the peers that miss the node, unless two witnesses have it as a member. If any peer is
+/// quorate, only quorate nodes are witnesses.
+fn peers_that_miss<'a>(
+    nodes: &'a [FreshNode<'_>],
+    quorate: &[&FreshNode<'_>],
+    id: u32,
+    name: &NodeName,
+) -> Option<Vec<&'a NodeName>> {
+    let is_peer = |node: &&FreshNode<'_>| node.name() != name && has_member(node, id).is_some();
+    let is_any_quorate = quorate.iter().any(is_peer);
+    let (mut missing, mut having) = (Vec::new(), 0);
+    for node in nodes {
+        match has_member(node, id) {
+            _ if is_any_quorate && !witness::is_among(node, quorate) => {}
+            Some(true) => having += 1,
+            Some(false) if node.name() != name => missing.push(node.name()),
+            _ => {}
+        }
+    }
+    witness::is_fault(missing.len(), having).then_some(missing)
 }
 
 fn left(

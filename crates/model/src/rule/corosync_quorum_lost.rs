@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Scene;
 use super::membership::{between, counted, listed, name_of, names, nodelist};
 use super::outage::resets;
-use crate::cluster::FreshNode;
+use crate::cluster::{FreshNode, witness};
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -121,7 +121,10 @@ fn of_all(scene: &Scene<'_>, nodes: &[FreshNode<'_>], partitions: &Partitions<'_
     let text = with_resets(scene, Text::new("no quorum", votes), nodes);
     let reporters: Vec<&NodeName> = partitions.values().flatten().copied().collect();
     let links = cut_links(nodes, partitions.keys());
-    let found = because_of(lost(Thing::Cluster, text, &reporters), &links).settles_in(SETTLES_MS);
+    // A node that still claims quorum may be right, and not have noticed a restart yet.
+    let is_disputed = nodes.iter().any(|node| quorate(node) == Some(true));
+    let settles_ms = if is_disputed { REJOINS_MS } else { SETTLES_MS };
+    let found = because_of(lost(Thing::Cluster, text, &reporters), &links).settles_in(settles_ms);
     found.takes(links).takes(outside(nodes))
 }
 
@@ -137,7 +140,7 @@ fn with_resets<'a>(
 }
 
 fn elsewhere<'a>(nodes: &'a [FreshNode<'_>], partitions: &Partitions<'_>) -> OtherNodes<'a> {
-    if nodes.iter().any(|node| quorate(node) == Some(true)) {
+    if !witness::quorate(nodes).is_empty() {
         return OtherNodes::Quorate;
     }
     let names = || nodes.iter().filter(|node| quorate(node).is_none());

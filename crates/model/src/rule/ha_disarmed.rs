@@ -1,7 +1,7 @@
 //! Reports that HA is disarmed in the whole cluster, which is easy to forget.
 
 use super::Scene;
-use super::ha_view::best;
+use super::ha_view::fault;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
@@ -22,12 +22,9 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let Some((reader, ha)) = best(&nodes) else {
+    let Some(reader) = fault(&nodes, |ha| ha.has_services() && ha.is_disarmed()) else {
         return Vec::new();
     };
-    if !ha.has_services() || !ha.is_disarmed() {
-        return Vec::new();
-    }
     let text = Text::new("HA is disarmed", "no guest is recovered when a node fails");
     let found = Finding::new(Severity::Warning, Thing::Cluster, text)
         .affects(scene.cluster.nodes.keys())

@@ -2,7 +2,7 @@
 //! or recovers them.
 
 use super::Scene;
-use super::ha_view::{best, has_master};
+use super::ha_view::{fault, lacks_master};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
@@ -27,12 +27,9 @@ const TAKEN_OVER_WITHIN_MS: u64 = 180_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let Some((reader, ha)) = best(&nodes) else {
+    let Some(reader) = fault(&nodes, |ha| ha.has_services() && lacks_master(&nodes, ha)) else {
         return Vec::new();
     };
-    if !ha.has_services() || has_master(&nodes) != Some(false) {
-        return Vec::new();
-    }
     let text = Text::new(
         "no HA manager leads the cluster",
         "guests are not recovered when a node fails",

@@ -1,9 +1,11 @@
 //! Finds HA services in the error state. The HA manager ignores them until somebody clears the
 //! error.
 
+use std::collections::BTreeMap;
+
 use super::Scene;
-use super::ha_view::best;
-use crate::cluster::FreshNode;
+use super::ha_view::witnesses;
+use crate::cluster::{FreshNode, witness};
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -25,14 +27,18 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let Some((reader, ha)) = best(&nodes) else {
-        return Vec::new();
-    };
-    let in_error = ha
-        .services()
-        .filter(|(_, service)| service.state == Some(ServiceState::Error));
-    in_error
-        .map(|(id, service)| finding(reader, id, service))
+    let witnesses = witnesses(&nodes);
+    let mut in_error = BTreeMap::new();
+    for (node, ha) in &witnesses {
+        let services = ha.services();
+        for (id, service) in services.filter(|(_, it)| it.state == Some(ServiceState::Error)) {
+            let (_, _, reporting) = in_error.entry(id).or_insert((node.name(), service, 0));
+            *reporting += 1;
+        }
+    }
+    in_error.retain(|_, (_, _, count)| witness::is_fault(*count, witnesses.len() - *count));
+    let all = in_error.into_iter();
+    all.map(|(id, (reader, service, _))| finding(reader, id, service))
         .collect()
 }
 

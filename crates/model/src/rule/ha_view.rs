@@ -1,20 +1,43 @@
-//! Selects the most reliable view of the HA manager. It comes from a quorate node, because
-//! `/etc/pve` is stale without quorum.
+//! Reads the HA manager's state from its witnesses, the nodes of the quorate partition.
 
-use jiff::Timestamp;
-
-use super::membership::is_quorate;
-use crate::cluster::FreshNode;
-use facts::ha::Ha;
+use crate::cluster::{FreshNode, witness};
+use facts::ha::{Armed, Ha};
 use facts::name::NodeName;
 use facts::power::PowerState;
 use facts::read_error::{ReadError, ReadErrorKind};
 use facts::report::{Facts as _, Family};
 
+/// Returns each witness with its report.
+pub(crate) fn witnesses<'a>(nodes: &'a [FreshNode<'_>]) -> Vec<(&'a FreshNode<'a>, &'a Ha)> {
+    let quorate = witness::quorate(nodes).into_iter();
+    quorate
+        .filter_map(|node| Some((node, node.ha()?)))
+        .collect()
+}
+
+/// Returns the state that most witnesses report, and one of them. It is for descriptions; use
+/// [`fault`] to decide whether something is wrong.
 pub(crate) fn best<'a>(nodes: &'a [FreshNode<'_>]) -> Option<(&'a NodeName, &'a Ha)> {
-    let quorate = nodes.iter().filter(|node| is_quorate(node));
-    let views = quorate.filter_map(|node| Some((node.name(), node.ha()?)));
-    views.max_by_key(|(_, ha)| newest(ha))
+    let content = |node: &'a FreshNode<'a>| node.ha().map(witness::ha_content);
+    let accounts = witness::accounts(witness::quorate(nodes), content);
+    let node: &'a FreshNode<'a> = accounts.first()?.witnesses.first()?;
+    Some((node.name(), node.ha()?))
+}
+
+/// Returns a witness that reports the fault, unless two others deny it.
+pub(super) fn fault<'a>(
+    nodes: &'a [FreshNode<'_>],
+    has_fault: impl Fn(&Ha) -> bool,
+) -> Option<&'a NodeName> {
+    let all = witnesses(nodes).into_iter();
+    let (reporting, denying): (Vec<_>, Vec<_>) = all.partition(|(_, ha)| has_fault(ha));
+    let (first, _) = reporting.first()?;
+    witness::is_fault(reporting.len(), denying.len()).then(|| first.name())
+}
+
+/// Returns whether the node's watchdog is armed. One report that it is armed is enough.
+pub(super) fn armed(nodes: &[FreshNode<'_>], name: &NodeName) -> Armed {
+    witness::armed(witnesses(nodes).iter().map(|(_, ha)| ha.armed(name)))
 }
 
 /// Returns the error if pmxcfs does not answer on this node.
@@ -37,18 +60,10 @@ pub(crate) fn pmxcfs_hangs(node: &FreshNode<'_>) -> bool {
     pmxcfs_failure(node).is_some_and(|error| error.kind == ReadErrorKind::Timeout)
 }
 
-/// Returns whether a live master leads the cluster. The master's own node is the first to know of
-/// its restart or of a hanging pmxcfs.
-pub(crate) fn has_master(nodes: &[FreshNode<'_>]) -> Option<bool> {
-    let (_, ha) = best(nodes)?;
-    let master = ha.manager.as_ref()?.master_node.as_ref();
+/// Returns whether no live master leads the cluster according to this report. The master's own node
+/// is the first to know of a hanging pmxcfs.
+pub(crate) fn lacks_master(nodes: &[FreshNode<'_>], ha: &Ha) -> bool {
+    let master = ha.manager.as_ref().and_then(|it| it.master_node.as_ref());
     let own = nodes.iter().find(|node| Some(node.name()) == master);
-    let denies = own.is_some_and(|node| {
-        pmxcfs_hangs(node) || node.ha().and_then(Ha::has_master) == Some(false)
-    });
-    if denies { Some(false) } else { ha.has_master() }
-}
-
-fn newest(ha: &Ha) -> Option<Timestamp> {
-    ha.manager.as_ref()?.timestamp
+    ha.has_master() == Some(false) || own.is_some_and(pmxcfs_hangs)
 }

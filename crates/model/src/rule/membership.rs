@@ -2,22 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cluster::FreshNode;
+pub(crate) use crate::cluster::witness::nodelist;
+use crate::cluster::{FreshNode, witness};
 use crate::finding::Thing;
 use facts::corosync_conf::CorosyncConf;
 use facts::name::{LinkNumber, NodeName};
 pub(crate) use facts::name_list::listed;
 use facts::report::Facts as _;
 pub(super) use facts::text::counted;
-
-/// Returns the newest nodelist among the reporting nodes, and the node that has it.
-pub(crate) fn nodelist<'a>(nodes: &'a [FreshNode<'_>]) -> Option<(&'a NodeName, &'a CorosyncConf)> {
-    let copies = nodes.iter().filter_map(|node| {
-        let conf = node.corosync_conf()?.local.as_ref()?;
-        (!conf.nodes.is_empty()).then_some((node.name(), conf))
-    });
-    copies.max_by_key(|(_, conf)| conf.totem.config_version)
-}
 
 pub(crate) fn id_of(conf: &CorosyncConf, name: &NodeName) -> Option<u32> {
     let entry = conf
@@ -48,7 +40,7 @@ pub(crate) fn has_member(node: &FreshNode<'_>, id: u32) -> Option<bool> {
 /// Returns whether the quorate nodes have this id as a member, or `None` if they disagree or none
 /// reports it.
 pub(crate) fn all_have(nodes: &[FreshNode<'_>], id: u32) -> Option<bool> {
-    let quorate = nodes.iter().filter(|node| is_quorate(node));
+    let quorate = witness::quorate(nodes).into_iter();
     let views: Vec<bool> = quorate.filter_map(|node| has_member(node, id)).collect();
     let first = *views.first()?;
     views.iter().all(|has| *has == first).then_some(first)
@@ -169,14 +161,23 @@ pub(super) fn is_any_down(nodes: &[FreshNode<'_>]) -> bool {
 /// Returns the longest time that the membership needs to reflect a loss: the running token and
 /// consensus timeouts together.
 pub(super) fn reforming_ms(nodes: &[FreshNode<'_>]) -> u64 {
-    let times = nodes.iter().filter_map(|node| {
+    let times = witness::accounts(nodes, |node| {
         let count = |key| node.cmap()?.count(key);
         Some(
             count("runtime.config.totem.token")?
                 .saturating_add(count("runtime.config.totem.consensus")?),
         )
     });
-    times.max().unwrap_or(0)
+    // A longer time delays alerts, so it needs a second witness.
+    let confirmed = times
+        .iter()
+        .filter(|time| time.witnesses.len() >= witness::NEEDED);
+    let shortest = || times.iter().map(|time| time.value).min();
+    confirmed
+        .map(|time| time.value)
+        .max()
+        .or_else(shortest)
+        .unwrap_or(0)
 }
 
 /// Links between nodes that share a fault.

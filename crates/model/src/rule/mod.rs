@@ -84,6 +84,7 @@ pub mod node_shutting_down;
 pub mod node_silent;
 pub mod node_versions_differ;
 pub mod node_would_not_return;
+pub mod nodes_disagree;
 pub mod pmxcfs_silent;
 pub mod switch_contradicted;
 pub mod switch_down;
@@ -105,6 +106,9 @@ pub use crate::rule_spec::{
 pub(crate) use membership::listed;
 pub use pmxcfs_silent::{no_answer_from, pmxcfs_hangs_on};
 pub(crate) use switch_ports::ports_at;
+
+/// The limit of findings that one rule derives from the reports of the same nodes.
+pub const MAX_FINDINGS: usize = 128;
 
 /// The function that evaluates a rule.
 #[derive(Debug, Clone, Copy)]
@@ -142,10 +146,25 @@ fn evaluate(rule: RuleId, function: RuleFn, scene: &Scene<'_>) -> Vec<Finding> {
         }
         RuleFn::Cluster(evaluate) => evaluate(scene),
     };
-    found
+    limited(found)
         .into_iter()
         .map(|finding| complete(rule, finding))
         .collect()
+}
+
+/// Applies [`MAX_FINDINGS`], and keeps the most severe findings.
+fn limited(mut found: Vec<Finding>) -> Vec<Finding> {
+    if found.len() > MAX_FINDINGS {
+        found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
+        let mut counts = std::collections::BTreeMap::new();
+        found.retain(|finding| {
+            let reporters: Vec<_> = finding.reporters().into_iter().cloned().collect();
+            let count = counts.entry(reporters).or_insert(0);
+            *count += 1;
+            *count <= MAX_FINDINGS
+        });
+    }
+    found
 }
 
 /// Sets the rule of a finding, and the fields that the rule left empty.
@@ -241,6 +260,7 @@ registry! {
     Cluster(corosync_retransmits),
     Cluster(corosync_slow_reforming),
     Cluster(corosync_config_drift),
+    Cluster(nodes_disagree),
     Node(corosync_address_differs),
     Cluster(corosync_link_flapping),
     Cluster(corosync_latency),

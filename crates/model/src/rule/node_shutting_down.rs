@@ -8,6 +8,7 @@ use super::membership::{all_have, between, listed, names, nodelist};
 use super::outage::votes_left;
 use crate::cluster::{FreshNode, Node, RememberedValue};
 use crate::finding::{Finding, Severity, Thing};
+use crate::fleet::Hearing;
 use crate::lease::{Lease, clock};
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -35,6 +36,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .cluster
         .nodes
         .values()
+        .filter(|node| node.seen.hearing != Hearing::Revoked)
         .filter_map(|node| going(scene, node))
         .collect()
 }

@@ -13,14 +13,15 @@ use super::Scene;
 use super::corosync_margin::VoteMargin;
 use super::ha_view::best;
 use super::membership::{counted, listed};
-use crate::cluster::FreshNode;
+use crate::cluster::{FreshNode, witness};
 
 /// The watchdog of a node with HA services expires this long after the node loses quorum.
 const RESETS_AFTER_MS: u64 = 60_000;
 
 /// Returns `7 of 8 votes left, can lose 2 more`, or `None` if no node is quorate.
 pub(super) fn votes_left(nodes: &[FreshNode<'_>]) -> Option<String> {
-    let votes = nodes.iter().filter_map(VoteMargin::from_node).min()?;
+    let quorate = witness::quorate(nodes).into_iter();
+    let votes = quorate.filter_map(VoteMargin::from_node).min()?;
     let can_lose = match votes.margin {
         0 => "cannot lose another one".to_owned(),
         margin => format!("can lose {margin} more"),

@@ -2,7 +2,7 @@
 //! including its HA manager.
 
 use super::Scene;
-use super::ha_view::{best, pmxcfs_failure, pmxcfs_hangs};
+use super::ha_view::{self, pmxcfs_failure, pmxcfs_hangs};
 use super::outage::{as_fencing, resets_at};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
@@ -35,7 +35,7 @@ const RESTARTS_WITHIN_MS: u64 = 8_000;
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     // Read the node's last LRM status from the other nodes.
-    let armed = |node: &FreshNode<'_>| best(&nodes).map(|(_, ha)| ha.armed(node.name()));
+    let armed = |node: &FreshNode<'_>| ha_view::armed(&nodes, node.name());
     nodes
         .iter()
         .filter_map(|node| Some(finding(node, pmxcfs_failure(node)?, armed(node))))
@@ -73,9 +73,9 @@ fn hangs(name: &NodeName, error: &ReadError) -> Finding {
     described(name, error, Severity::Critical, text)
 }
 
-fn finding(node: &FreshNode<'_>, error: &ReadError, armed: Option<Armed>) -> Finding {
+fn finding(node: &FreshNode<'_>, error: &ReadError, armed: Armed) -> Finding {
     let name = node.name();
-    if armed == Some(Armed::Yes) {
+    if armed == Armed::Yes {
         let resets = resets_at(name, node.node.past.lost_pmxcfs_unix_ms, 60);
         let text = Text::new(
             resets,

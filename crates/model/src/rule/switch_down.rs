@@ -11,7 +11,7 @@ use super::membership::{between, counted, listed, nodelist};
 use super::outage::resets;
 use super::switch_ports::{PortSignal, SwitchPort, are_all_up, switches};
 use super::{Scene, lacp, stack};
-use crate::cluster::{FreshNode, RememberedValue};
+use crate::cluster::{FreshNode, RememberedValue, witness};
 use crate::finding::{Finding, Severity, Thing};
 use crate::fleet::Hearing;
 use crate::rule_spec::*;
@@ -138,10 +138,25 @@ fn judged<'a>(
         let losses = silent.chain([Thing::Switch(switch.to_owned())]);
         return Some(found.is_loss_of(losses).settles_in(0));
     }
-    if nodes(&mute) >= 2 && dark.is_empty() && up.iter().all(|port| !speaks_lacp(port)) {
+    let with_link: Vec<SwitchPort<'a>> = up.iter().chain(&mute).cloned().collect();
+    if is_one_event(&dark) && witness::is_fault(nodes(&dark), nodes(&with_link)) {
+        let what = format!("switch {switch} seems to be down");
+        let (lost, rest) = (places(&dark), places(&with_link));
+        let details = format!("{lost} lost link; only {rest} reports one");
+        return Some(finding(
+            scene,
+            switch,
+            Severity::Critical,
+            (what, details),
+            &dark,
+        ));
+    }
+    let (answered, up_without_lacp): (Vec<_>, Vec<_>) = up.iter().cloned().partition(speaks_lacp);
+    let denying: Vec<SwitchPort<'a>> = answered.iter().chain(&dark).cloned().collect();
+    if nodes(&mute) >= 2 && witness::is_fault(nodes(&mute), nodes(&denying)) {
         let what = format!("switch {switch} passes no traffic, though its links are up");
         let details = format!("it stopped answering LACP ({})", places(&mute));
-        let lost: Vec<SwitchPort<'a>> = mute.into_iter().chain(up).collect();
+        let lost: Vec<SwitchPort<'a>> = mute.into_iter().chain(up_without_lacp).collect();
         return Some(finding(
             scene,
             switch,
@@ -193,6 +208,15 @@ fn judged<'a>(
         ));
     }
     None
+}
+
+/// Returns whether several nodes lost these ports at once, unlike cables that fail over time. After
+/// a restart of the collector the times are unknown.
+fn is_one_event(dark: &[SwitchPort<'_>]) -> bool {
+    let is_undated = dark
+        .iter()
+        .all(|port| port.standing == PortSignal::Dark(None));
+    nodes(&together(dark)) >= 2 || (is_undated && nodes(dark) >= 2)
 }
 
 fn speaks_lacp(port: &SwitchPort<'_>) -> bool {
@@ -302,12 +326,11 @@ fn finding(
         ));
     }
     let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let describe = |quorate: bool| {
-        let of = |node: &FreshNode<'_>| node.corosync().and_then(|corosync| corosync.quorate);
-        reporting.iter().any(|node| of(node) == Some(quorate))
-    };
+    let lacks_quorum =
+        |node: &FreshNode<'_>| node.corosync().and_then(|it| it.quorate) == Some(false);
     // A loss of quorum decides the remedy and its urgency.
-    let has_no_quorum = describe(false) && !describe(true);
+    let has_no_quorum =
+        reporting.iter().any(lacks_quorum) && witness::quorate(&reporting).is_empty();
     let what = if has_no_quorum {
         format!("no quorum: {what}")
     } else {
@@ -458,6 +481,20 @@ mod tests {
         assert!(fixture.found(RULE).is_empty());
         fixture.edit_all(|_, report| dark(report, &[1, 2]));
         expect!["critical switch sw-b: switch sw-b is down: all 16 ports lost link (eno2, eno3 of pve-01..08); corosync link 1 is down"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn one_node_cannot_deny_a_dead_switch() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        let mut far_apart = fixture.clone();
+        for node in ["pve-02", "pve-03"] {
+            fixture.edit(node, |report| dark(report, &[0]));
+            far_apart
+                .advance_s(60)
+                .edit(node, |report| dark(report, &[0]));
+        }
+        expect!["critical switch sw-a: switch sw-a seems to be down: eno1 of pve-02, pve-03 lost link; only eno1 of pve-01 reports one"].assert_eq(&fixture.sentences(RULE));
+        assert!(far_apart.found(RULE).is_empty());
     }
 
     #[test]

@@ -81,6 +81,7 @@ fn ports<'a>(
     is_known: impl Fn(&Link) -> bool,
 ) -> Vec<SwitchPort<'a>> {
     let fresh = node.is_speaking(scene.now).then_some(FreshNode {
+        cluster: scene.cluster,
         node,
         now: scene.now,
     });

@@ -15,9 +15,10 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::cluster::witness::nodelist;
 use crate::cluster::{Cluster, FreshNode, Now};
 use facts::corosync::{Corosync, LinkStatus};
-use facts::corosync_conf::CorosyncConf;
+
 use facts::link::Link;
 use facts::name::{IfaceName, LinkNumber, NodeName, VlanId};
 use facts::report::Facts as _;
@@ -233,20 +234,15 @@ fn standing(fresh: &FreshNode<'_>, link: &Link) -> PathState {
     }
 }
 
-/// Returns the newest local corosync.conf among the reporting nodes.
-pub(crate) fn newest_conf<'a>(nodes: &'a [FreshNode<'_>]) -> Option<&'a CorosyncConf> {
-    let confs = nodes
-        .iter()
-        .filter_map(|fresh| fresh.corosync_conf()?.local.as_ref());
-    confs.max_by_key(|conf| conf.totem.config_version)
-}
-
 type Addresses = BTreeMap<LinkNumber, String>;
 
-/// Returns each node's corosync addresses, from its running corosync or else the newest nodelist.
+/// Returns each node's corosync addresses, from its running corosync or else the agreed nodelist.
 fn corosync_addresses(nodes: &[FreshNode<'_>]) -> BTreeMap<NodeName, Addresses> {
     let mut all: BTreeMap<NodeName, Addresses> = BTreeMap::new();
-    for node in newest_conf(nodes).into_iter().flat_map(|conf| &conf.nodes) {
+    for node in nodelist(nodes)
+        .into_iter()
+        .flat_map(|(_, conf)| &conf.nodes)
+    {
         let name = node.name.as_ref();
         if let Some(name) = name.and_then(|name| NodeName::new(name.clone()).ok()) {
             all.insert(name, node.addresses.clone());

@@ -7,7 +7,8 @@
 
 use core::net::IpAddr;
 
-use super::{CollectorMachine, ServicePlace, SharedService, Site, newest_conf};
+use super::{CollectorMachine, ServicePlace, SharedService, Site};
+use crate::cluster::witness::nodelist;
 use crate::cluster::{Cluster, FreshNode, Now};
 use facts::guests::Guest;
 use facts::name::NodeName;
@@ -70,7 +71,7 @@ fn hosts_of(cluster: &Cluster, now: Now, machine: &CollectorMachine) -> Vec<Node
 /// Returns the nodes whose address, name or guest matches the qnetd host in corosync.conf.
 fn hosts_of_qnetd(cluster: &Cluster, now: Now) -> Vec<NodeName> {
     let nodes: Vec<FreshNode<'_>> = cluster.fresh(now).collect();
-    let device = newest_conf(&nodes).and_then(|conf| conf.quorum.device.as_ref());
+    let device = nodelist(&nodes).and_then(|(_, conf)| conf.quorum.device.as_ref());
     let Some(host) = device.and_then(|device| device.host.as_ref()) else {
         return Vec::new();
     };

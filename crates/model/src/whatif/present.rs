@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 
 use super::mask::NodeMask;
-use crate::cluster::{Cluster, FreshNode, Now};
-use crate::topology::newest_conf;
+use crate::cluster::{Cluster, FreshNode, Now, witness};
+
 use facts::corosync::Corosync;
 use facts::ha::{Armed, Ha};
 use facts::name::{LinkNumber, NodeId, NodeName};
@@ -76,7 +76,7 @@ pub(crate) struct Present {
 impl Present {
     pub(crate) fn from_cluster(cluster: &Cluster, now: Now) -> Result<Self, NotKnown> {
         let fresh_nodes: Vec<FreshNode<'_>> = cluster.fresh(now).collect();
-        let conf = newest_conf(&fresh_nodes).ok_or(NotKnown::NoConfiguration)?;
+        let (_, conf) = witness::nodelist(&fresh_nodes).ok_or(NotKnown::NoConfiguration)?;
         let config = QuorumConfig::new(conf).map_err(NotKnown::Refused)?;
         let ids: Vec<NodeId> = config.votes.keys().copied().collect();
         let named = |id: &NodeId| {
@@ -85,10 +85,11 @@ impl Present {
             name.or_else(|| NodeName::new(format!("node-{id}")).ok())
         };
         let names: Vec<NodeName> = ids.iter().filter_map(named).collect();
+        let quorate = witness::quorate(&fresh_nodes);
         let mut present = Self {
             memberships: Vec::new(),
             links: Vec::new(),
-            armed: names.iter().map(|name| armed(&fresh_nodes, name)).collect(),
+            armed: names.iter().map(|name| armed(&quorate, name)).collect(),
             token_ms: fresh_nodes
                 .iter()
                 .filter_map(|fresh| fresh.cmap()?.count("runtime.config.totem.token"))
@@ -170,8 +171,8 @@ impl Present {
             let rows = reports
                 .iter()
                 .flat_map(|corosync| corosync.members.iter().flatten());
-            let mut rows = rows.filter(|row| row.node_id == id.get());
-            let row = rows.find_map(|row| row.votes);
+            let rows = rows.filter(|row| row.node_id == id.get());
+            let row = rows.filter_map(|row| row.votes).min();
             let filed = self.config.votes.get(id).copied();
             votes.insert(*id, row.or(filed).unwrap_or(1));
             if has_qdevice(*id, reports) {
@@ -195,7 +196,9 @@ impl Present {
         let is_uniform = votes.values().collect::<BTreeSet<_>>().len() <= 1
             && (with_qdevice.is_empty() || with_qdevice == members)
             && self.config.auto_tie_breaker.is_none();
-        let is_seen = agree && numbers.is_some();
+        // One node must not add a vote, such as the qdevice's, that is not in the total.
+        let is_inflated = unanimous(|it| it.total_votes).is_some_and(|counted| total > counted);
+        let is_seen = agree && numbers.is_some() && !is_inflated;
         let voters = match quorate.filter(|_| is_seen) {
             None => Err("its nodes disagree about members and votes".to_owned()),
             Some(quorate) => self.resume(&ObservedMembership {
@@ -331,26 +334,20 @@ fn reforming(fresh: &FreshNode<'_>) -> Option<u64> {
     Some(token.saturating_add(consensus))
 }
 
-/// Returns whether the node's watchdog is armed, according to `/etc/pve` on a quorate node. The
-/// node itself is preferred, and the LRM status must be recent.
-fn armed(fresh_nodes: &[FreshNode<'_>], node: &NodeName) -> Armed {
-    let own = fresh_nodes.iter().filter(|fresh| fresh.name() == node);
-    let others = fresh_nodes.iter().filter(|fresh| fresh.name() != node);
-    let is_quorate = |fresh: &&FreshNode<'_>| {
-        let quorate = fresh.corosync().and_then(|it| it.quorate);
-        quorate == Some(true)
-    };
-    for fresh in own.chain(others).filter(is_quorate) {
-        match fresh.fact(Family::Ha) {
-            Some(Fact::Ha(Reading::Known { value, at, .. })) if is_recent(value, node, *at) => {
-                return value.armed(node);
+/// Returns whether the node's watchdog is armed, according to a recent LRM status on the quorate
+/// nodes. One report that it is armed is enough.
+fn armed(quorate: &[&FreshNode<'_>], node: &NodeName) -> Armed {
+    let reports = quorate
+        .iter()
+        .filter_map(|fresh| match fresh.fact(Family::Ha)? {
+            Fact::Ha(Reading::Known { value, at, .. }) if is_recent(value, node, *at) => {
+                Some(value.armed(node))
             }
             // No HA manager on the node itself.
-            Some(Fact::Ha(Reading::Absent)) if fresh.name() == node => return Armed::No,
-            _ => {}
-        }
-    }
-    Armed::Unknown
+            Fact::Ha(Reading::Absent) if fresh.name() == node => Some(Armed::No),
+            _ => None,
+        });
+    witness::armed(reports)
 }
 
 fn is_recent(ha: &Ha, node: &NodeName, read_at: Timestamp) -> bool {

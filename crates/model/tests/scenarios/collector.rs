@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::sync::Arc;
 
+use facts::corosync_conf::{CorosyncConf, CorosyncConfFiles};
+use facts::report::{Fact, Family};
 use model::alert::{self, AlertInput, Alerts, Grouping, MessageKind, Policy, Route};
 use model::cluster::{Cluster, NodeFacts, Now};
 use model::finding::{Finding, Severity};
@@ -43,6 +45,8 @@ struct Stream {
     reported_ms: Option<u64>,
     /// The port states last reported. The agent notices a change in them at once.
     carriers: Vec<(bool, bool, u32)>,
+    /// The facts that a thief of the node's key sends in place of the real ones.
+    forged: BTreeMap<Family, Arc<Fact>>,
 }
 
 #[derive(Debug)]
@@ -81,6 +85,7 @@ impl Collector {
                     from_ms: 0,
                     reported_ms: None,
                     carriers: Vec::new(),
+                    forged: BTreeMap::new(),
                 },
             )
         };
@@ -175,6 +180,30 @@ impl Collector {
             self.evaluated_ms = now_ms;
             self.look(now_ms);
         }
+    }
+
+    pub(crate) fn repeats_report(&mut self, id: u32) {
+        let stream = self.streams.get_mut(&id).unwrap();
+        let facts = stream.seen.facts.iter();
+        stream.forged = facts
+            .map(|(family, held)| (*family, Arc::clone(&held.fact)))
+            .collect();
+    }
+
+    pub(crate) fn forges_nodelist(&mut self, id: u32, conf: CorosyncConf) {
+        let files = CorosyncConfFiles {
+            cluster: Some(conf.clone()),
+            local: Some(conf),
+        };
+        let fact = Fact::CorosyncConf(node_report::known(Box::new(files), 0));
+        let stream = self.streams.get_mut(&id).unwrap();
+        stream.forged.insert(Family::CorosyncConf, Arc::new(fact));
+        stream.reported_ms = None;
+    }
+
+    pub(crate) fn revokes(&mut self, id: u32) {
+        let stream = self.streams.get_mut(&id).unwrap();
+        (stream.seen.hearing, stream.from_ms) = (Hearing::Revoked, u64::MAX);
     }
 
     /// Grants a lease to reboot these nodes.
@@ -474,11 +503,14 @@ impl Stream {
         if is_new || is_turn {
             self.reported_ms = Some(moment.ms);
         } else {
-            for family in [facts::report::Family::Corosync, facts::report::Family::Cmap] {
+            for family in [Family::Corosync, Family::Cmap] {
                 if let Some(held) = self.seen.facts.get(&family) {
                     facts.insert(family, held.clone());
                 }
             }
+        }
+        for (family, forged) in &self.forged {
+            facts.get_mut(family).unwrap().fact = Arc::clone(forged);
         }
         let is_same = |(family, held): (&_, &model::cluster::HeldFact)| {
             self.seen

@@ -45,7 +45,7 @@ fn mac(text: &str) -> HardwareAddress {
     text.parse().unwrap()
 }
 
-fn known<T>(value: T, now_unix_ms: i64) -> Reading<T> {
+pub(crate) fn known<T>(value: T, now_unix_ms: i64) -> Reading<T> {
     let at = Timestamp::from_millisecond(now_unix_ms).unwrap();
     Reading::Known {
         value,

@@ -373,6 +373,7 @@ impl Room {
             "vlan" | "vlans" | "frames" | "path" | "route" => self.path(line, of),
             "guest" | "agent" | "node" | "corosync" | "config" | "retransmits" | "bond"
             | "names" => self.node(line, of),
+            "key" => self.stolen_key(line, of),
             "lease" => {
                 self.collector.grants(&line.nodes(0, of)?, self.now_ms);
                 Ok(())
@@ -390,6 +391,29 @@ impl Room {
             }
             _ => self.what_if(line, of),
         }
+    }
+
+    fn stolen_key(&mut self, line: &Line, of: u32) -> Result<(), BadLine> {
+        let id = line.one_node(0, of)?;
+        let mut conf = node_report::conf(&self.site, 99);
+        match line.row {
+            "key of NODE repeats the last report" => self.collector.repeats_report(id),
+            "key of NODE is revoked" => self.collector.revokes(id),
+            "key of NODE drops NODE from the nodelist" => {
+                let dropped = line.one_node(1, of)?;
+                conf.nodes.retain(|entry| entry.node_id != Some(dropped));
+                self.collector.forges_nodelist(id, conf);
+            }
+            _ => {
+                for invented in of + 1..=of + line.number::<u32>(1)? {
+                    let mut entry = conf.nodes[0].clone();
+                    (entry.name, entry.node_id) = (Some(format!("n{invented}")), Some(invented));
+                    conf.nodes.push(entry);
+                }
+                self.collector.forges_nodelist(id, conf);
+            }
+        }
+        Ok(())
     }
 
     fn switch(&mut self, line: &Line) -> Result<(), BadLine> {

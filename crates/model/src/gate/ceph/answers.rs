@@ -1,9 +1,10 @@
 //! The questions to Ceph for a verdict, and its answers. The caller supplies the answers with their
 //! age. This module checks them against the current daemons.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::daemons::DaemonList;
+use crate::fleet::Hearing;
 use crate::gate::Request;
 use crate::gate::case::Case;
 use crate::scene::{CephAnswer, CephQuestion, Scene};
@@ -21,7 +22,7 @@ pub const MAX_DAEMONS: usize = 64;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CephQuestions {
     pub questions: Vec<CephQuestion>,
-    /// The reporting nodes that stay up and have Ceph data, sorted by name.
+    /// The reporting nodes that reach Ceph, sorted by name. A yes needs two of them, if there are two.
     pub of: Vec<NodeName>,
 }
 
@@ -36,28 +37,42 @@ pub fn ceph_asking(scene: &Scene<'_>, request: &Request) -> Option<CephQuestions
 }
 
 pub(super) fn askable<'a>(case: &'a Case<'_>) -> impl Iterator<Item = &'a NodeName> {
-    let ceph_nodes = case.others().filter(|node| node.ceph().is_some());
+    let ceph_nodes = case.fresh_nodes.iter().filter(|node| node.ceph().is_some());
     ceph_nodes.map(|node| node.name())
 }
 
-/// The current state of the answer to one question.
+/// The meaning of one node's answer.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum AnswerState<'a> {
-    Yes(&'a CephAnswer),
-    No(&'a CephAnswer, &'a OkToStop),
-    /// The question was not asked.
-    NotAsked,
-    /// There is no usable answer, for the given reason.
+    Yes,
+    No(&'a OkToStop),
+    /// The answer is unusable, for the given reason.
     None(String),
 }
 
-/// The newest answer to this question.
-pub(super) fn latest_answer<'a>(scene: &Scene<'a>, question: &CephQuestion) -> AnswerState<'a> {
-    let answers = scene.ceph_answers.iter();
-    let to_this = answers.filter(|answer| answer.question == *question);
-    let Some(answer) = to_this.max_by_key(|answer| answer.asked_at_ms) else {
-        return AnswerState::NotAsked;
-    };
+/// Each node's newest answer to this question. The answers of revoked nodes are left out.
+pub(super) fn latest_answers<'a>(
+    scene: &Scene<'a>,
+    question: &CephQuestion,
+) -> Vec<&'a CephAnswer> {
+    let mut by_node: BTreeMap<&NodeName, &CephAnswer> = BTreeMap::new();
+    for answer in scene
+        .ceph_answers
+        .iter()
+        .filter(|it| it.question == *question)
+    {
+        let node = scene.cluster.nodes.get(&answer.node);
+        let is_revoked = node.is_some_and(|node| node.seen.hearing == Hearing::Revoked);
+        let known = by_node.get(&answer.node);
+        if !is_revoked && known.is_none_or(|known| known.asked_at_ms <= answer.asked_at_ms) {
+            by_node.insert(&answer.node, answer);
+        }
+    }
+    by_node.into_values().collect()
+}
+
+pub(super) fn state<'a>(scene: &Scene<'_>, answer: &'a CephAnswer) -> AnswerState<'a> {
+    let question = &answer.question;
     let node = &answer.node;
     let age_ms = scene.now.mono_ms.checked_sub(answer.asked_at_ms);
     if age_ms.is_none_or(|age_ms| age_ms > OLDEST_ANSWER_MS) {
@@ -77,11 +92,11 @@ pub(super) fn latest_answer<'a>(scene: &Scene<'a>, question: &CephQuestion) -> A
             AnswerState::None(format!("the answer from {node} is about other daemons"))
         }
         // A no counts even if it names no daemons. A yes does not.
-        Some(false) => AnswerState::No(answer, reply),
+        Some(false) => AnswerState::No(reply),
         Some(true) if ids.is_empty() => {
             AnswerState::None(format!("the answer from {node} names no daemon"))
         }
-        Some(true) => AnswerState::Yes(answer),
+        Some(true) => AnswerState::Yes,
         None if reply.text.is_empty() => {
             AnswerState::None(format!("asked on {node}, Ceph says neither yes nor no"))
         }

@@ -15,6 +15,8 @@ pub(super) struct DaemonList<'a> {
     daemons: Vec<&'a Daemon>,
     /// At least one node's list agrees with Ceph's maps, and no node's maps count a daemon that is in no list.
     pub(super) is_whole: bool,
+    /// The number of nodes whose own list agrees with Ceph's maps.
+    pub(super) whole_lists: usize,
     /// The reason why the list is incomplete, from the first node by name that has a gap.
     pub(super) gap: Option<String>,
 }
@@ -31,7 +33,10 @@ impl<'a> DaemonList<'a> {
                 Some("a part of Ceph's state could not be read".to_owned())
             };
             match gap {
-                None => listing.is_whole = true,
+                None => {
+                    listing.is_whole = true;
+                    listing.whole_lists += 1;
+                }
                 Some(gap) if listing.gap.is_none() => {
                     listing.gap = Some(format!("{gap}, reports {}", node.name()));
                 }
@@ -43,6 +48,14 @@ impl<'a> DaemonList<'a> {
             listing.gap = Some(gap);
         }
         listing
+    }
+
+    /// The list of one node.
+    pub(super) fn of(ceph: &'a Ceph) -> Self {
+        Self {
+            daemons: ceph.daemons.iter().flatten().collect(),
+            ..Self::default()
+        }
     }
 
     /// Finds a gap in the union of all lists. An older list can look complete although another
@@ -71,7 +84,7 @@ impl<'a> DaemonList<'a> {
         let is_placed = |daemon: &Daemon| names.iter().any(|(_, name)| is_on(daemon, name));
         let unplaced = self.daemons.iter().find(|daemon| !is_placed(daemon))?;
         let mut targets = case.targets().filter(|node| node.ceph().is_some());
-        let bare = targets.find(|node| !self.daemons.iter().any(|it| is_on(it, node.name())))?;
+        let bare = targets.find(|node| !self.has_daemons(node.name()))?;
         Some(format!(
             "no daemon is listed on {}, and {} on {:?}, which is not a node of the cluster",
             bare.name(),
@@ -90,6 +103,10 @@ impl<'a> DaemonList<'a> {
             (!ids.is_empty()).then_some(CephQuestion { what, ids })
         };
         CephDaemons::ALL.into_iter().filter_map(question).collect()
+    }
+
+    pub(super) fn has_daemons(&self, node: &NodeName) -> bool {
+        self.daemons.iter().any(|daemon| is_on(daemon, node))
     }
 
     pub(super) fn has_osds(&self, node: &NodeName) -> bool {

@@ -1,13 +1,14 @@
 //! Checks whether Ceph's health is worse than usual. Ok-to-stop only says that data stays
 //! available. The health shows the risk of another failure in the meantime.
 
-use crate::cluster::FreshNode;
+use crate::cluster::{FreshNode, witness};
 use crate::finding::Thing;
 use crate::gate::case::Case;
 use crate::gate::verdict::Reason;
+use crate::gate::witnesses::worst;
 use crate::kind::ReasonKind;
 use crate::text::Text;
-use facts::ceph::{CephHealth, HealthCheck, HealthStatus};
+use facts::ceph::{Ceph, CephHealth, HealthCheck, HealthStatus};
 use facts::report::{Facts as _, Family};
 
 /// Health checks that often last for months and cost no redundancy
@@ -35,10 +36,22 @@ const USUAL: &[&str] = &[
 const USUAL_FLAGS: &[&str] = &["noout", "norebalance", "noscrub", "nodeep-scrub"];
 
 pub(super) fn evaluate(case: &Case<'_>) -> Vec<Reason> {
-    let Some((node, health, status)) = newest(case) else {
+    let witnesses = witness::of_ceph(&case.fresh_nodes, |ceph| health(ceph).is_some());
+    if witnesses.is_empty() {
         let text = "there is no recent data on Ceph's health, so it was not checked";
         let reason = Reason::warning(ReasonKind::CephHealth, Thing::Cluster, text.to_owned());
         return vec![reason.remedy("Run `ceph health detail` on another node.")];
+    }
+    worst(
+        witnesses
+            .iter()
+            .map(|node| (node.name(), complaints(case, node))),
+    )
+}
+
+fn complaints(case: &Case<'_>, node: &FreshNode<'_>) -> Vec<Reason> {
+    let Some((health, status)) = node.ceph().and_then(health) else {
+        return Vec::new();
     };
     let seen = |words: &str| case.evidence(node, Family::Ceph, words);
     let checks = health.checks.iter();
@@ -57,15 +70,9 @@ pub(super) fn evaluate(case: &Case<'_>) -> Vec<Reason> {
     reasons
 }
 
-/// The most recently read health. All nodes report on the same Ceph cluster.
-fn newest<'a>(case: &'a Case<'_>) -> Option<(&'a FreshNode<'a>, &'a CephHealth, &'a HealthStatus)> {
-    let reports = case.fresh_nodes.iter().filter_map(|node| {
-        let health = node.ceph()?.health.as_ref()?;
-        let age_ms = node.node.held(Family::Ceph)?.age_ms(case.scene.now);
-        Some((age_ms, node, health, health.status.as_ref()?))
-    });
-    let newest = reports.min_by_key(|(age_ms, node, ..)| (*age_ms, node.name()));
-    newest.map(|(_, node, health, status)| (node, health, status))
+fn health(ceph: &Ceph) -> Option<(&CephHealth, &HealthStatus)> {
+    let health = ceph.health.as_ref()?;
+    Some((health, health.status.as_ref()?))
 }
 
 fn complaint(name: &str, check: &HealthCheck) -> Reason {

@@ -14,12 +14,14 @@ use std::collections::BTreeSet;
 
 use crate::scene::{CephAnswer, CephDaemons, CephQuestion};
 use crate::text::Text;
-use answers::{AnswerState, FAMILY, age_ms, askable, latest_answer};
+use answers::{AnswerState, FAMILY, age_ms, askable, latest_answers, state};
 pub use answers::{CephQuestions, MAX_DAEMONS, OLDEST_ANSWER_MS, ceph_asking};
 use daemons::DaemonList;
 
 use super::case::Case;
-use super::verdict::{Reason, ReasonEvidence};
+use super::verdict::{Reason, ReasonEvidence, Weight};
+use super::witnesses::{disputed, worst};
+use crate::cluster::witness::{self, Topic};
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
 use facts::ceph::OkToStop;
@@ -39,18 +41,29 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<May
         return Some(MayStop(()));
     }
     let listing = DaemonList::from_case(case);
-    let mut against: Vec<Reason> = unread(case).collect();
+    let mut against: Vec<Reason> = unread(case, &listing).collect();
     against.extend(unlisted(case, &listing));
     let questions = listing.questions(&case.request.nodes);
     let all = questions.iter();
-    let mut judged: Vec<Reason> = all.map(|question| judged(case, question)).collect();
+    let mut judged: Vec<Reason> = all.flat_map(|question| judged(case, question)).collect();
     if !case.request.things.is_empty() {
         judged.extend(networks::evaluate(case, &listing));
     }
-    let is_enough = against.is_empty() && judged.iter().all(|it| it.kind == ReasonKind::CephOk);
-    reasons.extend(against);
-    reasons.extend(judged);
-    reasons.extend(managers(case, &listing));
+    against.extend(judged);
+    let is_enough = against.iter().all(|it| it.weight < Weight::Missing);
+    // The questions cover the daemons of all lists, so one wrong list can leave them unanswered.
+    let dispute = || Topic::CephDaemons.dispute(&case.fresh_nodes);
+    reasons.extend(against.into_iter().map(|reason| {
+        match (reason.weight == Weight::Missing).then(dispute).flatten() {
+            Some(dispute) => disputed(reason, &dispute),
+            None => reason,
+        }
+    }));
+    let witnesses = witness::of_ceph(&case.fresh_nodes, |ceph| ceph.daemons.is_some());
+    reasons.extend(worst(witnesses.iter().filter_map(|node| {
+        let reason = managers(case, &DaemonList::of(node.ceph()?));
+        Some((node.name(), Vec::from_iter(reason)))
+    })));
     if !questions.is_empty() {
         reasons.extend(health::evaluate(case));
     }
@@ -58,8 +71,10 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<May
 }
 
 /// Reasons for reporting targets whose Ceph state is neither known nor known to be absent.
-fn unread(case: &Case<'_>) -> impl Iterator<Item = Reason> {
-    let targets = case.targets();
+/// Two complete lists from other nodes make up for that.
+fn unread(case: &Case<'_>, listing: &DaemonList<'_>) -> impl Iterator<Item = Reason> {
+    let is_confirmed = listing.is_whole && listing.whole_lists >= witness::NEEDED;
+    let targets = case.targets().filter(move |_| !is_confirmed);
     let unread = targets.filter(|node| node.ceph().is_none() && !case.is_absent(node, FAMILY));
     unread.map(|node| {
         let name = node.name();
@@ -104,8 +119,70 @@ fn unlisted(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
     ))
 }
 
-/// Judges the answer to one question. A yes is a note; anything else prevents a GO.
-fn judged(case: &Case<'_>, question: &CephQuestion) -> Reason {
+/// Judges the answers to one question. The worst one counts, and a yes needs a second witness. A
+/// node that fails to ask Ceph is no witness.
+fn judged(case: &Case<'_>, question: &CephQuestion) -> Vec<Reason> {
+    if question.ids.len() > MAX_DAEMONS {
+        let (names, count) = (case.request.names(), question.ids.len());
+        let text = Text::new(
+            format!("Ceph was not asked about the daemons on {names}"),
+            format!("{count} daemons are too many for one check; the limit is {MAX_DAEMONS}"),
+        );
+        let reason = Reason::missing(ReasonKind::CephNotAsked, subject(case), text);
+        return vec![reason.remedy(by_hand(question))];
+    }
+    let answers = latest_answers(case.scene, question);
+    if answers.is_empty() {
+        let why = "it was not asked yet (ok-to-stop)".to_owned();
+        return vec![unconfirmed(case, question, ReasonKind::CephNotAsked, why)];
+    }
+    let replies: Vec<_> = answers.iter().filter(|it| it.said.is_ok()).collect();
+    let mut reasons = worst(
+        replies
+            .iter()
+            .map(|it| (&it.node, vec![judged_answer(case, it)])),
+    );
+    if reasons.iter().any(|reason| reason.weight > Weight::Note) {
+        reasons.retain(|reason| reason.weight > Weight::Note);
+        return reasons;
+    }
+    let alone = replies.first().filter(|_| replies.len() < witness::NEEDED);
+    let alone = alone.map(|answer| &answer.node);
+    if replies.is_empty() || alone.is_some_and(|it| askable(case).any(|other| other != it)) {
+        let failures = answers.iter().filter_map(|it| it.said.clone().err());
+        let only = alone.map(|node| format!("only {node} answered"));
+        let why: Vec<String> = only.into_iter().chain(failures).collect();
+        return vec![unconfirmed(
+            case,
+            question,
+            ReasonKind::CephNoAnswer,
+            why.join("; "),
+        )];
+    }
+    let mut nodes = case.fresh_nodes.iter();
+    if let Some(alone) = alone
+        && nodes.any(|node| node.name() != alone && !case.is_absent(node, FAMILY))
+    {
+        let why = format!("only {alone} reaches Ceph, so no second node confirms its yes");
+        reasons.push(Reason {
+            weight: Weight::Warning,
+            ..unconfirmed(case, question, ReasonKind::CephNoAnswer, why)
+        });
+    }
+    reasons
+}
+
+fn unconfirmed(case: &Case<'_>, question: &CephQuestion, kind: ReasonKind, why: String) -> Reason {
+    let text = Text::new(
+        format!("Ceph has not confirmed that {question} can stop"),
+        why,
+    );
+    Reason::missing(kind, subject(case), text).remedy(by_hand(question))
+}
+
+/// Judges one node's answer. A yes is a note; anything else prevents a GO.
+fn judged_answer(case: &Case<'_>, answer: &CephAnswer) -> Reason {
+    let question = &answer.question;
     let names = case.request.names();
     // Proxmox names a monitor or an MDS after its node.
     let daemons = if question.ids.iter().map(String::as_str).eq(case
@@ -118,35 +195,9 @@ fn judged(case: &Case<'_>, question: &CephQuestion) -> Reason {
     } else {
         format!("{question} on {names}")
     };
-    let missing = |kind, why: String| {
-        let sentence = Text::new(
-            format!("Ceph has not confirmed that {question} can stop"),
-            why,
-        );
-        Reason::missing(kind, subject(case), sentence).remedy(by_hand(question))
-    };
-    if question.ids.len() > MAX_DAEMONS {
-        let why = format!(
-            "{} daemons are too many for one check; the limit is {MAX_DAEMONS}",
-            question.ids.len()
-        );
-        let text = Text::new(
-            format!("Ceph was not asked about the daemons on {names}"),
-            why,
-        );
-        return Reason::missing(ReasonKind::CephNotAsked, subject(case), text)
-            .remedy(by_hand(question));
-    }
-    match latest_answer(case.scene, question) {
-        AnswerState::NotAsked => {
-            let why = match askable(case).next() {
-                Some(_) => "it was not asked yet (ok-to-stop)",
-                None => "no other node with Ceph can ask it",
-            };
-            missing(ReasonKind::CephNotAsked, why.to_owned())
-        }
-        AnswerState::None(why) => missing(ReasonKind::CephNoAnswer, why),
-        AnswerState::No(answer, reply) => {
+    match state(case.scene, answer) {
+        AnswerState::None(why) => unconfirmed(case, question, ReasonKind::CephNoAnswer, why),
+        AnswerState::No(reply) => {
             let sentence = Text::new(
                 format!("Ceph says that {daemons} cannot stop now"),
                 words(reply),
@@ -156,7 +207,7 @@ fn judged(case: &Case<'_>, question: &CephQuestion) -> Reason {
             let reason = reason.seen([evidence(case, answer, "not ok to stop")]);
             reason.remedy(remedy).undo(undo)
         }
-        AnswerState::Yes(answer) => {
+        AnswerState::Yes => {
             let sentence = match question.what {
                 CephDaemons::Mon => format!("Ceph keeps its own quorum without {daemons}").into(),
                 CephDaemons::Osd => Text::new(

@@ -74,7 +74,7 @@ fn standing(
     let Some((node, what_if)) = case.node(name).zip(what_if) else {
         return PathState::Unknown;
     };
-    if case.is_absent(node, FAMILY) {
+    if case.is_absent(node, FAMILY) && !listing.has_daemons(name) {
         return PathState::Up;
     }
     let failures = Hypothesis::dark(case.request.parts());

@@ -66,7 +66,7 @@ fn ids(ids: &[&str]) -> BTreeSet<String> {
     ids.iter().map(|id| (*id).to_owned()).collect()
 }
 
-/// Adds an answer to a question that was put to pve-05 a second ago.
+/// Adds an answer to a question that was put to pve-05 a second ago. pve-04 confirms a yes or a no.
 fn answer(
     fixture: &mut ClusterFixture,
     what: CephDaemons,
@@ -79,7 +79,13 @@ fn answer(
         asked_at_ms: fixture.now.mono_ms - 1_000,
         said: reply,
     };
+    let is_clear = answer.said.as_ref().is_ok_and(|reply| reply.ok.is_some());
+    let second = CephAnswer {
+        node: name("pve-04"),
+        ..answer.clone()
+    };
     fixture.ceph_answers.push(answer);
+    fixture.ceph_answers.extend(is_clear.then_some(second));
 }
 
 fn ceph_reply(what: CephDaemons, of: &[&str], ok: Option<bool>, text: &str) -> OkToStop {
@@ -113,13 +119,16 @@ fn asked(
 }
 
 #[test]
-fn remaining_nodes_are_asked_about_all_daemons() {
+fn questions_cover_all_daemons_of_the_targets() {
     let fixture = with_ceph();
     let strings = |all: &[&str]| all.iter().map(|one| (*one).to_owned()).collect::<Vec<_>>();
     let (questions, of) = asked(&fixture, &["pve-02"], Action::Reboot).unwrap();
     assert_eq!(questions, ["monitor pve-02", "OSDs 2 and 3", "MDS pve-02"]);
-    assert_eq!(of, strings(&["pve-01", "pve-03", "pve-04", "pve-05"]));
-    let (questions, of) = asked(&fixture, &["pve-01", "pve-02"], Action::Network).unwrap();
+    assert_eq!(
+        of,
+        strings(&["pve-01", "pve-02", "pve-03", "pve-04", "pve-05"])
+    );
+    let (questions, _) = asked(&fixture, &["pve-01", "pve-02"], Action::Network).unwrap();
     assert_eq!(
         questions,
         [
@@ -128,7 +137,7 @@ fn remaining_nodes_are_asked_about_all_daemons() {
             "MDS pve-01 and pve-02"
         ]
     );
-    assert_eq!(of, strings(&["pve-03", "pve-04", "pve-05"]));
+
     let (questions, _) = asked(&fixture, &["pve-05"], Action::Shutdown).unwrap();
     assert_eq!(questions, ["OSDs 8 and 9"]);
     assert_eq!(asked(&ordinary(5), &["pve-05"], Action::Reboot), None);
@@ -182,7 +191,7 @@ fn refusal_is_no_go_and_quotes_ceph() {
     assert_eq!(blocker.evidence[0].age_ms, 1_000);
     // A no need not name the daemons.
     no.ids.clear();
-    fixture.ceph_answers.pop();
+    fixture.ceph_answers.truncate(2);
     answer(&mut fixture, CephDaemons::Osd, &osds, Ok(no));
     expect(
         &reboot(&fixture, "pve-03"),
@@ -195,6 +204,7 @@ fn refusal_is_no_go_and_quotes_ceph() {
 fn check_no_answer(reply: Result<OkToStop, String>, age_ms: u64, snapshot: &Expect) {
     let mut fixture = with_ceph();
     answer(&mut fixture, CephDaemons::Osd, &["8", "9"], reply);
+    fixture.ceph_answers.truncate(1);
     fixture.ceph_answers[0].asked_at_ms = fixture.now.mono_ms - age_ms;
     let verdict = reboot(&fixture, "pve-05");
     expect(&verdict, Answer::Unknown, ReasonKind::CephNoAnswer);
@@ -305,6 +315,9 @@ fn missing_ceph_report_still_needs_an_answer() {
         .get_mut(&Family::Ceph)
         .unwrap()
         .read_at_ms -= limit + 1;
+    // The other nodes list its daemons and ask Ceph, so its own report is not needed.
+    assert_eq!(reboot(&fixture, "pve-05").answer, Answer::Go);
+    fixture.ceph_answers.clear();
     expect(
         &reboot(&fixture, "pve-05"),
         Answer::Unknown,
@@ -335,17 +348,54 @@ fn missing_ceph_report_still_needs_an_answer() {
 }
 
 #[test]
-fn no_remaining_ceph_node_means_no_question() {
+fn yes_needs_a_second_witness_where_one_exists() {
     let mut fixture = with_ceph();
-    for node in ["pve-01", "pve-02", "pve-03", "pve-04"] {
-        fixture.edit(node, |report| report.ceph = Reading::Absent);
+    yes(&mut fixture, CephDaemons::Osd, &["8", "9"]);
+    fixture.ceph_answers[1].said = Err("the Ceph query via pve-04 timed out".to_owned());
+    let verdict = reboot(&fixture, "pve-05");
+    expect(&verdict, Answer::Unknown, ReasonKind::CephNoAnswer);
+    expect!["Ceph has not confirmed that OSDs 8 and 9 can stop: only pve-05 answered; the Ceph query via pve-04 timed out"].assert_eq(&verdict.summary);
+    let unreachable = Reading::Failed(facts::read_error::ReadError::timeout("no monitor"));
+    for (others, answer) in [(unreachable, Answer::Warn), (Reading::Absent, Answer::Go)] {
+        for node in ["pve-01", "pve-02", "pve-03", "pve-04"] {
+            fixture.edit(node, |report| report.ceph = others.clone());
+        }
+        expect(&reboot(&fixture, "pve-05"), answer, ReasonKind::CephOk);
     }
-    assert_eq!(asked(&fixture, &["pve-05"], Action::Reboot), None);
-    let actual = sentences(&reboot(&fixture, "pve-05"), ReasonKind::CephNotAsked);
-    expect![
-        "Ceph has not confirmed that OSDs 8 and 9 can stop: no other node with Ceph can ask it"
-    ]
-    .assert_eq(&actual[0]);
+}
+
+#[test]
+fn single_no_names_its_node_until_it_is_revoked() {
+    let (mut fixture, osds) = (with_ceph(), ["8", "9"]);
+    yes(&mut fixture, CephDaemons::Osd, &osds);
+    fixture.ceph_answers.push(CephAnswer {
+        node: name("pve-01"),
+        said: Ok(ceph_reply(CephDaemons::Osd, &osds, Some(false), "busy")),
+        ..fixture.ceph_answers[0].clone()
+    });
+    let verdict = reboot(&fixture, "pve-05");
+    expect(&verdict, Answer::NoGo, ReasonKind::CephNotOk);
+    expect!["Ceph says that OSDs 8 and 9 on pve-05 cannot stop now: busy; the other nodes contradict pve-01"].assert_eq(&verdict.summary);
+    let last_step = verdict.reasons[0].remedy.last().unwrap();
+    assert!(last_step.contains("`quorate-collector node revoke pve-01`"));
+    fixture.hearing("pve-01", Hearing::Revoked);
+    expect(
+        &reboot(&fixture, "pve-05"),
+        Answer::Warn,
+        ReasonKind::CephOk,
+    );
+}
+
+#[test]
+fn bad_health_counts_until_two_newer_readings_deny_it() {
+    let mut fixture = with_ceph();
+    yes(&mut fixture, CephDaemons::Osd, &["8", "9"]);
+    complains(&mut fixture, "OSD_DOWN", &HealthStatus::Warn, "1 osds down");
+    for (node, answer) in [("pve-01", Answer::Warn), ("pve-02", Answer::Go)] {
+        fixture.now.mono_ms += 1_000;
+        fixture.edit(node, |report| report.ceph = known(of_nodes(5)));
+        assert_eq!(reboot(&fixture, "pve-05").answer, answer, "{node}");
+    }
 }
 
 #[test]

@@ -38,12 +38,14 @@ fn verdict(status: &str, node_ls: &str) -> Verdict {
             CephDaemons::Osd => captured!("osd-ok-to-stop-yes.json"),
             CephDaemons::Mds => captured!("mds-ok-to-stop-no.txt"),
         };
-        fixture.ceph_answers.push(CephAnswer {
-            said: Ok(ok_to_stop::parse(question.what.kind(), text).unwrap()),
-            question,
-            node: name("pve-01"),
-            asked_at_ms: fixture.now.mono_ms,
-        });
+        for node in ["pve-01", "pve-02"] {
+            fixture.ceph_answers.push(CephAnswer {
+                said: Ok(ok_to_stop::parse(question.what.kind(), text).unwrap()),
+                question: question.clone(),
+                node: name(node),
+                asked_at_ms: fixture.now.mono_ms,
+            });
+        }
     }
     reboot(&fixture, "pve-03")
 }

@@ -56,6 +56,62 @@ fn masters_own_report_of_staleness_counts() {
     );
 }
 
+#[test]
+fn revoking_a_single_dissenter_ends_its_refusal() {
+    type Lie = fn(&mut facts::report::NodeReport);
+    let lies: [(Lie, bool); 5] = [
+        (
+            |it| value(&mut it.ha).manager.as_mut().unwrap().is_old = Some(true),
+            true,
+        ),
+        (|it| value(&mut it.corosync).total_votes = Some(99), true),
+        (|it| value(&mut it.corosync).expected_votes = Some(99), true),
+        (
+            |it| {
+                let conf = value(&mut it.corosync_conf).local.as_mut().unwrap();
+                conf.nodes[7].name = Some("invented".to_owned());
+            },
+            true,
+        ),
+        // Only the node itself can know this, so nobody contradicts it.
+        (
+            |it| value(&mut it.power).state = PowerState::ShuttingDown,
+            false,
+        ),
+    ];
+    for (lie, is_contradicted) in lies {
+        let mut fixture = with(&ServiceState::Started);
+        fixture.edit("pve-01", lie);
+        let verdict = reboot(&fixture, "pve-03");
+        let sentence = verdict.sentence();
+        assert!(
+            !verdict.answer.allows_work() && sentence.contains("pve-01"),
+            "{sentence}"
+        );
+        let mut steps = verdict.reasons[0].remedy.iter();
+        let says_revoke = steps.any(|step| step.contains("node revoke pve-01"));
+        assert_eq!(says_revoke, is_contradicted, "{sentence}");
+        fixture.hearing("pve-01", Hearing::Revoked);
+        expect(
+            &reboot(&fixture, "pve-03"),
+            Answer::Warn,
+            ReasonKind::AgentSilent,
+        );
+    }
+}
+
+#[test]
+fn node_without_quorum_is_no_witness() {
+    let mut fixture = with(&ServiceState::Started);
+    fixture.leave(3).edit("pve-03", |report| {
+        value(&mut report.ha).manager.as_mut().unwrap().is_old = Some(true);
+    });
+    let verdict = reboot(&fixture, "pve-03");
+    let kinds: Vec<ReasonKind> = verdict.reasons.iter().map(|it| it.kind).collect();
+    assert!(kinds.contains(&ReasonKind::ServiceMoves), "{kinds:?}");
+    assert!(!kinds.contains(&ReasonKind::HaMaster), "{kinds:?}");
+}
+
 fn disarmed(service: &ServiceState) -> ClusterFixture {
     let mut fixture = with(service);
     manager(&mut fixture, |manager| {

@@ -4,6 +4,7 @@ mod by_hand;
 mod ceph;
 mod draw;
 mod fault;
+mod liar;
 mod rename;
 mod situation;
 mod spoil;

@@ -73,11 +73,15 @@ impl CephSays {
         let Some(asking) = ceph_asking(scene, request) else {
             return Vec::new();
         };
-        let answer = |question: &CephQuestion| self.answer(scene, question, &asking.of[0]);
-        asking.questions.iter().filter_map(answer).collect()
+        let mut answers = Vec::new();
+        for node in asking.of.iter().take(2) {
+            let questions = asking.questions.iter();
+            answers.extend(questions.filter_map(|question| self.answer(scene, question, node)));
+        }
+        answers
     }
 
-    fn answer(
+    pub(super) fn answer(
         self,
         scene: &Scene<'_>,
         question: &CephQuestion,
