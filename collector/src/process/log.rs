@@ -13,12 +13,14 @@ use std::io;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 
+use facts::text::escape_unprintable;
 use systemd_service::is_journal;
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
 use tracing::{Event, Level, Metadata, Subscriber};
-use tracing_subscriber::fmt::FormatFields as _;
+use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::format::{DefaultFields, Writer};
+use tracing_subscriber::fmt::{FormatFields, MakeWriter};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
 use tracing_subscriber::registry;
 use tracing_subscriber::util::SubscriberInitExt as _;
@@ -35,11 +37,33 @@ const MAX_BYTES: usize = 48 << 10;
 pub(crate) fn begin() {
     match JournalSocket::open() {
         Some(journal) => registry().with(journal).init(),
-        None => tracing_subscriber::fmt()
-            .with_writer(io::stderr)
-            .with_ansi(false)
-            .with_target(false)
-            .init(),
+        None => lines_to(io::stderr).init(),
+    }
+}
+
+/// Builds a subscriber that writes one line per event.
+fn lines_to<W>(writer: W) -> impl Subscriber + Send + Sync
+where
+    W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
+{
+    tracing_subscriber::fmt()
+        .with_writer(writer)
+        .with_ansi(false)
+        .with_target(false)
+        .fmt_fields(EscapedFields)
+        .finish()
+}
+
+/// Formats an event's fields as one line. They can quote clients, which must not be able to forge a
+/// line or control a terminal.
+struct EscapedFields;
+
+impl<'w> FormatFields<'w> for EscapedFields {
+    fn format_fields<R: RecordFields>(&self, mut writer: Writer<'w>, fields: R) -> fmt::Result {
+        let mut line = String::new();
+        let formatted = DefaultFields::new().format_fields(Writer::new(&mut line), fields);
+        writer.write_str(&escape_unprintable(&line))?;
+        formatted
     }
 }
 
@@ -78,7 +102,7 @@ impl<S: Subscriber> Layer<S> for JournalSocket {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let mut line = String::new();
         // Log the line even if a field cannot be formatted.
-        let _ = DefaultFields::new().format_fields(Writer::new(&mut line), event);
+        let _ = EscapedFields.format_fields(Writer::new(&mut line), event);
         let mut entry = JournalEntry::default();
         entry.add("PRIORITY", priority(*event.metadata().level()));
         entry.add("SYSLOG_IDENTIFIER", NAME);
@@ -129,7 +153,7 @@ impl Visit for JournalEntry {
         // `MESSAGE` already contains the message, with all fields.
         if field.name() != "message" {
             let name = format!("QUORATE_{}", field.name().to_ascii_uppercase());
-            self.add(&name, cut(value));
+            self.add(&name, cut(&escape_unprintable(value)));
         }
     }
 
@@ -178,13 +202,27 @@ mod tests {
             ("SYSLOG_IDENTIFIER", NAME),
             (
                 "MESSAGE",
-                "stream ended: gone cluster=lab\nnewline node=\"pve-03\"",
+                "stream ended: gone cluster=lab\\nnewline node=\"pve-03\"",
             ),
-            ("QUORATE_CLUSTER", "lab\nnewline"),
+            ("QUORATE_CLUSTER", "lab\\nnewline"),
             ("QUORATE_NODE", "pve-03"),
         ];
         let expect = expect.map(|(name, value)| (name.to_owned(), value.to_owned()));
         assert_eq!(fields(&bytes[..length]), expect);
+    }
+
+    #[test]
+    fn untrusted_text_cannot_add_a_log_line() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        with_default(lines_to(file.reopen().unwrap()), || {
+            tracing::warn!(node = %"a\r\nb", "refused: {}", "x\nINFO root\u{202e}\u{2028}");
+        });
+        let log = std::fs::read_to_string(file.path()).unwrap();
+        let (_, line) = log.split_once("WARN ").unwrap();
+        assert_eq!(
+            line,
+            "refused: x\\nINFO root\\u{202e}\\u{2028} node=a\\r\\nb\n"
+        );
     }
 
     #[test]

@@ -53,6 +53,19 @@ pub fn is_unprintable(letter: char) -> bool {
         )
 }
 
+/// Replaces each unprintable character with its escape, such as `\n`. The result is one line.
+pub fn escape_unprintable(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for letter in text.chars() {
+        if is_unprintable(letter) {
+            escaped.extend(letter.escape_default());
+        } else {
+            escaped.push(letter);
+        }
+    }
+    escaped
+}
+
 /// A line that the parser knows but cannot read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("line {line_number}: cannot read {line:?}: {why}")]
