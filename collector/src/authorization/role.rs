@@ -177,7 +177,7 @@ impl Asker {
                 own.as_str()
             )));
         }
-        match nodes.iter().find(|node| *node != own) {
+        match nodes.iter().find(|node| node.as_str() != own.as_str()) {
             Some(other) if self.scope == OwnNode => Err(Status::permission_denied(format!(
                 "{} can do this only for itself, not for {}",
                 own.as_str(),

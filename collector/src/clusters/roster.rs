@@ -8,6 +8,7 @@ use facts::identity::ClusterId;
 use facts::name::NodeName;
 use facts::text::error_chain;
 use jiff::Timestamp;
+use model::cluster::IdentityRecords;
 use proto::v1;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -35,7 +36,14 @@ pub enum RosterError {
 }
 
 /// The data in identity.db that the keepers need.
-type Known = (Vec<KnownNode>, Trust, Vec<Expiry>, Option<Timestamp>);
+type Known = (
+    Vec<KnownNode>,
+    Trust,
+    Vec<Expiry>,
+    Option<Timestamp>,
+    Records,
+);
+type Records = BTreeMap<ClusterId, IdentityRecords>;
 
 /// The state last sent to the keepers.
 #[derive(Debug)]
@@ -54,6 +62,7 @@ struct ClusterRoster {
     name: Option<String>,
     trust: Option<Trust>,
     endings: Vec<String>,
+    records: IdentityRecords,
 }
 
 impl Roster {
@@ -86,7 +95,7 @@ impl Roster {
     /// Sends the keepers what has changed. Call this once before serving, so that revocations are
     /// known.
     pub async fn update_keepers(&mut self) -> Result<(), RosterError> {
-        let (nodes, trust, endings, backup) = self.known().await?;
+        let (nodes, trust, endings, backup, records) = self.known().await?;
         self.keepers.was_backed_up(backup);
         for node in nodes {
             // Another member decides for this cluster.
@@ -98,6 +107,11 @@ impl Roster {
             roster
                 .update(&keeper, &node.cluster, &trust, &endings)
                 .await;
+            let records = records.get(&node.cluster.id).cloned().unwrap_or_default();
+            if roster.records != records {
+                roster.records = records.clone();
+                keeper.set_identity_records(records).await;
+            }
             if roster.nodes.insert(node.name.clone(), node.standing) != Some(node.standing) {
                 send_standing(&keeper, &node).await;
             }
@@ -114,6 +128,7 @@ impl Roster {
                 identities.trust()?,
                 identities.endings(now)?,
                 identities.newest_backup()?,
+                identities.identity_records(now)?,
             ))
         });
         let listed: Result<Result<_, IdentityError>, _> = listed.await;

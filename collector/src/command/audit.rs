@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use facts::text::escape_unprintable;
 use jiff::Timestamp;
 use serde::Serialize;
 
@@ -9,7 +10,7 @@ use super::{ConfigArg, lifetime};
 use crate::exit::{print, print_json};
 use crate::identity::audit::AuditEntry;
 
-/// Lists who changed nodes, people, tokens, the CA, maintenance and silences, oldest first
+/// Lists who changed nodes, people, tokens, keys, the CA, maintenance and silences, and who logged in, oldest first
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -42,7 +43,10 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     if args.json {
         return print_json(&entries);
     }
-    let line = |entry: &AuditEntry| format!("{} {} {}", entry.at, entry.actor, entry.did);
+    // Entries are escaped when they are stored, but the file can have been changed by hand.
+    let line = |entry: &AuditEntry| {
+        escape_unprintable(&format!("{} {} {}", entry.at, entry.actor, entry.did))
+    };
     print(entries.iter().map(line).collect::<Vec<_>>().join("\n"))
 }
 

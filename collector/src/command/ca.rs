@@ -12,6 +12,7 @@ use super::table::table;
 use crate::exit::{print, print_json};
 use crate::identity::ca::lifetime;
 use crate::identity::ca_dependents::{CaDependent, LostDependent};
+use crate::identity::certificate::new_file_command;
 use crate::identity::rotation::{CaStanding, KnownCa, RotationError, RotationOutcome};
 
 #[derive(Debug, clap::Subcommand)]
@@ -115,13 +116,14 @@ fn refused(error: RotationError, step: &str) -> anyhow::Error {
 
 fn lines(lost: &[LostDependent]) -> String {
     let line = |one: &LostDependent| {
-        let name = &one.name;
+        let name = one.identity.name().shell_word();
         let remedy = match one.is_node {
             true => format!(
                 "bring it back, or `quorate-collector node revoke {name}` if it is gone for good"
             ),
             false => format!(
-                "`quorate-collector operator add {name} --out FILE`, or `operator revoke {name}`"
+                "`{}`, or `operator revoke {name}`",
+                new_file_command(&one.identity)
             ),
         };
         format!("  {one}: {remedy}")

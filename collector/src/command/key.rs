@@ -12,6 +12,7 @@ use super::operator::name;
 use super::table::table;
 use super::token::cluster;
 use crate::exit::{print, print_json};
+use crate::identity::audit::AuditActor;
 use crate::identity::node::KnownCluster;
 use crate::web::{AccessTokenKind, AccessTokens};
 
@@ -62,14 +63,18 @@ pub(crate) fn run(command: &KeyCommand) -> anyhow::Result<()> {
         KeyCommand::Add(args) => add(args),
         KeyCommand::List(args) => list(args),
         KeyCommand::Revoke(args) => {
-            let (config, _) = args.place.open()?;
+            let (config, identities) = args.place.open()?;
             let tokens = AccessTokens::open(&config.state_dir)?;
             match tokens.end_keys(args.name.as_str())? {
                 0 => bail!(
                     "there is no key for {}: see `quorate-collector key list`",
                     args.name
                 ),
-                _ => print(format!("revoked the keys of {}", args.name)),
+                _ => {
+                    let did = format!("revoked the keys of {}", args.name);
+                    print(&did)?;
+                    Ok(identities.record(&AuditActor::terminal(), &did, Timestamp::now())?)
+                }
             }
         }
     }
@@ -103,6 +108,9 @@ fn add(args: &Add) -> anyhow::Result<()> {
             )
         })
     };
+    let kind = if args.api { "an API key" } else { "a wall key" };
+    let did = format!("made {kind} for {holder}");
+    identities.record(&AuditActor::terminal(), &did, Timestamp::now())?;
     print(format!(
         "{uses}\n\nCopy this now: keys are shown only once."
     ))

@@ -1,13 +1,17 @@
 //! `quorate-collector node list|approve|revoke|rename-cluster`.
 
 use facts::name::NodeName;
+use facts::text::error_chain;
 use jiff::Timestamp;
+use model::lease::Lease;
 
 use super::ConfigArg;
 use super::table::table;
 use crate::exit::{print, print_json};
 use crate::identity::node::{KnownNode, NodeStanding};
 use crate::identity::revocation::Revocation;
+use crate::ledger::LedgerError;
+use crate::ledger::current_lease::current_lease;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum NodeCommand {
@@ -70,9 +74,12 @@ pub(crate) fn run(command: &NodeCommand) -> anyhow::Result<()> {
     match command {
         NodeCommand::List(args) => list(args, now),
         NodeCommand::Revoke(RevokeNode { named }) => {
-            let (_, identities) = named.place.open()?;
+            let (config, identities) = named.place.open()?;
             let revoked = identities.revoke_node(&named.name, named.cluster.as_deref(), now)?;
-            print(revocation_summary(&named.name, &revoked))
+            print(revocation_summary(&named.name, &revoked))?;
+            let store = identities.membership().map(|(_, store)| &**store);
+            let lease = current_lease(&config.state_dir, store, &revoked.cluster.id);
+            lease_warning(&named.name, &revoked, lease).map_or(Ok(()), print)
         }
         NodeCommand::RenameCluster(args) => {
             let (_, identities) = args.place.open()?;
@@ -125,6 +132,29 @@ fn revocation_summary(name: &str, revoked: &Revocation) -> String {
         ));
     }
     lines.join("\n")
+}
+
+/// Returns a warning if a revoked node is in maintenance, or if that is unknown.
+fn lease_warning(
+    name: &str,
+    revoked: &Revocation,
+    lease: Result<Option<Lease>, LedgerError>,
+) -> Option<String> {
+    let is_revoked = |node: &NodeName| node.as_str() == name || revoked.with_it.contains(node);
+    match lease {
+        Ok(lease) => {
+            let lease = lease.filter(|lease| lease.grant.nodes.iter().any(is_revoked))?;
+            Some(format!(
+                "Its maintenance still blocks all other maintenance: {}. {}",
+                lease.sentence(),
+                lease.break_advice()
+            ))
+        }
+        Err(error) => Some(format!(
+            "Cannot tell if it is in maintenance ({}): check `quorate maintenance list`",
+            error_chain(&error)
+        )),
+    }
 }
 
 fn list(args: &ListNodes, now: Timestamp) -> anyhow::Result<()> {

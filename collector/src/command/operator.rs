@@ -1,4 +1,4 @@
-//! `quorate-collector operator add|list|revoke`: certificates for operators and viewers.
+//! `quorate-collector operator add|list|revoke|unbind`: certificates for operators and viewers.
 
 use std::fs::{File, OpenOptions};
 use std::io::Write as _;
@@ -6,7 +6,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
-use facts::identity::{ClusterId, Identity, Role};
+use facts::identity::{ClusterId, Identity, IdentityName, Role};
 use facts::name::NodeName;
 use facts::text::error_chain;
 use jiff::Timestamp;
@@ -27,16 +27,17 @@ pub(crate) enum OperatorCommand {
     Add(AddOperator),
     List(ListOperators),
     Revoke(RevokeOperator),
+    Unbind(UnbindOperator),
 }
 
-/// Makes a certificate for a person, as a file for `quorate`
+/// Makes a certificate for a person, as a file for `quorate`; revokes the person's files with other rights
 #[derive(Debug, clap::Args)]
 pub(crate) struct AddOperator {
     #[command(flatten)]
     place: ConfigArg,
-    /// Letters, digits, '-', '_' and '.'
-    #[arg(value_parser = name)]
-    name: NodeName,
+    /// A name or a mail address. For single sign-on: the value of the claim that `oidc.user` names
+    #[arg(value_parser = IdentityName::new, allow_hyphen_values = true)]
+    name: IdentityName,
     /// An operator can make changes, a viewer can only read
     #[arg(long, default_value = "operator", value_enum)]
     role: OperatorRole,
@@ -69,8 +70,17 @@ pub(crate) struct ListOperators {
 pub(crate) struct RevokeOperator {
     #[command(flatten)]
     place: ConfigArg,
-    #[arg(value_parser = name)]
-    name: NodeName,
+    #[arg(value_parser = IdentityName::new, allow_hyphen_values = true)]
+    name: IdentityName,
+}
+
+/// Detaches an account from its user at the OpenID provider; the next login under its name binds it again
+#[derive(Debug, clap::Args)]
+pub(crate) struct UnbindOperator {
+    #[command(flatten)]
+    place: ConfigArg,
+    #[arg(value_parser = IdentityName::new, allow_hyphen_values = true)]
+    name: IdentityName,
 }
 
 pub(super) fn name(text: &str) -> Result<NodeName, String> {
@@ -91,6 +101,16 @@ pub(crate) fn run(command: &OperatorCommand) -> anyhow::Result<()> {
                 }
                 _ => print(format!("revoked all certificates of {name}")),
             }
+        }
+        OperatorCommand::Unbind(UnbindOperator { place, name }) => {
+            let (_, identities) = place.open()?;
+            if !identities.unbind(name, Timestamp::now())? {
+                bail!("{name} is not bound to a user of the provider");
+            }
+            print(format!(
+                "unbound {name}. Its sessions stay open: to end them, run `quorate-collector operator revoke {}`",
+                name.shell_word()
+            ))
         }
     }
 }
@@ -114,7 +134,11 @@ fn add(args: &AddOperator) -> anyhow::Result<()> {
     };
     let identity = Identity::person(args.cluster.clone(), role, args.name.clone())?;
     let addresses = identities.with_other_members(&config.own_addresses(&identities)?);
+    let overridden = identities.overridden_by(&identity)?;
     let (issued, key) = identities.add_person(&identity, Timestamp::now())?;
+    for older in overridden {
+        note(format!("revoked the files and sessions of {older}"));
+    }
 
     let text = serde_json::to_string_pretty(&Credentials {
         addresses: addresses.fleet,

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use facts::identity::{ClusterId, is_uuid};
 use facts::name::NodeName;
-use facts::text::error_chain;
+use facts::text::{error_chain, is_unprintable};
 use jiff::Timestamp;
 use proto::token::JoinToken;
 use proto::v1;
@@ -237,7 +237,7 @@ pub fn applicant(request: v1::EnrolRequest) -> Result<Applicant, Status> {
     let id = ClusterId::new(cluster.id)
         .map_err(|bad| Status::invalid_argument(format!("cluster.id: {bad}")))?;
     bounded("cluster.name", &cluster.name)?;
-    if cluster.name.contains(char::is_control) {
+    if cluster.name.contains(is_unprintable) {
         return Err(Status::invalid_argument("cluster.name: it is not one line"));
     }
     let node = node_name("node", request.node)?;

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use facts::identity::{ClusterId, Role};
+use facts::identity::ClusterId;
 use facts::name::NodeName;
 use prost::Message as _;
 use proto::broken::BrokenOff;
@@ -375,8 +375,8 @@ fn reason(refusal: &StreamRefusal) -> Option<RefusalReason> {
 
 /// Returns the cluster and node of the peer's certificate. Fails unless the peer is a node.
 fn speaker(peer: &Peer) -> Result<(ClusterId, NodeName), Status> {
-    match (peer.identity.role(), peer.identity.cluster()) {
-        (Role::Node, Some(cluster)) => Ok((cluster.clone(), peer.identity.name().clone())),
+    match (peer.identity.cluster(), peer.identity.node_name()) {
+        (Some(cluster), Some(node)) => Ok((cluster.clone(), node)),
         _ => Err(Status::permission_denied(format!(
             "only agents can call this, and the certificate is {}",
             peer.identity

@@ -173,6 +173,11 @@ impl LeaseView<'_> {
         let missing = missing.unwrap_or_default();
         let healthy_since_ms = self.view.well_since_ms;
         let healthy_since_ms = healthy_since_ms.filter(|_| is_open && missing.is_empty());
+        let revoked = self.view.seen.identities.revoked_during(lease).into_iter();
+        let revoked = revoked.filter(|_| is_open).map(|node| v1::PendingRecovery {
+            node: node.to_string(),
+            sentence: format!("{node} was revoked. {}", lease.break_advice()),
+        });
         let grant = &lease.grant;
         let overridden = grant.overrode.as_ref().map(|verdict| verdict.answer);
         v1::Lease {
@@ -189,7 +194,9 @@ impl LeaseView<'_> {
             overridden: overridden.map(|answer| v1::Answer::from(answer).into()),
             sentence: lease.sentence(),
             detail: lease.words.clone(),
-            waiting_for: missing.into_iter().map(pending_recovery).collect(),
+            waiting_for: revoked
+                .chain(missing.into_iter().map(pending_recovery))
+                .collect(),
             healthy_for_ms: healthy_since_ms.map(|since| self.now.mono_ms.saturating_sub(since)),
             settles_ms: lease.settles_ms(),
         }

@@ -57,7 +57,11 @@ pub fn cluster_token(
 ) -> Result<v1::ClusterTokenResponse, Status> {
     let cluster = node_of(peer)?;
     let names = nodelist(request.nodelist)?;
-    if !names.contains(peer.identity.name()) {
+    if !peer
+        .identity
+        .node_name()
+        .is_some_and(|own| names.contains(&own))
+    {
         return Err(Status::invalid_argument(format!(
             "nodelist: {} itself is not in it",
             peer.identity.name().as_str()

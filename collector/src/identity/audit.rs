@@ -8,6 +8,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::LazyLock;
 
+use facts::text::{error_chain, escape_unprintable};
 use jiff::Timestamp;
 use nix::unistd::{User, getuid};
 use proto::hex::to_hex;
@@ -23,6 +24,9 @@ use crate::authorization::peer::Peer;
 const MAX_ENTRIES: i64 = 50_000;
 /// Longer texts are truncated.
 const MAX_CHARS: usize = 2_000;
+/// Further logins of one person go only to the collector's log.
+const MAX_LOGINS_PER_HOUR: u32 = 20;
+const LOGGED_IN: &str = "logged in to the page";
 
 /// The schema. `audit_ends` holds both ends of the chain: the entry before the oldest one, and the
 /// newest one. The collector's log has the entries up to `logged`.
@@ -149,6 +153,27 @@ impl Identities {
         self.act(actor, now, |_| Ok(((), Some(did.to_owned()))))
     }
 
+    /// Records a login to the page. It goes only to the collector's log if writing fails, or if the
+    /// person has logged in often: a viewer must not be able to push other entries out.
+    pub(crate) fn record_login(&self, person: &Peer, now: Timestamp) {
+        let actor = person.actor();
+        let recorded = self.act(&actor, now, |changes| {
+            let sql = "SELECT count(*) FROM audit WHERE who = ?1 AND did = ?2 AND at_unix_s > ?3";
+            let values = params![actor.who, LOGGED_IN, now.as_second() - 3_600];
+            let recent = changes.query_row(sql, values, |row| row.get::<_, u32>(0));
+            let has_room = recent.doing(READING)? < MAX_LOGINS_PER_HOUR;
+            Ok::<_, IdentityError>((has_room, has_room.then(|| LOGGED_IN.to_owned())))
+        });
+        match recorded {
+            Ok(true) => {}
+            Ok(false) => tracing::info!("{actor} {LOGGED_IN}"),
+            Err(error) => {
+                let why = error_chain(&error);
+                tracing::error!("{actor} {LOGGED_IN}; the audit log cannot be written: {why}");
+            }
+        }
+    }
+
     /// Returns the entries from `since` on, oldest first.
     pub fn audit_log(&self, since: Timestamp) -> Result<Vec<AuditEntry>, IdentityError> {
         entries(&self.reader(), "at_unix_s >= ?1", since.as_second())
@@ -217,8 +242,11 @@ pub(super) fn append(
     let mut entry = AuditEntry {
         number: newest + 1,
         at: time(now.as_second())?,
-        actor: actor.clone(),
-        did: did.chars().take(MAX_CHARS).collect(),
+        actor: AuditActor {
+            who: one_line(&actor.who),
+            from: actor.from.as_deref().map(one_line),
+        },
+        did: one_line(did),
         hash: String::new(),
     };
     entry.hash = entry.expected_hash(&hash);
@@ -227,8 +255,8 @@ pub(super) fn append(
     let row = params![
         number,
         at.as_second(),
-        actor.who,
-        actor.from,
+        entry.actor.who,
+        entry.actor.from,
         entry.did,
         entry.hash
     ];
@@ -239,6 +267,11 @@ pub(super) fn append(
         .doing(WRITING)?;
     forget(changes, number - MAX_ENTRIES)?;
     Ok(entry)
+}
+
+/// Escapes and truncates a text. It can quote an agent, which must not be able to add a line.
+fn one_line(text: &str) -> String {
+    escape_unprintable(text).chars().take(MAX_CHARS).collect()
 }
 
 /// Deletes the entries up to `last`, whose hash becomes the start of the chain.
@@ -329,6 +362,22 @@ mod tests {
         check("DELETE FROM audit WHERE number = 4", &Err(Missing(4)));
         check("DELETE FROM audit WHERE number = 6", &Err(Missing(6)));
         check("DELETE FROM audit", &Err(Missing(1)));
+    }
+
+    #[test]
+    fn repeated_logins_do_not_fill_the_log() {
+        let (_dir, identities) = identities();
+        let viewer = Peer {
+            identity: facts::identity::Identity::parse("quorate://all/viewer/ben").unwrap(),
+            serial: String::new(),
+            ca: [0; 32],
+            address: ([192, 0, 2, 1], 4711).into(),
+        };
+        let at = |second: i64| Timestamp::from_second(1_800_000_001 + second).unwrap();
+        for second in (0..30).chain([3_700]) {
+            identities.record_login(&viewer, at(second));
+        }
+        assert_eq!(identities.audit_log(at(0)).unwrap().len(), 20 + 1);
     }
 
     #[test]

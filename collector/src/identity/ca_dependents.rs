@@ -14,6 +14,7 @@ use rusqlite::{Connection, Transaction, params};
 use serde::Serialize;
 
 use super::node::{NodeStanding, standing_of};
+use super::replaced::RENEWED;
 use super::rotation::KnownCa;
 use super::{DatabaseContext, Identities, IdentityError};
 use crate::authorization::peer::Peer;
@@ -38,7 +39,7 @@ struct ReportedTrust {
 /// A node or person that a step would lock out, with the reason.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct LostDependent {
-    pub identity: String,
+    pub identity: Identity,
     pub name: String,
     pub is_node: bool,
     pub why: &'static str,
@@ -54,7 +55,7 @@ impl LostDependent {
     fn new(dependent: &CaDependent, node: &'static str, person: &'static str) -> Self {
         let is_node = dependent.is_node();
         Self {
-            identity: dependent.identity.to_string(),
+            identity: dependent.identity.clone(),
             name: dependent.identity.name().as_str().to_owned(),
             is_node,
             why: if is_node { node } else { person },
@@ -208,10 +209,15 @@ impl Identities {
 /// Revokes the peer's older certificates. An agent stores a new certificate before using it, so
 /// only an impostor would present an older one.
 fn end_older(changes: &Transaction<'_>, peer: &Peer, now: Timestamp) -> Result<(), IdentityError> {
-    let sql = "UPDATE certificate SET revoked_unix_s = ?1, revoked_why = 'renewed'
+    let sql = "UPDATE certificate SET revoked_unix_s = ?1, revoked_why = ?4
                WHERE identity = ?2 AND revoked_unix_s IS NULL
                  AND rowid < (SELECT rowid FROM certificate WHERE serial = ?3)";
-    let of = params![now.as_second(), peer.identity.to_string(), peer.serial];
+    let of = params![
+        now.as_second(),
+        peer.identity.to_string(),
+        peer.serial,
+        RENEWED
+    ];
     changes
         .execute(sql, of)
         .doing("ending a certificate that was renewed")?;

@@ -2,11 +2,11 @@
 //!
 //! A certificate that is not recorded here is rejected, whatever it contains.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::fmt;
 use std::time::Duration;
 
-use facts::identity::Identity;
+use facts::identity::{Identity, Role};
 use jiff::Timestamp;
 use proto::token::{Fingerprint, fingerprint};
 use rusqlite::{Connection, OptionalExtension as _, Transaction, params};
@@ -103,7 +103,8 @@ impl Identities {
         })
     }
 
-    /// Creates a key and a certificate for a person.
+    /// Creates a key and a certificate for a person, and revokes the certificates that it
+    /// [overrides](Self::overridden_by).
     pub fn add_person(
         &self,
         identity: &Identity,
@@ -128,7 +129,11 @@ impl Identities {
             let ca = signer_of_people(changes, self.state_dir())?;
             let signed = ca.sign(identity, &key, now, PERSON_LIFETIME)?;
             let issued = keep(changes, identity, (&ca, signed), hash, None, now)?;
-            let did = format!("made a certificate for {identity}: {issued}");
+            let mut did = format!("made a certificate for {identity}: {issued}");
+            for older in overridden_by(changes, identity)? {
+                revoke(changes, &older, "other rights", now)?;
+                did = format!("{did}; revoked {older}");
+            }
             Ok::<_, IdentityError>((issued, Some(did)))
         })?;
         Ok((issued, key))
@@ -136,16 +141,16 @@ impl Identities {
 
     /// Returns the certificates of operators and viewers, ordered by identity.
     pub fn people(&self) -> Result<Vec<StoredCertificate>, IdentityError> {
-        let reader = self.reader();
-        let sql = format!(
-            "SELECT {COLUMNS} FROM certificate WHERE identity NOT LIKE 'quorate://%/node/%' ORDER BY identity, made_unix_s"
-        );
-        let mut rows = reader.prepare(&sql).doing("listing certificates")?;
-        let rows = rows.query_map([], |row| Columns::try_from(row));
-        let rows: Vec<Columns> = rows
-            .and_then(Iterator::collect)
-            .doing("listing certificates")?;
-        rows.into_iter().map(certificate).collect()
+        people(&self.reader())
+    }
+
+    /// Returns the unrevoked identities that have this name, but other rights in one of its
+    /// clusters.
+    pub(crate) fn overridden_by(
+        &self,
+        new: &Identity,
+    ) -> Result<BTreeSet<Identity>, IdentityError> {
+        overridden_by(&self.reader(), new)
     }
 
     /// Revokes all certificates of a person and returns their number.
@@ -193,6 +198,44 @@ impl Identities {
         let signed = ca.sign(identity, key, now, lifetime)?;
         keep(changes, identity, (&ca, signed), key.hash(), token, now)
     }
+}
+
+/// Returns the command that gives a person a new file with the same rights.
+pub(crate) fn new_file_command(person: &Identity) -> String {
+    let name = person.name().shell_word();
+    let role = match person.role() {
+        Role::Viewer => " --role viewer",
+        Role::Operator | Role::Node => "",
+    };
+    let cluster = person.cluster().map(|id| format!(" --cluster {id}"));
+    let cluster = cluster.unwrap_or_default();
+    format!("quorate-collector operator add {name}{role}{cluster} --out FILE")
+}
+
+fn people(connection: &Connection) -> Result<Vec<StoredCertificate>, IdentityError> {
+    let sql = format!(
+        "SELECT {COLUMNS} FROM certificate WHERE identity NOT LIKE 'quorate://%/node/%' ORDER BY identity, made_unix_s"
+    );
+    let mut rows = connection.prepare(&sql).doing("listing certificates")?;
+    let rows = rows.query_map([], |row| Columns::try_from(row));
+    let rows: Vec<Columns> = rows
+        .and_then(Iterator::collect)
+        .doing("listing certificates")?;
+    rows.into_iter().map(certificate).collect()
+}
+
+fn overridden_by(
+    connection: &Connection,
+    new: &Identity,
+) -> Result<BTreeSet<Identity>, IdentityError> {
+    let is_overridden = |old: &Identity| {
+        let shares_a_cluster = new.cluster().is_none_or(|cluster| old.belongs_to(cluster));
+        old.name() == new.name() && old != new && shares_a_cluster
+    };
+    let unrevoked = people(connection)?.into_iter();
+    let unrevoked = unrevoked.filter(|known| known.revoked.is_none());
+    let identities = unrevoked.map(|known| known.identity);
+    Ok(identities.filter(is_overridden).collect())
 }
 
 fn keep(

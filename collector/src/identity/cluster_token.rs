@@ -35,8 +35,9 @@ impl Identities {
             if !is_valid(changes, &peer.serial, now)? {
                 return Err(TokenError::NotLiving);
             }
+            let name = node.node_name().ok_or(TokenError::NotListed)?;
             if standing_of(changes, node)? != Some(NodeStanding::Enrolled)
-                || !is_listed(changes, cluster, node.name())?
+                || !is_listed(changes, cluster, &name)?
             {
                 return Err(TokenError::NotListed);
             }

@@ -16,7 +16,7 @@ use rusqlite::{Transaction, params};
 use super::audit::AuditActor;
 use super::ca::ProvenKey;
 use super::certificate::{IssuedCertificate, NODE_LIFETIME, revoke};
-use super::machine::{FormerProof, Joining, MachineProof};
+use super::machine::{FormerProof, Joining, MachineProof, former_name};
 use super::name_claim::{Doubt, Witnesses, check_machine, leave_former};
 use super::node::{
     KnownCluster, NodeStanding, add_cluster, clusters, names, set_standing, standing_of,
@@ -122,6 +122,11 @@ impl Identities {
         now: Timestamp,
     ) -> Result<IssuedCertificate, NotEnrolled> {
         let identity = Identity::node(applicant.cluster.id.clone(), applicant.node.clone());
+        if let Some(proof) = &applicant.former
+            && former_name(proof, &self.trust()?.cas, applicant.joining()).is_some()
+        {
+            self.check_former_certificate(&proof.certificate, from, now);
+        }
         let enrolled = self.try_enrol(applicant, &identity, from, now);
         if let Err(NotEnrolled::InDoubt { key, .. }) = &enrolled {
             self.await_approval(&identity, key, now)?;

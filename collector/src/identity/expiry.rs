@@ -7,7 +7,7 @@ use facts::identity::{ClusterId, Identity, Role};
 use jiff::{SignedDuration, Timestamp};
 use rusqlite::params;
 
-use super::certificate::time;
+use super::certificate::{new_file_command, time};
 use super::enrolment::NEW_MACHINE;
 use super::node::cluster_id;
 use super::rotation::CaStanding;
@@ -83,21 +83,16 @@ impl Identities {
                 text: text.clone(),
             };
             let identity = Identity::parse(&text).map_err(damaged)?;
-            let name = identity.name();
-            let mut options = match identity.role() {
-                Role::Node => continue,
-                Role::Operator => String::new(),
-                Role::Viewer => " --role viewer".to_owned(),
-            };
-            if let Some(cluster) = identity.cluster() {
-                options.push_str(&format!(" --cluster {cluster}"));
+            if identity.role() == Role::Node {
+                continue;
             }
             endings.push(Expiry {
                 cluster: identity.cluster().cloned(),
                 sentence: format!(
-                    "{name}'s file for `quorate` expires on {}: make a new one with `quorate-collector operator \
-                     add {name}{options} --out FILE`",
-                    day(until)
+                    "{}'s file for `quorate` expires on {}: make a new one with `{}`",
+                    identity.name(),
+                    day(until),
+                    new_file_command(&identity)
                 ),
             });
         }

@@ -14,6 +14,9 @@ use super::node::{KnownCluster, NodeError, NodeStanding, set_standing, standing_
 use super::nodelist::is_listed;
 use super::{DatabaseContext, Identities, IdentityError};
 
+/// The revocation reason for the certificates of a revoked node.
+pub(super) const NODE_REVOKE: &str = "node revoke";
+
 /// The result of revoking a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Revocation {
@@ -69,10 +72,10 @@ impl Identities {
                         continue;
                     }
                     if is_known_to_its_cluster(changes, &guest)? {
-                        revoked.staying.push(guest.name().clone());
+                        revoked.staying.extend(guest.node_name());
                     } else {
                         send_away(changes, &guest, now)?;
-                        revoked.with_it.push(guest.name().clone());
+                        revoked.with_it.extend(guest.node_name());
                         to_follow.push(guest);
                     }
                 }
@@ -89,7 +92,7 @@ fn send_away(
     node: &Identity,
     now: Timestamp,
 ) -> Result<(), IdentityError> {
-    revoke(changes, node, "node revoke", now)?;
+    revoke(changes, node, NODE_REVOKE, now)?;
     set_standing(changes, node, NodeStanding::Revoked, now)
 }
 
@@ -139,8 +142,8 @@ fn is_known_to_its_cluster(
             |row| row.get(0),
         )
         .doing("listing the nodes that have connected")?;
-    match node.cluster() {
-        Some(cluster) if has_connected => is_listed(changes, cluster, node.name()),
+    match (node.cluster(), node.node_name()) {
+        (Some(cluster), Some(name)) if has_connected => is_listed(changes, cluster, &name),
         _ => Ok(false),
     }
 }

@@ -26,6 +26,9 @@ use super::ca_dependents::{
 use super::certificate::time;
 use super::{DatabaseContext, Identities, IdentityError};
 
+/// The revocation reason for the certificates of a retired CA.
+pub(super) const CA_RETIRE: &str = "ca retire";
+
 /// The state of a CA.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -201,10 +204,10 @@ impl Identities {
                 return Err(RotationError::Lost { lost });
             }
             stand(changes, &leaving, CaStanding::Retired, now)?;
-            let sql = "UPDATE certificate SET revoked_unix_s = ?1, revoked_why = 'ca retire'
+            let sql = "UPDATE certificate SET revoked_unix_s = ?1, revoked_why = ?3
                        WHERE ca = ?2 AND revoked_unix_s IS NULL";
             changes
-                .execute(sql, params![now.as_second(), leaving.number])
+                .execute(sql, params![now.as_second(), leaving.number, CA_RETIRE])
                 .doing("revoking the certificates of a CA")?;
             let stepped = RotationOutcome {
                 ca: signing(changes)?,

@@ -9,7 +9,7 @@ use super::rotation::{self, CaStanding};
 use super::{DatabaseContext, IdentityError, audit, ca};
 
 /// The schema version, stored in `PRAGMA user_version`.
-const FORMAT: i64 = 5;
+const FORMAT: i64 = 6;
 
 const TABLES: &str = include_str!("../../schema/identity/1_initial.sql");
 
@@ -28,6 +28,9 @@ const MACHINES: &str = include_str!("../../schema/identity/4_approvals.sql");
 
 /// Version 5: the members of a collector on PostgreSQL, this member's name, and the newest changes.
 const MEMBERS: &str = include_str!("../../schema/identity/5_members.sql");
+
+/// Version 6: accounts bound to a provider's users, and uses of replaced certificates.
+const LOGINS: &str = include_str!("../../schema/identity/6_logins_and_replaced_keys.sql");
 
 /// Creates the tables, or migrates them from an older version.
 pub(super) fn prepare(
@@ -78,7 +81,12 @@ pub(super) fn prepare(
             .and_then(|()| changes.execute_batch(MACHINES))
             .doing("making the tables")?;
     }
-    changes.execute_batch(MEMBERS).doing("making the tables")?;
+    if found < 5 {
+        changes.execute_batch(MEMBERS).doing("making the tables")?;
+    }
+    if found < 6 {
+        changes.execute_batch(LOGINS).doing("making the tables")?;
+    }
     let version = format!("PRAGMA user_version = {FORMAT}");
     changes.execute_batch(&version).doing("making the tables")?;
     changes.commit().doing("making the tables")

@@ -113,7 +113,7 @@ fn a_database_of_a_newer_version_is_refused() {
             refused,
             IdentityError::Newer {
                 found: 99,
-                known: 5,
+                known: 6,
                 ..
             }
         ),

@@ -213,6 +213,7 @@ impl Actor {
             KeeperCommand::Left(node) => self.state.left(&node),
             KeeperCommand::Revoked(node) => self.state.revoked(&node),
             KeeperCommand::Forgotten(node) => self.state.forgotten(&node),
+            KeeperCommand::IdentityRecords(records) => self.state.set_identity_records(records),
             KeeperCommand::EndsSoon(sentences) => self.state.ends_soon(sentences),
             KeeperCommand::NewTrust(trust) => self.state.new_trust(*trust),
             // The caller may have gone.

@@ -8,6 +8,7 @@ use facts::identity::ClusterId;
 use facts::name::NodeName;
 use jiff::Timestamp;
 use model::alert::{AlertStep, Policy, SilenceRequest};
+use model::cluster::IdentityRecords;
 use proto::v1;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout};
@@ -88,6 +89,7 @@ pub(super) enum KeeperCommand {
     Left(NodeName),
     Revoked(NodeName),
     Forgotten(NodeName),
+    IdentityRecords(IdentityRecords),
     EndsSoon(Vec<String>),
     NewTrust(Box<v1::NewTrust>),
     /// A liveness check.
@@ -303,6 +305,11 @@ impl Keeper {
     /// Removes a node from the cluster.
     pub async fn forgotten(&self, node: NodeName) {
         self.send(KeeperCommand::Forgotten(node)).await;
+    }
+
+    /// Sets the revocations, and the uses of replaced certificates.
+    pub async fn set_identity_records(&self, records: IdentityRecords) {
+        self.send(KeeperCommand::IdentityRecords(records)).await;
     }
 
     /// Sets the CAs that agents should trust, and which of them signs.

@@ -110,9 +110,9 @@ pub const URGENT_RULE_INTERVAL_MS: u64 = 500;
 /// The limit of incident steps that wait for the ledger. Beyond it, the rules run but incidents do
 /// not change.
 pub const MAX_WAITING_STEPS: usize = 10_000;
-/// An identity counts as cloned if its stream switches this often between the same two agents
+/// An identity counts as cloned if its stream returns this often to an agent that it had left,
 /// within `CLONE_WITHIN_MS`.
-pub const CLONE_TIMES: u32 = 3;
+pub const CLONE_TIMES: usize = 3;
 pub const CLONE_WITHIN_MS: u64 = 60_000;
 /// How long a cloned identity is reported after the last switch.
 pub const CLONE_REPORTED_FOR_MS: u64 = 600_000;

@@ -23,8 +23,9 @@ use super::{
 };
 use crate::ledger::decision::SpoolId;
 
-/// The number of stream openings remembered for clone detection.
-const MAX_OPENINGS: usize = 16;
+/// The number of stream openings remembered for clone detection. It exceeds a minute's quota of
+/// streams, so a thief cannot push the real agent out of the list.
+const MAX_OPENINGS: usize = 1_024;
 /// A longer round trip was queued in one direction, so it only gives bounds for the skew.
 const SLOW_ROUND_TRIP_MS: i64 = 200;
 const SILENT_AFTER_MS: u64 = MISSED_HEARTBEATS * HEARTBEAT_MS as u64;
@@ -64,7 +65,8 @@ pub(super) struct NodeState {
     not_understood: BTreeSet<Family>,
     unknown_families: u32,
     openings: VecDeque<(u64, Vec<u8>)>,
-    cloned: Option<(u64, u32)>,
+    /// The time at which the stream last switched between running agents.
+    pub(super) cloned_ms: Option<u64>,
     went_back: Option<(u64, u64)>,
     pub(super) contests: Option<v1::Authority>,
     /// Whether no other node confirms the rival, so that this collector still decides.
@@ -95,7 +97,7 @@ impl NodeState {
             not_understood: BTreeSet::new(),
             unknown_families: 0,
             openings: VecDeque::new(),
-            cloned: None,
+            cloned_ms: None,
             went_back: None,
             contests: None,
             is_alone_in_contest: false,
@@ -149,18 +151,13 @@ impl NodeState {
         {
             self.openings.pop_front();
         }
-        // A restarted agent never reuses an instance id, so ids alternate only if two agents are
+        // A restarted agent never reuses an instance id, so an id returns only if two agents are
         // running.
-        let mut pairs: BTreeMap<(&[u8], &[u8]), u32> = BTreeMap::new();
-        for ((_, one), (_, other)) in self.openings.iter().zip(self.openings.iter().skip(1)) {
-            if one != other {
-                let pair = (one.min(other).as_slice(), one.max(other).as_slice());
-                *pairs.entry(pair).or_default() += 1;
-            }
-        }
-        let times = pairs.values().copied().max().unwrap_or_default();
-        if times >= CLONE_TIMES {
-            self.cloned = Some((now.mono_ms, times));
+        let mut instances = Vec::from_iter(self.openings.iter().map(|(_, instance)| instance));
+        instances.dedup();
+        let returns = instances.len() - BTreeSet::from_iter(&instances).len();
+        if returns >= CLONE_TIMES {
+            self.cloned_ms = Some(now.mono_ms);
         }
     }
 
@@ -298,15 +295,14 @@ impl NodeState {
             .map(|heard_ms| heard_ms + limit_ms);
         silence
             .into_iter()
-            .chain(self.cloned.map(|(at, _)| at + CLONE_REPORTED_FOR_MS))
+            .chain(self.cloned_ms.map(|at| at + CLONE_REPORTED_FOR_MS))
             .min()
     }
 
     /// Applies timeouts. Returns the node's stream if it is dead.
     pub(super) fn tick(&mut self, now: Now) -> Option<StreamId> {
-        self.cloned = self
-            .cloned
-            .filter(|(at, _)| now.mono_ms < at + CLONE_REPORTED_FOR_MS);
+        self.cloned_ms
+            .take_if(|at| now.mono_ms >= *at + CLONE_REPORTED_FOR_MS);
         let silent_ms = now.mono_ms.saturating_sub(self.heard_ms?);
         self.is_silent = silent_ms >= SILENT_AFTER_MS;
         (silent_ms >= SILENT_STREAM_ENDS_MS).then_some(self.stream.as_ref()?.id)
@@ -375,10 +371,6 @@ impl NodeState {
             Hearing::Connected => {}
             Hearing::Revoked => return findings,
         }
-        findings.extend(self.cloned.map(|(_, times)| FleetFinding::ClonedIdentity {
-            node: node(),
-            times,
-        }));
         findings.extend(
             self.went_back
                 .map(|(next, kept_up_to)| FleetFinding::SpoolWentBack {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use facts::name::NodeName;
 use facts::report::Family;
-use model::cluster::{Cluster, HeldFact, NodeFacts, limit_ms};
+use model::cluster::{Cluster, HeldFact, IdentityRecords, NodeFacts, limit_ms};
 use model::finding::Finding;
 use model::fleet::FleetFinding;
 use model::fleet::Hearing;
@@ -79,7 +79,22 @@ impl RuleEngine {
 
     pub(super) fn forget(&mut self, node: &NodeName) {
         self.cluster.forget(node);
+        self.cluster.identities.cloned.remove(node);
         self.schedule.has_news = true;
+    }
+
+    pub(super) fn set_identity_records(&mut self, records: IdentityRecords) {
+        self.cluster.identities.records = records;
+        self.schedule.has_news = true;
+    }
+
+    pub(super) fn set_cloned(&mut self, node: &NodeName, is_cloned: bool) {
+        let cloned = &mut self.cluster.identities.cloned;
+        self.schedule.has_news |= if is_cloned {
+            cloned.insert(node.clone())
+        } else {
+            cloned.remove(node)
+        };
     }
 
     /// Returns the latest time to call [`Self::evaluate`].

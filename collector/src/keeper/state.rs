@@ -15,6 +15,7 @@ use facts::identity::ClusterId;
 use facts::name::NodeName;
 use jiff::Timestamp;
 use model::alert::{self, Policy};
+use model::cluster::IdentityRecords;
 use model::fleet::FleetFinding;
 use proto::v1;
 use v1::collector_message::Message;
@@ -150,13 +151,18 @@ impl KeeperState {
     pub fn revoked(&mut self, name: &NodeName) {
         self.left.remove(name);
         let node = self.node(name);
-        (node.is_revoked, node.contests) = (true, None);
+        (node.is_revoked, node.contests, node.cloned_ms) = (true, None, None);
         self.deciding.forget(name);
         let stream = self.node(name).stream.as_ref().map(|stream| stream.id);
         if let Some(stream) = stream {
             self.end(stream, StreamRefusal::Revoked { node: name.clone() });
         }
         self.touch(name);
+    }
+
+    /// Sets the revocations, and the uses of replaced certificates.
+    pub fn set_identity_records(&mut self, records: IdentityRecords) {
+        self.rules.set_identity_records(records);
     }
 
     /// Removes a node from the cluster.
@@ -353,6 +359,7 @@ impl KeeperState {
                 let open = node.stream.as_ref();
                 let lost = open.map_or(0, |stream| self.events.lost(stream.id));
                 let view = node.view(&self.own, self.events.events_kept(&name), lost);
+                self.rules.set_cloned(&name, node.cloned_ms.is_some());
                 // A revoked node never reports again, so its findings could never be seen to clear.
                 if node.is_revoked {
                     self.rules.forget(&name);

@@ -4,6 +4,7 @@ pub(crate) mod actor;
 mod alerting;
 mod contested;
 mod findings;
+mod identities;
 mod late;
 mod leases;
 mod limits;
@@ -759,35 +760,9 @@ fn restarted_agent_replaces_stream_without_clone_warning() {
     assert_eq!(harness.ended.len(), 4);
     assert_eq!(harness.ended[0].0, first);
     assert_eq!(harness.ended[0].1.code(), tonic::Code::Aborted);
-    assert_eq!(
-        harness.finding(|found| matches!(found, FleetFinding::ClonedIdentity { .. })),
-        None
-    );
+    harness.advance(1_000);
+    assert!(harness.view().seen.identities.cloned.is_empty());
     assert_eq!(harness.node("pve-01").hearing, Hearing::Connected);
-}
-
-#[test]
-fn alternating_agents_are_a_cloned_identity() {
-    let mut harness = KeeperHarness::new();
-    for instance in [b"one", b"two", b"one"] {
-        let mut clone = hello("pve-01");
-        clone.instance = instance.to_vec();
-        harness.open(clone);
-        harness.advance(1_000);
-    }
-    let is_cloned: fn(&FleetFinding) -> bool =
-        |found| matches!(found, FleetFinding::ClonedIdentity { .. });
-    assert_eq!(harness.finding(is_cloned), None);
-    let mut clone = hello("pve-01");
-    clone.instance = b"two".to_vec();
-    harness.open(clone);
-    let node = name("pve-01");
-    assert_eq!(
-        harness.finding(is_cloned),
-        Some(FleetFinding::ClonedIdentity { node, times: 3 })
-    );
-    harness.advance(600_000);
-    assert_eq!(harness.finding(is_cloned), None);
 }
 
 #[test]

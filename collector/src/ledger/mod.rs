@@ -16,6 +16,7 @@ pub mod testing;
 pub mod writer;
 
 mod append;
+pub(crate) mod current_lease;
 mod history;
 pub(crate) mod postgres_schema;
 mod read;

@@ -76,7 +76,7 @@ pub(super) fn snapshot(sql: &dyn Sql, cluster: &str) -> SqlResult<Snapshot> {
         spools: spools(sql, cluster)?,
         last_place: head.last_place,
         incidents: fold(sql, cluster, "transition", incidents, Incidents::fold)?,
-        leases: fold(sql, cluster, "lease_step", Leases::default(), Leases::fold)?,
+        leases: leases(sql, cluster)?,
         alerts: fold(sql, cluster, "alert_step", Alerts::default(), Alerts::fold)?,
     };
     Ok(Snapshot {
@@ -84,6 +84,10 @@ pub(super) fn snapshot(sql: &dyn Sql, cluster: &str) -> SqlResult<Snapshot> {
         epoch: head.epoch,
         kept,
     })
+}
+
+pub(super) fn leases(sql: &dyn Sql, cluster: &str) -> SqlResult<Arc<Leases>> {
+    fold(sql, cluster, "lease_step", Leases::default(), Leases::fold)
 }
 
 pub(super) fn spools(

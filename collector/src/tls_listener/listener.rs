@@ -23,6 +23,7 @@ use tonic::transport::server::Connected;
 
 use super::connections::{ConnectionEntry, Connections};
 use super::handshakes::{Handshakes, MAX_HANDSHAKES, MAX_PER_ADDRESS, source};
+use super::verify::CLIENT_ADDRESS;
 use crate::authorization::peer::{Peer, Stranger};
 use crate::authorization::rate_limit::RateLimit;
 use crate::authorization::refusal::{RefusalReason, Refusals};
@@ -310,7 +311,8 @@ impl<H: Admission> TlsListener<H> {
     async fn shake(&self, tcp: TcpStream, address: SocketAddr) {
         // If this fails, the connection only has more latency.
         let _ = tcp.set_nodelay(true);
-        let tls = match timeout(HANDSHAKE, Box::pin(self.tls.accept(tcp))).await {
+        let handshake = Box::pin(CLIENT_ADDRESS.scope(address, self.tls.accept(tcp)));
+        let tls = match timeout(HANDSHAKE, handshake).await {
             Ok(Ok(tls)) => tls,
             Ok(Err(error)) => {
                 let (reason, more) = why(&error);

@@ -1,9 +1,12 @@
 //! Verifies client certificates. A certificate must come from a CA of this collector that is not
 //! retired, be within its validity period, be recorded as issued, and not be revoked.
 
-use std::sync::Arc;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
 
 use facts::text::error_chain;
+use jiff::Timestamp;
 use proto::tls::{provider, roots};
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::verify_tls13_signature;
@@ -12,18 +15,65 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
+use crate::authorization::rate_limit::RateLimit;
 use crate::identity::Identities;
+
+/// The attempts per node and minute to record the use of a replaced certificate.
+const MAX_RECORDS_PER_MINUTE: u32 = 1;
+
+tokio::task_local! {
+    /// The client of the running handshake. rustls does not pass its address to the verifier.
+    pub(super) static CLIENT_ADDRESS: SocketAddr;
+}
 
 /// Extends the checks of rustls: the certificate must be in `identity.db` and not revoked. The two
 /// failures send different TLS alerts, so that an agent can report the cause.
+///
+/// These checks follow the client's signature. A certificate is not secret, so one that comes
+/// without its key must have no effect.
 #[derive(Debug)]
 pub(super) struct ClientVerifier {
     identities: Arc<Identities>,
+    records: Mutex<RateLimit<String>>,
 }
 
 impl ClientVerifier {
     pub(super) fn new(identities: Arc<Identities>) -> Self {
-        Self { identities }
+        Self {
+            identities,
+            records: Mutex::new(RateLimit::new(MAX_RECORDS_PER_MINUTE)),
+        }
+    }
+
+    /// Checks the record of a certificate whose key the client has proved.
+    fn check_record(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {
+        let known = self.identities.certificate(certificate);
+        // Reject the client if the database cannot be read.
+        let known = known.map_err(|error| Error::General(error_chain(&error)))?;
+        match known {
+            Some(known) if known.revoked.is_none() => Ok(()),
+            Some(_) => {
+                self.record_if_replaced(certificate);
+                Err(Error::InvalidCertificate(CertificateError::Revoked))
+            }
+            None => Err(Error::InvalidCertificate(
+                CertificateError::ApplicationVerificationFailure,
+            )),
+        }
+    }
+
+    fn record_if_replaced(&self, certificate: &CertificateDer<'_>) {
+        let now = Timestamp::now();
+        let find = |from: &SocketAddr| self.identities.replaced_use(certificate, *from, now);
+        let Ok(Ok(Some(found))) = CLIENT_ADDRESS.try_with(find) else {
+            return;
+        };
+        let mut records = self.records.lock().unwrap_or_else(PoisonError::into_inner);
+        if !records.is_too_many(found.identity.clone(), Instant::now()) {
+            records.add(found.identity.clone(), Instant::now());
+            let identities = Arc::clone(&self.identities);
+            tokio::task::spawn_blocking(move || identities.record_replaced_use(&found, now));
+        }
     }
 
     /// Builds the rustls verifier from the current CAs, so that retiring a CA takes effect at once.
@@ -52,19 +102,8 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let verified = self
-            .chains()?
-            .verify_client_cert(end_entity, intermediates, now)?;
-        let known = self.identities.certificate(end_entity);
-        // Reject the client if the database cannot be read.
-        let known = known.map_err(|error| Error::General(error_chain(&error)))?;
-        match known {
-            Some(certificate) if certificate.revoked.is_none() => Ok(verified),
-            Some(_) => Err(Error::InvalidCertificate(CertificateError::Revoked)),
-            None => Err(Error::InvalidCertificate(
-                CertificateError::ApplicationVerificationFailure,
-            )),
-        }
+        self.chains()?
+            .verify_client_cert(end_entity, intermediates, now)
     }
 
     fn verify_tls12_signature(
@@ -85,7 +124,8 @@ impl ClientCertVerifier for ClientVerifier {
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         let algorithms = provider().signature_verification_algorithms;
-        verify_tls13_signature(message, certificate, signature, &algorithms)
+        let valid = verify_tls13_signature(message, certificate, signature, &algorithms)?;
+        self.check_record(certificate).map(|()| valid)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -192,11 +192,9 @@ impl WebServer {
         let session = self
             .tokens
             .make(AccessTokenKind::Session, &person.serial, now)?;
-        tracing::info!(
-            "{} at {} logged in to the page",
-            person.identity,
-            person.address
-        );
+        let (identities, person) = (Arc::clone(&self.identities), person.clone());
+        // A login must work while the audit log cannot be written.
+        tokio::task::spawn_blocking(move || identities.record_login(&person, now));
         Ok(session)
     }
 

@@ -6,11 +6,11 @@
 //! browser holds a secret in a cookie, and all values to verify are derived from it
 //! ([`provider::LoginAttempt`]).
 
+mod account;
 mod id_token;
 mod provider;
 mod ring_provider;
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::extract::{Query, State};
@@ -19,23 +19,17 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Redirect, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use facts::identity::{Identity, Role};
-use facts::name::NodeName;
+use facts::identity::Role;
 use facts::text::error_chain;
-use jiff::Timestamp;
 use serde::Deserialize;
-use tonic::Status;
 
 use super::access_tokens::SESSION_LIFETIME;
 use super::login::login_failed;
 use super::server::WebServer;
 use super::visitor::{Origin, cookie};
-use crate::authorization::peer::Peer;
-use crate::authorization::refusal::RefusalReason;
-use crate::grpc::query::run_blocking;
-use crate::identity::audit::AuditActor;
 use crate::identity::random;
 use crate::notify::SecretText;
+use account::NoAccount;
 use provider::{LoginAttempt, OidcError};
 
 pub(super) use provider::Provider;
@@ -119,22 +113,17 @@ pub(super) async fn finish(
             "The provider did not log you in.",
         );
     }
-    let name = match provider.name_of(&attempt, &answer.code).await {
-        Ok(name) => name,
+    let account = match provider.user_of(&attempt, &answer.code).await {
+        Ok((user, name)) => server.account_of(user, &name, origin.address).await,
+        Err(OidcError::UnverifiedMail(address)) => Err(NoAccount::UnverifiedMail(address)),
         Err(error) => {
             server.count_failed_login(origin);
             return unavailable(&server, &error);
         }
     };
-    let Some(person) = server.person_named(&name, origin.address).await else {
-        let more = format!("login of {name:?} by the provider");
-        server
-            .refusals
-            .refuse(RefusalReason::NotAllowed, origin.address, more);
-        let why = format!(
-            "Quorate has no user {name:?}. Ask an administrator to run `quorate-collector operator add`."
-        );
-        return login_failed(&server, StatusCode::FORBIDDEN, &why);
+    let person = match account {
+        Ok(person) => person,
+        Err(why) => return why.respond(&server, origin.address),
     };
     match server.open_session(&person) {
         Ok(session) => {
@@ -174,44 +163,5 @@ impl WebServer {
     fn login_cookie(&self, secret: &str, lifetime_s: u64, origin: Origin) -> String {
         let path = format!("{}/oidc", self.settings.base);
         origin.cookie(&self.login_cookie_name(), secret, lifetime_s, &path)
-    }
-
-    /// Finds the person with a valid certificate for this name. If `newcomers` is set, creates a
-    /// certificate for a user who has none, unless that user was revoked.
-    async fn person_named(&self, name: &str, address: SocketAddr) -> Option<Peer> {
-        let known = self.person(address, |known| known.identity.name().as_str() == name);
-        let newcomers = self.provider.as_ref()?.settings.newcomers;
-        let (None, Some(role)) = (&known, newcomers) else {
-            return known;
-        };
-        let identities = Arc::clone(&self.identities);
-        let wanted = NodeName::new(name).ok()?;
-        let made = run_blocking(move || {
-            let unavailable = |error| {
-                tracing::error!(
-                    "cannot create a certificate for a new user: {}",
-                    error_chain(&error)
-                );
-                Status::unavailable("cannot create a certificate now")
-            };
-            let people = identities.people().map_err(unavailable)?;
-            let mut namesakes = people.iter().rev();
-            let identity = match namesakes.find(|known| *known.identity.name() == wanted) {
-                Some(known) if known.revoked.is_some() => return Ok(false),
-                Some(expired) => expired.identity.clone(),
-                None => match Identity::person(None, role, wanted) {
-                    Ok(identity) => identity,
-                    Err(_) => return Ok(false),
-                },
-            };
-            let actor = AuditActor::remote("the login by the provider".to_owned(), address);
-            let made = identities.add_person_as(&actor, &identity, Timestamp::now());
-            made.map_err(unavailable)?;
-            Ok(true)
-        });
-        match made.await {
-            Ok(true) => self.person(address, |known| known.identity.name().as_str() == name),
-            _ => None,
-        }
     }
 }

@@ -12,7 +12,7 @@ use axum::http::{HeaderMap, HeaderName, StatusCode};
 use axum::response::Response;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use facts::identity::Identity;
+use facts::identity::{Identity, IdentityName};
 use facts::text::error_chain;
 use jiff::Timestamp;
 use proto::token::fingerprint;
@@ -140,11 +140,13 @@ impl WebServer {
         // Compare hashes, so that the timing reveals nothing about the secret.
         let is_known = self.is_proxy(stranger.address.ip())
             && fingerprint(secret.as_bytes()) == fingerprint(login.secret.get().as_bytes());
-        let name = parts.headers.get(&login.user_header)?.to_str().ok()?;
-        if !is_known {
+        let mut names = parts.headers.get_all(&login.user_header).iter();
+        let name = IdentityName::new(names.next()?.to_str().ok()?).ok()?;
+        // A proxy that appends its header lets the client's own header through.
+        if !is_known || names.next().is_some() {
             return None;
         }
-        let peer = self.person(address, |known| known.identity.name().as_str() == name)?;
+        let peer = self.person(address, |known| *known.identity.name() == name)?;
         Some(Visitor::new(peer, login.secret.get()))
     }
 

@@ -2,7 +2,9 @@
 
 use expect_test::expect;
 use facts::identity::Role;
+use facts::text::is_unprintable;
 use jiff::Timestamp;
+use quorate_collector::identity::audit::AuditActor;
 use serde_json::Value;
 
 use crate::alerts::{alerts, silence};
@@ -69,4 +71,45 @@ async fn audit_log_records_actions_and_detects_tampering() {
     assert_eq!(broken.status.code(), Some(3));
     let why = complained(&broken);
     expect!["error: entry 5 of the audit log was changed"].assert_eq(why.trim_end());
+}
+
+#[tokio::test]
+async fn text_cannot_forge_an_audit_line() {
+    let fixture = Fixture::open().await;
+    let forged =
+        "x\n2026-01-01T03:00:00Z root at the terminal revoked FORGED\r\u{1b}[2K\u{202e}\u{85}";
+    let actor = AuditActor::remote(forged.to_owned(), fixture.fleet);
+    fixture
+        .identities
+        .record(&actor, forged, Timestamp::now())
+        .unwrap();
+    fixture.log.line("audit=2").await;
+    assert_eq!(fixture.log.count("FORGED"), 1);
+
+    let dir = tempfile::tempdir().unwrap();
+    let config = place_of(fixture.state.path(), dir.path());
+    let is_clean = |output: &str| !output.contains(|c| c != '\n' && is_unprintable(c));
+    assert!(is_clean(&done(&config, &["audit", "--json"])));
+    done(&config, &["audit", "--verify"]);
+    // Text that gets into the file in another way is escaped too.
+    let database = rusqlite::Connection::open(fixture.state.path().join("identity.db")).unwrap();
+    let sql = "UPDATE audit SET did = ?1 WHERE number = 1";
+    database.execute(sql, [forged]).unwrap();
+    let text = done(&config, &["audit"]);
+    assert!(is_clean(&text) && text.lines().count() == 2, "{text}");
+}
+
+#[test]
+fn keys_are_audited() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = place_of(&dir.path().join("state"), dir.path());
+    done(&config, &["init", "--address", "127.0.0.1"]);
+    done(&config, &["key", "add", "job", "--api"]);
+    done(&config, &["key", "revoke", "job"]);
+    let log: Vec<Value> = serde_json::from_str(&done(&config, &["audit", "--json"])).unwrap();
+    assert_eq!(
+        log[2]["did"],
+        "made an API key for quorate://all/viewer/job"
+    );
+    assert_eq!(log[3]["did"], "revoked the keys of job");
 }

@@ -7,6 +7,8 @@ use proto::dial::dial;
 use proto::v1;
 use proto::v1::fleet_client::FleetClient;
 use quorate_collector::CONNECTION_CLOSED;
+use rustls::pki_types::PrivateKeyDer;
+use rustls::pki_types::pem::PemObject as _;
 
 use crate::fixture::{ClientCert, Fixture, csr};
 use quorate_collector::authorization::refusal::RefusalReason;
@@ -58,4 +60,17 @@ async fn running_collector_follows_each_rotation_step() {
     assert!(fixture.stream(&updated).await.is_err());
     fixture.log.refused(RefusalReason::OtherCa).await;
     fixture.assert_serves(&new).await;
+}
+
+/// Members copy the tables of identity.db through PostgreSQL.
+#[tokio::test]
+async fn database_has_no_private_key() {
+    let fixture = Fixture::open().await;
+    let anna = fixture.person(Role::Operator, "anna");
+    let read = |name| std::fs::read(fixture.state.path().join(name)).unwrap();
+    let stored = [read("identity.db"), read("identity.db-wal")].concat();
+    let has = |bytes: &[u8]| stored.windows(bytes.len()).any(|part| part == bytes);
+    assert!(has(&anna.trust[0][..64]), "the CA's certificate is stored");
+    let ca_key = PrivateKeyDer::from_pem_slice(&read("ca/key.pem")).unwrap();
+    assert!(!has(ca_key.secret_der()) && !has(&anna.key) && !has(b"PRIVATE KEY"));
 }

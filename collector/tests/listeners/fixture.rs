@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::io;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -30,7 +31,7 @@ use quorate_collector::grpc::routes::routes;
 use quorate_collector::identity::Identities;
 use quorate_collector::keeper::CollectorRole;
 use quorate_collector::ledger::testing::Memory;
-use quorate_collector::serve::{Collector, ENROLMENT_OPEN_ON, Listen};
+use quorate_collector::serve::{Collector, ENROLMENT_OPEN_ON, LISTENING_ON, Listen};
 use rustls::ClientConfig;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use tokio::sync::{Notify, mpsc};
@@ -41,6 +42,9 @@ use tonic::codegen::tokio_stream::{Stream, StreamExt as _};
 use tonic::service::Routes;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status, Streaming};
+use tracing::subscriber::NoSubscriber;
+
+use crate::program::{Running, address, done, place_of};
 
 pub(crate) const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 /// The collector's version, which determines the agent versions that it accepts.
@@ -252,6 +256,36 @@ impl Fixture {
             serving,
             _logging: logging,
         }
+    }
+
+    /// Starts the real program, and returns it with the path of its configuration. `more` is
+    /// appended to that file. The fixture's log and refusals stay empty.
+    pub(crate) fn program(more: &str) -> (Self, Running, PathBuf) {
+        let state = tempfile::tempdir().unwrap();
+        let config = place_of(state.path(), state.path());
+        std::fs::write(
+            &config,
+            std::fs::read_to_string(&config).unwrap() + "web.listen = ''\n" + more,
+        )
+        .unwrap();
+        done(&config, &["init", "--address", "127.0.0.1"]);
+        let mut running = Running::start(&config);
+        let mut address_in = |line| address(&running.line(line)).parse().unwrap();
+        let (fleet, enrolment) = (address_in(LISTENING_ON), address_in(ENROLMENT_OPEN_ON));
+        let log = Log::default();
+        // The token of `init` keeps the listener open, so `token` need not wait.
+        log.text.lock().unwrap().push_str(ENROLMENT_OPEN_ON);
+        let fixture = Self {
+            identities: Identities::open(state.path()).unwrap(),
+            state,
+            fleet,
+            enrolment,
+            refusals: Arc::default(),
+            log,
+            serving: tokio::spawn(async {}),
+            _logging: tracing::subscriber::set_default(NoSubscriber::new()),
+        };
+        (fixture, running, config)
     }
 
     /// Creates a token and waits until the enrolment listener is open.

@@ -14,6 +14,7 @@
 mod alerts;
 mod audit;
 mod ca;
+mod documented_limits;
 mod enrolment;
 mod fixture;
 mod fleet;
@@ -22,6 +23,8 @@ mod machine;
 mod page;
 mod program;
 mod refusal;
+mod restore;
 mod roles;
 mod slow_readers;
+mod stolen_key;
 mod wait;

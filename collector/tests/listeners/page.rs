@@ -18,6 +18,7 @@ use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as 
 use serde_json::{Value, json};
 
 use super::program::{Running, done, place_of};
+use super::wait::wait_until;
 
 pub(crate) struct PageServer {
     /// `http://127.0.0.1:PORT/quorate`
@@ -127,11 +128,11 @@ async fn unchanged_response_returns_not_modified() {
     assert_eq!(other.status(), StatusCode::OK);
 }
 
-/// An OpenID provider that logs everybody in as the name that is set.
+/// An OpenID provider that logs everybody in with the claims that are set.
 #[derive(Clone)]
 struct FakeProvider {
     issuer: String,
-    name: Arc<Mutex<&'static str>>,
+    claims: Arc<Mutex<Value>>,
     /// The query parameters of the last login request.
     asked: Arc<Mutex<Vec<(String, String)>>>,
     key: Arc<EcdsaKeyPair>,
@@ -145,7 +146,7 @@ impl FakeProvider {
         let key = EcdsaKeyPair::from_pkcs8(algorithm, made.as_ref(), &random).unwrap();
         let provider = Self {
             issuer: format!("http://{}", listener.local_addr().unwrap()),
-            name: Arc::new(Mutex::new("anna")),
+            claims: Arc::default(),
             asked: Arc::default(),
             key: Arc::new(key),
         };
@@ -216,11 +217,11 @@ impl FakeProvider {
     }
 
     fn token(&self, nonce: &str) -> String {
-        let claims = json!({
-            "iss": self.issuer, "sub": "42", "aud": "quorate", "nonce": nonce,
-            "exp": jiff::Timestamp::now().as_second() + 300,
-            "preferred_username": *self.name.lock().unwrap()
-        });
+        let mut claims = self.claims.lock().unwrap().clone();
+        claims["iss"] = json!(self.issuer);
+        claims["aud"] = json!("quorate");
+        claims["nonce"] = json!(nonce);
+        claims["exp"] = json!(jiff::Timestamp::now().as_second() + 300);
         let header = json!({ "alg": "ES256" }).to_string();
         let claims = claims.to_string();
         let message = format!(
@@ -232,8 +233,12 @@ impl FakeProvider {
         format!("{message}.{}", encode(signature.unwrap().as_ref()))
     }
 
-    /// Logs in as `name` through the link on the login page, and returns the callback's response.
-    async fn log_in(&self, page: &PageServer, name: &'static str) -> Response {
+    async fn log_in(&self, page: &PageServer, name: &str) -> Response {
+        self.log_in_with(page, user(name, name)).await
+    }
+
+    /// Logs in through the link on the login page, and returns the callback's response.
+    async fn log_in_with(&self, page: &PageServer, claims: Value) -> Response {
         let login = page
             .get("/login", HeaderMap::new())
             .await
@@ -248,13 +253,39 @@ impl FakeProvider {
         let asked = pairs(query);
         let (state, back) = (value(&asked, "state"), value(&asked, "redirect_uri"));
         *self.asked.lock().unwrap() = asked;
-        *self.name.lock().unwrap() = name;
+        *self.claims.lock().unwrap() = claims;
         // A browser that did not start this login must not be logged in.
         let back = format!("{back}?code=1&state={state}");
         let led = page.get(&back, HeaderMap::new()).await;
         assert_eq!(led.status(), StatusCode::BAD_REQUEST);
         page.get(&back, header(COOKIE, &secret)).await
     }
+}
+
+fn user(subject: &str, name: &str) -> Value {
+    json!({ "sub": subject, "preferred_username": name })
+}
+
+/// Asserts that a login was refused, and returns the text of the page.
+async fn refusal(response: Response) -> String {
+    assert_eq!(response.status(), StatusCode::FORBIDDEN);
+    assert_eq!(cookies(&response), Vec::<String>::new());
+    let html = response.text().await.unwrap();
+    html.replace("&#39;", "'").replace("&#x27;", "'")
+}
+
+/// Runs the command that a refusal recommends in a shell, as an administrator would.
+async fn follow_advice(page: &PageServer, refused: Response) {
+    let text = refusal(refused).await;
+    let (_, advice) = text.split_once("to run `quorate-collector ").unwrap();
+    let (arguments, _) = advice.split_once('`').unwrap();
+    let output = std::process::Command::new("sh")
+        .args(["-c", &format!("\"$0\" {arguments} --config \"$1\"")])
+        .arg(env!("CARGO_BIN_EXE_quorate-collector"))
+        .arg(&page.config)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{arguments}: {output:?}");
 }
 
 fn encode(bytes: &[u8]) -> String {
@@ -289,6 +320,90 @@ async fn provider_logs_in_only_known_users() {
     assert_eq!(location(&known), "/quorate/");
     let session = cookies(&known).remove(0);
     assert_eq!(page.reader(&session).await.as_deref(), Some("anna"));
+}
+
+#[tokio::test]
+async fn advice_admits_the_names_of_common_providers() {
+    let provider = FakeProvider::start();
+    let subjects = [
+        "auth0|5f7c8ec7",
+        "-hAAAAAAAAAAAIkzqFVrSaSaFHy782bbtaQ",
+        &"0f".repeat(32),
+    ];
+    let names = [
+        "Anna+pve@Example.com",
+        "o'brien_example.com#EXT#@corp.onmicrosoft.com",
+    ];
+    for (claim, values) in [("sub", &subjects[..]), ("preferred_username", &names)] {
+        let page = PageServer::start(&format!("{}oidc.user = '{claim}'\n", provider.config()));
+        for value in values {
+            let mut claims = json!({ "sub": value });
+            claims[claim] = json!(value);
+            follow_advice(&page, provider.log_in_with(&page, claims.clone()).await).await;
+            let session = cookies(&provider.log_in_with(&page, claims).await).remove(0);
+            assert!(page.reader(&session).await.is_some(), "{value}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn unverified_mail_address_is_refused() {
+    const MAIL: &str = "anna@example.com";
+    let provider = FakeProvider::start();
+    for claim in ["email", "preferred_username"] {
+        let page = PageServer::start(&format!("{}oidc.user = '{claim}'\n", provider.config()));
+        done(&page.config, &["operator", "add", "Anna@example.com"]);
+        for (flag, value, is_admitted) in [
+            ("email_verified", json!(false), false),
+            ("email_verified", json!("false"), false),
+            ("unrelated", json!(true), claim != "email"),
+            ("email_verified", json!(true), true),
+            ("xms_edov", json!(true), true),
+        ] {
+            let mut claims = user("42", MAIL);
+            claims["email"] = json!(MAIL);
+            claims[flag] = value;
+            let response = provider.log_in_with(&page, claims).await;
+            if is_admitted {
+                assert_eq!(location(&response), "/quorate/");
+            } else {
+                assert!(refusal(response).await.contains("has not verified"));
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn account_is_bound_to_its_first_subject() {
+    let provider = FakeProvider::start();
+    let page = PageServer::start(&(provider.config() + "oidc.newcomers = 'viewer'\n"));
+    let log_in = async |subject, name| provider.log_in_with(&page, user(subject, name)).await;
+    done(&page.config, &["operator", "add", "anna"]);
+    done(&page.config, &["operator", "add", "ben"]);
+    location(&log_in("1", "anna").await);
+    location(&log_in("2", "eve").await);
+    // Eve renames herself to a bound account, to an unbound one, and to escape a revocation.
+    done(&page.config, &["operator", "revoke", "eve"]);
+    for name in ["anna", "ben", "eve2"] {
+        refusal(log_in("2", name).await).await;
+    }
+    assert!(!done(&page.config, &["operator", "list"]).contains("eve2"));
+
+    // The provider has created Anna's user again.
+    follow_advice(&page, log_in("3", "anna").await).await;
+    location(&log_in("3", "anna").await);
+    refusal(log_in("1", "anna").await).await;
+    let audit = wait_until("three logins in the audit log", async || {
+        let audit = done(&page.config, &["audit"]);
+        (audit.matches("logged in to the page").count() == 3).then_some(audit)
+    })
+    .await;
+    for entry in [
+        "bound the account anna to the subject \"1\" of http",
+        "unbound the account anna",
+    ] {
+        assert!(audit.contains(entry), "{audit}");
+    }
 }
 
 #[tokio::test]
@@ -349,24 +464,25 @@ async fn login_link_is_single_use_same_origin_and_throttled() {
 }
 
 #[tokio::test]
-async fn proxy_login_requires_the_secret() {
+async fn proxy_login_requires_the_secret_and_one_name() {
     const SECRET: &str = "0123456789abcdef0123456789abcdef";
     let page = PageServer::start(&format!(
         "web.trusted_proxies = ['127.0.0.1']\nweb.proxy_user = 'Remote-User'\nweb.proxy_secret = '{SECRET}'\n"
     ));
     done(&page.config, &["operator", "add", "anna"]);
-    for (name, secret, is_in) in [
-        ("anna", SECRET, true),
-        ("anna", "guessed", false),
-        ("eve", SECRET, false),
+    for (names, secret, is_in) in [
+        (&["anna"][..], SECRET, true),
+        (&["anna"], "guessed", false),
+        (&["eve"], SECRET, false),
+        (&["anna", "eve"], SECRET, false),
+        (&["anna, eve"], SECRET, false),
     ] {
-        let get = page.http.get(format!("{}/rules", page.address));
-        let answer = get
-            .header("remote-user", name)
-            .header("x-quorate-proxy-secret", secret)
-            .send()
-            .await
-            .unwrap();
-        assert_eq!(answer.status().is_success(), is_in, "{name}, {secret}");
+        let mut get = page.http.get(format!("{}/rules", page.address));
+        for name in names {
+            get = get.header("remote-user", *name);
+        }
+        let answer = get.header("x-quorate-proxy-secret", secret).send().await;
+        let answer = answer.unwrap();
+        assert_eq!(answer.status().is_success(), is_in, "{names:?}, {secret}");
     }
 }

@@ -11,6 +11,8 @@ use quorate_collector::authorization::refusal::RefusalReason;
 use quorate_collector::serve::{ENROLMENT_CLOSED, ENROLMENT_OPEN_ON, LISTENING_ON};
 use serde_json::Value;
 
+use crate::fixture::{CLUSTER, Fixture, OTHER};
+
 pub(crate) fn collector(config: &Path, args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_quorate-collector"))
         .args(args)
@@ -241,7 +243,7 @@ fn run_notices_tokens_and_exits_on_sigterm() {
 }
 
 /// Returns the address at the end of a log line.
-fn address(line: &str) -> String {
+pub(crate) fn address(line: &str) -> String {
     line.rsplit(' ').next().unwrap().to_owned()
 }
 
@@ -277,4 +279,39 @@ async fn operator_credentials_work_until_revoked() {
     assert!(line.contains(RefusalReason::Revoked.sentence()), "{line}");
     let refused = gate.list_leases(leases()).await.unwrap_err();
     assert_ne!(refused.code(), tonic::Code::NotFound);
+}
+
+#[test]
+fn new_rights_revoke_files_with_other_rights() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = place(dir.path());
+    done(&config, &["init", "--address", "127.0.0.1"]);
+    // Adds a file, and returns the role and the start of the cluster of each valid one.
+    let add = |options: &[&str]| {
+        done(&config, &[&["operator", "add", "anna"], options].concat());
+        let table = done(&config, &["operator", "list"]);
+        let valid = table.lines().filter(|row| row.contains(" good "));
+        let rights = valid.map(|row| {
+            let cells: Vec<&str> = row.split_whitespace().collect();
+            format!("{} {}", cells[1], &cells[4][..3])
+        });
+        rights.collect::<Vec<_>>().join(", ")
+    };
+    add(&[]);
+    assert_eq!(add(&[]), "operator all, operator all");
+    assert_eq!(add(&["--role", "viewer"]), "viewer all");
+    assert_eq!(add(&[]), "operator all");
+    assert_eq!(add(&["--cluster", CLUSTER]), "operator 0b9");
+    let elsewhere = ["--role", "viewer", "--cluster", OTHER];
+    assert_eq!(add(&elsewhere), "operator 0b9, viewer 5d0");
+    assert_eq!(add(&["--role", "viewer"]), "viewer all");
+}
+
+#[tokio::test]
+async fn renamed_cluster_is_listed_under_its_new_name() {
+    let (fixture, _running, config) = Fixture::program("");
+    fixture.agent("pve-01").await;
+    done(&config, &["node", "rename-cluster", "pve", "lab"]);
+    let nodes = done(&config, &["node", "list"]);
+    assert!(nodes.contains("\nlab "), "{nodes}");
 }

@@ -4,6 +4,7 @@ use expect_test::expect;
 use facts::identity::Role;
 use proto::role::ON_BEHALF_OF;
 use proto::v1;
+use proto::v1::fleet_client::FleetClient;
 use proto::v1::query_client::QueryClient;
 use quorate_collector::authorization::quota;
 use quorate_collector::authorization::refusal::RefusalReason;
@@ -93,7 +94,7 @@ fn every_grpc_method_has_a_role_row() {
     assert_eq!(sorted, methods);
 }
 
-fn as_root<T>(message: T) -> Request<T> {
+pub(crate) fn as_root<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
     let root = "root".parse().unwrap();
     request.metadata_mut().insert(ON_BEHALF_OF, root);
@@ -108,7 +109,7 @@ fn check(nodes: &[&str]) -> v1::CheckRequest {
     }
 }
 
-fn begin(nodes: &[&str]) -> v1::BeginRequest {
+pub(crate) fn begin(nodes: &[&str]) -> v1::BeginRequest {
     v1::BeginRequest {
         check: Some(check(nodes)),
         reason: "kernel".to_owned(),
@@ -150,6 +151,25 @@ async fn node_root_checks_all_but_leases_only_itself() {
     assert_eq!(refused.unwrap_err().code(), Code::PermissionDenied);
     fixture.log.not_allowed("Gate/Break", "node-operator").await;
     fixture.assert_serves(&cert).await;
+}
+
+#[tokio::test]
+async fn node_root_cannot_accept_warnings() {
+    let fixture = Fixture::open().await;
+    let mut gate = fixture.gate(&fixture.agent("pve-01").await).await;
+    let refused = gate.accept(as_root(v1::AcceptRequest::default())).await;
+    assert_eq!(refused.unwrap_err().code(), Code::PermissionDenied);
+}
+
+#[tokio::test]
+async fn operator_cannot_create_certificates_or_tokens() {
+    let fixture = Fixture::whole().await;
+    let anna = fixture.person(Role::Operator, "anna");
+    let mut fleet = FleetClient::new(fixture.connect(&anna).await);
+    let refused = fleet.renew(v1::RenewRequest::default()).await;
+    assert_eq!(refused.unwrap_err().code(), Code::PermissionDenied);
+    let refused = fleet.cluster_token(v1::ClusterTokenRequest::default());
+    assert_eq!(refused.await.unwrap_err().code(), Code::PermissionDenied);
 }
 
 #[tokio::test]

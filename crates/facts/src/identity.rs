@@ -1,6 +1,7 @@
 //! Identities: the id of a cluster, and the name in a certificate.
 
 use std::fmt;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +15,12 @@ const DIGEST_DIGITS: usize = 64;
 /// The positions of the dashes in a UUID.
 const DASHES: [usize; 4] = [8, 13, 18, 23];
 const UUID_CHARS: usize = 36;
+/// The length limit of a subject in OpenID Connect.
+const MAX_NAME_BYTES: usize = 255;
+/// The punctuation of mail addresses, Entra ID names and the subjects of common providers.
+const NAME_PUNCTUATION: &str = "-_.@+'#!^~|:=";
+/// The prefix under which root on a node appears in leases and logs. No person can imitate it.
+const NODE_ROOT_PREFIX: &str = "root@";
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadIdentity {
@@ -25,6 +32,11 @@ pub enum BadIdentity {
     Role { role: String },
     #[error("a node belongs to one cluster, not to all")]
     NodeOfAll,
+    #[error(
+        "{text:?} is not a user name: use 1 to {MAX_NAME_BYTES} of a-z, A-Z, 0-9 and {NAME_PUNCTUATION}, and do \
+         not begin with {NODE_ROOT_PREFIX}"
+    )]
+    UserName { text: String },
     #[error(transparent)]
     Name(#[from] BadName),
 }
@@ -136,6 +148,65 @@ pub fn short_name(identity: &str) -> &str {
         .unwrap_or(identity)
 }
 
+/// The name in an [`Identity`]: a node name, a user name, a mail address or a provider's subject.
+///
+/// A name with `@` is stored in lower case, because providers vary the case of mail addresses.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(into = "String")]
+pub struct IdentityName(Arc<str>);
+
+impl IdentityName {
+    pub fn new(text: &str) -> Result<Self, BadIdentity> {
+        let name = if text.contains('@') {
+            text.to_ascii_lowercase()
+        } else {
+            text.to_owned()
+        };
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || NAME_PUNCTUATION.contains(c);
+        let is_valid = (1..=MAX_NAME_BYTES).contains(&name.len())
+            && name.chars().all(is_allowed)
+            && !name.starts_with(NODE_ROOT_PREFIX);
+        if is_valid {
+            Ok(Self(name.into()))
+        } else {
+            let text = text.to_owned();
+            Err(BadIdentity::UserName { text })
+        }
+    }
+
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    /// Returns the name as one word for a shell, for commands that people copy.
+    pub fn shell_word(&self) -> String {
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.@+:".contains(c);
+        if self.0.chars().all(is_plain) {
+            self.0.to_string()
+        } else {
+            format!("'{}'", self.0.replace('\'', r"'\''"))
+        }
+    }
+}
+
+impl From<NodeName> for IdentityName {
+    fn from(name: NodeName) -> Self {
+        Self(name.as_str().into())
+    }
+}
+
+impl From<IdentityName> for String {
+    fn from(name: IdentityName) -> Self {
+        name.0.to_string()
+    }
+}
+
+impl fmt::Display for IdentityName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&self.0)
+    }
+}
+
 /// The identity in a certificate's URI name: `quorate://CLUSTER/ROLE/NAME`. The cluster is `all`
 /// for a person with access to every cluster.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -144,7 +215,7 @@ pub struct Identity {
     /// `None` means every cluster of the collector. A node always has a cluster.
     cluster: Option<ClusterId>,
     role: Role,
-    name: NodeName,
+    name: IdentityName,
 }
 
 impl Identity {
@@ -152,18 +223,20 @@ impl Identity {
         Self {
             cluster: Some(cluster),
             role: Role::Node,
-            name,
+            name: name.into(),
         }
     }
 
-    /// A person or a program; its name follows the rules of node names.
+    /// A person or a program.
     pub fn person(
         cluster: Option<ClusterId>,
         role: Role,
-        name: NodeName,
+        name: impl Into<IdentityName>,
     ) -> Result<Self, BadIdentity> {
-        if role == Role::Node && cluster.is_none() {
-            return Err(BadIdentity::NodeOfAll);
+        let name = name.into();
+        if role == Role::Node {
+            let cluster = cluster.ok_or(BadIdentity::NodeOfAll)?;
+            return Ok(Self::node(cluster, NodeName::new(name.as_str())?));
         }
         Ok(Self {
             cluster,
@@ -180,8 +253,14 @@ impl Identity {
         self.role
     }
 
-    pub fn name(&self) -> &NodeName {
+    pub fn name(&self) -> &IdentityName {
         &self.name
+    }
+
+    /// Returns the node's name, or `None` for a person.
+    pub fn node_name(&self) -> Option<NodeName> {
+        let name = NodeName::new(self.name.as_str()).ok();
+        name.filter(|_| self.role == Role::Node)
     }
 
     /// Whether this identity has access to the cluster.
@@ -204,7 +283,7 @@ impl Identity {
             EVERYWHERE => None,
             id => Some(ClusterId::new(id)?),
         };
-        Self::person(cluster, Role::from_word(role)?, NodeName::new(name)?)
+        Self::person(cluster, Role::from_word(role)?, IdentityName::new(name)?)
     }
 }
 
@@ -247,6 +326,7 @@ mod tests {
         check(&format!("quorate://{UUID}/node/pve-03"));
         check(&format!("quorate://{UUID}/viewer/grafana"));
         check("quorate://all/operator/anna");
+        check("quorate://all/operator/anna_example.com#ext#@example.onmicrosoft.com");
         check(&format!("quorate://sha256-{}/node/pve-03", "0f".repeat(32)));
     }
 
@@ -275,8 +355,29 @@ mod tests {
         );
         refuse(
             "quorate://all/operator/",
-            &expect![[r#""" is not a node name: 1 to 63 letters, digits, '-', '_' or '.'"#]],
+            &expect![[
+                r#""" is not a user name: use 1 to 255 of a-z, A-Z, 0-9 and -_.@+'#!^~|:=, and do not begin with root@"#
+            ]],
         );
+        refuse(
+            &format!("quorate://{UUID}/node/anna@example.com"),
+            &expect![[
+                r#""anna@example.com" is not a node name: 1 to 63 letters, digits, '-', '_' or '.'"#
+            ]],
+        );
+    }
+
+    #[test]
+    fn user_name_cannot_imitate_another() {
+        for name in [
+            "root@pve-02",
+            "Root@pve-02",
+            "x/anna",
+            "anna ",
+            "\u{430}nna",
+        ] {
+            assert!(IdentityName::new(name).is_err(), "{name}");
+        }
     }
 
     #[test]

@@ -24,11 +24,6 @@ pub enum Hearing {
 /// A problem of the fleet that needs a person's attention.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FleetFinding {
-    /// Two agents with the same certificate keep disconnecting each other.
-    ClonedIdentity {
-        node: NodeName,
-        times: u32,
-    },
     /// The spool reuses event numbers that the collector already has.
     SpoolWentBack {
         node: NodeName,
@@ -116,11 +111,6 @@ impl fmt::Display for FleetFinding {
     #[allow(clippy::too_many_lines, reason = "a table of sentences")]
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::ClonedIdentity { node, times } => write!(
-                f,
-                "two agents use the certificate of {node}: they disconnected each other {times} times within a minute; \
-                 stop the wrong one, or run `quorate-collector node revoke {node}`"
-            ),
             Self::SpoolWentBack {
                 node,
                 next,
@@ -251,10 +241,6 @@ mod tests {
             skew_ms,
         };
         vec![
-            FleetFinding::ClonedIdentity {
-                node: node(),
-                times: 3,
-            },
             FleetFinding::SpoolWentBack {
                 node: node(),
                 next: 5,
@@ -308,7 +294,6 @@ mod tests {
     fn findings_display_as_sentences() {
         let lines: Vec<String> = one_of_each().iter().map(FleetFinding::to_string).collect();
         expect![[r#"
-            two agents use the certificate of pve-03: they disconnected each other 3 times within a minute; stop the wrong one, or run `quorate-collector node revoke pve-03`
             the spool of pve-03 was restored or copied: its next event would be number 5, but events up to 9 are kept already, and new ones would look like duplicates; remove the spool on pve-03
             pve-03 was told that collector 2222 (epoch 9) decides for this cluster, but this collector is 1111 (epoch 3): it gives no verdicts until that is settled
             pve-03 was told that collector 2222 (epoch 9) decides for this cluster, but this collector is 1111 (epoch 3): no other node says so, and this collector still decides; check the agent on that node

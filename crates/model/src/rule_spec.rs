@@ -79,6 +79,8 @@ pub enum RuleInput {
     Facts,
     /// The cluster's maintenance leases.
     Leases,
+    /// The state of the nodes' certificates, which is always known.
+    Identities,
     /// Journal lines that arrive long after they were written. They open incidents without a finding.
     LateEvents,
 }

@@ -83,6 +83,31 @@ fn agent_drops_privileges_answers_root_and_cleans_up() {
     assert!(!socket(&rack).exists());
 }
 
+/// The agent is not enrolled, so it does not connect to a collector either.
+#[test]
+#[ignore = "needs root"]
+fn agent_has_no_network_socket_of_its_own() {
+    let rack = Rack::new(1, 1).unwrap();
+    let agent = start(&rack);
+    let process = PathBuf::from(format!("/proc/{}", agent.pid()));
+    let inode = |entry: std::io::Result<fs::DirEntry>| {
+        let target = fs::read_link(entry.ok()?.path()).ok()?;
+        let number = target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']');
+        number.map(str::to_owned)
+    };
+    let descriptors = fs::read_dir(process.join("fd")).unwrap();
+    let sockets: Vec<String> = descriptors.filter_map(inode).collect();
+    let has_socket_in = |table: &str| {
+        let text = fs::read_to_string(process.join("net").join(table)).unwrap_or_default();
+        text.split_whitespace()
+            .any(|word| sockets.iter().any(|socket| socket == word))
+    };
+    assert!(has_socket_in("unix"), "it listens for root");
+    for table in ["tcp", "tcp6", "udp", "udp6", "raw", "raw6"] {
+        assert!(!has_socket_in(table), "{table}");
+    }
+}
+
 #[test]
 #[ignore = "needs root"]
 fn killed_agent_keeps_its_spool() {

@@ -9,14 +9,18 @@ use form_urlencoded::Serializer;
 use proto::token::fingerprint;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
 use tokio::sync::Mutex;
 
 use super::OidcSettings;
 use super::id_token::{ExpectedToken, IdTokenError, ProviderKeys, verify};
+use crate::identity::login_binding::ProviderUser;
 use crate::notify::{ChatRequest, HttpRequest, Transport};
 
 /// How long the metadata is cached. Endpoints rarely change.
 const METADATA_LIFETIME: Duration = Duration::from_secs(600);
+/// The claim with the mail address.
+const MAIL: &str = "email";
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum OidcError {
@@ -39,6 +43,8 @@ pub(super) enum OidcError {
     Token(#[from] IdTokenError),
     #[error("neither the ID token nor userinfo has the claim {0:?}, which `oidc.user` names")]
     Nameless(String),
+    #[error("the provider has not verified the mail address {0:?}")]
+    UnverifiedMail(String),
 }
 
 /// The provider's metadata (OpenID Connect Discovery 1.0).
@@ -125,12 +131,12 @@ impl Provider {
         Ok(format!("{address}{sign}{query}"))
     }
 
-    /// Exchanges the authorization code for tokens and returns the user's name.
-    pub(super) async fn name_of(
+    /// Exchanges the authorization code for tokens and returns the user and its name.
+    pub(super) async fn user_of(
         &self,
         attempt: &LoginAttempt,
         code: &str,
-    ) -> Result<String, OidcError> {
+    ) -> Result<(ProviderUser, String), OidcError> {
         let metadata = self.metadata().await?;
         let answer: TokenAnswer = self.ask(self.redemption(&metadata, attempt, code)).await?;
         let keys: ProviderKeys = self.get(&metadata.jwks_uri, None).await?;
@@ -141,21 +147,27 @@ impl Provider {
             nonce: &attempt.nonce,
         };
         let mut claims = verify(&answer.id_token, &keys, expected)?;
+        let subject = Value::from(claims.sub.as_str());
+        claims.others.insert("sub".to_owned(), subject.clone());
         // Some providers keep the token small and return the other claims from the userinfo
         // endpoint.
-        if !claims.others.contains_key(&settings.user)
+        let lacks_verification =
+            settings.user == MAIL && is_mail_verified(&claims.others).is_none();
+        if (!claims.others.contains_key(&settings.user) || lacks_verification)
             && let (Some(address), Some(token)) =
                 (&metadata.userinfo_endpoint, &answer.access_token)
         {
-            let user_info: serde_json::Map<String, serde_json::Value> =
-                self.get(address, Some(token)).await?;
-            if user_info.get("sub").and_then(|sub| sub.as_str()) == Some(&claims.sub) {
+            let user_info: Map<String, Value> = self.get(address, Some(token)).await?;
+            if user_info.get("sub") == Some(&subject) && user_info.contains_key(&settings.user) {
                 claims.others = user_info;
             }
         }
-        let name = claims.others.get(&settings.user);
-        let name = name.and_then(|name| name.as_str()).map(str::to_owned);
-        name.ok_or_else(|| OidcError::Nameless(settings.user.clone()))
+        let name = user_name(&claims.others, &settings.user)?;
+        let user = ProviderUser {
+            issuer: settings.issuer.clone(),
+            subject: claims.sub,
+        };
+        Ok((user, name))
     }
 
     /// Returns the cached metadata, or fetches it. Concurrent callers wait for the same fetch.
@@ -257,6 +269,28 @@ impl Provider {
         let read = serde_json::from_str(&answer.body);
         read.map_err(|source| OidcError::Unreadable { address, source })
     }
+}
+
+/// Returns the value of the claim `user`, unless it is an unverified mail address.
+fn user_name(claims: &Map<String, Value>, user: &str) -> Result<String, OidcError> {
+    let text = |claim: &str| claims.get(claim).and_then(Value::as_str);
+    let name = text(user).ok_or_else(|| OidcError::Nameless(user.to_owned()))?;
+    let is_unverified = match is_mail_verified(claims) {
+        Some(true) => false,
+        // Some providers copy the address into the user name.
+        Some(false) => text(MAIL).is_some_and(|mail| mail.eq_ignore_ascii_case(name)),
+        None => user == MAIL,
+    };
+    if is_unverified {
+        return Err(OidcError::UnverifiedMail(name.to_owned()));
+    }
+    Ok(name.to_owned())
+}
+
+/// Returns `None` if the claims do not say. Entra ID has its own claim, and Cognito sends a string.
+fn is_mail_verified(claims: &Map<String, Value>) -> Option<bool> {
+    let verified = claims.get("email_verified").or(claims.get("xms_edov"))?;
+    Some(*verified == true || *verified == "true")
 }
 
 /// Formats the error code in a response (RFC 6749, section 5.2), such as `: invalid_client`.

@@ -5,6 +5,7 @@
 //! too old, or comes from a silent node, counts as unknown.
 
 mod freshness;
+mod identities;
 mod node;
 mod past;
 #[cfg(any(test, feature = "testing"))]
@@ -17,6 +18,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 pub use freshness::limit_ms;
+pub use identities::{IdentityRecords, NodeIdentities};
 pub use node::{HeldFact, Node, NodeFacts};
 pub use past::{
     BondPast, GoingDown, NodePast, PortPast, RememberedValue, Sample, SwitchChassis,
@@ -47,6 +49,8 @@ pub struct Cluster {
     pub nodes: BTreeMap<NodeName, Arc<Node>>,
     /// Nodes that were explicitly removed from the cluster, as opposed to not known yet.
     pub gone: BTreeSet<NodeName>,
+    /// Only rules read this, so a saved verdict has their findings instead.
+    pub identities: NodeIdentities,
     /// Counts the node updates dropped because there were already [`MAX_NODES`] nodes.
     pub nodes_not_kept: u64,
     /// Baselines restored from open incidents, for nodes that have not reported yet.

@@ -141,6 +141,7 @@ impl Basis {
             name: field(&mut json, "name")?,
             nodes,
             gone: field(&mut json, "gone")?,
+            identities: crate::cluster::NodeIdentities::default(),
             nodes_not_kept: 0,
             recalled: field(&mut json, "recalled")?,
         };

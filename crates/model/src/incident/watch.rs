@@ -386,10 +386,12 @@ impl IncidentWatch {
 }
 
 /// Whether the facts that an incident is based on are read and fresh. An incident without such
-/// facts can never close, except for lease incidents, which are based on the stored leases.
+/// facts can never close, unless it is based on the collector's own records.
 fn is_known(open: &Incident, scene: &Scene<'_>) -> bool {
-    if open.rule.input == RuleInput::Leases {
-        return scene.leases.is_some();
+    match open.rule.input {
+        RuleInput::Leases => return scene.leases.is_some(),
+        RuleInput::Identities => return true,
+        RuleInput::Facts | RuleInput::LateEvents => {}
     }
     let is_read = |(node, family): &(_, _)| {
         let fresh = scene.node(node);

@@ -335,6 +335,15 @@ impl Lease {
         }
     }
 
+    /// The advice for a lease whose node was revoked.
+    pub fn break_advice(&self) -> String {
+        format!(
+            "If nobody works on {}, run `quorate maintenance break {} --reason TEXT`.",
+            self.names(),
+            self.word()
+        )
+    }
+
     /// `pve-02 and pve-03`, `switch sw-b`
     pub fn names(&self) -> String {
         match &self.grant.switch {

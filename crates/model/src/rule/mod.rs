@@ -65,6 +65,7 @@ pub mod ha_service_error;
 pub mod ha_watchdog_expiring;
 pub mod late_history;
 pub mod lease_broken;
+pub mod lease_node_revoked;
 pub mod lease_overdue;
 pub mod lease_overridden;
 pub mod lease_withdrawn;
@@ -80,6 +81,7 @@ pub mod node_certificate;
 pub mod node_clock_skew;
 pub mod node_clock_unsynchronised;
 pub mod node_in_maintenance;
+pub mod node_key_copied;
 pub mod node_shutting_down;
 pub mod node_silent;
 pub mod node_versions_differ;
@@ -209,6 +211,8 @@ registry! {
     Cluster(lease_withdrawn),
     Cluster(lease_overridden),
     Cluster(lease_broken),
+    Cluster(lease_node_revoked),
+    Cluster(node_key_copied),
     Cluster(switch_down),
     Node(bond_no_active_port),
     Node(bond_ports_missing),

@@ -1,0 +1,112 @@
+//! Binds an account to one user of the OpenID provider at its first login.
+//!
+//! Users can often change their name at the provider, but never their subject. The binding is one
+//! to one, so a known user cannot rename itself into an account that has not logged in yet.
+
+use std::net::SocketAddr;
+
+use facts::identity::{Identity, IdentityName};
+use jiff::Timestamp;
+use rusqlite::{Connection, OptionalExtension as _, params};
+
+use super::audit::AuditActor;
+use super::{DatabaseContext, Identities, IdentityError};
+
+/// A user of an OpenID provider.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ProviderUser {
+    pub(crate) issuer: String,
+    pub(crate) subject: String,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum BindingError {
+    #[error(
+        "The account {0} belongs to another user of the provider. If it is yours, ask an administrator to run \
+         `quorate-collector operator unbind {word}`.",
+        word = .0.shell_word()
+    )]
+    OtherUser(IdentityName),
+    #[error(
+        "You logged in as {0} before. If your name has changed, ask an administrator to run \
+         `quorate-collector operator unbind {word}`.",
+        word = .0.shell_word()
+    )]
+    OtherAccount(IdentityName),
+    #[error(transparent)]
+    Identity(#[from] IdentityError),
+}
+
+impl Identities {
+    /// Returns whether the account is bound to this user. Fails if either is bound elsewhere.
+    pub(crate) fn is_bound(
+        &self,
+        name: &IdentityName,
+        user: &ProviderUser,
+    ) -> Result<bool, BindingError> {
+        is_bound(&self.reader(), name, user)
+    }
+
+    /// Binds the account to this user. Fails if either is bound elsewhere.
+    pub(crate) fn bind(
+        &self,
+        account: &Identity,
+        user: &ProviderUser,
+        from: SocketAddr,
+        now: Timestamp,
+    ) -> Result<(), BindingError> {
+        let (name, ProviderUser { issuer, subject }) = (account.name(), user);
+        let actor = AuditActor::remote(account.to_string(), from);
+        self.act(&actor, now, |changes| {
+            if is_bound(changes, name, user)? {
+                return Ok(((), None));
+            }
+            let sql = "INSERT INTO login_binding (name, issuer, subject) VALUES (?1, ?2, ?3)";
+            changes
+                .execute(sql, params![name.as_str(), issuer, subject])
+                .doing("binding an account")?;
+            let did = format!("bound the account {name} to the subject {subject:?} of {issuer}");
+            Ok(((), Some(did)))
+        })
+    }
+
+    /// Removes an account's binding, and returns whether it had one.
+    pub(crate) fn unbind(
+        &self,
+        name: &IdentityName,
+        now: Timestamp,
+    ) -> Result<bool, IdentityError> {
+        self.act(&AuditActor::terminal(), now, |changes| {
+            let sql = "DELETE FROM login_binding WHERE name = ?1";
+            let removed = changes.execute(sql, params![name.as_str()]);
+            let was_bound = removed.doing("unbinding an account")? > 0;
+            let did = format!("unbound the account {name} from its subject");
+            Ok((was_bound, was_bound.then_some(did)))
+        })
+    }
+}
+
+fn is_bound(
+    connection: &Connection,
+    name: &IdentityName,
+    user: &ProviderUser,
+) -> Result<bool, BindingError> {
+    const READING: &str = "looking up the binding of an account";
+    // A conflict about the requested account comes first.
+    let sql = "SELECT name, issuer = ?2 AND subject = ?3 FROM login_binding
+               WHERE name = ?1 OR issuer = ?2 AND subject = ?3 ORDER BY name = ?1 DESC LIMIT 1";
+    let values = params![name.as_str(), user.issuer, user.subject];
+    let found = connection.query_row(sql, values, |row| Ok((row.get(0)?, row.get(1)?)));
+    let found: Option<(String, bool)> = found.optional().doing(READING)?;
+    match found {
+        None => Ok(false),
+        Some((_, false)) => Err(BindingError::OtherUser(name.clone())),
+        Some((bound, true)) if bound == name.as_str() => Ok(true),
+        Some((text, true)) => {
+            let bound = IdentityName::new(&text);
+            let what = "user name";
+            let bound = bound.map_err(|_| IdentityError::Damaged { what, text })?;
+            Err(BindingError::OtherAccount(bound))
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! Compares the numbers in docs/collector.md with their definitions, most of which are private.
+//! Other tests check what happens at each limit.
+
+use std::path::Path;
+
+const DOCS: &str = include_str!("../../../docs/collector.md");
+
+/// An excerpt of the docs, a file relative to `src`, and the ends of lines in that file.
+#[rustfmt::skip]
+const LIMITS: &[(&str, &str, &[&str])] = &[
+    ("24 hours, 32 nodes", "identity/token.rs", &["JOIN_LIFETIME: Duration = Duration::from_secs(86_400)", "JOIN_USES: u32 = 32"]),
+    ("the last 50,000 changes", "identity/audit.rs", &["MAX_ENTRIES: i64 = 50_000"]),
+    ("Node and collector certificates last 30 days", "identity/certificate.rs", &["NODE_LIFETIME: Duration = Duration::from_secs(30 * 86_400)"]),
+    ("collector certificates last 30 days", "identity/ca.rs", &["SERVER_LIFETIME: Duration = Duration::from_secs(30 * DAY_S)"]),
+    ("a person's every year", "identity/certificate.rs", &["PERSON_LIFETIME: Duration = Duration::from_secs(365 * 86_400)"]),
+    ("10 years", "identity/ca.rs", &["CA_LIFETIME: Duration = Duration::from_secs(3_652 * DAY_S)"]),
+    ("the rules see only 256", "../../crates/model/src/cluster/mod.rs", &["MAX_NODES: usize = 256"]),
+    ("| memory | 80 %", "process/memory.rs", &["FULL_PERCENT: u64 = 80"]),
+    ("60,000; 16 per certificate", "serve.rs", &["MAX_CONNECTIONS: usize = 60_000", "MAX_PER_CERTIFICATE: usize = 16"]),
+    ("4,096; 3,072 per address", "tls_listener/handshakes.rs", &["MAX_HANDSHAKES: usize = 4_096", "MAX_PER_ADDRESS: usize = 3_072"]),
+    ("3,072 per address; 5 s each", "tls_listener/listener.rs", &["HANDSHAKE: Duration = Duration::from_secs(5)"]),
+    ("256; 128 per address; 10 s each", "serve.rs", &["MAX_ENROLMENTS: usize = 256", "MAX_ENROLMENTS_PER_ADDRESS: usize = 128", "ENROLMENT_TIMEOUT: Duration = Duration::from_secs(10)"]),
+    ("64; 8 per address; 20 s each", "monitoring/listener.rs", &["MAX_CONNECTIONS: usize = 64", "MAX_PER_ADDRESS: usize = 8", "CONNECTION_TIMEOUT: Duration = Duration::from_secs(20)"]),
+    ("2,048; 512 per address; 64 requests", "web/listener.rs", &["MAX_CONNECTIONS: usize = 2_048", "MAX_PER_ADDRESS: usize = 512", "STREAMS: u32 = 64"]),
+    ("64 MiB each", "backlog.rs", &["MAX_BYTES: usize = 64 << 20"]),
+    ("request or response | 60 s", "backlog.rs", &["TIMEOUT: Duration = Duration::from_secs(60)"]),
+    ("per address | 30 a minute", "grpc/enrol.rs", &["MAX_FAILURES: u32 = 30"]),
+    ("10, 20 an hour", "identity/quota.rs", &["CERTIFICATES: u32 = 10", "TOKENS: u32 = 20"]),
+    ("16, 32, 256 MiB", "keeper/fact_limits.rs", &["MAX_FAMILY_BYTES: usize = 16 << 20", "MAX_NODE_BYTES: usize = 32 << 20", "MAX_CLUSTER_BYTES: usize = 256 << 20"]),
+    ("one event or request | 64 KiB", "keeper/mod.rs", &["MAX_EVENT_BYTES: usize = 64 << 10"]),
+    ("32 open, 300 a minute", "web/server.rs", &["PAGES: Row = (\"the page\", 32, 300)"]),
+    ("90 days, 2,000,000 events per cluster, 4 GiB", "ledger/retention.rs", &["max_age: Duration::from_hours(90 * 24)", "max_events: 2_000_000", "max_bytes: 4 << 30"]),
+    ("30 days, 512 MiB each", "verdicts/file.rs", &["MAX_AGE_MS: i64 = 30 * 24 * HOUR_MS", "MAX_BYTES: i64 = 512 << 20"]),
+    ("write only to `/tmp` and the state directory", "../../systemd/quorate-collector.service", &["ProtectSystem=strict", "PrivateTmp=yes", "StateDirectory=quorate/collector"]),
+    ("cannot be in `/home`", "../../systemd/quorate-collector.service", &["ProtectHome=yes"]),
+];
+
+#[test]
+fn documented_limits_match_the_code() {
+    let src = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    for (excerpt, file, definitions) in LIMITS {
+        assert!(DOCS.contains(excerpt), "the docs no longer say {excerpt:?}");
+        let source = std::fs::read_to_string(src.join(file)).unwrap();
+        for definition in *definitions {
+            let mut lines = source.lines().map(|line| line.trim_end_matches([';', ',']));
+            let is_defined = lines.any(|line| line.ends_with(definition));
+            assert!(
+                is_defined,
+                "{file} no longer has {definition:?}: update {excerpt:?} in the docs"
+            );
+        }
+    }
+}
