@@ -88,6 +88,8 @@ impl From<v1::ReadError> for ReadError {
             Kind::Unspecified => ReadErrorKind::Other,
             Kind::Malformed => ReadErrorKind::Malformed,
             Kind::TooLarge => ReadErrorKind::TooLarge,
+            Kind::Stopped => ReadErrorKind::Stopped,
+            Kind::Crashed => ReadErrorKind::Crashed,
             Kind::Denied => ReadErrorKind::Denied,
             Kind::Timeout => ReadErrorKind::Timeout,
         };
@@ -101,6 +103,8 @@ impl From<ReadError> for v1::ReadError {
             ReadErrorKind::Other => Kind::Unspecified,
             ReadErrorKind::Malformed => Kind::Malformed,
             ReadErrorKind::TooLarge => Kind::TooLarge,
+            ReadErrorKind::Stopped => Kind::Stopped,
+            ReadErrorKind::Crashed => Kind::Crashed,
             ReadErrorKind::Denied => Kind::Denied,
             ReadErrorKind::Timeout => Kind::Timeout,
         };

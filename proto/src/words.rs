@@ -56,6 +56,12 @@ impl Lease {
 }
 
 impl Incident {
+    /// When it opened or last came back.
+    pub fn since_unix_ms(&self) -> i64 {
+        let last = self.periods.last();
+        last.map_or(self.opened_unix_ms, |period| period.opened_unix_ms)
+    }
+
     /// Whether it is open, and fresh data no longer shows it.
     pub fn is_recovering(&self) -> bool {
         self.recovery.is_some()

@@ -110,7 +110,7 @@ pub(crate) fn read_once(host: &Host) -> CorosyncReadings {
             corosync: Reading::Absent,
             cmap: Reading::Absent,
         },
-        Ok(Err(away)) => CorosyncReadings::failed(ReadError::from(&away)),
+        Ok(Err(away)) => CorosyncReadings::failed(away.to_read_error(host)),
         Err(error) => CorosyncReadings::failed(ReadError::from(&error)),
     }
 }

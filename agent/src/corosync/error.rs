@@ -8,6 +8,8 @@ use crate::host::Host;
 
 /// A node without this file does not use corosync.
 const CONF: &str = "etc/corosync/corosync.conf";
+/// Corosync writes this file when it starts, and removes it only when it exits normally.
+const PID: &str = "run/corosync.pid";
 
 /// The reason why corosync did not answer, or stopped answering.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -69,19 +71,61 @@ impl CorosyncError {
             why: error_chain(error),
         }
     }
+
+    /// Converts the error for a report. If corosync is gone, the kind says how it ended.
+    pub(super) fn to_read_error(&self, host: &Host) -> ReadError {
+        let kind = match self {
+            Self::NotAllowed { .. } => ReadErrorKind::Denied,
+            Self::NotRunning { .. } | Self::Lost { .. } => ending(host),
+            Self::NotReady { .. }
+            | Self::NoRoom { .. }
+            | Self::NoMembership
+            | Self::Here { .. } => ReadErrorKind::Other,
+        };
+        ReadError::caused_by(kind, self)
+    }
 }
 
-impl From<&CorosyncError> for ReadError {
-    fn from(error: &CorosyncError) -> Self {
-        let kind = match error {
-            CorosyncError::NotAllowed { .. } => ReadErrorKind::Denied,
-            CorosyncError::NotRunning { .. }
-            | CorosyncError::NotReady { .. }
-            | CorosyncError::NoRoom { .. }
-            | CorosyncError::Lost { .. }
-            | CorosyncError::NoMembership
-            | CorosyncError::Here { .. } => ReadErrorKind::Other,
-        };
-        Self::caused_by(kind, error)
+/// Returns how corosync ended, or `Other` if its process may still run.
+fn ending(host: &Host) -> ReadErrorKind {
+    let read = || {
+        host.read(PID)
+            .map(|file| Some(file?.text.trim().to_owned()))
+    };
+    let pid = match read() {
+        Ok(None) => return ReadErrorKind::Stopped,
+        Ok(Some(pid)) if !pid.is_empty() && !host.is_there(&format!("proc/{pid}")) => pid,
+        Ok(Some(_)) | Err(_) => return ReadErrorKind::Other,
+    };
+    // Corosync may have exited normally since the file was read.
+    match read() {
+        Ok(Some(again)) if again == pid => ReadErrorKind::Crashed,
+        _ => ReadErrorKind::Other,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn pid_file_shows_how_corosync_ended() {
+        let root = tempfile::tempdir().unwrap();
+        for dir in ["run", "proc/71"] {
+            fs::create_dir_all(root.path().join(dir)).unwrap();
+        }
+        let host = Host::captured(root.path()).unwrap();
+        let error = CorosyncError::closed("cmap")(CsError::CsErrLibrary);
+        assert_eq!(error.to_read_error(&host).kind, ReadErrorKind::Stopped);
+        for (pid, kind) in [
+            ("", ReadErrorKind::Other),
+            ("71\n", ReadErrorKind::Other),
+            ("72\n", ReadErrorKind::Crashed),
+        ] {
+            fs::write(root.path().join(PID), pid).unwrap();
+            assert_eq!(error.to_read_error(&host).kind, kind, "{pid:?}");
+        }
     }
 }

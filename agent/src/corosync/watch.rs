@@ -93,10 +93,12 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
     fn report_unavailable(&mut self, away: &CorosyncError) {
         let noticed = Instant::now();
         self.life.sign(Duration::ZERO);
-        let (reported, cmap) = if away.is_absence(&Host::live(&self.timeouts)) {
+        let host = Host::live(&self.timeouts);
+        let (reported, cmap) = if away.is_absence(&host) {
             (Reading::Absent, Reading::Absent)
         } else {
-            (Reading::Failed(away.into()), Reading::Failed(away.into()))
+            let error = away.to_read_error(&host);
+            (Reading::Failed(error.clone()), Reading::Failed(error))
         };
         if self.life.was_silent() || reported != self.reported {
             self.reported = reported.clone();

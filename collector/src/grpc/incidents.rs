@@ -65,6 +65,7 @@ fn message(
     nodes.extend(lead.said.nodes.iter().cloned());
     let is_recovering =
         incident.is_open() && found.is_none() && view.recovering.contains(&incident.number);
+    let impact = incident.impact_since(i64::MIN);
     v1::Incident {
         number: incident.number,
         rule: incident.rule.name.to_owned(),
@@ -94,7 +95,21 @@ fn message(
         silence: silence_of(view, incident, now),
         deliveries: deliveries(&view.alerts, lead.number),
         worst_effect: None,
+        periods: periods(incident),
+        lasted_ms: impact.lasted_ms.unsigned_abs(),
+        cost: impact.cost.to_string(),
     }
+}
+
+fn periods(incident: &Incident) -> Vec<v1::IncidentPeriod> {
+    let over = incident.outages.iter();
+    let over = over.map(|over| (over.opened_unix_ms, Some(over.closed_unix_ms)));
+    let current = incident.is_open().then(|| (incident.since_unix_ms(), None));
+    let period = |(opened_unix_ms, closed_unix_ms)| v1::IncidentPeriod {
+        opened_unix_ms,
+        closed_unix_ms,
+    };
+    over.chain(current).map(period).collect()
 }
 
 /// The alerts about an incident. Pending ones come last.

@@ -88,7 +88,10 @@ fn closed(number: u64) -> IncidentTransition {
     IncidentTransition {
         number,
         at_unix_ms: 6_000,
-        step: IncidentStep::Closed { why },
+        step: IncidentStep::Closed {
+            why,
+            impact: model::incident::Impact::default(),
+        },
     }
 }
 

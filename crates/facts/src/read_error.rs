@@ -30,6 +30,10 @@ pub enum ReadErrorKind {
     TooLarge,
     /// The agent lacks a permission.
     Denied,
+    /// The service does not run: it ended in an orderly way, or was never started.
+    Stopped,
+    /// The service ended without cleaning up.
+    Crashed,
     /// The source hangs: it missed its deadline, or was skipped because an earlier read still waits
     /// for it.
     Timeout,

@@ -151,9 +151,15 @@ fn sentence(number: Number, step: &IncidentStep, opening: Option<&IncidentDetail
         }
         IncidentStep::Closed {
             why: CloseReason::NotFoundAnyMore,
+            impact,
+        } if !impact.cost.is_empty() => format!("#{number} is over{about}; {}", impact.cost),
+        IncidentStep::Closed {
+            why: CloseReason::NotFoundAnyMore,
+            ..
         } => format!("#{number} is over{about}"),
         IncidentStep::Closed {
             why: CloseReason::NodeGone,
+            ..
         } => {
             format!(
                 "#{number} is over, because its node is not part of the cluster any more{about}"
@@ -161,6 +167,7 @@ fn sentence(number: Number, step: &IncidentStep, opening: Option<&IncidentDetail
         }
         IncidentStep::Closed {
             why: CloseReason::AllTold,
+            ..
         } => format!("#{number} is complete{about}"),
         IncidentStep::Told { node, words, .. } => {
             format!("#{number} reported late: {node}: {words}")
@@ -270,6 +277,7 @@ mod tests {
         );
         let closed = step(IncidentStep::Closed {
             why: CloseReason::NotFoundAnyMore,
+            impact: crate::incident::Impact::default(),
         });
         check(
             &HistoryLine::of_step(&closed, None),

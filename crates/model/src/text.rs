@@ -118,6 +118,18 @@ impl fmt::Display for Attribution {
     }
 }
 
+/// `42 s`, `7 min`, `3 h 5 min`, `2 d 4 h`
+pub fn lasting(ms: i64) -> String {
+    let seconds = ms.max(0) / 1_000;
+    let (minutes, hours, days) = (seconds / 60, seconds / 3_600, seconds / 86_400);
+    match (days, hours, minutes) {
+        (0, 0, 0) => format!("{seconds} s"),
+        (0, 0, minutes) => format!("{minutes} min"),
+        (0, hours, minutes) => format!("{hours} h {} min", minutes % 60),
+        (days, hours, _) => format!("{days} d {} h", hours % 24),
+    }
+}
+
 /// The steps of a remedy as lines. They are numbered if there are several.
 pub fn numbered(steps: &[String]) -> Vec<String> {
     if steps.len() == 1 {

@@ -71,6 +71,9 @@ impl IncidentsPage<'_> {
             1 => remarks.push("came back once".to_owned()),
             many => remarks.push(format!("came back {many} times")),
         }
+        if !one.cost.is_empty() {
+            remarks.push(one.cost.clone());
+        }
         if causes::is_weak_point(one) {
             remarks.push("weak point".to_owned());
         } else if one.closed_unix_ms.is_none() && !one.is_found {

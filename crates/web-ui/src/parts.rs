@@ -196,10 +196,9 @@ pub(crate) fn age_of(unix_ms: i64, now: Timestamp) -> Html {
     time(at, "age", &text::age(ms))
 }
 
-/// The time for which an incident was open.
+/// The time for which the fault of a closed incident lasted.
 pub(crate) fn lasted(one: &Incident) -> String {
-    let closed = one.closed_unix_ms.unwrap_or(one.opened_unix_ms);
-    text::age(u64::try_from(closed.saturating_sub(one.opened_unix_ms)).unwrap_or_default())
+    text::age(one.lasted_ms)
 }
 
 fn time(at: Timestamp, form: &str, words: &str) -> Html {

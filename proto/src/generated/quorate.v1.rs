@@ -81,6 +81,12 @@ pub mod read_error {
         /// The source hangs.
         #[serde(rename = "timeout")]
         Timeout = 4,
+        /// The service does not run: it ended in an orderly way, or was never started.
+        #[serde(rename = "stopped")]
+        Stopped = 5,
+        /// The service ended without cleaning up.
+        #[serde(rename = "crashed")]
+        Crashed = 6,
     }
     impl Kind {
         /// String value of the enum field names used in the ProtoBuf definition.
@@ -94,6 +100,8 @@ pub mod read_error {
                 Self::TooLarge => "KIND_TOO_LARGE",
                 Self::Denied => "KIND_DENIED",
                 Self::Timeout => "KIND_TIMEOUT",
+                Self::Stopped => "KIND_STOPPED",
+                Self::Crashed => "KIND_CRASHED",
             }
         }
         /// Creates an enum from field names used in the ProtoBuf definition.
@@ -104,6 +112,8 @@ pub mod read_error {
                 "KIND_TOO_LARGE" => Some(Self::TooLarge),
                 "KIND_DENIED" => Some(Self::Denied),
                 "KIND_TIMEOUT" => Some(Self::Timeout),
+                "KIND_STOPPED" => Some(Self::Stopped),
+                "KIND_CRASHED" => Some(Self::Crashed),
                 _ => None,
             }
         }
@@ -4594,6 +4604,29 @@ pub struct Incident {
     /// The effect that is or was worse than this incident itself. Severity and text are those of that effect, unless only the effect is over.
     #[prost(uint64, optional, tag = "41")]
     pub worst_effect: ::core::option::Option<u64>,
+    /// The periods in which the incident was open, oldest first. The time between them was healthy.
+    #[prost(message, repeated, tag = "42")]
+    pub periods: ::prost::alloc::vec::Vec<IncidentPeriod>,
+    /// How long the fault lasted in the periods that are over, without any healthy time.
+    #[prost(uint64, tag = "43")]
+    pub lasted_ms: u64,
+    /// For people: `pve-02 was reset; vm:102 was down for 2 min`. Empty if no damage was observed.
+    #[prost(string, tag = "44")]
+    pub cost: ::prost::alloc::string::String,
+}
+/// One period in which an incident was open.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct IncidentPeriod {
+    #[prost(int64, tag = "1")]
+    #[serde(rename = "opened", serialize_with = "crate::json::field::unix_ms")]
+    #[schemars(with = "jiff::Timestamp")]
+    pub opened_unix_ms: i64,
+    /// Not set for the current period of an open incident.
+    #[prost(int64, optional, tag = "2")]
+    #[serde(rename = "closed", serialize_with = "crate::json::field::unix_ms")]
+    #[schemars(with = "Option<jiff::Timestamp>")]
+    pub closed_unix_ms: ::core::option::Option<i64>,
 }
 /// One alert about an incident to one receiver.
 #[derive(serde::Serialize, schemars::JsonSchema)]

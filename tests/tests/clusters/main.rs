@@ -20,6 +20,7 @@ mod ceph;
 mod chats;
 mod check;
 mod collectors;
+mod corosync_dies;
 mod counterparts;
 mod documented;
 mod events;

@@ -211,7 +211,7 @@ fn evidence(one: &v1::Incident) -> impl Iterator<Item = String> {
 fn since(one: &v1::Incident) -> String {
     let opened = terminal::moment(one.opened_unix_ms);
     let mut line = match one.closed_unix_ms {
-        None => format!("since {opened}"),
+        None => format!("since {}", terminal::moment(one.since_unix_ms())),
         Some(closed) => format!("over: from {opened} until {}", terminal::moment(closed)),
     };
     match one.recurrences {
@@ -220,6 +220,12 @@ fn since(one: &v1::Incident) -> String {
         many => {
             let _ = write!(line, ", came back {many} times");
         }
+    }
+    if one.closed_unix_ms.is_some() && one.recurrences > 0 {
+        let _ = write!(line, ", lasted {} in all", terminal::age(one.lasted_ms));
+    }
+    if !one.cost.is_empty() {
+        let _ = write!(line, "; {}", terminal::foreign(&one.cost));
     }
 
     line

@@ -137,7 +137,14 @@ fn two_nodes() -> HistoryFixture {
     fixture.open(1, "pve-01", 2_000);
     fixture.event("pve-01", 2, 3_000);
     let why = CloseReason::NotFoundAnyMore;
-    fixture.step(1, 4_000, IncidentStep::Closed { why });
+    fixture.step(
+        1,
+        4_000,
+        IncidentStep::Closed {
+            why,
+            impact: model::incident::Impact::default(),
+        },
+    );
     fixture
 }
 

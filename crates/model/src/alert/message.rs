@@ -244,18 +244,6 @@ pub fn moment(unix_ms: i64) -> String {
     )
 }
 
-/// `42 s`, `7 min`, `3 h 5 min`, `2 d 4 h`
-pub fn lasting(ms: i64) -> String {
-    let seconds = ms.max(0) / 1_000;
-    let (minutes, hours, days) = (seconds / 60, seconds / 3_600, seconds / 86_400);
-    match (days, hours, minutes) {
-        (0, 0, 0) => format!("{seconds} s"),
-        (0, 0, minutes) => format!("{minutes} min"),
-        (0, hours, minutes) => format!("{hours} h {} min", minutes % 60),
-        (days, hours, _) => format!("{days} d {} h", hours % 24),
-    }
-}
-
 /// Truncates `text` to at most `letters` characters, including the ellipsis.
 pub fn cut(text: &str, letters: usize) -> String {
     match text.char_indices().nth(letters) {

@@ -30,10 +30,11 @@ use crate::incident::{Number, RETURN_MS};
 use deliveries::Deliveries;
 use weekly::Week;
 
+pub use crate::text::lasting;
 pub use decide::decide;
 pub use deliveries::AlertDelivery;
 pub use message::{
-    MAX_EVIDENCE, MAX_OTHERS, Message, MessageKind, MessageLine, cut, cut_bytes, lasting, moment,
+    MAX_EVIDENCE, MAX_OTHERS, Message, MessageKind, MessageLine, cut, cut_bytes, moment,
 };
 pub use planner::AlertInput;
 pub use policy::{Grouping, Policy, Route, Times};

@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use super::lead::{Lead, LeadSelector};
 use super::message::{
-    MAX_OTHERS, Message, MessageKind, evidence_lines, first_of, lasting, one_line, printable,
-    quorum_line,
+    MAX_OTHERS, Message, MessageKind, evidence_lines, first_of, one_line, printable, quorum_line,
 };
 use super::policy::Route;
 use super::{Alerts, MAX_OWED, Owed, Thread};
@@ -346,18 +345,17 @@ impl ReceiverPlanner<'_> {
         }
     }
 
-    /// `switch sw-b is back after 5 min`
+    /// `pve-02 is back in the cluster after 5 min: pve-02 was reset`
     fn resolved(&self, last: &Message) -> Text {
-        let lasted = lasting(self.input.unix_ms.saturating_sub(last.began_unix_ms));
-        let incident = self.input.incidents.get(last.incident);
-        match incident.map(|incident| incident.said.recovery.as_str()) {
-            Some(recovery) if !recovery.is_empty() => format!("{recovery} after {lasted}").into(),
+        match self.input.incidents.get(last.incident) {
             // Late history is in the past tense already.
-            _ if incident.is_some_and(|it| it.rule.input == RuleInput::LateEvents) => {
-                last.text.clone()
+            Some(incident) if incident.rule.input == RuleInput::LateEvents => last.text.clone(),
+            Some(incident) if !incident.said.recovery.is_empty() => {
+                let impact = incident.impact_since(last.began_unix_ms);
+                printable(&impact.describe(&incident.said.recovery))
             }
-            // The incident is forgotten, or an older version stored no recovery text.
-            _ => last.text.under(format!("ended after {lasted}")),
+            // The incident is forgotten, so its duration is unknown.
+            _ => last.text.under("ended"),
         }
     }
 
@@ -402,7 +400,11 @@ impl ReceiverPlanner<'_> {
             })
         };
         members.retain(|number| *number == head || stays(number));
-        let message = self.message(kind, &members, lead);
+        let mut message = self.message(kind, &members, lead);
+        // Outages that the receiver sees as one begin with the first of them.
+        if !thread.is_over && thread.last.incident == message.incident {
+            message.began_unix_ms = thread.last.began_unix_ms;
+        }
         Update {
             head,
             members,
@@ -480,7 +482,7 @@ fn about(incident: &Incident, input: &AlertInput<'_>, page: &str) -> Message {
         rule: incident.rule.name.to_owned(),
         subject: one_line(&incident.subject.to_string()),
         text: printable(text),
-        began_unix_ms: incident.opened_unix_ms,
+        began_unix_ms: incident.since_unix_ms(),
         at_unix_ms: input.unix_ms,
         quorum: quorum_line(input.votes),
         evidence,

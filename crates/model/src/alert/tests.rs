@@ -142,7 +142,12 @@ impl AlertHarness {
 
     fn closes(&mut self, number: Number) {
         let why = CloseReason::NotFoundAnyMore;
-        self.step(number, incident::IncidentStep::Closed { why });
+        let since = self.incidents.get(number).map(|open| open.since_unix_ms());
+        let impact = incident::Impact {
+            lasted_ms: self.now - since.unwrap_or(self.now),
+            ..incident::Impact::default()
+        };
+        self.step(number, incident::IncidentStep::Closed { why, impact });
     }
 
     fn comes_back(&mut self, number: Number) {

@@ -6,6 +6,7 @@
 
 mod freshness;
 mod identities;
+mod latency;
 mod node;
 mod past;
 #[cfg(any(test, feature = "testing"))]
@@ -19,10 +20,11 @@ use serde::{Deserialize, Serialize};
 
 pub use freshness::limit_ms;
 pub use identities::{IdentityRecords, NodeIdentities};
+pub use latency::LatencyPast;
 pub use node::{HeldFact, Node, NodeFacts};
 pub use past::{
-    BondPast, GoingDown, NodePast, PortPast, RememberedValue, Sample, SwitchChassis,
-    TransitionTimes,
+    BondPast, GoingDown, NodePast, PortPast, RememberedValue, Sample, ShutdownProgress,
+    SwitchChassis, TransitionTimes,
 };
 
 use crate::fleet::Hearing;

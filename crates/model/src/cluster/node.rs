@@ -86,6 +86,7 @@ impl Node {
             let past = Arc::make_mut(&mut self.past);
             past.learn(&self.seen, &seen, now);
             past.learn_countdowns(&self.name, &seen, now);
+            past.learn_shutdown(&self.name, &seen, now);
         }
         self.seen = seen;
     }

@@ -8,16 +8,20 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::latency::LatencyPast;
 use super::{NodeFacts, Now};
 use crate::fleet::Hearing;
 use facts::bond::Bond;
 use facts::cmap::Cmap;
+use facts::corosync::Corosync;
 use facts::ha::{FencingState, Ha, HaNodeState, LrmState};
 use facts::hardware_address::HardwareAddress;
 use facts::link::Link;
 use facts::lldp::Neighbour;
 use facts::name::{IfaceName, NodeName};
 use facts::power::{Power, PowerState, ShutdownKind};
+use facts::read_error::ReadErrorKind;
+use facts::reading::Reading;
 use facts::report::{Fact, Family};
 
 /// The limit for each of interfaces, bonds and corosync keys. Guest interfaces come and go.
@@ -147,6 +151,10 @@ pub enum RememberedValue {
     /// The node was shutting down. A collector that restarts while the node is off cannot learn
     /// that from the node.
     GoingDown(GoingDown),
+    /// The node's shutdown has made no progress since then.
+    Stalled {
+        since_unix_ms: i64,
+    },
 }
 
 /// A shutdown in progress.
@@ -188,8 +196,19 @@ pub struct NodePast {
     pub silent_since_ms: Option<u64>,
     /// The times of observed boots, on the collector's monotonic clock.
     pub boots: TransitionTimes,
-    /// When the node lost quorum. `None` once it has quorum again.
+    /// When the node lost quorum, or its corosync. `None` once it has quorum again.
     pub lost_quorum_ms: Option<u64>,
+    /// Whether the node had quorum when that was last known.
+    #[serde(default)]
+    pub had_quorum: bool,
+    /// When the node last got quorum back, and (below) when pmxcfs last answered again.
+    pub regained_quorum_ms: Option<u64>,
+    pub regained_pmxcfs_ms: Option<u64>,
+    /// When corosync last stopped in an orderly way.
+    pub stopped_corosync_ms: Option<u64>,
+    /// The latency of each corosync link to a peer, by the same keys as `knet`.
+    #[serde(default)]
+    pub latency: BTreeMap<String, LatencyPast>,
     /// The wall-clock times at which pmxcfs stopped answering and (below) the LRM lost its lock.
     pub lost_pmxcfs_unix_ms: Option<i64>,
     pub lost_lock_unix_ms: Option<i64>,
@@ -200,6 +219,17 @@ pub struct NodePast {
     pub disarmed_since_ms: Option<u64>,
     /// Set until the node reports another power state or boots again.
     pub going_down: Option<GoingDown>,
+    /// Set while the node shuts down.
+    pub shutdown_progress: Option<ShutdownProgress>,
+}
+
+/// How far a shutdown has come.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub struct ShutdownProgress {
+    /// The running guests, active HA services and systemd jobs that remain.
+    left: usize,
+    /// When `left` last fell, by the collector's wall clock.
+    pub at_unix_ms: i64,
 }
 
 impl NodePast {
@@ -226,6 +256,12 @@ impl NodePast {
             RememberedValue::GoingDown(going) => {
                 self.going_down.get_or_insert_with(|| going.clone());
             }
+            RememberedValue::Stalled { since_unix_ms } => {
+                self.shutdown_progress = Some(ShutdownProgress {
+                    left: self.shutdown_progress.map_or(0, |progress| progress.left),
+                    at_unix_ms: *since_unix_ms,
+                });
+            }
         }
     }
 
@@ -236,7 +272,7 @@ impl NodePast {
         };
         if !before.boot_id.is_empty() && before.boot_id != seen.boot_id {
             self.boots.happened(now);
-            self.lost_quorum_ms = None;
+            (self.lost_quorum_ms, self.had_quorum) = (None, false);
             // A reboot resets the counters. A port's best speed stays valid.
             for port in self.ports.values_mut() {
                 port.damaged = Counter::default();
@@ -270,27 +306,23 @@ impl NodePast {
         {
             self.lldp(neighbours);
         }
-        if let Some((was, Fact::Corosync(is))) = news(Family::Corosync)
-            && let Some(is_quorate) = is.known().and_then(|corosync| corosync.quorate)
-        {
+        if let Some((was, Fact::Corosync(is))) = news(Family::Corosync) {
             let was = match was {
-                Some(Fact::Corosync(was)) => was.known().and_then(|corosync| corosync.quorate),
-                _ => None,
+                Some(Fact::Corosync(was)) => was,
+                _ => &Reading::NeverHeard,
             };
-            if is_quorate {
-                self.lost_quorum_ms = None;
-            } else if was == Some(true) {
-                self.lost_quorum_ms = Some(now.mono_ms);
-            }
+            self.quorum(was, is, now);
         }
         if let Some((was, Fact::Cmap(cmap))) = news(Family::Cmap)
             && let Some(cmap) = cmap.known()
         {
+            let has_restarted = was.is_some_and(|was| was.standing().failed.is_some());
             let was = match was {
                 Some(Fact::Cmap(was)) => was.known(),
                 _ => None,
             };
             self.knet(was, cmap, now);
+            self.latency(cmap, has_restarted, now);
         }
         if let Some((_, Fact::Ha(ha))) = news(Family::Ha)
             && let Some(ha) = ha.known()
@@ -299,12 +331,79 @@ impl NodePast {
         }
     }
 
+    /// Without a working corosync a node has no quorum either.
+    fn quorum(&mut self, was: &Reading<Corosync>, is: &Reading<Corosync>, now: Now) {
+        use ReadErrorKind::{Crashed, Stopped, Timeout};
+        let state = |reading: &Reading<Corosync>| match reading {
+            Reading::Failed(error) => (None, Some(error.kind)),
+            _ => (reading.known().and_then(|corosync| corosync.quorate), None),
+        };
+        let ((was_quorate, old_failure), (is_quorate, failure)) = (state(was), state(is));
+        if failure == Some(Stopped) && old_failure != failure {
+            self.stopped_corosync_ms = Some(now.mono_ms);
+        }
+        if is_quorate == Some(true) {
+            if self.lost_quorum_ms.take().is_some() || was_quorate == Some(false) {
+                self.regained_quorum_ms = Some(now.mono_ms);
+            }
+            self.had_quorum = true;
+        } else if (is_quorate.is_some() || matches!(failure, Some(Crashed | Stopped | Timeout)))
+            && std::mem::take(&mut self.had_quorum)
+        {
+            self.lost_quorum_ms = Some(now.mono_ms);
+        }
+    }
+
+    fn latency(&mut self, cmap: &Cmap, has_restarted: bool, now: Now) {
+        for (key, value) in cmap.entries() {
+            let Some((link, average_us)) = key.strip_suffix(".latency_ave").zip(value.as_count())
+            else {
+                continue;
+            };
+            if let Some(past) = self.latency.get_mut(link) {
+                let is_down = cmap.count(&format!("{link}.connected")) == Some(0);
+                past.learn(average_us, is_down || has_restarted, now);
+            } else if self.latency.len() < MAX_REMEMBERED {
+                let past = LatencyPast::new(average_us);
+                self.latency.insert(link.to_owned(), past);
+            }
+        }
+    }
+
+    /// Records when a shutdown last got rid of a guest, an HA service or a systemd job.
+    pub(super) fn learn_shutdown(&mut self, name: &NodeName, seen: &NodeFacts, now: Now) {
+        let Some(power) = power_of(seen) else {
+            return;
+        };
+        if power.state != PowerState::ShuttingDown {
+            self.shutdown_progress = None;
+            return;
+        }
+        let count = |fact: &Fact| match fact {
+            Fact::Guests(guests) => {
+                let here = guests.known()?.here.iter();
+                Some(here.filter(|guest| guest.running == Some(true)).count())
+            }
+            Fact::Ha(ha) => ha.known()?.manager.as_ref()?.active_services(name),
+            Fact::Power(_) => usize::try_from(power.systemd.as_ref()?.queued_jobs?).ok(),
+            _ => None,
+        };
+        let left = seen.facts.values().filter_map(|held| count(&held.fact));
+        let left = left.fold(0, usize::saturating_add);
+        let stalled = self.shutdown_progress.filter(|before| left >= before.left);
+        let at_unix_ms = stalled.map_or(now.unix_ms, |before| before.at_unix_ms);
+        self.shutdown_progress = Some(ShutdownProgress { left, at_unix_ms });
+    }
+
     /// Records when the conditions that start a watchdog countdown began.
     pub(super) fn learn_countdowns(&mut self, name: &NodeName, seen: &NodeFacts, now: Now) {
         let fact = |family| seen.facts.get(&family).map(|held| &*held.fact);
         let since = |before: Option<i64>, is_so: bool| is_so.then(|| before.unwrap_or(now.unix_ms));
         let has_failed =
             fact(Family::Members).is_some_and(|members| members.standing().failed.is_some());
+        if self.lost_pmxcfs_unix_ms.is_some() && !has_failed {
+            self.regained_pmxcfs_ms = Some(now.mono_ms);
+        }
         self.lost_pmxcfs_unix_ms = since(self.lost_pmxcfs_unix_ms, has_failed);
         let state = match fact(Family::Ha) {
             Some(Fact::Ha(ha)) => ha.known().and_then(|ha| ha.lrm.get(name)?.state.as_ref()),

@@ -259,8 +259,13 @@ mod tests {
         assert!(watch.update(&incidents, &[], &fixture.scene()).is_empty());
         fixture.advance_s(20);
         let over = watch.update(&incidents, &[], &fixture.scene());
-        let why = CloseReason::AllTold;
-        assert_eq!(over[0].step, IncidentStep::Closed { why });
+        assert!(matches!(
+            over[0].step,
+            IncidentStep::Closed {
+                why: CloseReason::AllTold,
+                ..
+            }
+        ));
     }
 
     #[test]

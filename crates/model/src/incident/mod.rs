@@ -6,6 +6,7 @@
 //! after a restart nothing is known about any node, so nothing closes.
 
 mod cause;
+mod cost;
 mod group;
 pub mod late;
 mod past;
@@ -19,12 +20,13 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::RememberedValue;
 use crate::finding::{Severity, Thing};
 use crate::rule::RuleId;
-use crate::text::Text;
+use crate::text::{Text, lasting};
 use facts::journal::Meaning;
 use facts::name::NodeName;
 use facts::report::Family;
 
 pub(crate) use cause::Causes;
+pub use cost::{Cost, Downtime, NodeRestart};
 pub use group::IncidentGroup;
 pub use share::MAX_OPEN;
 pub use watch::{IncidentWatch, WINDOW_MS};
@@ -59,19 +61,16 @@ pub enum IncidentStep {
         said: IncidentDetails,
     },
     /// The incident is still open, and its details have changed.
-    Changed {
-        said: IncidentDetails,
-    },
+    Changed { said: IncidentDetails },
     /// The incident was closed and reopens.
-    CameBack {
-        said: IncidentDetails,
-    },
+    CameBack { said: IncidentDetails },
     /// Sets or clears the incident's cause.
-    Under {
-        cause: Option<Number>,
-    },
+    Under { cause: Option<Number> },
     Closed {
         why: CloseReason,
+        /// The impact since the incident last opened.
+        #[serde(default)]
+        impact: Impact,
     },
     /// An event that was reported late.
     Told {
@@ -102,6 +101,37 @@ pub struct IncidentDetails {
     pub recalls: BTreeSet<(NodeName, RememberedValue)>,
 }
 
+/// The duration and the cost of one or more outages.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Impact {
+    /// The time for which the fault was present or could not be checked. It leaves out the healthy
+    /// time during which the incident stayed open.
+    pub lasted_ms: i64,
+    #[serde(default, skip_serializing_if = "Cost::is_empty")]
+    pub cost: Cost,
+}
+
+impl Impact {
+    fn add(&mut self, later: &Self) {
+        self.lasted_ms = self.lasted_ms.saturating_add(later.lasted_ms);
+        self.cost.add(&later.cost);
+    }
+
+    /// `after 2 min: pve-02 was reset`, following the words for the end.
+    pub fn describe(&self, end: &str) -> Text {
+        let headline = format!("{end} after {}", lasting(self.lasted_ms));
+        Text::new(headline, self.cost.to_string())
+    }
+}
+
+/// One period in which an incident was open.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Outage {
+    pub opened_unix_ms: i64,
+    pub closed_unix_ms: i64,
+    pub impact: Impact,
+}
+
 /// The reason why an incident is over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -129,6 +159,8 @@ pub struct Incident {
     pub was_effect: bool,
     /// The times at which the incident reopened, newest last.
     pub returns_unix_ms: VecDeque<i64>,
+    /// The periods that are over, newest last. Beyond [`MAX_LINES`], the oldest are merged.
+    pub outages: VecDeque<Outage>,
     pub lines: VecDeque<IncidentLine>,
     /// The summary of late events. Empty for all other incidents.
     pub history: late::History,
@@ -153,6 +185,32 @@ impl Incident {
             .back()
             .copied()
             .unwrap_or(self.opened_unix_ms)
+    }
+
+    /// The total impact of the outages that ended after the given time.
+    pub fn impact_since(&self, unix_ms: i64) -> Impact {
+        let mut total = Impact::default();
+        for outage in &self.outages {
+            if outage.closed_unix_ms > unix_ms {
+                total.add(&outage.impact);
+            }
+        }
+        total
+    }
+
+    fn add_outage(&mut self, closed_unix_ms: i64, impact: &Impact) {
+        if self.outages.len() == MAX_LINES
+            && let Some(second) = self.outages.remove(1)
+            && let Some(first) = self.outages.front_mut()
+        {
+            first.closed_unix_ms = second.closed_unix_ms;
+            first.impact.add(&second.impact);
+        }
+        self.outages.push_back(Outage {
+            opened_unix_ms: self.since_unix_ms(),
+            closed_unix_ms,
+            impact: impact.clone(),
+        });
     }
 
     /// Counts how often the incident reopened in the `window_ms` before `unix_ms`.
@@ -263,7 +321,7 @@ impl Incidents {
                     open.was_effect |= cause.is_some();
                 }
             }
-            IncidentStep::Closed { why } => self.closed_now(number, at, *why),
+            IncidentStep::Closed { why, impact } => self.closed_now(number, at, *why, impact),
             IncidentStep::Told {
                 happened_unix_ms,
                 node,
@@ -296,6 +354,7 @@ impl Incidents {
             under: None,
             was_effect: false,
             returns_unix_ms: VecDeque::new(),
+            outages: VecDeque::new(),
             lines: VecDeque::new(),
             history: late::History::default(),
         };
@@ -322,15 +381,18 @@ impl Incidents {
         self.open.insert(number, incident);
     }
 
-    fn closed_now(&mut self, number: Number, at: i64, why: CloseReason) {
+    fn closed_now(&mut self, number: Number, at: i64, why: CloseReason, impact: &Impact) {
         let Some(mut incident) = self.open.remove(&number) else {
             return;
         };
         incident.closed_unix_ms = Some(at);
+        incident.add_outage(at, impact);
         incident.add_line(
             at,
             match why {
-                CloseReason::NotFoundAnyMore => "over".to_owned(),
+                CloseReason::NotFoundAnyMore => {
+                    Text::new("over", impact.cost.to_string()).to_string()
+                }
                 CloseReason::NodeGone => {
                     "over: the node is not part of the cluster any more".to_owned()
                 }

@@ -161,10 +161,17 @@ fn removing_a_node_closes_its_incidents() {
     let gone = name("pve-03");
     watched.fixture.cluster.forget(&gone);
     let steps = watched.look_once();
-    let expect = IncidentStep::Closed {
-        why: CloseReason::NodeGone,
-    };
-    assert_eq!(steps.last().map(|last| &last.step), Some(&expect));
+    let last = &steps.last().unwrap().step;
+    assert!(
+        matches!(
+            last,
+            IncidentStep::Closed {
+                why: CloseReason::NodeGone,
+                ..
+            }
+        ),
+        "{last:?}"
+    );
 }
 
 #[test]
@@ -226,7 +233,10 @@ fn recently_closed_incidents_keep_their_numbers() {
                 subject,
                 said: details,
             },
-            IncidentStep::Closed { why },
+            IncidentStep::Closed {
+                why,
+                impact: Impact::default(),
+            },
         ] {
             incidents.fold(&IncidentTransition {
                 number,

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::cause::{CauseTree, Causes, Move, Numbers, moves};
+use super::cost::CostWatch;
 use super::past::FindingPast;
 use super::share::Shares;
 use super::{
-    CloseReason, Incident, IncidentDetails, IncidentStep, IncidentTransition, Incidents, Number,
-    RETURN_MS,
+    CloseReason, Impact, Incident, IncidentDetails, IncidentStep, IncidentTransition, Incidents,
+    Number, RETURN_MS,
 };
 use crate::finding::{Finding, SETTLES_MS, Severity, Thing};
 use crate::fleet::Hearing;
@@ -53,6 +54,10 @@ pub struct IncidentWatch {
     past: FindingPast,
     /// The time since which each incident has not been found, although all of its facts are known.
     missing_ms: BTreeMap<Number, u64>,
+    /// How much longer each fault lasted than its incident has been open: the time in which it
+    /// settled, minus the healthy time since.
+    extra_ms: BTreeMap<Number, i64>,
+    costs: CostWatch,
     changed_ms: BTreeMap<Number, u64>,
     /// Each incident's current text that is not stored yet, and the time it appeared.
     pending_text: BTreeMap<Number, (Text, u64)>,
@@ -79,6 +84,8 @@ impl IncidentWatch {
             found_ms: BTreeMap::new(),
             past: FindingPast::default(),
             missing_ms: BTreeMap::new(),
+            extra_ms: BTreeMap::new(),
+            costs: CostWatch::default(),
             changed_ms: BTreeMap::new(),
             pending_text: BTreeMap::new(),
             leaves_ms: BTreeMap::new(),
@@ -139,6 +146,7 @@ impl IncidentWatch {
         scene: &Scene<'_>,
     ) -> Vec<IncidentTransition> {
         let now_ms = scene.now.mono_ms;
+        self.costs.update(scene);
         let causes = Causes::among(findings);
         let (mut steps, numbers) = self.opened(incidents, findings, &causes, scene);
         self.past.see(findings, now_ms);
@@ -198,6 +206,10 @@ impl IncidentWatch {
                     next
                 }
             };
+            if !incidents.open.contains_key(&number) {
+                let settled_ms = self.found_for_ms(finding, scene).cast_signed();
+                self.extra_ms.insert(number, settled_ms);
+            }
             numbers.insert(finding.key(), number);
         }
         (steps, numbers)
@@ -219,19 +231,49 @@ impl IncidentWatch {
         for open in incidents.open() {
             if open.rule.input == RuleInput::LateEvents {
                 if self.has_all_late_lines(open, scene) {
-                    let why = CloseReason::AllTold;
-                    steps.push((open.number, IncidentStep::Closed { why }));
+                    steps.push(self.close(open, CloseReason::AllTold, incidents, scene));
                 }
             } else if found.contains(&open.number) {
-                self.missing_ms.remove(&open.number);
+                self.end_healthy_time(open.number, scene);
             } else if let Some(why) = self.is_over(open, hides_what_ends(open), scene) {
-                self.missing_ms.remove(&open.number);
-                self.changed_ms.remove(&open.number);
-                self.pending_text.remove(&open.number);
-                steps.push((open.number, IncidentStep::Closed { why }));
+                steps.push(self.close(open, why, incidents, scene));
             }
         }
         steps
+    }
+
+    fn close(
+        &mut self,
+        open: &Incident,
+        why: CloseReason,
+        incidents: &Incidents,
+        scene: &Scene<'_>,
+    ) -> (Number, IncidentStep) {
+        let (number, since_unix_ms) = (open.number, open.since_unix_ms());
+        self.end_healthy_time(number, scene);
+        self.changed_ms.remove(&number);
+        self.pending_text.remove(&number);
+        let open_ms = scene.now.unix_ms.saturating_sub(since_unix_ms);
+        let extra_ms = self.extra_ms.remove(&number).unwrap_or_default();
+        // A warning that lasts for weeks is not the cause of every crash meanwhile.
+        let all = incidents.open().chain(incidents.closed());
+        let group = all.filter(|one| one.number == number || one.under == Some(number));
+        let critical = group.filter(|one| one.said.severity == Severity::Critical);
+        let nodes = critical.flat_map(|one| &one.said.nodes).collect();
+        let impact = Impact {
+            lasted_ms: open_ms.saturating_add(extra_ms).max(0),
+            cost: self.costs.cost(&nodes, since_unix_ms),
+        };
+        (number, IncidentStep::Closed { why, impact })
+    }
+
+    /// Ends the time in which an incident's fault is known to be absent.
+    fn end_healthy_time(&mut self, number: Number, scene: &Scene<'_>) {
+        if let Some(since_ms) = self.missing_ms.remove(&number) {
+            let healthy_ms = scene.now.mono_ms.saturating_sub(since_ms);
+            let extra_ms = self.extra_ms.entry(number).or_default();
+            *extra_ms = extra_ms.saturating_sub_unsigned(healthy_ms);
+        }
     }
 
     /// Applies changes of cause. An incident moves under a cause at once, but leaves one only after
@@ -370,7 +412,7 @@ impl IncidentWatch {
             return Some(CloseReason::NodeGone);
         }
         if !is_known(open, scene) {
-            self.missing_ms.remove(&open.number);
+            self.end_healthy_time(open.number, scene);
             return None;
         }
         let now_ms = scene.now.mono_ms;

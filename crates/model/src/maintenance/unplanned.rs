@@ -30,7 +30,8 @@ impl UnplannedShutdown {
             RememberedValue::GoingDown(going) => Some((node, going)),
             RememberedValue::Speed { .. }
             | RememberedValue::Ports { .. }
-            | RememberedValue::Switch { .. } => None,
+            | RememberedValue::Switch { .. }
+            | RememberedValue::Stalled { .. } => None,
         });
         let is_away = |(node, going): &(&NodeName, &GoingDown)| {
             let is_leased = leases

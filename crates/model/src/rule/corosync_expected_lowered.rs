@@ -1,19 +1,23 @@
 //! Finds expected votes that are lower than the nodelist's total. Somebody ran `pvecm expected`, so
 //! a part of the cluster counts as the whole.
 
+use std::collections::BTreeSet;
+
 use super::Scene;
-use super::membership::nodelist;
+use super::lowered_votes::{forced_quorum, is_just_forced, listed_votes};
+use super::membership::{between, has_member, names, nodelist};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::finding::{Finding, SETTLES_MS, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
+use facts::corosync_conf::CorosyncConf;
 use facts::report::{Facts as _, Family};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-expected-lowered",
     page: include_str!("../../../../docs/rules/corosync-expected-lowered.md"),
     input: RuleInput::Facts,
-    urgency: Urgency::IfItLasts,
+    urgency: Urgency::AtOnce,
     maintenance: InMaintenance::NeverExpected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
@@ -24,30 +28,22 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "expected votes match corosync.conf again",
 });
 
+/// A node that is being added is in corosync.conf before corosync expects it.
+const RELOADS_WITHIN_MS: u64 = 18_000;
+
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let Some((_, conf)) = nodelist(&nodes) else {
         return Vec::new();
     };
-    let quorum = &conf.quorum;
-    // With these options, corosync or the file lowers the expected votes on purpose.
-    if quorum.last_man_standing == Some(true)
-        || quorum.allow_downscale == Some(true)
-        || quorum.expected_votes.is_some()
-    {
-        return Vec::new();
-    }
-    let listed: u32 = conf
-        .nodes
-        .iter()
-        .map(|entry| entry.votes.unwrap_or(1))
-        .fold(0, u32::saturating_add);
     let reported = nodes
         .iter()
-        .filter_map(|node| Some((node.corosync()?.expected_votes?, node.name())));
-    let Some((expected, node)) = reported.min() else {
+        .filter_map(|node| Some((node.corosync()?.expected_votes?, node)));
+    let lowest = reported.min_by_key(|(expected, _)| *expected);
+    let Some(((expected, lowered), listed)) = lowest.zip(listed_votes(conf)) else {
         return Vec::new();
     };
+    let node = lowered.name();
     if expected >= listed {
         return Vec::new();
     }
@@ -67,8 +63,33 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .remedy(format!(
             "Run `pvecm expected {listed}` on a node once the others are back. Earlier, it can cost quorum."
         ))
-        .undo(format!("`pvecm expected {expected}`"));
+        .undo(format!("`pvecm expected {expected}`"))
+        .settles_in(match forced_quorum(lowered, conf) {
+            Some(_) => SETTLES_MS,
+            None => RELOADS_WITHIN_MS,
+        })
+        .is_loss_of([Thing::Margin])
+        .takes(given_up(scene, lowered, conf));
     vec![found]
+}
+
+/// Returns the nodes and links that the lowered votes do without. Returns nothing once the
+/// partition has lost another vote, so that a new failure is not hidden.
+fn given_up(scene: &Scene<'_>, lowered: &FreshNode<'_>, conf: &CorosyncConf) -> BTreeSet<Thing> {
+    let is_complete = lowered
+        .corosync()
+        .is_some_and(|corosync| corosync.total_votes >= corosync.expected_votes);
+    let mut things = BTreeSet::new();
+    if !is_complete && !is_just_forced(lowered, conf) {
+        return things;
+    }
+    for (_, name) in names(conf).filter(|(id, _)| has_member(lowered, *id) == Some(false)) {
+        things.extend(between(conf, &BTreeSet::from([name.clone()])));
+        if scene.node(&name).is_none() {
+            things.insert(Thing::Node(name));
+        }
+    }
+    things
 }
 
 #[cfg(test)]

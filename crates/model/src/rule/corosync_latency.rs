@@ -114,6 +114,9 @@ fn latencies(nodes: &[FreshNode<'_>]) -> BTreeMap<NodePair, u64> {
             let (Some((name, link)), Some(us), true) = (ids, value.as_count(), is_connected) else {
                 continue;
             };
+            let past = &node.node.past.latency;
+            let past = past.get(&format!("stats.knet.node{id}.link{link}"));
+            let us = us.saturating_sub(past.map_or(0, |past| past.spike_us));
             if name != *node.name() {
                 let highest = by_pair
                     .entry(NodePair::new(link, node.name().clone(), name))
@@ -158,5 +161,84 @@ mod tests {
             .assert_eq(
                 &takes(|from, to| if from == 3 || to == 3 { 6_000 } else { 300 }).sentences(RULE),
             );
+    }
+
+    /// One link between two nodes, averaged as knet does it, with one ping a second.
+    struct Link {
+        fixture: ClusterFixture,
+        average_us: u64,
+    }
+
+    impl Link {
+        fn new(average_us: u64) -> Self {
+            let fixture = ClusterFixture::with_nodes(2);
+            let mut link = Self {
+                fixture,
+                average_us,
+            };
+            link.report(true);
+            link
+        }
+
+        fn report(&mut self, is_connected: bool) {
+            let keys = [
+                ("connected", is_connected.into()),
+                ("latency_ave", self.average_us),
+                ("rx_total_packets", self.fixture.now.mono_ms / 1_000),
+            ];
+            let keys = keys.map(|(key, count)| {
+                let key = format!("stats.knet.node2.link0.{key}");
+                (key, CmapValue::U64(count))
+            });
+            let cmap = known(Cmap::from_iter(keys));
+            self.fixture.edit("pve-01", |report| report.cmap = cmap);
+        }
+
+        /// Cuts the link for ten minutes. The late answers add 45 ms to the average.
+        fn reconnect(&mut self) {
+            self.report(false);
+            self.fixture.advance_s(600);
+            self.report(true);
+            self.average_us += 45_000;
+        }
+
+        /// Returns the number of minutes in which the link is reported as slow.
+        fn run(&mut self, minutes: usize, latency_us: u64) -> usize {
+            let is_slow = |_: &usize| {
+                for _ in 0..60 {
+                    self.average_us = (self.average_us * 2_047 + latency_us) / 2_048;
+                }
+                self.fixture.advance_s(60);
+                self.report(true);
+                !self.fixture.found(RULE).is_empty()
+            };
+            (0..minutes).filter(is_slow).count()
+        }
+    }
+
+    #[test]
+    fn ignores_the_spike_of_a_reconnect() {
+        let mut link = Link::new(300);
+        link.reconnect();
+        assert_eq!(link.run(20, 300), 0);
+        link.reconnect();
+        assert_eq!(link.run(300, 300), 0);
+    }
+
+    #[test]
+    fn reconnect_does_not_hide_a_slow_link() {
+        let mut was_slow = Link::new(10_000);
+        was_slow.reconnect();
+        assert_eq!(was_slow.run(60, 10_000), 60);
+
+        let mut becomes_slow = Link::new(300);
+        becomes_slow.reconnect();
+        becomes_slow.run(60, 300);
+        assert!(becomes_slow.run(20, 30_000) > 10);
+
+        let mut returns_slow = Link::new(300);
+        returns_slow.reconnect();
+        returns_slow.run(360, 10_000);
+        assert_eq!(returns_slow.run(10, 10_000), 10);
     }
 }

@@ -6,13 +6,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Scene;
+use super::lowered_votes::{forced_quorum, is_just_forced};
 use super::membership::{between, counted, listed, name_of, names, nodelist};
-use super::outage::resets;
+use super::outage::{
+    RESTARTS_WITHIN_MS, corosync_failure, lacks_corosync, may_be_restarting, resets,
+};
 use crate::cluster::{FreshNode, witness};
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
+use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -29,6 +33,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 /// The nodes do not all report the loss at the same moment.
 const SETTLES_MS: u64 = 1_000;
+/// A corosync that has left the membership is reported as stopped within this time.
+const EXITS_WITHIN_MS: u64 = 3_000;
 /// A restarted corosync leaves, is alone for a while, and joins again.
 const REJOINS_MS: u64 = 10_000;
 /// After a boot, spanning tree and LACP can block the corosync ports for longer than that.
@@ -66,9 +72,14 @@ enum OtherNodes<'a> {
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let forced = forced(&nodes);
     let mut partitions: Partitions<'_> = BTreeMap::new();
-    for node in nodes.iter().filter(|node| quorate(node) == Some(false)) {
-        if let Some(partition) = partition(node) {
+    for node in &nodes {
+        let needed = forced.get(node.name()).copied();
+        if (quorate(node) == Some(false) || needed.is_some())
+            && let Some(mut partition) = partition(node)
+        {
+            partition.needed = needed.or(partition.needed);
             partitions.entry(partition).or_default().push(node.name());
         }
     }
@@ -95,7 +106,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         // Wait, because a restarted corosync is alone at first, and a partition that has just gone
         // silent last reported that it was quorate.
         let silent = silent(&nodes, &partition);
-        let found = lost(Thing::Node(first), text, &reporters)
+        let found = lost(Thing::Node(first), text, &reporters, &nodes)
             .settles_in(if is_joining {
                 BOOT_JOINS_MS
             } else {
@@ -122,10 +133,44 @@ fn of_all(scene: &Scene<'_>, nodes: &[FreshNode<'_>], partitions: &Partitions<'_
     let reporters: Vec<&NodeName> = partitions.values().flatten().copied().collect();
     let links = cut_links(nodes, partitions.keys());
     // A node that still claims quorum may be right, and not have noticed a restart yet.
-    let is_disputed = nodes.iter().any(|node| quorate(node) == Some(true));
-    let settles_ms = if is_disputed { REJOINS_MS } else { SETTLES_MS };
-    let found = because_of(lost(Thing::Cluster, text, &reporters), &links).settles_in(settles_ms);
+    let is_disputed = nodes
+        .iter()
+        .any(|node| quorate(node) == Some(true) && !reporters.contains(&node.name()));
+    let settles_ms = settles_ms(nodes).max(if is_disputed { REJOINS_MS } else { 0 });
+    let found = lost(Thing::Cluster, text, &reporters, nodes);
+    let found = because_of(found, &links).settles_in(settles_ms);
     found.takes(links).takes(outside(nodes))
+}
+
+/// Without a spare vote, every restart of corosync costs quorum for a few seconds.
+fn settles_ms(nodes: &[FreshNode<'_>]) -> u64 {
+    let may_be_exiting = |node| corosync_failure(node) == Some(ReadErrorKind::Other);
+    if nodes.iter().any(may_be_restarting) {
+        // Longer than the finding about that corosync waits, so that both go out in one message.
+        RESTARTS_WITHIN_MS + EXITS_WITHIN_MS
+    } else if nodes.iter().any(may_be_exiting) {
+        EXITS_WITHIN_MS
+    } else {
+        SETTLES_MS
+    }
+}
+
+/// Returns the nodes whose quorum does not count because `pvecm expected` forced it, with the votes
+/// that they need otherwise.
+///
+/// Forcing quorum does not end the outage. Once no node reports a loss any more, the finding about
+/// the lowered votes has taken over, and a later loss is a new alarm.
+fn forced<'a>(nodes: &[FreshNode<'a>]) -> BTreeMap<&'a NodeName, u32> {
+    let Some((_, conf)) = nodelist(nodes) else {
+        return BTreeMap::new();
+    };
+    let is_lost = nodes.iter().any(|node| quorate(node) == Some(false));
+    let counted = nodes
+        .iter()
+        .filter(|node| is_lost || is_just_forced(node, conf));
+    counted
+        .filter_map(|node| Some((node.name(), forced_quorum(node, conf)?)))
+        .collect()
 }
 
 fn with_resets<'a>(
@@ -140,7 +185,8 @@ fn with_resets<'a>(
 }
 
 fn elsewhere<'a>(nodes: &'a [FreshNode<'_>], partitions: &Partitions<'_>) -> OtherNodes<'a> {
-    if !witness::quorate(nodes).is_empty() {
+    let is_outside = |name| partitions.values().all(|names| !names.contains(&name));
+    if witness::quorate(nodes).iter().any(|node| is_outside(node.name())) {
         return OtherNodes::Quorate;
     }
     let names = || nodes.iter().filter(|node| quorate(node).is_none());
@@ -233,15 +279,36 @@ fn is_reporting(nodes: &[FreshNode<'_>], name: &NodeName) -> bool {
     nodes.iter().any(|node| node.name() == name)
 }
 
-fn lost(subject: Thing, text: Text, nodes: &[&NodeName]) -> Finding {
-    let found = Finding::new(Severity::Critical, subject, text).recovers_as("quorum is back").remedy(
+fn lost(subject: Thing, text: Text, reporters: &[&NodeName], nodes: &[FreshNode<'_>]) -> Finding {
+    let mut found = Finding::new(Severity::Critical, subject, text).recovers_as("quorum is back").remedy(
         "Bring back the nodes or the network between them, and touch nothing else. `corosync-cfgtool -s` on each shows which \
          links are down. Do not use `pvecm expected`: two halves that both write destroy data.",
     );
-    let words = |found: Finding, node: &&NodeName| {
-        found.seen_in(node, Family::Corosync, "Quorate: No".to_owned())
-    };
-    nodes.iter().fold(found, words)
+    let stopped = nodes.iter().filter(|node| lacks_corosync(node));
+    let stopped: Vec<&NodeName> = stopped.map(FreshNode::name).collect();
+    if !stopped.is_empty() {
+        let step = format!(
+            "On {}, run `systemctl start corosync` now.",
+            listed(stopped)
+        );
+        found.remedy.insert(0, step);
+    }
+    let mut forced = Vec::new();
+    let find = |name: &&NodeName| nodes.iter().find(|node| node.name() == *name);
+    for node in reporters.iter().filter_map(find) {
+        let words = if quorate(node) == Some(true) {
+            forced.push(node.name());
+            "Quorate: Yes, with lowered expected votes"
+        } else {
+            "Quorate: No"
+        };
+        found = found.seen_in(node.name(), Family::Corosync, words);
+    }
+    if !forced.is_empty() {
+        let clause = format!("quorum was forced on {}", listed(forced));
+        found.text = found.text.and(&clause);
+    }
+    found
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-two-quorate-parts",
     page: include_str!("../../../../docs/rules/corosync-two-quorate-parts.md"),
     input: RuleInput::Facts,
-    urgency: Urgency::IfItLasts,
+    urgency: Urgency::AtOnce,
     maintenance: InMaintenance::NeverExpected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
@@ -52,6 +52,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let found = Finding::new(Severity::Critical, Thing::Cluster, text).affects(scene.cluster.nodes.keys())
         .seen_in(one, Family::Corosync, words)
         .seen_in(other, Family::Corosync, words)
+        // Lowered votes are reported as a part of the split brain.
+        .takes([Thing::Margin])
         .remedy(
             "Stop the HA services and the guests that run twice on the smaller part, then `systemctl stop pve-cluster \
              corosync` there, before the network is repaired. `pvecm expected` or two separate clusters of one name \

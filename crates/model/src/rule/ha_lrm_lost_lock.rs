@@ -2,7 +2,7 @@
 //! node resets itself unless the LRM gets the lock back.
 
 use super::NodeThresholds;
-use super::outage::resets_at;
+use super::outage::{after_lrm_resumed, resets_at};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
@@ -40,7 +40,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
             "`pvecm status` on {name}: without quorum nobody gets a lock. Bring the network back at once; \
              `journalctl -u pve-ha-lrm -u pve-cluster` says what the lock waits for."
         ));
-    vec![found]
+    vec![after_lrm_resumed(found, node)]
 }
 
 #[cfg(test)]

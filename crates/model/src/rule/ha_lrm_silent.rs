@@ -3,7 +3,7 @@
 
 use super::NodeThresholds;
 use super::membership::is_quorate;
-use super::outage::{as_fencing, resets_at};
+use super::outage::{after_lrm_resumed, armed, as_fencing, resets_at};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
@@ -43,7 +43,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     if !is_old || boots || !is_quorate(node) {
         return Vec::new();
     }
-    let is_disarmed = ha.armed(name) == Armed::No;
+    let is_disarmed = armed(ha, node) == Armed::No;
     let text = if is_disarmed {
         Text::new(
             format!("the HA manager on {name} has stopped"),
@@ -63,6 +63,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
             "On {name}: `systemctl status pve-ha-lrm pve-cluster` and `journalctl -u pve-ha-lrm -u watchdog-mux`. Do not \
              kill the LRM while it is armed: that lets its watchdog run out."
         ));
+    let found = after_lrm_resumed(found, node);
     vec![if is_disarmed {
         found
     } else {

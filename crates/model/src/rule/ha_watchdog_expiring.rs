@@ -3,7 +3,7 @@
 
 use super::NodeThresholds;
 use super::ha_view::pmxcfs_failure;
-use super::outage::resets_at;
+use super::outage::{after_lrm_resumed, is_armed, lacks_corosync, resets_at};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
@@ -35,7 +35,9 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         return Vec::new();
     };
     // Another finding already reports why and when the watchdog expires.
-    if node.node.past.lost_quorum_ms.is_some() || pmxcfs_failure(node).is_some() {
+    let has_lost_quorum = node.corosync().is_some() && node.node.past.lost_quorum_ms.is_some();
+    let has_lost_corosync = lacks_corosync(node) && is_armed(node);
+    if has_lost_quorum || has_lost_corosync || pmxcfs_failure(node).is_some() {
         return Vec::new();
     }
     let standing = journal.standing();
@@ -55,13 +57,12 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
             seconds,
         )
     };
-    let text = match &last.meaning {
-        Some(Meaning::WatchdogNear) => Text::new(
-            resets(20),
-            "its HA manager must answer the watchdog before that",
-        ),
-        _ => Text::new(resets(10), "its watchdog has expired"),
-    };
+    if last.meaning == Some(Meaning::WatchdogNear) {
+        let detail = "its HA manager must answer the watchdog before that";
+        let found = finding(node, Text::new(resets(20), detail), last);
+        return vec![after_lrm_resumed(found, node)];
+    }
+    let text = Text::new(resets(10), "its watchdog has expired");
     vec![finding(node, text, last)]
 }
 
@@ -126,5 +127,18 @@ mod tests {
         assert_eq!(fixture.found(RULE).len(), 1);
         fixture.advance_s(601);
         assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn only_an_expired_watchdog_is_urgent_right_after_quorum_returns() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.leave(2).advance_s(52).all_are_members();
+        let settles_ms = |fixture: &ClusterFixture| {
+            crate::rule::findings_of(RULE, &fixture.scene())[0].settles_ms
+        };
+        log_lines(&mut fixture, &[r#""meaning": "watchdog_near""#]);
+        assert_eq!(settles_ms(&fixture), 30_000);
+        log_lines(&mut fixture, &[r#""meaning": "watchdog_ran_out""#]);
+        assert_eq!(settles_ms(&fixture), crate::finding::SETTLES_MS);
     }
 }

@@ -9,6 +9,7 @@ mod configured;
 mod ha_testing;
 pub(crate) mod ha_view;
 mod lacp;
+mod lowered_votes;
 pub(crate) mod membership;
 mod outage;
 mod peers;
@@ -45,6 +46,7 @@ pub mod corosync_links_together;
 pub mod corosync_margin;
 pub mod corosync_network_down;
 pub mod corosync_node_left;
+pub mod corosync_not_running;
 pub mod corosync_one_way_link;
 pub mod corosync_over_bond;
 pub mod corosync_qdevice_not_voting;
@@ -82,6 +84,7 @@ pub mod node_clock_skew;
 pub mod node_clock_unsynchronised;
 pub mod node_in_maintenance;
 pub mod node_key_copied;
+pub mod node_shutdown_hangs;
 pub mod node_shutting_down;
 pub mod node_silent;
 pub mod node_versions_differ;
@@ -243,12 +246,14 @@ registry! {
     Cluster(switch_contradicted),
     Cluster(cluster_out_of_sight),
     Cluster(late_history),
+    Cluster(corosync_not_running),
     Cluster(corosync_quorum_lost),
     Cluster(corosync_node_left),
     Cluster(node_silent),
     Cluster(corosync_margin),
     Cluster(corosync_two_quorate_parts),
     Cluster(node_shutting_down),
+    Node(node_shutdown_hangs),
     Cluster(pmxcfs_silent),
     Node(ha_watchdog_expiring),
     Node(ha_lrm_lost_lock),

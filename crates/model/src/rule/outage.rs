@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Thing};
-use facts::ha::{Armed, ServiceState};
+use facts::ha::{Armed, Ha, LrmMode, ServiceState};
 use facts::name::NodeName;
 use facts::power::PowerState;
+use facts::read_error::ReadErrorKind;
 use facts::report::{Fact, Facts as _, Family};
 use jiff::Timestamp;
 
@@ -16,7 +17,75 @@ use super::membership::{counted, listed};
 use crate::cluster::{FreshNode, witness};
 
 /// The watchdog of a node with HA services expires this long after the node loses quorum.
-const RESETS_AFTER_MS: u64 = 60_000;
+pub(super) const RESETS_AFTER_MS: u64 = 60_000;
+/// A restart or a package upgrade brings corosync back within this time.
+pub(super) const RESTARTS_WITHIN_MS: u64 = 15_000;
+/// Once `/etc/pve` is writable again, the LRM's next round is reported within this time.
+const LRM_RESUMES_WITHIN_MS: u64 = 30_000;
+
+/// Returns why the node's corosync cannot be read, if it cannot.
+pub(super) fn corosync_failure(node: &FreshNode<'_>) -> Option<ReadErrorKind> {
+    Some(node.fact(Family::Corosync)?.standing().failed?.kind)
+}
+
+/// Whether the node is known to run without a corosync process, and not because it shuts down.
+pub(super) fn lacks_corosync(node: &FreshNode<'_>) -> bool {
+    match corosync_failure(node) {
+        Some(ReadErrorKind::Crashed) => true,
+        Some(ReadErrorKind::Stopped) => !is_shutting_down(node),
+        _ => false,
+    }
+}
+
+/// Whether corosync was stopped so recently that this can be a restart.
+pub(super) fn may_be_restarting(node: &FreshNode<'_>) -> bool {
+    let stopped_ms = node.node.past.stopped_corosync_ms;
+    is_within(stopped_ms, RESTARTS_WITHIN_MS, node) && !is_shutting_down(node)
+}
+
+/// Whether `at_ms` is less than `window_ms` ago.
+pub(super) fn is_within(at_ms: Option<u64>, window_ms: u64, node: &FreshNode<'_>) -> bool {
+    at_ms.is_some_and(|at_ms| node.now.mono_ms < at_ms.saturating_add(window_ms))
+}
+
+fn is_shutting_down(node: &FreshNode<'_>) -> bool {
+    node.power()
+        .is_some_and(|power| power.state == PowerState::ShuttingDown)
+}
+
+/// Like [`Ha::armed`], but for announcing a reset: an LRM that was stopped has released its
+/// watchdog, although its last status still says `active`.
+pub(super) fn armed(ha: &Ha, node: &FreshNode<'_>) -> Armed {
+    let name = node.name();
+    let mode = ha.lrm.get(name).and_then(|lrm| lrm.mode.as_ref());
+    let manager = ha.manager.as_ref();
+    let services = manager.and_then(|manager| manager.active_services(name));
+    let has_frozen_all = mode == Some(&LrmMode::Restart) && services == Some(0);
+    // A shutdown stops the LRM before corosync.
+    let has_shut_down =
+        is_shutting_down(node) && corosync_failure(node) == Some(ReadErrorKind::Stopped);
+    if has_frozen_all || has_shut_down {
+        Armed::No
+    } else {
+        ha.armed(name)
+    }
+}
+
+/// Whether the node's own report shows a watchdog that resets it.
+pub(super) fn is_armed(node: &FreshNode<'_>) -> bool {
+    node.ha().is_some_and(|ha| armed(ha, node) == Armed::Yes)
+}
+
+/// Delays a finding about a late LRM while that can be the remainder of an outage that has ended.
+pub(super) fn after_lrm_resumed(found: Finding, node: &FreshNode<'_>) -> Finding {
+    let past = &node.node.past;
+    let regained_ms = past.regained_quorum_ms.max(past.regained_pmxcfs_ms);
+    if is_within(regained_ms, LRM_RESUMES_WITHIN_MS, node) {
+        found.settles_in(LRM_RESUMES_WITHIN_MS)
+    } else {
+        found
+    }
+}
 
 /// Returns `7 of 8 votes left, can lose 2 more`, or `None` if no node is quorate.
 pub(super) fn votes_left(nodes: &[FreshNode<'_>]) -> Option<String> {
@@ -41,11 +110,8 @@ pub(super) fn resets<'a>(
     let since = scene.now.mono_ms.saturating_sub(RESETS_AFTER_MS);
     let lost_ms =
         |node: &FreshNode<'_>| node.node.past.lost_quorum_ms.filter(|lost| *lost >= since);
-    let is_armed = |node: &&FreshNode<'_>| {
-        let armed = node.ha().map(|ha| ha.armed(node.name()));
-        lost_ms(node).is_some() && armed == Some(Armed::Yes)
-    };
-    let armed: Vec<&FreshNode<'_>> = nodes.into_iter().filter(is_armed).collect();
+    let will_reset = |node: &&FreshNode<'_>| lost_ms(node).is_some() && is_armed(node);
+    let armed: Vec<&FreshNode<'_>> = nodes.into_iter().filter(will_reset).collect();
     let left_ms = armed.iter().filter_map(|node| lost_ms(node)).min()? - since;
     let names: Vec<&NodeName> = armed.iter().map(|node| node.name()).collect();
     let who = match names.as_slice() {
@@ -164,7 +230,7 @@ pub(super) fn resets_at(node: &NodeName, since_unix_ms: Option<i64>, seconds: i6
 }
 
 /// `03:13:05 UTC`
-fn time_of_day(unix_ms: i64) -> String {
+pub(super) fn time_of_day(unix_ms: i64) -> String {
     let at = Timestamp::from_millisecond(unix_ms).unwrap_or_default();
     at.strftime("%H:%M:%S UTC").to_string()
 }

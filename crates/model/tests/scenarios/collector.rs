@@ -69,7 +69,7 @@ pub(crate) struct Collector {
     reported: BTreeMap<Number, String>,
     alerts: Alerts,
     /// The number of messages that notified somebody. Edits of earlier messages do not count.
-    calls: usize,
+    pub(crate) calls: usize,
     pub(crate) log: String,
     begin_ms: Option<u64>,
 }

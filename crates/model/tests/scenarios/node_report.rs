@@ -7,6 +7,7 @@ use facts::bridge::{Bridge, BridgePort, VlanRange};
 use facts::cmap::{Cmap, CmapValue};
 use facts::corosync::{Corosync, LinkPeer, LinkStatus, Member, Qdevice};
 use facts::corosync_conf::{ConfNode, CorosyncConf, CorosyncConfFiles, DeviceSection};
+use facts::guests::{Guest, GuestKind, Guests};
 use facts::ha::{
     Ha, HaNodeState, HaService, LrmMode, LrmState, LrmStatus, ManagerStatus, ServiceState,
 };
@@ -17,7 +18,7 @@ use facts::link::{Address, BridgePortState, Link, OperState};
 use facts::lldp::{Chassis, Neighbour};
 use facts::name::{IfaceName, NodeId, NodeName, VlanId};
 use facts::power::{Power, PowerState};
-use facts::read_error::ReadError;
+use facts::read_error::{ReadError, ReadErrorKind};
 use facts::reading::Reading;
 use facts::report::{Family, NodeReport};
 use jiff::Timestamp;
@@ -100,7 +101,12 @@ pub(crate) fn report(site: &SimulatedSite, ring: &Ring, node: &Node, now: &Momen
         report.corosync = known(corosync(site, ring, node), read);
         report.cmap = known(cmap(site, ring, node), read);
     } else {
-        let error = ReadError::other("Cannot initialize CMAP service: corosync does not run");
+        let kind = if node.corosync_crashed {
+            ReadErrorKind::Crashed
+        } else {
+            ReadErrorKind::Stopped
+        };
+        let error = ReadError::new(kind, "corosync is not running");
         report.corosync = Reading::Failed(error.clone());
         report.cmap = Reading::Failed(error);
     }
@@ -137,6 +143,17 @@ pub(crate) fn report(site: &SimulatedSite, ring: &Ring, node: &Node, now: &Momen
         },
         read,
     );
+    let guest = |id: &u32| Guest {
+        id: *id,
+        kind: GuestKind::Machine,
+        running: Some(node.guests_run),
+        config: None,
+    };
+    let guests = Guests {
+        here: node.guests.iter().map(guest).collect(),
+        ..Guests::default()
+    };
+    report.guests = known(guests, read);
     report.ha = if site.nodes.iter().any(|node| node.is_armed) {
         // The HA files are at most a minute old. Without quorum they are no longer updated.
         known(
@@ -620,7 +637,7 @@ fn ha(site: &SimulatedSite, written_unix_ms: i64) -> Ha {
                 LrmState::WaitForAgentLock
             }),
             timestamp: written,
-            ..LrmStatus::default()
+            is_old: Some(node.lrm_is_late),
         };
         (node_name(node.id), status)
     };

@@ -5,8 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::bond::BondMode;
 use facts::journal::{JournalEvent, Meaning};
+use facts::name::NodeId;
 use jiff::Timestamp;
 use model::whatif::{Failure, Hypothesis, Part};
+use quorum::event::Event;
 
 use crate::collector::{BEGIN_UNIX_MS, Collector};
 use crate::node_report;
@@ -224,6 +226,7 @@ fn node(id: u32, cards: BTreeMap<String, Card>, is_armed: bool) -> Node {
         boot: 1,
         agent_runs: true,
         corosync_runs: true,
+        corosync_crashed: false,
         corosync_at_ms: None,
         cards,
         is_armed,
@@ -239,6 +242,12 @@ fn node(id: u32, cards: BTreeMap<String, Card>, is_armed: bool) -> Node {
         active: BTreeMap::new(),
         pve_written: Ticking(0),
         without_quorum_since_ms: None,
+        lrm_is_late: false,
+        lrm_writes_at: Ticking(0),
+        guests: is_armed.then_some(100 + id).into_iter().collect(),
+        guests_run: true,
+        guests_ran: Ticking(0),
+        moves_ms: Vec::new(),
     }
 }
 
@@ -366,13 +375,21 @@ impl Room {
                 self.advance(line.ms(0)?);
                 Ok(())
             }
+            "expect" => self.expect(line),
+            "pvecm" => {
+                self.ring.apply_event(&Event::Expected {
+                    node: NodeId::new(line.one_node(1, of)?).unwrap(),
+                    votes: line.number(0)?,
+                });
+                Ok(())
+            }
             "switch" => self.switch(line),
             "cable" | "cables" | "card" | "speed" | "port" | "mtu" | "partner" => {
                 self.card(line, of)
             }
             "vlan" | "vlans" | "frames" | "path" | "route" => self.path(line, of),
             "guest" | "agent" | "node" | "corosync" | "config" | "retransmits" | "bond"
-            | "names" => self.node(line, of),
+            | "names" | "shutdown" => self.node(line, of),
             "key" => self.stolen_key(line, of),
             "lease" => {
                 self.collector.grants(&line.nodes(0, of)?, self.now_ms);
@@ -414,6 +431,18 @@ impl Room {
             }
         }
         Ok(())
+    }
+
+    /// Advances time, and checks the messages that notify somebody. Unlike the log, these bounds
+    /// cannot be overwritten by `UPDATE_EXPECT`.
+    fn expect(&mut self, line: &Line) -> Result<(), BadLine> {
+        let before = self.collector.calls;
+        self.advance(line.ms(0)?);
+        let expected = usize::from(line.row == "expect a message within DURATION");
+        match self.collector.calls - before {
+            sent if sent == expected => Ok(()),
+            sent => Err(line.bad(format!("{sent} messages:\n{}", self.collector.log))),
+        }
     }
 
     fn switch(&mut self, line: &Line) -> Result<(), BadLine> {
@@ -605,6 +634,18 @@ impl Room {
                 "node NODES gets power" => node.start(now_ms),
                 "node NODES reboots" => node.stop(now_ms, true),
                 "node NODES shuts down" => node.stop(now_ms, false),
+                "node NODES moves COUNT guests in DURATION and reboots" => {
+                    let (count, ms) = (line.number::<u32>(1)?, line.ms(2)?);
+                    node.guests.extend((1..=count).map(|one| id * 1_000 + one));
+                    let at_ms = |one: u32| now_ms + ms * u64::from(one) / u64::from(count);
+                    node.moves_ms = (1..=count).rev().map(at_ms).collect();
+                    node.stop(now_ms + ms, true);
+                }
+                "shutdown of NODES hangs" => node.stop(u64::MAX / 2, true),
+                "shutdown of NODES continues" => node.stop(now_ms, true),
+                "corosync NODES crashes" => {
+                    (node.corosync_runs, node.corosync_crashed) = (false, true);
+                }
                 "corosync NODES stops" => node.corosync_runs = false,
                 "corosync NODES starts" => node.corosync_runs = true,
                 "corosync NODES restarts" => {

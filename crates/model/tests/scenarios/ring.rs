@@ -9,7 +9,7 @@ use quorum::cluster::Voters;
 use quorum::config::QuorumConfig;
 use quorum::event::{Event, QdeviceState};
 
-use crate::site::{SimulatedSite, Ticking};
+use crate::site::{Power, SimulatedSite, Ticking};
 
 /// The approximate time until missed pings take a link down, and (below) until answered pings bring
 /// it up.
@@ -21,6 +21,10 @@ const SPREAD_MS: u64 = 1_700;
 const JOIN_MS: u64 = 3_000;
 /// The watchdog resets an armed node after this long without quorum.
 pub(crate) const FENCE_MS: u64 = 60_000;
+/// The status of an LRM counts as out of date after this long without quorum.
+const LRM_LATE_MS: u64 = 30_000;
+/// The time from the return of quorum until the LRM's next status is reported.
+const LRM_RESUMES_MS: u64 = 15_000;
 
 /// One direction of one link.
 pub(crate) type Way = (u32, u32, u8);
@@ -128,13 +132,18 @@ impl Ring {
         self.leave(site, &running);
         self.form(site, &running, &passing, now_ms);
         for node in &mut site.nodes {
-            if !node.corosync_runs || self.is_quorate(node.id) != Some(false) {
+            let is_quorate = node.corosync_runs && self.is_quorate(node.id) == Some(true);
+            // A shutdown releases the watchdog before it stops corosync.
+            let is_up = node.corosync_runs || node.power == Power::Running;
+            if is_quorate || !is_up {
                 node.without_quorum_since_ms = None;
-            } else {
-                node.without_quorum_since_ms.get_or_insert(now_ms);
+            } else if now_ms >= *node.without_quorum_since_ms.get_or_insert(now_ms) + LRM_LATE_MS {
+                node.lrm_writes_at = Ticking(now_ms + LRM_RESUMES_MS);
             }
-            if self.is_quorate(node.id) == Some(true) {
+            node.lrm_is_late = now_ms < node.lrm_writes_at.0;
+            if is_quorate {
                 node.pve_written = Ticking(now_ms);
+                node.guests_run = true;
             }
         }
         let fenced = |since: u64| now_ms >= since + FENCE_MS;
@@ -169,7 +178,7 @@ impl Ring {
             .filter(|id| {
                 site.nodes
                     .iter()
-                    .any(|node| node.id == *id && node.has_power())
+                    .any(|node| node.id == *id && node.has_power() && !node.corosync_crashed)
             })
             .collect();
         if clean.is_empty() {
@@ -256,7 +265,7 @@ impl Ring {
         }
     }
 
-    fn apply_event(&mut self, event: &Event) {
+    pub(crate) fn apply_event(&mut self, event: &Event) {
         self.votes = self.votes.step(event).unwrap();
     }
 }

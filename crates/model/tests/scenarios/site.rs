@@ -9,6 +9,8 @@ use facts::journal::JournalEvent;
 const BOOT_MS: u64 = 90_000;
 /// The duration of a clean shutdown: guests first, then corosync, then the rest.
 const STOPPING_MS: u64 = 60_000;
+/// HA starts the guests of a dead node elsewhere after this time.
+const RECOVERY_MS: u64 = 150_000;
 
 /// A port of a node.
 pub(crate) type PortId = (u32, String);
@@ -126,6 +128,7 @@ pub(crate) struct Node {
     pub(crate) boot: u32,
     pub(crate) agent_runs: bool,
     pub(crate) corosync_runs: bool,
+    pub(crate) corosync_crashed: bool,
     /// When corosync starts again, during a restart.
     pub(crate) corosync_at_ms: Option<u64>,
     pub(crate) cards: BTreeMap<String, Card>,
@@ -145,6 +148,16 @@ pub(crate) struct Node {
     /// When the HA status in `/etc/pve` was last written, on the simulation's clock.
     pub(crate) pve_written: Ticking,
     pub(crate) without_quorum_since_ms: Option<u64>,
+    /// Whether the LRM's status is out of date, and (below) when the LRM writes it again.
+    pub(crate) lrm_is_late: bool,
+    pub(crate) lrm_writes_at: Ticking,
+    pub(crate) guests: BTreeSet<u32>,
+    /// Guests start once the node has quorum.
+    pub(crate) guests_run: bool,
+    /// The last time at which the guests ran.
+    pub(crate) guests_ran: Ticking,
+    /// The times at which a shutdown has moved one more guest away, latest first.
+    pub(crate) moves_ms: Vec<u64>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -208,11 +221,33 @@ impl SimulatedSite {
         for node in &mut self.nodes {
             node.passes(now_ms);
         }
+        self.recover_guests(now_ms);
+    }
+
+    fn recover_guests(&mut self, now_ms: u64) {
+        let is_fit = |node: &Node| node.guests_run && node.without_quorum_since_ms.is_none();
+        let Some(target) = self.nodes.iter().position(is_fit) else {
+            return;
+        };
+        for place in 0..self.nodes.len() {
+            let node = &mut self.nodes[place];
+            if !node.guests_run && now_ms >= node.guests_ran.0 + RECOVERY_MS {
+                let guests = std::mem::take(&mut node.guests);
+                self.nodes[target].guests.extend(guests);
+            }
+        }
     }
 }
 
 impl Node {
     fn passes(&mut self, now_ms: u64) {
+        if self.guests_run {
+            self.guests_ran = Ticking(now_ms);
+        }
+        if self.moves_ms.pop_if(|at| now_ms >= *at).is_some() {
+            self.guests.pop_last();
+        }
+        self.corosync_crashed &= !self.corosync_runs && self.power == Power::Running;
         match self.power {
             Power::Stopping {
                 until_ms,
@@ -226,7 +261,7 @@ impl Node {
                     self.agent_runs = false;
                 }
                 if now_ms >= until_ms {
-                    self.power = Power::Off;
+                    self.loses_power();
                     if is_reboot {
                         self.start(now_ms);
                     }
@@ -265,6 +300,7 @@ impl Node {
     pub(crate) fn loses_power(&mut self) {
         self.power = Power::Off;
         (self.agent_runs, self.corosync_runs) = (false, false);
+        self.guests_run = false;
     }
 
     pub(crate) fn start(&mut self, now_ms: u64) {
@@ -273,6 +309,7 @@ impl Node {
         };
         self.boot += 1;
         self.journal.clear();
+        self.lrm_writes_at = Ticking(0);
         self.running_version = self.config_version;
         for (from, to) in std::mem::take(&mut self.renamed_at_boot) {
             if let Some(card) = self.cards.get_mut(&from) {

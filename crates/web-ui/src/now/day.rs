@@ -37,7 +37,7 @@ impl NowPage<'_> {
             one.cause.is_none() && !causes::is_weak_point(one) && causes::weight(one.severity()) > 0
         });
         for one in causes {
-            if let Some(span) = self.span(one) {
+            for span in self.spans(one) {
                 let address = self.context.links.incident(one.number);
                 // Many different problems have the whole cluster as their subject.
                 let name = match &one.subject {
@@ -71,11 +71,17 @@ impl NowPage<'_> {
         rows
     }
 
-    fn span(&self, one: &Incident) -> Option<DaySpan> {
+    /// One span for each period in which the incident was open.
+    fn spans(&self, one: &Incident) -> Vec<DaySpan> {
         let now = self.context.now.as_millisecond();
-        let end = one.closed_unix_ms.unwrap_or(now);
         let symbol = Symbol::of_severity(one.severity());
-        self.part(one.opened_unix_ms, end, symbol, one.text().attributed())
+        let earlier = one.periods.iter().rev().skip(1).rev();
+        let earlier = earlier.map(|period| (period.opened_unix_ms, period.closed_unix_ms));
+        let all = earlier.chain([(one.since_unix_ms(), one.closed_unix_ms)]);
+        let span = |(from, to): (i64, Option<i64>)| {
+            self.part(from, to.unwrap_or(now), symbol, one.text().attributed())
+        };
+        all.filter_map(span).collect()
     }
 
     /// Returns `None` if the span ended before the axis begins.

@@ -598,6 +598,7 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
     incidents.push(v1::Incident {
         opened_unix_ms: ago(60_000),
         closed_unix_ms: Some(ago(55_000)),
+        lasted_ms: 5_000_000,
         ..incident(
             11,
             "bond-flapping",
