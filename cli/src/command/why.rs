@@ -187,13 +187,9 @@ fn story_from_journals(journals: &Journals, args: &Args) -> Story {
     let mut remarks = Vec::new();
     let mut kept = why::kept_running(journals, &restarts);
     kept.retain(is_asked);
-    if !kept.is_empty()
-        && restarts
-            .iter()
-            .any(|restart| restart.cause == why::Cause::NoQuorum)
-    {
+    if !kept.is_empty() {
         remarks.push(format!(
-            "{} lost quorum, too, and kept running: no HA guests ran there",
+            "{} lost quorum, too, and kept running",
             listed(&kept)
         ));
     }
@@ -225,13 +221,7 @@ fn add_incidents(story: &mut Story, incidents: &[v1::Incident], args: &Args) {
     causes.sort_by_key(|one| one.opened_unix_ms);
     let more = causes.len().saturating_sub(MAX_INCIDENTS);
     for one in causes.iter().take(MAX_INCIDENTS) {
-        let how_long = match one.closed_unix_ms {
-            Some(closed) => format!(
-                "it lasted {}",
-                lasting(closed.saturating_sub(one.opened_unix_ms))
-            ),
-            None => format!("not resolved yet, see `quorate incidents {}`", one.number),
-        };
+        let how_long = outcome(one);
         // The first line describes the onset. Later ones can describe the recovery.
         let first_line = |one: &v1::Incident| {
             one.history
@@ -269,6 +259,22 @@ fn add_incidents(story: &mut Story, incidents: &[v1::Incident], args: &Args) {
     }
 }
 
+/// `it lasted 3 min in 2 outages; pve-02 was reset`
+fn outcome(one: &v1::Incident) -> String {
+    if one.closed_unix_ms.is_none() {
+        return format!("not resolved yet, see `quorate incidents {}`", one.number);
+    }
+    let lasted = lasting(i64::try_from(one.lasted_ms).unwrap_or(i64::MAX));
+    let lasted = match one.periods.len() {
+        0 | 1 => format!("it lasted {lasted}"),
+        outages => format!("it lasted {lasted} in {outages} outages"),
+    };
+    match one.cost.as_str() {
+        "" => lasted,
+        cost => format!("{lasted}; {}", terminal::foreign(cost)),
+    }
+}
+
 /// Whether `cause` or one of its effects affects `node`.
 fn affects(cause: &v1::Incident, incidents: &[v1::Incident], node: &NodeName) -> bool {
     let effects = incidents
@@ -287,7 +293,10 @@ fn plain(story: &Story, since: Timestamp, width: Option<usize>) -> String {
     };
     let mut text = String::new();
     if story.lines.is_empty() {
-        text = format!("Nothing went wrong since {}.\n", time(since));
+        text = format!(
+            "No incident or restart was recorded since {}.\n",
+            time(since)
+        );
     }
     for line in &story.lines {
         text.push_str(&terminal::wrap(
