@@ -16,7 +16,6 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use crate::authorization::refusal::{RefusalReason, Refusals};
 use crate::identity::audit::AuditEntry;
-use crate::identity::ca::SERVER_LIFETIME;
 use crate::identity::{Identities, IdentityError};
 use crate::tls_listener::OwnCertificate;
 use crate::tls_listener::connections::Connections;
@@ -48,7 +47,6 @@ struct WatchState {
     database: Connection,
     version: i64,
     tokens_at: Option<Instant>,
-    own_made: Instant,
     /// The newest entry of the audit log that was logged.
     logged: i64,
     is_failing: bool,
@@ -56,20 +54,19 @@ struct WatchState {
 }
 
 impl IdentityWatch {
-    /// Runs until a read-only disk becomes writable again, because writes there would go unnoticed.
+    /// Runs until a read-only or full disk becomes writable again, because writes there would go unnoticed.
     pub(crate) async fn run(self) -> Result<(), IdentityError> {
         let mut seen = WatchState {
             database: self.identities.watcher()?,
             version: -1,
             tokens_at: None,
-            own_made: Instant::now(),
             logged: 0,
             is_failing: false,
             reserving: None,
         };
         if self.identities.is_read_only() {
             tracing::error!(
-                "the state directory is read-only: enrolled nodes keep working, but enrolling and revoking fail"
+                "the state directory is read-only or full: enrolled nodes keep working, but enrolling and revoking fail"
             );
         }
         let mut pace = interval(PACE);
@@ -124,8 +121,7 @@ impl IdentityWatch {
             });
         }
         // Do this last, so that revoked connections are closed even if the CA's key is unusable.
-        self.renew_own(seen, now)?;
-        self.own.follow()
+        self.own.follow(wall)
     }
 
     fn close_revoked(&self) -> Result<(), IdentityError> {
@@ -160,17 +156,6 @@ impl IdentityWatch {
             // If this fails, the entries are logged again after the next start.
             drop(spawn_blocking(move || identities.logged_audit(up_to)));
         }
-        Ok(())
-    }
-
-    /// Renews the collector's certificate well before it expires. Open connections are unaffected.
-    fn renew_own(&self, seen: &mut WatchState, now: Instant) -> Result<(), IdentityError> {
-        if now.saturating_duration_since(seen.own_made) < SERVER_LIFETIME / 3 * 2 {
-            return Ok(());
-        }
-        self.own.renew()?;
-        seen.own_made = now;
-        tracing::info!("the collector renewed its own certificate");
         Ok(())
     }
 }

@@ -21,6 +21,8 @@ mod monitoring;
 mod notify;
 mod process;
 pub mod serve;
+#[cfg(test)]
+mod simulation;
 pub mod sql_backend;
 pub mod tls_listener;
 pub mod verdicts;
@@ -67,6 +69,7 @@ enum CollectorCommand {
     Audit(command::audit::Args),
     Backup(command::backup::Backup),
     Restore(command::backup::Restore),
+    ResetLedger(command::reset_ledger::Args),
     /// Replaces the CA while nodes stay enrolled: rotate, switch, retire
     #[command(subcommand)]
     Ca(command::ca::CaCommand),
@@ -99,6 +102,7 @@ pub fn main() -> ExitCode {
         CollectorCommand::Audit(args) => command::audit::run(args),
         CollectorCommand::Backup(args) => command::backup::backup(args),
         CollectorCommand::Restore(args) => command::backup::restore(args),
+        CollectorCommand::ResetLedger(args) => command::reset_ledger::run(args),
         CollectorCommand::Ca(command) => command::ca::run(command),
         CollectorCommand::Move(args) => command::move_store::run(args),
         CollectorCommand::Member(command) => command::member::run(command),

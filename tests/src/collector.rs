@@ -149,8 +149,21 @@ impl Collector {
 
     /// Starts the collector and waits until it accepts connections.
     pub fn run(&mut self, rack: &Rack) -> Result<()> {
+        self.run_with(rack, &[])
+    }
+
+    /// Like `run`, with more variables in the environment, each as `NAME=VALUE`.
+    pub fn run_with(&mut self, rack: &Rack, variables: &[&str]) -> Result<()> {
         let binary = collector_binary()?;
-        let program = rack.start(self.station, &binary.to_string_lossy(), &["run"])?;
+        let binary = binary.to_string_lossy();
+        let program = match variables {
+            [] => rack.start(self.station, &binary, &["run"])?,
+            _ => rack.start(
+                self.station,
+                "env",
+                &[variables, &[&*binary, "run"][..]].concat(),
+            )?,
+        };
         self.wait_for_port(rack, FLEET_PORT, &program)?;
         self.running = Some(program);
         Ok(())

@@ -34,7 +34,7 @@ struct Figure {
     command: &'static str,
 }
 
-const FIGURES: [Figure; 13] = [
+const FIGURES: [Figure; 14] = [
     Figure {
         name: "oracle",
         unit: "stories",
@@ -108,6 +108,12 @@ const FIGURES: [Figure; 13] = [
         unit: "seeds",
         part: 300,
         command: "QUORATE_SEEDS={many} QUORATE_SEED={seed} cargo test -p quorate-tests --test simulation invariants_hold -- --nocapture",
+    },
+    Figure {
+        name: "alerts",
+        unit: "seeds",
+        part: 1_000,
+        command: "QUORATE_SEEDS={many} QUORATE_SEED={seed} cargo test -p quorate-collector --lib simulation::alert_always -- --nocapture",
     },
     Figure {
         name: "journal",

@@ -151,11 +151,8 @@ fn prepare_restored_state(
         .raise_epoch(now)
         .map_err(RestoreError::Identity)?;
     drop(identities);
-    let ledger = dir.join(LEDGER);
-    if ledger.exists() {
-        skip_incident_numbers(&ledger, GAP).map_err(RestoreError::Ledger)?;
-    }
-    Ok(())
+    // This creates the ledger if the backup has none.
+    skip_incident_numbers(&dir.join(LEDGER), GAP).map_err(RestoreError::Ledger)
 }
 
 /// Unpacks the archive, and rejects entries that do not belong in a backup.

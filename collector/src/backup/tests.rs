@@ -150,7 +150,7 @@ fn existing_file_or_collector_is_not_overwritten() {
     write(&state, &file, None, now(), |_| {}).unwrap();
     let error = put_back(&file, &state, now()).unwrap_err();
     assert!(matches!(error, RestoreError::There { .. }), "{error}");
-    // A collector that never ran has no ledger, but can still be restored.
+    // A collector that has lost its ledger can still be restored.
     let again = dir.path().join("again");
     put_back(&file, &again, now()).unwrap();
     Identities::open(&again).unwrap();

@@ -18,12 +18,12 @@ use super::placement::ClusterPlacement;
 use super::redirects::RedirectCounts;
 use crate::declarations::Declarations;
 use crate::identity::member::CollectorMember;
-use crate::keeper::CollectorRole;
 use crate::keeper::handle::ClustersWithPendingAlerts;
 use crate::keeper::handle::{ActorOptions, CollectorClock, Keeper};
 use crate::keeper::last_heard::LastHeardFiles;
 use crate::keeper::view::ClusterView;
-use crate::ledger::Ledger;
+use crate::keeper::{CollectorRole, LEDGER_SLOW_MS};
+use crate::ledger::{Ledger, Snapshot};
 use crate::verdicts::Verdicts;
 
 #[derive(Debug, thiserror::Error)]
@@ -188,10 +188,7 @@ impl Keepers {
         }
         let member_epoch = self.member_epoch(cluster)?;
         // Load before locking, so that other clusters do not wait.
-        let (snapshot, remembered) = (
-            self.ledger.snapshot(cluster).await,
-            self.remembered(cluster).await,
-        );
+        let (snapshot, remembered) = (self.snapshot(cluster).await, self.remembered(cluster).await);
         let mut keepers = self.keepers.write().await;
         if let Some(keeper) = keepers.get(cluster) {
             return Ok(keeper.clone());
@@ -214,7 +211,7 @@ impl Keepers {
             alert_news: self.alert_news.clone(),
             declared: self.declared.clone(),
             policy: Arc::clone(&*self.policy.lock().await),
-            snapshot: snapshot.map_err(|error| error_chain(&error)),
+            snapshot,
         };
         let keeper = Keeper::start(beginning, &remembered).ok_or(KeepersError::NotBegun)?;
         keepers.insert(cluster.clone(), keeper.clone());
@@ -369,6 +366,15 @@ impl Keepers {
             all.map(|(id, keeper)| (id.clone(), keeper.clone()))
                 .collect(),
         )
+    }
+
+    /// Reads a cluster's ledger. A store that hangs must not keep the keeper from starting.
+    async fn snapshot(&self, cluster: &ClusterId) -> Result<Snapshot, String> {
+        let limit = Duration::from_millis(LEDGER_SLOW_MS);
+        match timeout(limit, self.ledger.snapshot(cluster)).await {
+            Ok(read) => read.map_err(|error| error_chain(&error)),
+            Err(_) => Err("it does not answer".to_owned()),
+        }
     }
 
     async fn remembered(&self, cluster: &ClusterId) -> Vec<(NodeName, Timestamp)> {

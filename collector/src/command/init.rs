@@ -10,6 +10,7 @@ use crate::config::Config;
 use crate::exit::print;
 use crate::identity::Identities;
 use crate::identity::token::{JOIN_LIFETIME, JOIN_USES, NewToken};
+use crate::ledger::{LEDGER, sqlite_schema};
 use crate::process::machine::host_name;
 
 /// Sets up a new collector: its CA, its id and a first token
@@ -46,6 +47,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     store.iter().try_for_each(TargetStore::check_empty)?;
     let made = Identities::init(&config.state_dir, &addresses, now);
     let mut identities = made.map_err(explain)?;
+    drop(sqlite_schema::open(&config.state_dir.join(LEDGER))?);
     if let Some(store) = store {
         let moved = store.move_in(&config, identities);
         moved.context(

@@ -12,6 +12,7 @@ pub(crate) mod member;
 pub(crate) mod move_store;
 pub(crate) mod node;
 pub(crate) mod operator;
+pub(crate) mod reset_ledger;
 pub(crate) mod run;
 pub(crate) mod table;
 pub(crate) mod token;

@@ -102,6 +102,7 @@ impl TargetStore {
             addresses: config.own_addresses(&identities)?,
         };
         let path = config.state_dir.join(LEDGER);
+        sqlite_schema::existing(&path)?;
         let ledger = sqlite_schema::open(&path)?;
         // Fails while another program has the file open, and keeps others out from now on.
         ledger

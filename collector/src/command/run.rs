@@ -32,7 +32,7 @@ use crate::grpc::receivers::Receivers;
 use crate::grpc::registrar::Registrar;
 use crate::grpc::routes::routes;
 use crate::health;
-use crate::identity::Identities;
+use crate::identity::{Identities, IdentityError};
 use crate::keeper::CollectorRole;
 use crate::keeper::last_heard::LastHeardFiles;
 use crate::ledger::LEDGER;
@@ -43,7 +43,7 @@ use crate::notify::{DeliveryConfig, DeliveryService, Transport};
 use crate::process::log;
 use crate::process::machine;
 use crate::process::systemd::SystemdWatchdog;
-use crate::serve::Collector;
+use crate::serve::{Collector, ServeError};
 use crate::verdicts::{VERDICTS, Verdicts};
 use crate::web::Web;
 
@@ -55,6 +55,8 @@ pub const RELOADED: &str =
 /// delivery.
 const SHUTDOWN_DELIVERY_TIMEOUT: Duration = Duration::from_secs(3);
 const SHUTDOWN_RECORD_DELAY: Duration = Duration::from_millis(100);
+/// Long enough for the ledger to be opened again and written.
+const SHUTDOWN_SAVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Relative to the state directory.
 const LAST_HEARD: &str = "last-heard";
 
@@ -124,7 +126,7 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
     let member = run_member(collector.identities(), Arc::clone(&keepers), &ledger);
     let mut delivery = tokio::spawn(delivery.run(taken));
     let ended: anyhow::Result<()> = tokio::select! {
-            ended = collector.serve(routes, keepers, ended) => ended.map_err(anyhow::Error::from),
+            ended = collector.serve(routes, Arc::clone(&keepers), ended) => ended.map_err(anyhow::Error::from),
             () = roster.run(changes) => bail!("the task that updates the node list stopped"),
             () = departures.run() => bail!("the task that finds removed nodes stopped"),
             _ = &mut delivery => bail!("alert delivery stopped"),
@@ -140,6 +142,24 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
     // ones are sent again after the next start.
     if timeout(SHUTDOWN_DELIVERY_TIMEOUT, delivery).await.is_ok() {
         sleep(SHUTDOWN_RECORD_DELAY).await;
+    }
+    save_before_restart(&keepers, ended).await
+}
+
+/// Lets the keepers save the alerts that they have only in memory, if the collector restarts because
+/// its disk is writable again. Otherwise these alerts would never be resolved.
+async fn save_before_restart(keepers: &Keepers, ended: anyhow::Result<()>) -> anyhow::Result<()> {
+    if let Err(error) = &ended
+        && let Some(ServeError::Identity(IdentityError::WritableAgain { .. })) =
+            error.downcast_ref()
+    {
+        let saved = async {
+            for (_, keeper) in keepers.all().await {
+                drop(keeper.views().wait_for(|view| view.are_alerts_kept).await);
+            }
+        };
+        // The ledger may be damaged as well.
+        let _ = timeout(SHUTDOWN_SAVE_TIMEOUT, saved).await;
     }
     ended
 }

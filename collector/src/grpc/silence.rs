@@ -100,6 +100,7 @@ fn done(known: &LeaseView<'_>, step: AlertStep) -> v1::AlertResponse {
         | AlertStep::Delivered { .. }
         | AlertStep::GivenUp { .. }
         | AlertStep::AcknowledgementOver { .. }
+        | AlertStep::ClockRead
         | AlertStep::WeekBegins => response(RequestOutcome::done("it is done")),
     }
 }

@@ -209,6 +209,10 @@ impl Ca {
         };
         let key = KeyPair::generate().map_err(sign)?;
         let (mut params, not_after) = living(now, SERVER_LIFETIME)?;
+        // Agents must get in even if this machine's clock is far ahead. The key is new, so an early
+        // start gives nothing away.
+        params.not_before =
+            (params.not_before - SERVER_LIFETIME).max(rcgen::date_time_ymd(1970, 1, 1));
         let name = SERVER_NAME.try_into().map_err(sign)?;
         params.subject_alt_names = vec![SanType::DnsName(name)];
         params.distinguished_name = called(SERVER_NAME);

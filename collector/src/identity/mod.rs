@@ -73,6 +73,11 @@ pub enum IdentityError {
         path: PathBuf,
         source: rusqlite::Error,
     },
+    #[error("cannot open {}: the disk is full", path.display())]
+    Full {
+        path: PathBuf,
+        source: rusqlite::Error,
+    },
     #[error(
         "{} was written by a newer quorate-collector (format {found}; this version reads up to {known}): install \
          the newer version",
@@ -132,8 +137,8 @@ impl<T> DatabaseContext<T> for Result<T, rusqlite::Error> {
 pub struct Identities {
     own: schema::CollectorRecord,
     path: PathBuf,
-    /// Whether the disk was read-only on opening. Later writes are then invisible.
-    is_read_only: bool,
+    /// The state of the file, if it could only be opened for reading. Later writes are then invisible.
+    read_only: Option<read_only::Stamp>,
     writer: Mutex<Connection>,
     /// A separate connection, so that certificate lookups do not wait for a writer.
     reader: Mutex<Connection>,
@@ -198,9 +203,10 @@ impl Identities {
             trust_changes: Mutex::new(RateLimit::new(TRUST_CHANGES_PER_MINUTE)),
             replica: replica::IdentityReplica::open(state_dir, &writer)?,
             reader: Mutex::new(connect(&path, here)?),
-            is_read_only: writer
+            read_only: writer
                 .is_readonly("main")
-                .doing("checking that it is writable")?,
+                .doing("checking that it is writable")?
+                .then(|| read_only::stamp(&path)),
             writer: Mutex::new(writer),
             path,
         })
@@ -273,12 +279,15 @@ impl Identities {
 
     /// Returns whether the database is read-only, which prevents enrolment and revocation.
     pub(crate) fn is_read_only(&self) -> bool {
-        self.is_read_only
+        self.read_only.is_some()
     }
 
-    /// Fails if the disk was read-only on opening and has become writable.
+    /// Fails if the disk was read-only or full on opening and has become writable.
     pub(crate) fn is_up_to_date(&self) -> Result<(), IdentityError> {
-        if self.is_read_only && !read_only::is_on_read_only_disk(&self.path) {
+        let is_outdated = |opened| {
+            !read_only::is_unwritable(&self.path) || read_only::stamp(&self.path) != opened
+        };
+        if self.read_only.is_some_and(is_outdated) {
             let path = self.path.clone();
             return Err(IdentityError::WritableAgain { path });
         }
@@ -329,15 +338,21 @@ fn connect(path: &Path, flags: OpenFlags) -> Result<Connection, IdentityError> {
         connection.query_row("PRAGMA user_version", [], |_| Ok(()))?;
         Ok(connection)
     };
-    let opened = Connection::open_with_flags(path, flags).and_then(set);
+    let open = || Connection::open_with_flags(path, flags).and_then(set);
+    // Even reading needs space, for the index of the write-ahead log.
+    let opened = match open() {
+        Err(_) if reserve::release(path) => open(),
+        opened => opened,
+    };
     let opened = match opened {
         Err(_) if read_only::is_closed(path) => read_only::open(path).and_then(set),
         opened => opened,
     };
-    opened.map_err(|source| IdentityError::Open {
-        path: path.to_owned(),
-        source,
-    })
+    let path = path.to_owned();
+    match opened {
+        Err(source) if reserve::is_full(&path) => Err(IdentityError::Full { path, source }),
+        opened => opened.map_err(|source| IdentityError::Open { path, source }),
+    }
 }
 
 /// Creates a directory that only its owner can read.

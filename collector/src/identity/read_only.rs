@@ -1,16 +1,37 @@
-//! Opens `identity.db` on a read-only disk, as after the kernel remounts a failing one.
+//! Opens `identity.db` on a disk that is full, or read-only as after the kernel remounts a failing one.
 //!
 //! Existing certificates keep working, but enrolment and revocation do not.
 
 use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::path::Path;
+use std::time::SystemTime;
 
 use rusqlite::{Connection, OpenFlags};
 
+use super::reserve;
+
+/// The database's modification time and the length of its log. Every write changes one of them.
+pub(super) type Stamp = (Option<SystemTime>, u64);
+
+pub(super) fn stamp(path: &Path) -> Stamp {
+    let modified = path.metadata().and_then(|file| file.modified());
+    (modified.ok(), log_bytes(path))
+}
+
+fn log_bytes(path: &Path) -> u64 {
+    let mut log = path.as_os_str().to_owned();
+    log.push("-wal");
+    fs::metadata(log).map_or(0, |log| log.len())
+}
+
+pub(super) fn is_unwritable(path: &Path) -> bool {
+    reserve::is_full(path) || is_on_read_only_disk(path)
+}
+
 /// Returns whether `path` is on a read-only file system. This tries to write, because newer kernels
 /// do not show a failed disk as mounted read-only.
-pub(super) fn is_on_read_only_disk(path: &Path) -> bool {
+fn is_on_read_only_disk(path: &Path) -> bool {
     let probe = path.with_extension("probe");
     match File::create(&probe) {
         Ok(_) => {
@@ -22,14 +43,12 @@ pub(super) fn is_on_read_only_disk(path: &Path) -> bool {
     }
 }
 
-/// Returns whether the database is on a read-only disk and has no write-ahead log.
+/// Returns whether the database cannot be written and has nothing in its write-ahead log.
 ///
 /// SQLite opens a WAL database only if it can write, or if the log exists (after a writer was
 /// killed). Without a log, the file is complete and can be opened as immutable.
 pub(super) fn is_closed(path: &Path) -> bool {
-    let mut log = path.as_os_str().to_owned();
-    log.push("-wal");
-    is_on_read_only_disk(path) && !Path::new(&log).exists()
+    is_unwritable(path) && log_bytes(path) == 0
 }
 
 pub(super) fn open(path: &Path) -> Result<Connection, rusqlite::Error> {

@@ -1,8 +1,8 @@
-//! Reserved disk space, so that revocation works on a full disk.
+//! Reserved disk space, so that starting and revocation work on a full disk.
 
 use std::fs::{File, remove_file};
 use std::io::{self, Write as _};
-use std::path::PathBuf;
+use std::path::Path;
 
 use nix::sys::statvfs::statvfs;
 
@@ -17,9 +17,9 @@ const SIZE: u64 = BLOCKS << 16;
 impl Identities {
     /// Creates the reserve if it is missing and twice its size is free.
     pub(crate) fn keep_reserve(&self) -> io::Result<()> {
-        let path = self.reserve();
+        let path = self.path.with_file_name(FILE);
         let has_it = path.metadata().is_ok_and(|kept| kept.len() == SIZE);
-        if has_it || self.free_bytes()? < 2 * SIZE {
+        if has_it || free_bytes(&self.path)? < 2 * SIZE {
             return Ok(());
         }
         let mut file = File::create(path)?;
@@ -33,18 +33,22 @@ impl Identities {
 
     /// Releases the reserve if the disk is full.
     pub(super) fn use_reserve(&self) {
-        if self.free_bytes().is_ok_and(|free| free < SIZE) {
-            // If this fails, the database reports the full disk.
-            let _ = remove_file(self.reserve());
-        }
+        release(&self.path);
     }
+}
 
-    fn reserve(&self) -> PathBuf {
-        self.path.with_file_name(FILE)
-    }
+/// Releases the reserve next to `database` if the disk is full. Returns whether it did.
+pub(super) fn release(database: &Path) -> bool {
+    free_bytes(database).is_ok_and(|free| free < SIZE)
+        && remove_file(database.with_file_name(FILE)).is_ok()
+}
 
-    fn free_bytes(&self) -> io::Result<u64> {
-        let disk = statvfs(&self.path)?;
-        Ok(disk.blocks_available() * disk.fragment_size())
-    }
+/// Returns whether the disk has too little space to rely on.
+pub(super) fn is_full(database: &Path) -> bool {
+    free_bytes(database).is_ok_and(|free| free < SIZE / 4)
+}
+
+fn free_bytes(path: &Path) -> io::Result<u64> {
+    let disk = statvfs(path)?;
+    Ok(disk.blocks_available() * disk.fragment_size())
 }

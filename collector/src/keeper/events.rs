@@ -142,7 +142,8 @@ impl Events {
     }
 
     /// Records that the first read of the ledger failed. Nothing is written until one succeeds.
-    pub(super) fn unread(&mut self, why: &str) {
+    pub(super) fn unread(&mut self, why: &str, now: Now) {
+        self.steps = PendingSteps::provisional(self.writer ^ now.unix_ms.cast_unsigned());
         self.write_error = Some(why.to_owned());
         self.is_unread = true;
         self.in_flight = Some(PendingDecision {
@@ -415,7 +416,13 @@ impl Events {
         let has_moved = snapshot.revision != self.revision;
         self.revision = snapshot.revision;
         self.kept = snapshot.kept;
-        self.is_unread = false;
+        if std::mem::take(&mut self.is_unread) {
+            self.steps.rebase(&self.kept);
+            self.in_flight = None;
+            // The view keeps showing the pending steps until they are written.
+            self.write_error.take_if(|_| self.steps.is_empty());
+            return Vec::new();
+        }
         let is_as_expected = self.kept.incidents == expected.incidents
             && self.kept.leases == expected.leases
             && self.kept.alerts == expected.alerts;

@@ -34,6 +34,15 @@ const LEASE_TIMEOUT: Duration = Duration::from_secs(8);
 /// A message to an agent, or the status that ends its stream.
 pub type ToAgent = Result<Box<v1::CollectorMessage>, Status>;
 
+#[cfg(test)]
+type WallClock = Box<dyn Fn() -> i64>;
+
+#[cfg(test)]
+thread_local! {
+    /// Replaces the wall clock of the keepers on this thread.
+    pub(crate) static SIMULATED_WALL_CLOCK: std::cell::RefCell<Option<WallClock>> = const { std::cell::RefCell::new(None) };
+}
+
 /// The collector's monotonic and wall clocks. All copies show the same time.
 #[derive(Debug, Clone, Copy)]
 pub struct CollectorClock {
@@ -51,9 +60,13 @@ impl CollectorClock {
         let unix = SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .unwrap_or_default();
+        let unix_ms = i64::try_from(unix.as_millis()).unwrap_or(i64::MAX);
+        #[cfg(test)]
+        let unix_ms =
+            SIMULATED_WALL_CLOCK.with_borrow(|clock| clock.as_ref().map_or(unix_ms, |now| now()));
         Now {
             mono_ms: u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX),
-            unix_ms: i64::try_from(unix.as_millis()).unwrap_or(i64::MAX),
+            unix_ms,
         }
     }
 
@@ -176,7 +189,7 @@ impl Keeper {
         state.declare(beginning.declared.clone());
         state.alert_by(Arc::clone(&beginning.policy));
         if let Err(why) = &beginning.snapshot {
-            state.ledger_is_unread(why);
+            state.ledger_is_unread(why, clock.now());
         }
         for (node, before) in remembered {
             state.remembered(node, *before);

@@ -3,40 +3,99 @@
 //! Each step builds on all earlier ones, persisted or pending. A delayed append from an earlier run
 //! can change the ledger meanwhile. The pending steps are then discarded, because their numbers may
 //! be taken, and the rules decide again.
+//!
+//! The exception is a ledger that could not be read at the start. Steps then use provisional numbers,
+//! and are added to the stored state later.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::mem::{discriminant, take};
 use std::sync::Arc;
 
-use model::alert::{self, Alerts};
+use model::alert::{self, AlertStep, Alerts, MessageKind, Owed};
 use model::incident::late::{self, LateLine};
-use model::incident::{IncidentTransition, Incidents};
+use model::incident::{FIRST_PROVISIONAL, IncidentStep, IncidentTransition, Incidents, Number};
 use model::lease::{self, Leases};
 
 use super::{MAX_WAITING_STEPS, Now};
 use crate::ledger::decision::LedgerState;
 
+/// Each run takes its provisional numbers from a random range, so that a receiver does not take a
+/// new alert for an update of an old one.
+const PROVISIONAL_RANGES: u64 = 900_000;
+const PROVISIONAL_RANGE: u64 = 10_000;
+
 #[derive(Debug)]
 pub(super) struct PendingSteps {
     /// Incident steps not yet sent to the ledger.
-    waiting: VecDeque<IncidentTransition>,
+    waiting: Vec<IncidentTransition>,
     /// The incidents after all persisted, in-flight and queued steps.
-    ahead: Incidents,
+    ahead: Arc<Incidents>,
     waiting_leases: Vec<lease::LeaseTransition>,
     leases_ahead: Leases,
     waiting_alerts: Vec<alert::AlertTransition>,
     alerts_ahead: Arc<Alerts>,
+    /// The number of queued steps at which their history is dropped.
+    compact_at: usize,
 }
 
 impl PendingSteps {
     pub(super) fn after(kept: &LedgerState) -> Self {
         Self {
-            waiting: VecDeque::new(),
-            ahead: Incidents::clone(&kept.incidents),
+            waiting: Vec::new(),
+            ahead: Arc::clone(&kept.incidents),
             waiting_leases: Vec::new(),
             leases_ahead: Leases::clone(&kept.leases),
             waiting_alerts: Vec::new(),
             alerts_ahead: Arc::clone(&kept.alerts),
+            compact_at: MAX_WAITING_STEPS,
         }
+    }
+
+    /// Starts from an empty state, because the stored one is unknown.
+    pub(super) fn provisional(random: u64) -> Self {
+        let last = FIRST_PROVISIONAL + random % PROVISIONAL_RANGES * PROVISIONAL_RANGE;
+        Self::after(&LedgerState {
+            incidents: Arc::new(Incidents::behind(last)),
+            alerts: Arc::new(Alerts::after(last)),
+            ..LedgerState::default()
+        })
+    }
+
+    /// Moves provisional steps on top of the stored state.
+    ///
+    /// An incident that is open there too continues under its stored number. Its provisional thread
+    /// remains, so that each alert that went out is resolved.
+    pub(super) fn rebase(&mut self, kept: &LedgerState) {
+        let provisional = std::mem::replace(self, Self::after(kept));
+        let mut stored = BTreeMap::new();
+        for mut transition in provisional.waiting {
+            match &transition.step {
+                IncidentStep::Opened { rule, subject, .. } => {
+                    let same = self.ahead.about(*rule, subject);
+                    if let Some(open) = same.filter(|same| same.is_open()) {
+                        stored.insert(transition.number, open.number);
+                        continue;
+                    }
+                }
+                // The rules assign causes again. Mixing old and new ones could form a cycle.
+                IncidentStep::Under { .. } => continue,
+                _ => {}
+            }
+            transition.number = *stored.get(&transition.number).unwrap_or(&transition.number);
+            self.decide(vec![transition]);
+        }
+        let mut alerts = provisional.waiting_alerts;
+        alerts.retain(|transition| transition.step != AlertStep::WeekBegins);
+        for transition in &mut alerts {
+            if let AlertStep::Owed(pending) = &mut transition.step {
+                renumber(pending, &stored);
+            }
+        }
+        self.decide_alerts(alerts);
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiting.is_empty() && self.waiting_leases.is_empty() && self.waiting_alerts.is_empty()
     }
 
     /// Returns the leases including pending steps.
@@ -51,7 +110,7 @@ impl PendingSteps {
 
     /// Takes the queued lease steps for the next decision.
     pub(super) fn take_leases(&mut self) -> Vec<lease::LeaseTransition> {
-        std::mem::take(&mut self.waiting_leases)
+        take(&mut self.waiting_leases)
     }
 
     /// Returns the alerts including pending steps.
@@ -63,16 +122,17 @@ impl PendingSteps {
         let ahead = Arc::make_mut(&mut self.alerts_ahead);
         steps.iter().for_each(|step| ahead.fold(step));
         self.waiting_alerts.extend(steps);
+        self.compact();
     }
 
     /// Takes the queued alert steps for the next decision.
     pub(super) fn take_alerts(&mut self) -> Vec<alert::AlertTransition> {
-        std::mem::take(&mut self.waiting_alerts)
+        take(&mut self.waiting_alerts)
     }
 
-    /// Returns the incidents including pending steps, or `None` while too many steps are queued.
-    pub(super) fn ahead(&self) -> Option<&Incidents> {
-        (self.waiting.len() < MAX_WAITING_STEPS).then_some(&self.ahead)
+    /// Returns the incidents including pending steps.
+    pub(super) fn ahead(&self) -> &Arc<Incidents> {
+        &self.ahead
     }
 
     pub(super) fn waiting(&self) -> usize {
@@ -80,12 +140,14 @@ impl PendingSteps {
     }
 
     pub(super) fn decide(&mut self, steps: Vec<IncidentTransition>) {
-        steps.iter().for_each(|step| self.ahead.fold(step));
+        for step in &steps {
+            Arc::make_mut(&mut self.ahead).fold(step);
+        }
         self.waiting.extend(steps);
+        self.compact();
     }
 
-    /// Queues the steps for late events. Ignores the queue's limit, because these events come only
-    /// once.
+    /// Queues the steps for late events.
     pub(super) fn add_late_lines(&mut self, lines: &[LateLine], now: Now) {
         let steps = late::steps(&self.ahead, lines, now.unix_ms);
         self.decide(steps);
@@ -93,6 +155,148 @@ impl PendingSteps {
 
     /// Takes the queued incident steps for the next decision.
     pub(super) fn take(&mut self) -> Vec<IncidentTransition> {
-        self.waiting.drain(..).collect()
+        self.compact_at = MAX_WAITING_STEPS;
+        take(&mut self.waiting)
+    }
+
+    /// Drops history if too many steps are queued. Refusing new steps instead would stop alerts.
+    fn compact(&mut self) {
+        if self.waiting.len() + self.waiting_alerts.len() < self.compact_at {
+            return;
+        }
+        self.compact_incidents();
+        self.compact_alerts();
+        let left = self.waiting.len() + self.waiting_alerts.len();
+        self.compact_at = MAX_WAITING_STEPS.max(2 * left);
+    }
+
+    /// Keeps the last step of each kind for each incident, and none of an incident that opened, closed
+    /// and was forgotten in the queue.
+    fn compact_incidents(&mut self) {
+        let opened = self.waiting.iter();
+        let opened = opened.filter(|one| matches!(one.step, IncidentStep::Opened { .. }));
+        let numbers = opened.map(|one| one.number);
+        let forgotten = BTreeSet::from_iter(numbers.filter(|one| self.ahead.get(*one).is_none()));
+        let mut seen = HashSet::new();
+        self.waiting.reverse();
+        self.waiting.retain(|one| {
+            let is_last = seen.insert((one.number, discriminant(&one.step)));
+            let is_late_line = matches!(one.step, IncidentStep::Told { .. });
+            (is_last || is_late_line) && !forgotten.contains(&one.number)
+        });
+        self.waiting.reverse();
+    }
+
+    /// Drops the messages that are not pending, except for the first and the last of a thread.
+    fn compact_alerts(&mut self) {
+        let alerts = &self.alerts_ahead;
+        let pending = BTreeSet::from_iter(alerts.owed().map(|pending| pending.id));
+        let is_needed = |message: &Owed| {
+            let mut threads = message
+                .to
+                .iter()
+                .filter_map(|to| alerts.thread(to, message.head));
+            let is_first = message.message.kind == MessageKind::Opened;
+            pending.contains(&message.id)
+                || message.message.kind == MessageKind::Weekly
+                || threads.any(|thread| is_first || *thread.last == message.message)
+        };
+        let steps = self.waiting_alerts.iter();
+        let dropped = BTreeSet::from_iter(steps.filter_map(|one| match &one.step {
+            AlertStep::Owed(message) if !is_needed(message) => Some(message.id),
+            _ => None,
+        }));
+        self.waiting_alerts
+            .retain(|one| !dropped.contains(&one.message()));
+    }
+}
+
+/// Replaces the incident numbers in a message. `head` stays: receivers know the thread by it.
+fn renumber(pending: &mut Owed, numbers: &BTreeMap<Number, Number>) {
+    let new = |number: &Number| *numbers.get(number).unwrap_or(number);
+    pending.members = pending.members.iter().map(new).collect();
+    let message = &mut pending.message;
+    message.incident = new(&message.incident);
+    message.alarms = message.alarms.iter().map(new).collect();
+    message.cause = message.cause.as_ref().map(new);
+}
+
+#[cfg(test)]
+mod tests {
+    use model::finding::{Severity, Thing};
+    use model::incident::{CloseReason, IncidentDetails};
+
+    use super::*;
+    use crate::notify::sample;
+
+    #[test]
+    fn long_outage_keeps_the_state_and_bounds_the_queue() {
+        let mut steps = PendingSteps::after(&LedgerState::default());
+        let said = || IncidentDetails {
+            severity: Severity::Critical,
+            text: "no quorum".into(),
+            recovery: String::new(),
+            nodes: BTreeSet::new(),
+            rests_on: BTreeSet::new(),
+            is_over_by_any: false,
+            recalls: BTreeSet::new(),
+        };
+        let (rule, why) = (
+            model::rule::bond_degraded::RULE,
+            CloseReason::NotFoundAnyMore,
+        );
+        for id in 1..=MAX_WAITING_STEPS as u64 {
+            let at_unix_ms = id.cast_signed() * 1_000;
+            let (said, subject) = (said(), Thing::Cluster);
+            let flap = match id {
+                1 => vec![IncidentStep::Opened {
+                    rule,
+                    subject,
+                    said,
+                }],
+                _ => vec![
+                    IncidentStep::Closed { why },
+                    IncidentStep::CameBack { said },
+                ],
+            };
+            let transition = |step| IncidentTransition {
+                number: 1,
+                at_unix_ms,
+                step,
+            };
+            steps.decide(flap.into_iter().map(transition).collect());
+            let (kind, receiver) = (MessageKind::Again, "ops".to_owned());
+            let pending = AlertStep::Owed(Box::new(Owed {
+                id,
+                to: [receiver.clone()].into(),
+                head: 1,
+                members: [1].into(),
+                group: String::new(),
+                ends_quietly: false,
+                message: alert::Message {
+                    kind,
+                    at_unix_ms,
+                    ..sample::quorum_lost()
+                },
+            }));
+            let delivered = AlertStep::Delivered {
+                id,
+                receiver,
+                receipt: None,
+            };
+            let transition = |step| alert::AlertTransition { at_unix_ms, step };
+            steps.decide_alerts([pending, delivered].map(transition).into());
+        }
+        let (incidents, alerts) = (steps.take(), steps.take_alerts());
+        assert!(incidents.len() + alerts.len() < MAX_WAITING_STEPS);
+        let mut stored = (Incidents::default(), Alerts::default());
+        incidents.iter().for_each(|step| stored.0.fold(step));
+        alerts.iter().for_each(|step| stored.1.fold(step));
+        assert_eq!(stored.0.open().count(), 1);
+        assert_eq!(stored.1.owed().count(), 0);
+        assert_eq!(
+            stored.1.thread("ops", 1),
+            steps.alerts_ahead().thread("ops", 1)
+        );
     }
 }

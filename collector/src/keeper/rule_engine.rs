@@ -7,7 +7,6 @@ use facts::name::NodeName;
 use facts::report::Family;
 use model::cluster::{Cluster, HeldFact, IdentityRecords, NodeFacts, limit_ms};
 use model::finding::Finding;
-use model::fleet::FleetFinding;
 use model::fleet::Hearing;
 use model::glance;
 use model::incident::{IncidentTransition, IncidentWatch, Incidents, Number};
@@ -21,9 +20,6 @@ use crate::declarations::Declarations;
 use super::Now;
 use super::rule_schedule::RuleSchedule;
 use super::view::{ClusterView, NodeView};
-
-/// The limit of findings shown without an incident while the ledger is unwritable.
-const MAX_NOT_WRITTEN: usize = 50;
 
 /// A larger change of skew between two heartbeats means that a clock was set.
 const CLOCK_JUMP_MS: u64 = 250;
@@ -97,6 +93,12 @@ impl RuleEngine {
         };
     }
 
+    /// Makes the next run restore the baselines of open incidents again, and soon.
+    pub(super) fn recall_again(&mut self) {
+        self.has_recalled = false;
+        self.schedule.has_news = true;
+    }
+
     /// Returns the latest time to call [`Self::evaluate`].
     pub(super) fn deadline_ms(&self) -> Option<u64> {
         self.schedule.deadline_ms(self.cluster.nodes.len())
@@ -104,7 +106,7 @@ impl RuleEngine {
 
     /// Runs the rules if they are due, and returns the steps to write.
     ///
-    /// `incidents` is `None` if they are unreadable or no more can be written. The rules still run.
+    /// `incidents` is `None` if another member decides about them. The rules still run.
     pub(super) fn evaluate(
         &mut self,
         incidents: Option<&Incidents>,
@@ -167,26 +169,6 @@ impl RuleEngine {
     /// Returns how long the conditions for ending the lease have held.
     pub(super) fn well_for_ms(&self, now: Now) -> Option<u64> {
         self.lease_watch.well_for_ms(now.mono_ms)
-    }
-
-    /// Returns the latest findings without a persisted incident, except those that a cause
-    /// explains.
-    pub(super) fn not_written(&self, kept: &Incidents) -> Vec<FleetFinding> {
-        let is_recorded = |found: &&Finding| {
-            let mut open = kept.open();
-            open.any(|open| open.rule == found.rule && open.subject == found.subject)
-        };
-        let is_hidden = |found: &&Finding| self.found.iter().any(|other| other.explains(found));
-        let not = self
-            .found
-            .iter()
-            .filter(|found| !is_recorded(found) && !is_hidden(found));
-        let mut not: Vec<&Finding> = not.collect();
-        not.sort_by_key(|found| std::cmp::Reverse(found.severity));
-        let not = not.into_iter().map(|found| FleetFinding::NotWritten {
-            sentence: found.text.to_string(),
-        });
-        not.take(MAX_NOT_WRITTEN).collect()
     }
 
     /// Returns the cluster as the rules last saw it, so that verdicts use the same data.

@@ -86,6 +86,8 @@ pub struct KeeperState {
     endings: Vec<String>,
     trust: Option<v1::NewTrust>,
     alerts_asked: Vec<(u64, alert::AlertTransition)>,
+    /// The wall clock minus the monotonic clock, when alerts were last decided.
+    clock_offset_ms: Option<i64>,
 
     outputs: VecDeque<Output>,
     views: BTreeMap<NodeName, Arc<NodeView>>,
@@ -121,6 +123,7 @@ impl KeeperState {
             endings: Vec::new(),
             trust: None,
             alerts_asked: Vec::new(),
+            clock_offset_ms: None,
 
             outputs: VecDeque::new(),
             views: BTreeMap::new(),
@@ -320,10 +323,7 @@ impl KeeperState {
         self.has_changed = false;
         self.see(now);
         let mut findings = self.events.findings(now);
-        let incidents = self.events.incidents_kept();
-        if !findings.is_empty() {
-            findings.extend(self.rules.not_written(&incidents));
-        }
+        let incidents = self.events.incidents_shown(now);
         findings.extend(self.departed_node_findings(now));
         findings.extend(self.other_names());
         findings.extend(self.views.values().flat_map(|view| view.findings.clone()));

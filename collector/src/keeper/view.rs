@@ -32,7 +32,7 @@ pub struct ClusterView {
     pub seen: Arc<Cluster>,
     /// The current findings of the rules.
     pub found: Arc<Vec<Finding>>,
-    /// The persisted incidents.
+    /// The persisted incidents. While the ledger is unwritable, includes pending steps.
     pub incidents: Arc<Incidents>,
     /// The open incidents that fresh data no longer shows.
     pub recovering: BTreeSet<Number>,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use facts::identity::ClusterId;
 use facts::name::NodeName;
-use model::incident::IncidentStep;
+use model::incident::{FIRST_PROVISIONAL, IncidentStep};
 use rusqlite::params;
 
 use super::AppendOutcome;
@@ -41,6 +41,7 @@ pub(super) fn append(
     let last_place = insert_events(sql, cluster, &decision.events, head.last_place)?;
     insert_steps(sql, cluster, decision)?;
     let incidents = decision.transitions.iter().map(|step| step.number);
+    let incidents = incidents.filter(|number| *number < FIRST_PROVISIONAL);
     let last_incident = incidents.fold(head.last_incident, u64::max);
     sql.execute(
         "UPDATE head SET revision = ?2, epoch = ?3, last_place = ?4, last_incident = ?5 WHERE cluster = ?1",

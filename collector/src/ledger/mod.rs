@@ -47,6 +47,9 @@ pub const MAX_STEPS_READ: usize = 500;
 /// The most events, and the most steps, in a `Newest`.
 pub const MAX_NEWEST: usize = 10_000;
 
+/// The advice for a ledger that is lost.
+const RECOVERY: &str = "put a copy back, or start a new one with `quorate-collector reset-ledger`";
+
 /// The result of an append.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AppendOutcome {
@@ -79,11 +82,17 @@ pub enum LedgerError {
         known: i64,
     },
     #[error(
-        "the ledger {} is damaged ({what}): restore a copy or move it away, then restart the collector. The \
-         agents resend the events that they still have",
+        "the ledger {} is damaged ({what}): {RECOVERY}",
         path.display()
     )]
     Damaged { path: PathBuf, what: String },
+    #[error("the ledger {} is missing or empty: {RECOVERY}", path.display())]
+    Missing { path: PathBuf },
+    #[error(
+        "the ledger {} was deleted, emptied or replaced while the collector ran: restart the collector",
+        path.display()
+    )]
+    Replaced { path: PathBuf },
     #[error("cannot copy the ledger to {} before upgrading its format", path.display())]
     Copy {
         path: PathBuf,

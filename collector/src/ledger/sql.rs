@@ -5,6 +5,7 @@
 //! read-only, or the server is unreachable, every append returns `Unknown` with the engine's error
 //! message, and nothing is acknowledged.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -76,8 +77,12 @@ impl SqlLedger {
     /// Opens or creates the file, checks it, and migrates it to the newest schema version.
     pub fn open(path: &Path) -> Result<Self, LedgerError> {
         let writer = Mutex::new(schema::open(path)?);
-        let path = path.to_owned();
-        Self::start(DatabaseEngine::Sqlite(SqliteFile { path, writer }))
+        let (path, inode) = (path.to_owned(), schema::existing(path)?.ino());
+        Self::start(DatabaseEngine::Sqlite(SqliteFile {
+            path,
+            inode,
+            writer,
+        }))
     }
 
     /// Creates a ledger on PostgreSQL. The server does not have to be reachable yet.
@@ -214,6 +219,7 @@ impl SqlLedger {
         let engine = Arc::clone(&self.engine);
         tokio::task::spawn_blocking(move || {
             let _permit = permit;
+            check_file(&engine)?;
             engine
                 .transaction(SqlAccess::Read, look)
                 .map_err(|source| LedgerError::Read { source })
@@ -318,8 +324,22 @@ fn write(engine: &DatabaseEngine, mut waiting: mpsc::Receiver<LedgerJob>, work: 
     }
 }
 
+/// Fails if the open file is no longer the ledger. SQLite would go on writing to a deleted one.
+fn check_file(engine: &DatabaseEngine) -> Result<(), LedgerError> {
+    let DatabaseEngine::Sqlite(file) = engine else {
+        return Ok(());
+    };
+    match schema::existing(&file.path) {
+        Ok(found) if found.ino() == file.inode => Ok(()),
+        Ok(_) | Err(LedgerError::Missing { .. }) => Err(LedgerError::Replaced {
+            path: file.path.clone(),
+        }),
+        Err(error) => Err(error),
+    }
+}
+
 fn commit(engine: &DatabaseEngine, jobs: Vec<LedgerJob>) {
-    let written = engine.transaction(SqlAccess::Write, |sql| {
+    let append_all = |sql: &dyn Sql| {
         let mut all = Vec::new();
         for job in &jobs {
             if let LedgerJob::Append {
@@ -334,16 +354,20 @@ fn commit(engine: &DatabaseEngine, jobs: Vec<LedgerJob>) {
             }
         }
         Ok(all)
-    });
+    };
+    let written = match check_file(engine) {
+        Ok(()) => engine
+            .transaction(SqlAccess::Write, append_all)
+            .map_err(|error| error_chain(&error)),
+        Err(error) => Err(error_chain(&error)),
+    };
     for (at, job) in jobs.into_iter().enumerate() {
         let LedgerJob::Append { answer, .. } = job else {
             continue;
         };
         let appended = match &written {
             Ok(all) => all.get(at).cloned().unwrap_or(AppendOutcome::Conflict),
-            Err(error) => AppendOutcome::Unknown {
-                why: error_chain(error),
-            },
+            Err(why) => AppendOutcome::Unknown { why: why.clone() },
         };
         // The caller may have stopped waiting. It then reads the ledger again.
         let _ = answer.send(appended);

@@ -1,6 +1,6 @@
 //! The schema of the ledger file and its migrations.
 
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::path::{Path, PathBuf};
 
 use rusqlite::{Connection, ErrorCode};
@@ -20,7 +20,25 @@ pub(super) const STEPS: &[&str] = &[
     include_str!("../../schema/ledger/8_event_shares.sql"),
 ];
 
-/// Opens the file for writing and migrates it to the newest schema version.
+/// The size of SQLite's smallest page. SQLite can take a shorter file for a new database.
+const MIN_BYTES: u64 = 512;
+
+/// Returns the file's metadata, or an error if it is missing or empty.
+///
+/// `init` and `restore` create the ledger together with identity.db. So a collector without one has
+/// lost it, and with it the knowledge of what is in maintenance.
+pub(crate) fn existing(path: &Path) -> Result<Metadata, LedgerError> {
+    let path = path.to_owned();
+    match path.metadata() {
+        Ok(file) if file.len() >= MIN_BYTES => Ok(file),
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(LedgerError::NoAnswer {
+            why: format!("{}: {error}", path.display()),
+        }),
+        _ => Err(LedgerError::Missing { path }),
+    }
+}
+
+/// Opens or creates the file for writing, and migrates it to the newest schema version.
 pub(crate) fn open(path: &Path) -> Result<Connection, LedgerError> {
     let failed = |source: rusqlite::Error| match source.sqlite_error_code() {
         Some(ErrorCode::NotADatabase | ErrorCode::DatabaseCorrupt) => damaged(path, &source),

@@ -1,12 +1,12 @@
 //! The running collector's handle to the ledger. Monitoring continues if the file cannot be opened.
 //!
-//! Opening is retried, because a disk can gain space or become writable. A damaged file is not
-//! retried: a person must decide what to do with it, and nothing is stored until then. A file from
-//! a newer version stops the collector.
+//! Opening is retried, because a disk can gain space or become writable. A missing file is never
+//! created here, and a damaged one is checked again only after it has changed: a person must decide
+//! what to do. A file from a newer version stops the collector.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use facts::identity::ClusterId;
 use facts::text::error_chain;
@@ -15,6 +15,7 @@ use tokio::sync::{Mutex, watch};
 use super::decision::{Decision, KeptEvent, KeptStep, LedgerRecord, Revision};
 use super::retention::Retention;
 use super::sql::SqlLedger;
+use super::sqlite_schema::existing;
 use super::writer::Writer;
 use super::{AppendOutcome, EventsWanted, Ledger, LedgerError, Newest, NewestWanted, Snapshot};
 use crate::sql_backend::postgres::Postgres;
@@ -25,10 +26,12 @@ const AGAIN: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 enum StoreState {
     Open(Arc<SqlLedger>),
-    /// `again` is the time of the next attempt, if there is one.
     Closed {
         why: String,
-        again: Option<Instant>,
+        /// The time of the next attempt.
+        again: Instant,
+        /// The file's modification time, if its content is at fault.
+        rejected: Option<SystemTime>,
     },
 }
 
@@ -45,7 +48,7 @@ impl LedgerStore {
     pub async fn open(path: &Path) -> Result<Self, LedgerError> {
         let place = match open(path).await {
             Err(error @ LedgerError::Newer { .. }) => return Err(error),
-            opened => place(opened),
+            opened => place(path, opened),
         };
         if let StoreState::Closed { why, .. } = &place {
             tracing::error!(
@@ -95,11 +98,16 @@ impl LedgerStore {
 
     async fn file(&self) -> Result<Arc<SqlLedger>, LedgerError> {
         let mut held = self.place.lock().await;
-        if let StoreState::Closed { again, .. } = &*held
-            && again.is_some_and(|at| at <= Instant::now())
+        if let StoreState::Closed {
+            again, rejected, ..
+        } = &mut *held
+            && *again <= Instant::now()
         {
-            *held = place(open(&self.path).await);
-            self.is_written(matches!(&*held, StoreState::Open(_)));
+            *again = Instant::now() + AGAIN;
+            if rejected.is_none() || *rejected != modified(&self.path) {
+                *held = place(&self.path, open(&self.path).await);
+                self.is_written(matches!(&*held, StoreState::Open(_)));
+            }
         }
         match &*held {
             StoreState::Open(file) => Ok(Arc::clone(file)),
@@ -119,21 +127,27 @@ impl LedgerStore {
 /// Opens the file on a blocking thread, because the integrity check reads every page.
 async fn open(path: &Path) -> Result<SqlLedger, LedgerError> {
     let path = path.to_owned();
-    let opened = tokio::task::spawn_blocking(move || SqlLedger::open(&path)).await;
+    let open = move || existing(&path).and_then(|_| SqlLedger::open(&path));
+    let opened = tokio::task::spawn_blocking(open).await;
     opened.unwrap_or_else(|error| {
         let why = error.to_string();
         Err(LedgerError::NoAnswer { why })
     })
 }
 
-fn place(opened: Result<SqlLedger, LedgerError>) -> StoreState {
+fn modified(path: &Path) -> Option<SystemTime> {
+    existing(path).ok()?.modified().ok()
+}
+
+fn place(path: &Path, opened: Result<SqlLedger, LedgerError>) -> StoreState {
     match opened {
         Ok(file) => StoreState::Open(Arc::new(file)),
         Err(error) => StoreState::Closed {
             why: error_chain(&error),
-            again: match error {
-                LedgerError::Damaged { .. } | LedgerError::Newer { .. } => None,
-                _ => Some(Instant::now() + AGAIN),
+            again: Instant::now() + AGAIN,
+            rejected: match error {
+                LedgerError::Damaged { .. } | LedgerError::Newer { .. } => modified(path),
+                _ => None,
             },
         },
     }
@@ -203,7 +217,7 @@ mod tests {
         assert!(!*store.can_write().borrow());
         let cluster = ClusterId::new("0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c").unwrap();
         let error = store.snapshot(&cluster).await.unwrap_err().to_string();
-        expect!["the ledger FILE is damaged (file is not a database): restore a copy or move it away, then restart the collector. The agents resend the events that they still have"].assert_eq(&error.replace(path.to_str().unwrap(), "FILE"));
+        expect!["the ledger FILE is damaged (file is not a database): put a copy back, or start a new one with `quorate-collector reset-ledger`"].assert_eq(&error.replace(path.to_str().unwrap(), "FILE"));
         let decision = Arc::new(Decision {
             id: crate::ledger::decision::DecisionId {
                 writer: 1,
@@ -234,17 +248,41 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn failed_open_is_retried() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("away/ledger.db");
-        let store = LedgerStore::open(&path).await.unwrap();
-        assert!(!*store.can_write().borrow());
-        std::fs::create_dir(dir.path().join("away")).unwrap();
-        if let StoreState::Closed { again, .. } = &mut *store.place.lock().await {
-            *again = Some(Instant::now());
-        }
+    async fn lost_file_stays_closed_until_it_is_replaced() {
         let cluster = ClusterId::new("0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c").unwrap();
-        store.snapshot(&cluster).await.unwrap();
-        assert!(*store.can_write().borrow());
+        for content in [
+            None,
+            Some(&b""[..]),
+            Some(&b"S"[..]),
+            Some(&[b'x'; 8192][..]),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            let (path, new) = (dir.path().join("ledger.db"), dir.path().join("new.db"));
+            if let Some(content) = content {
+                std::fs::write(&path, content).unwrap();
+            }
+            let store = LedgerStore::open(&path).await.unwrap();
+            let retry = async || {
+                if let StoreState::Closed { again, .. } = &mut *store.place.lock().await {
+                    *again = Instant::now();
+                }
+                store.snapshot(&cluster).await
+            };
+            let error = retry().await.unwrap_err().to_string();
+            assert!(error.ends_with(crate::ledger::RECOVERY), "{error}");
+            assert!(!*store.can_write().borrow());
+            assert_eq!(std::fs::read(&path).ok().as_deref(), content);
+
+            drop(crate::ledger::sqlite_schema::open(&new).unwrap());
+            let file = std::fs::File::open(&new).unwrap();
+            file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+            std::fs::rename(&new, &path).unwrap();
+            retry().await.unwrap();
+            assert!(*store.can_write().borrow());
+
+            std::fs::remove_file(&path).unwrap();
+            let error = store.snapshot(&cluster).await.unwrap_err();
+            assert!(matches!(error, LedgerError::Replaced { .. }), "{error}");
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! The retry schedule of a receiver that fails.
 
+#[cfg(not(test))]
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
@@ -44,7 +45,11 @@ impl DeliveryBackoff {
         now: Instant,
         retry_after: Option<Duration>,
     ) -> Instant {
+        #[cfg(not(test))]
         let random = RandomState::new().hash_one(self.failures);
+        // The simulation seeds this generator.
+        #[cfg(test)]
+        let random = fastrand::u64(..);
         let interval = interval(self.failures, random);
         self.failures = self.failures.saturating_add(1);
         self.failing_since.get_or_insert(started);

@@ -35,6 +35,8 @@ pub(crate) use own_faults::OWN_RULES;
 use receivers::ReceiverRow;
 pub(crate) use secret::{Secret, SecretError, SecretText, secret};
 pub(crate) use self_check::unmatched_routes;
+#[cfg(test)]
+pub(crate) use transport::SIMULATED_SERVER;
 pub(crate) use transport::Transport;
 
 // The supported services.

@@ -18,6 +18,16 @@ const HTTP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The rest of a longer response is not read.
 const MAX_ANSWER_BYTES: usize = 256 * 1_024;
 
+/// Returns how long a request takes, and its result.
+#[cfg(test)]
+type Server = Box<dyn Fn(&HttpRequest) -> (Duration, Result<ChatAnswer, String>)>;
+
+#[cfg(test)]
+thread_local! {
+    /// Answers all HTTP requests of this thread instead of the network.
+    pub(crate) static SIMULATED_SERVER: std::cell::RefCell<Option<Server>> = const { std::cell::RefCell::new(None) };
+}
+
 #[derive(Debug, Clone)]
 pub(crate) struct Transport {
     http: reqwest::Client,
@@ -62,6 +72,13 @@ impl Transport {
     }
 
     async fn http(&self, request: &HttpRequest) -> Result<ChatAnswer, String> {
+        #[cfg(test)]
+        if let Some((delay, answer)) =
+            SIMULATED_SERVER.with_borrow(|server| Some(server.as_ref()?(request)))
+        {
+            tokio::time::sleep(delay).await;
+            return answer;
+        }
         let lacks_ca = self.has_no_ca_certificates && request.url.starts_with("https:");
         // The certificates may have been installed since the start.
         let trusting = lacks_ca.then(|| client().build().ok()).flatten();

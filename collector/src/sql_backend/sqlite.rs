@@ -15,6 +15,8 @@ pub(crate) const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(crate) struct SqliteFile {
     pub(crate) path: PathBuf,
+    /// The inode of the file that `writer` has open.
+    pub(crate) inode: u64,
     pub(crate) writer: Mutex<Connection>,
 }
 

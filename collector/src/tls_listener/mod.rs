@@ -13,7 +13,7 @@ mod verify;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use proto::tls::{ALPN, TlsError, provider};
 use proto::token::Fingerprint;
 use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
@@ -21,6 +21,7 @@ use rustls::sign::CertifiedKey;
 use rustls::{ServerConfig, version};
 use tonic::transport::Server;
 
+use crate::identity::ca::SERVER_LIFETIME;
 use crate::identity::{Identities, IdentityError};
 use verify::ClientVerifier;
 
@@ -36,6 +37,8 @@ const STREAM_WINDOW_BYTES: u32 = 256 << 10;
 const CONNECTION_WINDOW_BYTES: u32 = 512 << 10;
 /// The most streams that a client can reset before the server has accepted them.
 const RESET_STREAMS: usize = 20;
+/// A smaller step back of the clock does not renew the collector's certificate.
+const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_mins(1);
 
 /// The collector's server certificate. It can be replaced without a restart.
 #[derive(Debug)]
@@ -49,42 +52,50 @@ struct ServedCertificate {
     key: Arc<CertifiedKey>,
     /// The CA that signed it.
     ca: Fingerprint,
+    made: Timestamp,
 }
 
 impl ServedCertificate {
-    fn make(identities: &Identities) -> Result<Self, IdentityError> {
+    fn make(identities: &Identities, now: Timestamp) -> Result<Self, IdentityError> {
         let ca = identities.signing()?;
         Ok(Self {
-            key: Arc::new(ca.server(Timestamp::now())?),
+            key: Arc::new(ca.server(now)?),
             ca: ca.fingerprint(),
+            made: now,
         })
+    }
+
+    /// Whether it expires soon, or was made before the clock was set back.
+    fn is_due(&self, now: Timestamp) -> bool {
+        let age = now.duration_since(self.made);
+        let is_old = age.unsigned_abs() >= SERVER_LIFETIME / 3 * 2;
+        is_old || age < -CLOCK_TOLERANCE
     }
 }
 
 impl OwnCertificate {
     pub fn new(identities: &Arc<Identities>) -> Result<Self, IdentityError> {
         Ok(Self {
-            current: RwLock::new(ServedCertificate::make(identities)?),
+            current: RwLock::new(ServedCertificate::make(identities, Timestamp::now())?),
             identities: Arc::clone(identities),
         })
     }
 
-    /// Replaces the certificate. Open connections are not affected.
-    pub fn renew(&self) -> Result<(), IdentityError> {
-        let next = ServedCertificate::make(&self.identities)?;
-        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
-        *current = next;
-        Ok(())
-    }
-
-    /// Renews the certificate if another CA signs now. This runs in every handshake, so that a
-    /// client with a certificate from a new CA always gets a server certificate from it too.
-    pub(crate) fn follow(&self) -> Result<(), IdentityError> {
-        if self.identities.signs()? == self.current().ca {
+    /// Renews the certificate if it is due, or if another CA signs now. Open connections are not
+    /// affected. This runs in every handshake, so that a client with a certificate from a new CA always
+    /// gets a server certificate from it too.
+    pub(crate) fn follow(&self, now: Timestamp) -> Result<(), IdentityError> {
+        let current = self.current();
+        let news = if self.identities.signs()? != current.ca {
+            "the collector's own certificate now comes from the new CA"
+        } else if current.is_due(now) {
+            "the collector renewed its own certificate"
+        } else {
             return Ok(());
-        }
-        self.renew()?;
-        tracing::info!("the collector's own certificate now comes from the new CA");
+        };
+        let next = ServedCertificate::make(&self.identities, now)?;
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) = next;
+        tracing::info!("{news}");
         Ok(())
     }
 
@@ -97,7 +108,7 @@ impl OwnCertificate {
 impl ResolvesServerCert for OwnCertificate {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         // On failure the old certificate is used, and the identity watch logs the cause.
-        let _ = self.follow();
+        let _ = self.follow(Timestamp::now());
         Some(self.current().key)
     }
 }

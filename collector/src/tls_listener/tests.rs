@@ -50,7 +50,10 @@ async fn certificate_renewal_keeps_connections_open() {
 
     let mut before = connect(address, &identities).await;
     let mut taken = incoming.next().await.unwrap().unwrap();
-    own.renew().unwrap();
+    // The clock jumps ahead, and is corrected before the next handshake.
+    let ahead = Timestamp::now() + SERVER_LIFETIME * 3;
+    own.follow(ahead).unwrap();
+    assert_eq!(own.current().made, ahead);
     let after = connect(address, &identities).await;
     assert_ne!(shown(&before)[0], shown(&after)[0]);
     let first = identities.signing().unwrap();

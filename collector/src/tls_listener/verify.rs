@@ -1,5 +1,5 @@
 //! Verifies client certificates. A certificate must come from a CA of this collector that is not
-//! retired, be within its validity period, be recorded as issued, and not be revoked.
+//! retired, not have expired, be recorded as issued, and not be revoked.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -102,8 +102,16 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.chains()?
-            .verify_client_cert(end_entity, intermediates, now)
+        let chains = self.chains()?;
+        let verify = |at| chains.verify_client_cert(end_entity, intermediates, at);
+        match verify(now) {
+            // `check_record` ensures that this collector issued it. So its clock is or was wrong.
+            Err(Error::InvalidCertificate(CertificateError::NotValidYetContext {
+                not_before,
+                ..
+            })) => verify(not_before),
+            verified => verified,
+        }
     }
 
     fn verify_tls12_signature(

@@ -92,10 +92,6 @@ pub enum FleetFinding {
         why: String,
         waiting: u64,
     },
-    /// A problem in the cluster has no incident, because the ledger cannot be written.
-    NotWritten {
-        sentence: String,
-    },
     /// A file, a token or the CA expires soon.
     EndsSoon {
         sentence: String,
@@ -199,9 +195,6 @@ impl fmt::Display for FleetFinding {
                 f,
                 "since its agent started, {node} lost {events} events and merged {announcements} announcements"
             ),
-            Self::NotWritten { sentence } => {
-                write!(f, "{sentence} (not saved yet)")
-            }
             Self::EndsSoon { sentence } => f.write_str(sentence),
             Self::LedgerNotWritten { why, waiting } => write!(
                 f,

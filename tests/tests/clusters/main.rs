@@ -24,6 +24,7 @@ mod corosync_dies;
 mod counterparts;
 mod documented;
 mod events;
+mod faults;
 mod fleet;
 mod gate;
 mod healthy;

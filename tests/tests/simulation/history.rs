@@ -46,7 +46,7 @@ impl History {
         self.numbers.len() as u64
     }
 
-    /// Records that the collector is not running.
+    /// Records that the stored incidents cannot be seen.
     pub(crate) fn blind(&mut self) {
         self.unreported_since_ms.clear();
     }

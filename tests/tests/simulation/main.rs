@@ -3,7 +3,7 @@
 //! [`Simulator::check`] has the final checks; `centre`, `node` and `history` have the invariants.
 //!
 //! `QUORATE_SEEDS=1 QUORATE_SEED=N cargo test -p quorate-tests --test simulation` reruns one seed;
-//! `cargo xtask gather simulation` runs more.
+//! `cargo xtask gather simulation` runs more. Alerts have their own simulation, in `collector/src/simulation`.
 #![allow(
     clippy::unwrap_used,
     clippy::panic,

@@ -227,8 +227,10 @@ impl Simulator {
             for answer in std::mem::take(&mut centre.leased) {
                 self.asking.receive(&answer);
             }
-            if let Some(view) = &centre.view {
-                self.history.look(view, &self.nodes, now_ms);
+            // While the ledger fails, the view includes incidents that a crash can lose.
+            match &centre.view {
+                Some(view) if view.are_alerts_kept => self.history.look(view, &self.nodes, now_ms),
+                _ => self.history.blind(),
             }
         } else {
             self.history.blind();

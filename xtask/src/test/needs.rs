@@ -21,6 +21,7 @@ const PROGRAMS: &[(&str, &str)] = &[
     ("ip", "iproute2"),
     ("nsenter", "util-linux"),
     ("mkfs.ext4", "e2fsprogs"),
+    ("faketime", "faketime"),
     ("lldpd", "lldpd"),
     ("chromium", "chromium"),
     ("chromedriver", "chromium-driver"),

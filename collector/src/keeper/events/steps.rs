@@ -19,14 +19,23 @@ pub(in crate::keeper) enum StepOutcome<S> {
 }
 
 impl Events {
-    /// Returns the incidents including pending steps, or `None` if no more steps can be decided.
+    /// Returns the incidents including pending steps, or `None` if another member decides.
     pub(in crate::keeper) fn incidents(&self) -> Option<&Incidents> {
-        self.steps.ahead().filter(|_| self.is_known_and_own())
+        self.superseded.is_none().then(|| &**self.steps.ahead())
     }
 
-    /// Returns the persisted incidents.
-    pub(in crate::keeper) fn incidents_kept(&self) -> Arc<Incidents> {
-        Arc::clone(&self.kept.incidents)
+    /// Returns the persisted incidents. While the ledger is unwritable, includes pending steps.
+    pub(in crate::keeper) fn incidents_shown(&self, now: Now) -> Arc<Incidents> {
+        let is_ahead = self.superseded.is_none() && self.write_error(now).is_some();
+        Arc::clone(if is_ahead {
+            self.steps.ahead()
+        } else {
+            &self.kept.incidents
+        })
+    }
+
+    pub(in crate::keeper) fn is_unread(&self) -> bool {
+        self.is_unread
     }
 
     pub(in crate::keeper) fn steps_waiting(&self) -> usize {
@@ -50,9 +59,9 @@ impl Events {
             .then(|| Arc::clone(&self.kept.leases))
     }
 
-    /// Returns the alerts including pending steps, or `None` if no more steps can be decided.
+    /// Returns the alerts including pending steps, or `None` if another member decides.
     pub(in crate::keeper) fn alerts(&self) -> Option<&Arc<Alerts>> {
-        self.is_known_and_own().then(|| self.steps.alerts_ahead())
+        self.superseded.is_none().then(|| self.steps.alerts_ahead())
     }
 
     /// Returns the persisted alerts.

@@ -7,7 +7,6 @@ use model::alert::{
 };
 
 use super::{KeeperState, Output};
-use crate::authority::Claim;
 use crate::keeper::Now;
 use crate::keeper::events::StepOutcome;
 
@@ -42,6 +41,7 @@ impl KeeperState {
 
     /// Decides which alerts to send, together with their incidents. A contested claim changes nothing here.
     pub(super) fn alert(&mut self, now: Now) {
+        self.follow_clock(now);
         let (name, found) = (self.cluster_name(), self.rules.findings());
         let votes = self.rules.votes();
         for _ in 0..ROUNDS {
@@ -66,9 +66,26 @@ impl KeeperState {
         }
     }
 
+    /// Records the time before and after a jump back of the wall clock, so that reminders and silences
+    /// move with it.
+    fn follow_clock(&mut self, now: Now) {
+        let offset_ms = now.unix_ms.saturating_sub_unsigned(now.mono_ms);
+        let before_ms = self.clock_offset_ms.replace(offset_ms).unwrap_or(offset_ms);
+        let back_ms = before_ms.saturating_sub(offset_ms);
+        if back_ms > alert::CLOCK_TOLERANCE_MS && self.events.alerts().is_some() {
+            let read = |at_unix_ms| AlertTransition {
+                at_unix_ms,
+                step: AlertStep::ClockRead,
+            };
+            let before = read(now.unix_ms.saturating_add(back_ms));
+            self.events.decide_alerts(vec![before, read(now.unix_ms)]);
+        }
+    }
+
     /// Records that an alert was delivered, or never will be. Ignores alerts that are no longer
     /// pending.
     pub fn settled(&mut self, step: AlertStep, now: Now) {
+        self.follow_clock(now);
         let is_pending = |alerts: &Arc<Alerts>| match &step {
             AlertStep::Delivered { id, receiver, .. }
             | AlertStep::GivenUp { id, receiver, .. }
@@ -94,19 +111,17 @@ impl KeeperState {
         now: Now,
     ) -> Option<AlertAnswer> {
         let not_now = |why: &str| Some(AlertAnswer::NotNow(why.to_owned()));
-        if self.claim() == Claim::Superseded {
+        self.follow_clock(now);
+        let (Some(alerts), Some(incidents)) = (self.events.alerts(), self.events.incidents())
+        else {
             return not_now("another member has taken over the cluster");
-        }
+        };
         if let Some(why) = self.events.write_error(now) {
             return not_now(&format!("cannot write the ledger: {why}"));
         }
         if self.alerts_asked.len() >= MAX_PENDING_REQUESTS {
             return not_now("too many requests are waiting for the ledger");
         }
-        let (Some(alerts), Some(incidents)) = (self.events.alerts(), self.events.incidents())
-        else {
-            return not_now("the ledger was not read yet");
-        };
         match ask.step(alerts, incidents, now.unix_ms) {
             Err(refused) => Some(AlertAnswer::Refused(refused)),
             Ok(step) => {

@@ -9,9 +9,10 @@ use crate::ledger::decision::{LedgerRecord, SpoolId};
 use crate::ledger::{AppendOutcome, Snapshot};
 
 impl KeeperState {
-    /// Records that the initial read failed. Nothing is written until a read succeeds.
-    pub fn ledger_is_unread(&mut self, why: &str) {
-        self.events.unread(why);
+    /// Records that the initial read failed. Until a read succeeds, incidents and alerts start from
+    /// an empty state in memory, leases are unknown, and nothing is written.
+    pub fn ledger_is_unread(&mut self, why: &str, now: Now) {
+        self.events.unread(why, now);
     }
 
     /// Returns the reason why the ledger cannot be written now, if any.
@@ -27,6 +28,9 @@ impl KeeperState {
     /// Handles the response to a read: the records after the requested revision, and a snapshot
     /// taken afterwards.
     pub fn read(&mut self, read: Result<(Vec<LedgerRecord>, Snapshot), String>, now: Now) {
+        if read.is_ok() && self.events.is_unread() {
+            self.rules.recall_again();
+        }
         let rows = self.events.read(read, now);
         self.rules.schedule.stay_awake(now.mono_ms);
         self.kept_more(rows, now);

@@ -235,3 +235,88 @@ fn slow_ledger_does_not_resend_delivered_alerts() {
 fn pending_for_mail(alerts: &Alerts) -> usize {
     pending(alerts, "mail").len()
 }
+
+/// Starts a collector that cannot read `ledger`, with a bond that has lost a port for a while.
+fn alerted_without_ledger(ledger: Arc<Memory>) -> (KeeperHarness, StreamId) {
+    let mut harness = KeeperHarness::from(ledger, 2, Snapshot::default());
+    harness.is_stuck = true;
+    harness.now.unix_ms += 3_600_000;
+    harness.state.ledger_is_unread("it is damaged", harness.now);
+    harness.state.alert_by(policy());
+    let stream = harness.open(hello("pve-01"));
+    let fact = bond(&harness, false);
+    harness.say(stream, report(1, vec![fact]));
+    goes_on(&mut harness, stream, 1, LASTS_MS);
+    (harness, stream)
+}
+
+fn open_bonds(view: &ClusterView) -> Vec<u64> {
+    let open = view.incidents.open();
+    let open = open.filter(|open| open.rule == model::rule::bond_degraded::RULE);
+    open.map(|open| open.number).collect()
+}
+
+#[test]
+fn alerts_without_a_ledger_are_added_to_the_stored_ones() {
+    use MessageKind::{Opened, Over};
+
+    let (mut before, _) = alerted(Arc::new(Memory::new()));
+    let stored = before.view();
+    let (mut harness, stream) = alerted_without_ledger(Arc::clone(&before.ledger));
+    let kinds = |view: &ClusterView| Vec::from_iter(view.alerts.owed().map(|one| one.message.kind));
+    let view = harness.view();
+    assert_eq!(view.leases, None);
+    assert_eq!(open_bonds(&view).len(), 1);
+    assert_eq!(kinds(&view), [Opened]);
+    let threads = [&stored, &view].map(|view| view.alerts.owed().next().unwrap().thread());
+    assert_ne!(threads[0], threads[1]);
+
+    harness.unstick();
+    goes_on(&mut harness, stream, 1, 60_000);
+    let view = harness.view();
+    assert!(view.are_alerts_kept && view.leases.is_some());
+    assert_eq!(open_bonds(&view), open_bonds(&stored));
+    assert!(view.incidents.last() < model::incident::FIRST_PROVISIONAL);
+    assert_eq!(kinds(&view), [Opened, Opened], "the fault is not over");
+
+    let fact = bond(&harness, true);
+    harness.say(stream, report(2, vec![fact]));
+    goes_on(&mut harness, stream, 2, 40_000);
+    let view = harness.view();
+    let ended = view.alerts.owed().filter(|one| one.message.kind == Over);
+    assert_eq!(Vec::from_iter(ended.map(|one| one.thread())), threads);
+}
+
+#[test]
+fn fault_that_ends_before_the_ledger_returns_is_still_sent() {
+    let (mut harness, stream) = alerted_without_ledger(Arc::new(Memory::new()));
+    let fact = bond(&harness, true);
+    harness.say(stream, report(2, vec![fact]));
+    goes_on(&mut harness, stream, 2, 40_000);
+    let unsent = pending(&harness.view().alerts, "mail");
+    assert_eq!(unsent.len(), 2);
+    harness.unstick();
+    let mut again = KeeperHarness::with(Arc::clone(&harness.ledger), 3);
+    assert_eq!(pending(&again.view().alerts, "mail"), unsent);
+}
+
+#[test]
+fn clock_set_back_does_not_delay_a_reminder() {
+    let (mut harness, stream) = alerted(Arc::new(Memory::new()));
+    let mut policy = Policy::clone(&policy());
+    policy.routes[0].repeat_ms = Some(600_000);
+    harness.state.alert_by(Arc::new(policy));
+    let reminders = |harness: &mut KeeperHarness, revision, ms| {
+        let fact = bond(harness, false);
+        harness.say(stream, report(revision, vec![fact]));
+        goes_on(harness, stream, revision, ms);
+        pending_for_mail(&harness.view().alerts) - 1
+    };
+    for revision in 2..=10 {
+        assert_eq!(reminders(&mut harness, revision, 60_000), 0);
+    }
+    // The clock stays later than every stored time, so only the keeper can see the jump.
+    harness.now.unix_ms -= 480_000;
+    assert_eq!(reminders(&mut harness, 11, 30_000), 0);
+    assert_eq!(reminders(&mut harness, 12, 60_000), 1);
+}

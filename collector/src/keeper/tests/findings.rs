@@ -59,7 +59,7 @@ fn incident_keeps_its_number_across_restarts() {
 }
 
 #[test]
-fn unwritten_finding_is_shown_without_an_incident() {
+fn unwritten_incident_is_shown_once_the_ledger_fails() {
     let mut harness = KeeperHarness::new();
     harness.is_stuck = true;
     let stream = harness.open(hello("pve-01"));
@@ -72,12 +72,11 @@ fn unwritten_finding_is_shown_without_an_incident() {
     // After this long without an answer, the ledger counts as unwritable. The node keeps reporting.
     harness.say(stream, FromAgent::Heartbeat(heartbeat(1, 1)));
     harness.advance(4_000);
-    let not_written: fn(&FleetFinding) -> bool =
-        |found| matches!(found, FleetFinding::NotWritten { .. });
-    assert!(harness.finding(not_written).is_some());
+    let unwritten = open(&mut harness);
+    assert_eq!(unwritten.len(), 1);
+    assert!(!harness.view().are_alerts_kept);
     harness.unstick();
-    assert_eq!(harness.finding(not_written), None);
-    assert_eq!(open(&mut harness).len(), 1);
+    assert_eq!(open(&mut harness), unwritten);
     assert_eq!(harness.view().steps_waiting, 0);
 }
 
@@ -113,8 +112,9 @@ fn delayed_append_does_not_duplicate_an_incident() {
     let stream = before.open(hello("pve-01"));
     report_bond(&mut before, stream, 1, false);
     before.advance(TRANSIT_MS);
+    assert_eq!(open(&mut before), [1]);
     assert!(
-        open(&mut before).is_empty(),
+        !before.view().are_alerts_kept,
         "nobody knows what became of it"
     );
     drop(before);

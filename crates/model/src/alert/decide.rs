@@ -7,10 +7,14 @@ use super::planner::{AlertInput, Update, updates};
 use super::policy::Policy;
 use super::weekly::weekly;
 use super::{AlertStep, AlertTransition, Alerts, Owed};
-use crate::incident::{Number, RETURN_MS};
+use crate::incident::{Number, RETURN_MS, is_recent};
 
 /// Returns the new transitions. Folding them can lead to more, so call this until it returns none.
 pub fn decide(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -> Vec<AlertTransition> {
+    if alerts.needs_clock(input.unix_ms) {
+        let (at_unix_ms, step) = (input.unix_ms, AlertStep::ClockRead);
+        return vec![AlertTransition { at_unix_ms, step }];
+    }
     let mut steps = over_acknowledgements(alerts, input);
     let mut pending: Vec<Owed> = Vec::new();
     let groups = input.incidents.groups(input.findings);
@@ -58,7 +62,7 @@ fn over_acknowledgements(alerts: &Alerts, input: &AlertInput<'_>) -> Vec<AlertSt
         None => true,
         Some(incident) => incident
             .closed_unix_ms
-            .is_some_and(|closed| input.unix_ms >= closed.saturating_add(RETURN_MS)),
+            .is_some_and(|closed| !is_recent(closed, RETURN_MS, input.unix_ms)),
     };
     let numbers = alerts.acknowledged.keys().copied();
     let over = numbers.filter(|number| is_over(*number));

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{AlertStep, Alerts, GIVEN_UP_AFTER_MS, Owed};
 use crate::finding::Severity;
-use crate::incident::Incident;
+use crate::incident::{Incident, is_recent};
 use crate::rule::Urgency;
 
 /// The time that a critical incident must last before it is sent; `WARNING_LASTS_MS` applies to the
@@ -20,7 +20,7 @@ pub(super) fn lasts(open: &Incident, now: i64) -> bool {
         (Urgency::IfItLasts, _) => WARNING_LASTS_MS,
         (Urgency::WeakPoint, _) => return false,
     };
-    now >= open.since_unix_ms().saturating_add(waits_ms)
+    !is_recent(open.since_unix_ms(), waits_ms, now)
 }
 
 /// Gives up messages that have been pending for too long, even if their receiver no longer exists.

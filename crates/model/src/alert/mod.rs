@@ -6,6 +6,7 @@
 //! with past messages. A route that begins at eight, a silence that ends and a new receiver
 //! therefore need no special case.
 
+mod clock;
 mod decide;
 mod delayed;
 mod deliveries;
@@ -31,6 +32,7 @@ use deliveries::Deliveries;
 use weekly::Week;
 
 pub use crate::text::lasting;
+pub use clock::CLOCK_TOLERANCE_MS;
 pub use decide::decide;
 pub use deliveries::AlertDelivery;
 pub use message::{
@@ -74,6 +76,7 @@ impl AlertTransition {
             | AlertStep::SilenceEnded { .. }
             | AlertStep::Acknowledged(_)
             | AlertStep::AcknowledgementOver { .. }
+            | AlertStep::ClockRead
             | AlertStep::WeekBegins => 0,
         }
     }
@@ -121,6 +124,8 @@ pub enum AlertStep {
     },
     /// The cluster is new to this collector. Its first weekly message covers the time from now on.
     WeekBegins,
+    /// Only records the time, so that a clock that is set back can be recognized.
+    ClockRead,
 }
 
 /// A pending message and its receivers.
@@ -172,6 +177,8 @@ pub struct Alerts {
     acknowledged: BTreeMap<Number, Acknowledgement>,
     /// `None` if the weekly message has never been enabled.
     week: Option<Week>,
+    /// The time of the last transition.
+    clock_unix_ms: i64,
     /// The total number of messages given up.
     pub given_up: u64,
 }
@@ -198,6 +205,14 @@ pub fn thread(cluster_id: &str, head: Number) -> String {
 }
 
 impl Alerts {
+    /// Creates an empty set whose message ids start after `last_message`.
+    pub fn after(last_message: MessageId) -> Self {
+        Self {
+            last_message,
+            ..Self::default()
+        }
+    }
+
     pub fn next_message(&self) -> MessageId {
         self.last_message.saturating_add(1)
     }
@@ -290,6 +305,7 @@ impl Alerts {
     /// Applies one transition. An invalid one, such as for an unknown message, changes nothing.
     pub fn fold(&mut self, transition: &AlertTransition) {
         let at = transition.at_unix_ms;
+        self.follow_clock(at);
         match &transition.step {
             AlertStep::Owed(pending) => self.take_on(pending, at),
             AlertStep::Delivered {
@@ -333,6 +349,7 @@ impl Alerts {
                 self.acknowledged.remove(incident);
             }
             AlertStep::WeekBegins => self.week_begins(at),
+            AlertStep::ClockRead => {}
         }
     }
 

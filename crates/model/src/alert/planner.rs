@@ -11,7 +11,7 @@ use super::policy::Route;
 use super::{Alerts, MAX_OWED, Owed, Thread};
 use crate::finding::{Finding, Severity, Thing};
 use crate::glance::PartitionVotes;
-use crate::incident::{Incident, IncidentGroup, Incidents, Number, RETURN_MS};
+use crate::incident::{Incident, IncidentGroup, Incidents, Number, RETURN_MS, is_recent};
 use crate::rule::{InMaintenance, RuleInput};
 use crate::text::Text;
 
@@ -226,7 +226,7 @@ impl ReceiverPlanner<'_> {
             || last.alarms != self.alarms(&thread.members, lead)
             || (thread.members.len() > 1 || !lead.alarms.is_empty())
                 && last.others != self.others(&thread.members, lead);
-        if is_other && now >= last.at_unix_ms.saturating_add(CHANGES_EVERY_MS) {
+        if is_other && !is_recent(last.at_unix_ms, CHANGES_EVERY_MS, now) {
             return Some(word(MessageKind::Changed));
         }
         let is_repeated = one.route.repeat_ms.is_some_and(is_due) && !is_known;
@@ -315,8 +315,12 @@ impl ReceiverPlanner<'_> {
     fn has_worst_effect_ended(&self, thread: &Thread, lead: &Lead<'_>) -> bool {
         let last = self.input.incidents.get(thread.last.incident);
         thread.group.is_empty()
-            && thread.last.cause.is_some()
-            && last.is_some_and(|last| !last.is_open() && lead.incident.rank() < last.rank())
+            && last.is_some_and(|last| {
+                // A loss of quorum can also take over the thread of a fault that outlasts it.
+                let is_own_news = thread.last.cause.is_some()
+                    || last.rule.maintenance == InMaintenance::NeverExpected;
+                is_own_news && !last.is_open() && lead.incident.rank() < last.rank()
+            })
     }
 
     fn over(&self, head: Number, thread: &Thread) -> Update {
@@ -369,7 +373,7 @@ impl ReceiverPlanner<'_> {
         known
             .filter(|over| over.returns_within(RETURN_MS, now) > 0)
             .filter_map(|over| over.closed_unix_ms)
-            .any(|closed| now < closed.saturating_add(HELD_BACK_MS))
+            .any(|closed| is_recent(closed, HELD_BACK_MS, now))
     }
 
     /// The most severe lead among a thread's incidents.

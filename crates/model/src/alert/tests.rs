@@ -1,5 +1,6 @@
 //! Tests the messages for incidents that open, change, hide each other, close and come back.
 
+mod clock;
 mod grouping;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -253,6 +254,25 @@ fn opening_and_end_are_sent_once() {
         .check(&[(MessageKind::Opened, 1)]);
     harness.closes(1);
     harness.after(0).after(MIN).check(&[(MessageKind::Over, 1)]);
+}
+
+#[test]
+fn return_of_quorum_is_sent_while_a_node_stays_down() {
+    let mut harness = AlertHarness::one();
+    let down = Thing::Node(node("pve-03"));
+    harness.opens(1, "corosync-node-left", down, Severity::Critical);
+    harness.after(0).check(&[(MessageKind::Opened, 1)]);
+    harness.opens(
+        2,
+        "corosync-quorum-lost",
+        Thing::Cluster,
+        Severity::Critical,
+    );
+    harness.under(1, 2);
+    harness.after(MIN).check(&[(MessageKind::Worse, 2)]);
+    harness.closes(2);
+    let sent = [(MessageKind::Over, 2), (MessageKind::Again, 1)];
+    harness.after(MIN).check(&sent);
 }
 
 #[test]

@@ -34,6 +34,10 @@ pub use watch::{IncidentWatch, WINDOW_MS};
 /// An incident's sequence number within its cluster.
 pub type Number = u64;
 
+/// The lowest number of an incident that opens while the ledger cannot be read. Such numbers cannot
+/// collide with stored ones, and storing them does not move the normal sequence.
+pub const FIRST_PROVISIONAL: Number = 1_000_000_000;
+
 /// The number of closed incidents that are still shown; the ledger has them all. Those that can
 /// still come back under their number are kept beyond this, up to [`MAX_RETURNING`].
 pub const MAX_CLOSED: usize = 200;
@@ -43,6 +47,12 @@ pub(crate) const RETURN_MS: i64 = 600_000;
 pub const MAX_RETURNING: usize = 2_000;
 /// The limit of history lines per incident. The first and the newest are kept.
 pub const MAX_LINES: usize = 50;
+
+/// Whether `since` is less than `window_ms` before `now`. A time in the future is not: the clock was
+/// set back, and a wait that began then must not last until the clock has caught up.
+pub(crate) fn is_recent(since: i64, window_ms: i64, now: i64) -> bool {
+    (0..window_ms).contains(&now.saturating_sub(since))
+}
 
 /// One decision about one incident. Times are the collector's wall clock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -215,9 +225,9 @@ impl Incident {
 
     /// Counts how often the incident reopened in the `window_ms` before `unix_ms`.
     pub fn returns_within(&self, window_ms: i64, unix_ms: i64) -> usize {
-        let since = unix_ms.saturating_sub(window_ms);
+        let window = unix_ms.saturating_sub(window_ms)..=unix_ms;
         let returns = self.returns_unix_ms.iter();
-        returns.filter(|at| **at >= since).count()
+        returns.filter(|at| window.contains(*at)).count()
     }
 
     /// Inserts a late line in chronological order.
@@ -290,7 +300,7 @@ impl Incidents {
     }
 
     /// The open or closed incident of this rule and subject.
-    fn about(&self, rule: RuleId, subject: &Thing) -> Option<&Incident> {
+    pub fn about(&self, rule: RuleId, subject: &Thing) -> Option<&Incident> {
         let key = (rule, subject.clone());
         self.get(*self.numbers.get(&key)?)
     }
@@ -343,7 +353,9 @@ impl Incidents {
         subject: &Thing,
         details: &IncidentDetails,
     ) {
-        self.last = self.last.max(number);
+        if number < FIRST_PROVISIONAL || self.last >= FIRST_PROVISIONAL {
+            self.last = self.last.max(number);
+        }
         let mut incident = Incident {
             number,
             rule,

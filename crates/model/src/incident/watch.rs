@@ -459,7 +459,7 @@ fn is_known(open: &Incident, scene: &Scene<'_>) -> bool {
 
 fn returns(over: &Incident, scene: &Scene<'_>) -> bool {
     let closed = over.closed_unix_ms.unwrap_or_default();
-    scene.now.unix_ms < closed.saturating_add(RETURN_MS)
+    super::is_recent(closed, RETURN_MS, scene.now.unix_ms)
 }
 
 fn opened(finding: &Finding) -> IncidentStep {

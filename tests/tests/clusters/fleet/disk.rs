@@ -227,9 +227,8 @@ fn damaged_ledger_stops_acks_but_not_monitoring() {
     assert!(has_sentence(&stderr, &damaged), "{stderr}");
     assert_eq!(std::fs::read(&ledger).unwrap(), bytes);
     // Following the advice fixes the problem.
-    harness.collector.kill().unwrap();
-    std::fs::rename(&ledger, ledger.with_extension("damaged")).unwrap();
-    harness.collector.run(&harness.rack).unwrap();
+    let reset = harness.collector.command(&harness.rack, &["reset-ledger"]);
+    reset.unwrap();
     harness.wait_for_finding(&not_written(), false);
     wait_until("the agents to send events again", TIMEOUT, || {
         Ok((harness.stored().len() == AGENTS).then_some(()))

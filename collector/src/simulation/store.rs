@@ -1,0 +1,98 @@
+//! A ledger in memory that fails as the scenario says.
+
+use std::sync::Arc;
+
+use facts::identity::ClusterId;
+
+use super::scenario::{Scenario, StoreFault, Timeline};
+use crate::ledger::decision::{Decision, KeptEvent, KeptStep, LedgerRecord, Revision};
+use crate::ledger::testing::{Faults, Memory};
+use crate::ledger::{
+    AppendOutcome, EventsWanted, Ledger, LedgerError, Newest, NewestWanted, Snapshot,
+};
+
+/// Faults per thousand requests.
+const FLAKY: Faults = Faults {
+    conflict: 100,
+    unknown_done: 150,
+    unknown_lost: 150,
+    unknown_late: 150,
+    not_leader: 0,
+    unreadable: 200,
+};
+
+pub(super) struct FailingStore {
+    pub(super) scenario: Scenario,
+    pub(super) timeline: Timeline,
+    /// Outlives the collector.
+    pub(super) content: Arc<Memory>,
+    /// Takes the place of a ledger that is lost.
+    pub(super) replacement: Memory,
+}
+
+impl FailingStore {
+    /// Applies the current fault to a request, and returns the ledger that answers it.
+    async fn reach(&self, is_write: bool) -> Result<&Memory, LedgerError> {
+        let now_ms = self.timeline.now_ms();
+        self.content.set_faults(Faults::default());
+        let store = self.scenario.store.as_ref();
+        let Some((fault, during)) = store.filter(|(_, during)| during.start <= now_ms) else {
+            return Ok(&self.content);
+        };
+        match *fault {
+            StoreFault::Lost if during.end <= now_ms => return Ok(&self.replacement),
+            _ if during.end <= now_ms => {}
+            StoreFault::Unwritable if !is_write => {}
+            StoreFault::Unreachable | StoreFault::Lost | StoreFault::Unwritable => {
+                let why = format!("{fault:?}");
+                return Err(LedgerError::Closed { why });
+            }
+            StoreFault::Hangs => self.timeline.sleep_until(during.end).await,
+            StoreFault::Slow(delay_ms) => self.timeline.sleep_until(now_ms + delay_ms).await,
+            StoreFault::Flaky => self.content.set_faults(FLAKY),
+        }
+        Ok(&self.content)
+    }
+}
+
+#[tonic::async_trait]
+impl Ledger for FailingStore {
+    async fn append(
+        &self,
+        cluster: &ClusterId,
+        expected: Revision,
+        epoch: u64,
+        decision: Arc<Decision>,
+    ) -> AppendOutcome {
+        match self.reach(true).await {
+            Ok(ledger) => ledger.append_now(cluster, expected, epoch, &decision),
+            Err(error) => AppendOutcome::Unknown {
+                why: error.to_string(),
+            },
+        }
+    }
+
+    async fn read(
+        &self,
+        cluster: &ClusterId,
+        after: Revision,
+    ) -> Result<Vec<LedgerRecord>, LedgerError> {
+        self.reach(false).await?.read_now(cluster, after)
+    }
+
+    async fn snapshot(&self, cluster: &ClusterId) -> Result<Snapshot, LedgerError> {
+        self.reach(false).await?.snapshot_now(cluster)
+    }
+
+    async fn events(&self, wanted: &EventsWanted) -> Result<Vec<KeptEvent>, LedgerError> {
+        self.reach(false).await?.events_now(wanted)
+    }
+
+    async fn steps(&self, cluster: &ClusterId, after: u64) -> Result<Vec<KeptStep>, LedgerError> {
+        self.reach(false).await?.steps_now(cluster, after)
+    }
+
+    async fn newest(&self, wanted: &NewestWanted) -> Result<Newest, LedgerError> {
+        self.reach(false).await?.newest_now(wanted)
+    }
+}
