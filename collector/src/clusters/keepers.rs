@@ -252,6 +252,17 @@ impl Keepers {
         self.keeper(cluster).await
     }
 
+    /// Waits until this member has the identities that others have created so far. It only waits
+    /// for the next pulse, so unauthenticated callers put no load on the store.
+    pub(crate) async fn caught_up(&self) {
+        if let Some(placement) = &self.placement {
+            let (asked, mut placements) = (Some(Instant::now()), placement.subscribe());
+            let pulse =
+                placements.wait_for(|now| now.store_error.is_some() || now.caught_up_to >= asked);
+            drop(timeout(CONFIRM_TIMEOUT, pulse).await);
+        }
+    }
+
     pub(crate) fn placement(&self) -> Option<Arc<ClusterPlacement>> {
         Some(Arc::clone(&self.placement.as_ref()?.borrow()))
     }

@@ -16,6 +16,8 @@ pub(crate) struct ClusterPlacement {
     pub(crate) clusters: BTreeMap<ClusterId, PlacedCluster>,
     /// The error, if the store is unavailable. The other fields then date from before the error.
     pub(crate) store_error: Option<String>,
+    /// `identity.db` has all changes that other members made before this instant.
+    pub(crate) caught_up_to: Option<Instant>,
     /// PostgreSQL's `synchronous_standby_names`.
     pub(crate) standbys: String,
 }

@@ -13,8 +13,8 @@ use super::table::table;
 use super::token::cluster;
 use crate::exit::{print, print_json};
 use crate::identity::audit::AuditActor;
+use crate::identity::access_token::AccessTokenKind;
 use crate::identity::node::KnownCluster;
-use crate::web::{AccessTokenKind, AccessTokens};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum KeyCommand {
@@ -63,9 +63,8 @@ pub(crate) fn run(command: &KeyCommand) -> anyhow::Result<()> {
         KeyCommand::Add(args) => add(args),
         KeyCommand::List(args) => list(args),
         KeyCommand::Revoke(args) => {
-            let (config, identities) = args.place.open()?;
-            let tokens = AccessTokens::open(&config.state_dir)?;
-            match tokens.end_keys(args.name.as_str())? {
+            let (_, identities) = args.place.open()?;
+            match identities.end_access_keys(args.name.as_str())? {
                 0 => bail!(
                     "there is no key for {}: see `quorate-collector key list`",
                     args.name
@@ -86,8 +85,7 @@ fn add(args: &Add) -> anyhow::Result<()> {
         bail!("keys need the page, which is off: set `web.listen` in the configuration");
     };
     let holder = Identity::person(args.cluster.clone(), Role::Viewer, args.name.clone())?;
-    let tokens = AccessTokens::open(&config.state_dir)?;
-    let make = |kind| tokens.make(kind, &holder.to_string(), Timestamp::now());
+    let make = |kind| identities.make_access_token(kind, &holder.to_string(), Timestamp::now());
     let address = page.address();
     let mut clusters = identities.clusters()?;
     clusters.retain(|cluster| holder.belongs_to(&cluster.id));
@@ -142,9 +140,9 @@ struct KeyRow {
 }
 
 fn list(args: &List) -> anyhow::Result<()> {
-    let (config, _) = args.place.open()?;
+    let (_, identities) = args.place.open()?;
     let mut listed = Vec::new();
-    for key in AccessTokens::open(&config.state_dir)?.keys()? {
+    for key in identities.access_keys()? {
         let holder = Identity::parse(&key.holder)?;
         listed.push(KeyRow {
             name: holder.name().as_str().to_owned(),

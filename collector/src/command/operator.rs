@@ -20,7 +20,6 @@ use crate::config::Config;
 use crate::exit::{note, print, print_json};
 use crate::identity::Identities;
 use crate::identity::ca::pem;
-use crate::web::AccessTokens;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum OperatorCommand {
@@ -176,8 +175,7 @@ fn login(config: &Config, identities: &Identities, serial: &str) -> anyhow::Resu
     let Some(page) = config.page(identities)? else {
         return Ok(String::new());
     };
-    let tokens = AccessTokens::open(&config.state_dir)?;
-    let link = page.login_link(&config.state_dir, &tokens, serial, Timestamp::now())?;
+    let link = page.login_link(&config.state_dir, identities, serial, Timestamp::now())?;
     let known_by = match link.fingerprint.as_str() {
         "" => String::new(),
         fingerprint => format!(

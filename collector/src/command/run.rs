@@ -239,7 +239,7 @@ fn serve_page(
 ) -> (Routes, impl Future<Output = ()> + use<>) {
     let (services, serving) = match page {
         Some(web) => {
-            let services = services.add_service(web.login_service().service());
+            let services = services.add_service(web.login_service(collector).service());
             let serving = web.serve(collector, services.clone(), gate);
             (services, Some(serving))
         }

@@ -126,6 +126,7 @@ impl MemberPulse {
         let last_began = self.last_began.replace(began);
         let mut next = ClusterPlacement {
             own: own.to_owned(),
+            caught_up_to: Some(began),
             standbys,
             ..ClusterPlacement::default()
         };

@@ -5,6 +5,7 @@
 //! ([`crate::identity_watch`]). Nothing is cached, so there is a single source of truth. Reports
 //! and decisions are stored elsewhere.
 
+pub(crate) mod access_token;
 pub mod approval;
 pub mod audit;
 pub mod ca;
@@ -218,6 +219,7 @@ impl Identities {
     }
 
     /// Raises the epoch after a restore, above any that this collector or a copy of it has had.
+    /// Also ends all access tokens, because some may have been revoked since the backup.
     pub(crate) fn raise_epoch(&self, now: Timestamp) -> Result<(), IdentityError> {
         self.act(&AuditActor::terminal(), now, |changes| {
             changes
@@ -226,6 +228,7 @@ impl Identities {
                     params![now.as_second()],
                 )
                 .doing("raising the epoch")?;
+            access_token::end_all(changes)?;
             Ok(((), Some("restored a backup".to_owned())))
         })
     }

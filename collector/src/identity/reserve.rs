@@ -35,6 +35,27 @@ impl Identities {
     pub(super) fn use_reserve(&self) {
         release(&self.path);
     }
+
+    /// Releases enough of the reserve for one small write if the disk is full, so that people can
+    /// still log in. Half of it stays for revocations.
+    pub(super) fn borrow_from_reserve(&self) {
+        let block = SIZE / BLOCKS;
+        let shrink = || -> io::Result<()> {
+            if free_bytes(&self.path)? >= block {
+                return Ok(());
+            }
+            let path = self.path.with_file_name(FILE);
+            let file = File::options().write(true).open(path)?;
+            let left = file.metadata()?.len().saturating_sub(block);
+            if left >= SIZE / 2 {
+                file.set_len(left)?;
+                file.sync_all()?;
+            }
+            Ok(())
+        };
+        // If this fails, the database reports the full disk.
+        let _ = shrink();
+    }
 }
 
 /// Releases the reserve next to `database` if the disk is full. Returns whether it did.

@@ -32,6 +32,9 @@ const MEMBERS: &str = include_str!("../../schema/identity/5_members.sql");
 /// Version 6: accounts bound to a provider's users, and uses of replaced certificates.
 const LOGINS: &str = include_str!("../../schema/identity/6_logins_and_replaced_keys.sql");
 
+/// Version 6: the login links, sessions and keys of the web page.
+const ACCESS_TOKENS: &str = include_str!("../../schema/identity/6_access_tokens.sql");
+
 /// Creates the tables, or migrates them from an older version.
 pub(super) fn prepare(
     connection: &mut Connection,
@@ -84,9 +87,10 @@ pub(super) fn prepare(
     if found < 5 {
         changes.execute_batch(MEMBERS).doing("making the tables")?;
     }
-    if found < 6 {
-        changes.execute_batch(LOGINS).doing("making the tables")?;
-    }
+    changes
+        .execute_batch(LOGINS)
+        .and_then(|()| changes.execute_batch(ACCESS_TOKENS))
+        .doing("making the tables")?;
     let version = format!("PRAGMA user_version = {FORMAT}");
     changes.execute_batch(&version).doing("making the tables")?;
     changes.commit().doing("making the tables")

@@ -11,7 +11,6 @@ use axum::response::{IntoResponse as _, Response};
 use proto::{json, v1};
 use tonic::{Code, Status};
 
-use super::access_tokens::AccessTokenKind;
 use super::compression::Precompressed;
 use super::maker::PageMaker;
 use super::openapi;
@@ -21,6 +20,7 @@ use super::target::values;
 use super::validator::validator;
 use super::visitor::bearer;
 use crate::authorization::peer::Peer;
+use crate::identity::access_token::AccessTokenKind;
 
 pub(super) async fn show(
     State(server): State<Arc<WebServer>>,

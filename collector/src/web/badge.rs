@@ -10,10 +10,10 @@ use jiff::Timestamp;
 use proto::v1::Answer;
 use web_ui::now::TakeDownAnswer;
 
-use super::access_tokens::AccessTokenKind;
 use super::forms::ClusterQuery;
 use super::reader::HERE;
 use super::server::WebServer;
+use crate::identity::access_token::AccessTokenKind;
 
 /// Handles `/badge/KEY/pve-01.svg`.
 pub(super) async fn show(

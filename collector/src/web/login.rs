@@ -12,17 +12,19 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{Html, IntoResponse as _, Redirect, Response};
 use facts::text::error_chain;
 use jiff::Timestamp;
+use tokio::task::block_in_place;
 use web_ui::frame::Frame;
 use web_ui::links::Links;
 use web_ui::notice::LoginPage;
 use web_ui::region::PageContext;
 
-use super::access_tokens::{AccessTokenError, AccessTokenKind, SESSION_LIFETIME};
 use super::oidc::Provider;
 use super::server::WebServer;
 use super::visitor::Origin;
 use crate::authorization::peer::Peer;
 use crate::authorization::refusal::RefusalReason;
+use crate::identity::IdentityError;
+use crate::identity::access_token::{AccessTokenKind, SESSION_LIFETIME};
 use crate::tls_listener::handshakes::source;
 
 /// Returns the login page, which unauthenticated visitors get in place of any other page.
@@ -59,6 +61,7 @@ pub(super) async fn show(
     origin: Origin,
     Path(link): Path<String>,
 ) -> Response {
+    server.await_token(AccessTokenKind::Link, &link).await;
     match server.person_of(&link, origin) {
         Ok(Some(person)) => {
             let words = LoginWords {
@@ -101,7 +104,7 @@ fn login_page(server: &WebServer, code: StatusCode, words: LoginWords<'_>) -> Re
     (code, Html(frame.render(&page))).into_response()
 }
 
-fn unavailable(error: &AccessTokenError) -> Response {
+fn unavailable(error: &IdentityError) -> Response {
     tracing::error!("logins fail: {}", error_chain(error));
     StatusCode::SERVICE_UNAVAILABLE.into_response()
 }
@@ -114,6 +117,7 @@ pub(super) async fn log_in(
     if server.is_guessing(origin) {
         return StatusCode::TOO_MANY_REQUESTS.into_response();
     }
+    server.await_token(AccessTokenKind::Link, &link).await;
     match server.session_of(&link, origin) {
         Ok(Some(session)) => {
             let cookie = server.cookie(&session, SESSION_LIFETIME.as_secs(), origin);
@@ -137,7 +141,8 @@ pub(super) async fn log_out(
     headers: HeaderMap,
 ) -> Response {
     if let Some(secret) = server.session_secret(&headers)
-        && let Err(error) = server.tokens.end(AccessTokenKind::Session, secret)
+        && server.await_token(AccessTokenKind::Session, secret).await
+        && let Err(error) = server.end_token(AccessTokenKind::Session, secret)
     {
         tracing::error!("cannot end a session: {}", error_chain(&error));
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
@@ -167,31 +172,45 @@ impl WebServer {
         attempts.add(source(origin.address), Instant::now());
     }
 
+    /// Returns whether a token is valid. Waits for it in case another member has just created it.
+    async fn await_token(&self, kind: AccessTokenKind, secret: &str) -> bool {
+        if self.holder(kind, secret).is_none() {
+            self.outlooks.keepers().caught_up().await;
+        }
+        self.holder(kind, secret).is_some()
+    }
+
+    /// Deletes a token. On a member, this waits for PostgreSQL.
+    fn end_token(&self, kind: AccessTokenKind, secret: &str) -> Result<bool, IdentityError> {
+        block_in_place(|| self.identities.end_access_token(kind, secret))
+    }
+
     /// Returns the person that the link would log in, or `None` if the link is invalid or expired.
-    fn person_of(&self, link: &str, origin: Origin) -> Result<Option<Peer>, AccessTokenError> {
-        let holder = self
-            .tokens
-            .holder(AccessTokenKind::Link, link, Timestamp::now())?;
+    fn person_of(&self, link: &str, origin: Origin) -> Result<Option<Peer>, IdentityError> {
+        let holder =
+            self.identities
+                .access_token_holder(AccessTokenKind::Link, link, Timestamp::now())?;
         Ok(holder.and_then(|serial| self.person(origin.address, |known| known.serial == serial)))
     }
 
     /// Consumes the link and creates a session.
-    fn session_of(&self, link: &str, origin: Origin) -> Result<Option<String>, AccessTokenError> {
+    fn session_of(&self, link: &str, origin: Origin) -> Result<Option<String>, IdentityError> {
         let Some(person) = self.person_of(link, origin)? else {
             return Ok(None);
         };
         // If two requests use the link at once, only one succeeds.
-        if !self.tokens.end(AccessTokenKind::Link, link)? {
+        if !self.end_token(AccessTokenKind::Link, link)? {
             return Ok(None);
         }
         self.open_session(&person).map(Some)
     }
 
-    pub(super) fn open_session(&self, person: &Peer) -> Result<String, AccessTokenError> {
+    pub(super) fn open_session(&self, person: &Peer) -> Result<String, IdentityError> {
         let now = Timestamp::now();
-        let session = self
-            .tokens
-            .make(AccessTokenKind::Session, &person.serial, now)?;
+        let session = block_in_place(|| {
+            self.identities
+                .make_access_token(AccessTokenKind::Session, &person.serial, now)
+        })?;
         let (identities, person) = (Arc::clone(&self.identities), person.clone());
         // A login must work while the audit log cannot be written.
         tokio::task::spawn_blocking(move || identities.record_login(&person, now));

@@ -10,18 +10,19 @@ use proto::v1;
 use proto::v1::page_server::{Page, PageServer};
 use tonic::{Request, Response, Status};
 
-use super::access_tokens::{AccessTokenError, AccessTokenKind, AccessTokens, LINK_LIFETIME};
 use super::certificate::PageCertificateError;
 use super::settings::PageSettings;
 use crate::authorization::role::asker;
 use crate::grpc::query::run_blocking;
+use crate::identity::access_token::{AccessTokenKind, LINK_LIFETIME};
+use crate::identity::{Identities, IdentityError};
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LinkError {
     #[error(transparent)]
     Certificate(#[from] PageCertificateError),
     #[error("cannot create a login")]
-    Token(#[from] AccessTokenError),
+    Token(#[from] IdentityError),
 }
 
 impl PageSettings {
@@ -29,7 +30,7 @@ impl PageSettings {
     pub(crate) fn login_link(
         &self,
         state_dir: &Path,
-        tokens: &AccessTokens,
+        identities: &Identities,
         serial: &str,
         now: Timestamp,
     ) -> Result<v1::LoginLink, LinkError> {
@@ -38,7 +39,7 @@ impl PageSettings {
             .map(|files| files.fingerprint())
             .transpose()?
             .flatten();
-        let secret = tokens.make(AccessTokenKind::Link, serial, now)?;
+        let secret = identities.make_access_token(AccessTokenKind::Link, serial, now)?;
         Ok(v1::LoginLink {
             url: format!("{}/login/{secret}", self.address()),
             valid_s: u32::try_from(LINK_LIFETIME.as_secs()).unwrap_or(u32::MAX),
@@ -51,7 +52,7 @@ impl PageSettings {
 #[derive(Debug)]
 pub(crate) struct LoginService {
     pub(super) page: PageSettings,
-    pub(super) tokens: Arc<AccessTokens>,
+    pub(super) identities: Arc<Identities>,
     pub(super) state_dir: PathBuf,
 }
 
@@ -70,10 +71,10 @@ impl Page for LoginService {
         let asker = asker(&request)?;
         let (name, serial) = (asker.name(), asker.peer.serial);
         let (page, state_dir) = (self.page.clone(), self.state_dir.clone());
-        let tokens = Arc::clone(&self.tokens);
+        let identities = Arc::clone(&self.identities);
         // Creating a link blocks on the disk.
         let link = run_blocking(move || {
-            let link = page.login_link(&state_dir, &tokens, &serial, Timestamp::now());
+            let link = page.login_link(&state_dir, &identities, &serial, Timestamp::now());
             let link = link.map_err(|error| {
                 tracing::error!(
                     "cannot create a login link for {name}: {}",

@@ -3,7 +3,6 @@
 //! Reads and actions go through the same services as the CLI, in the name of the visitor
 //! ([`services`]). The page has no cluster state of its own.
 
-mod access_tokens;
 mod anonymous;
 mod api;
 mod badge;
@@ -33,7 +32,6 @@ mod target;
 mod validator;
 mod visitor;
 
-pub(crate) use access_tokens::{AccessTokenKind, AccessTokens};
 pub(crate) use oidc::OidcSettings;
 pub(crate) use run::Web;
 pub(crate) use settings::{PageSettings, ProxyLogin};

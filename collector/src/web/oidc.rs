@@ -23,10 +23,10 @@ use facts::identity::Role;
 use facts::text::error_chain;
 use serde::Deserialize;
 
-use super::access_tokens::SESSION_LIFETIME;
 use super::login::login_failed;
 use super::server::WebServer;
 use super::visitor::{Origin, cookie};
+use crate::identity::access_token::SESSION_LIFETIME;
 use crate::identity::random;
 use crate::notify::SecretText;
 use account::NoAccount;

@@ -18,7 +18,6 @@ use web_ui::frame::Frame;
 use web_ui::live::SILENT_MS;
 use web_ui::region::PageContext;
 
-use super::access_tokens::AccessTokenKind;
 use super::clusters::first_cluster;
 use super::live::{PageKey, RenderedPage};
 use super::server::WebServer;
@@ -28,6 +27,7 @@ use super::visitor::{NO_CA, Visitor};
 use crate::authorization::peer::Peer;
 use crate::authorization::quota::QuotaPermit;
 use crate::authorization::refusal::RefusalReason;
+use crate::identity::access_token::AccessTokenKind;
 
 /// The user name for shared renderings, in the log and in the services' quotas.
 const SHARED: &str = "page";

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use rustls::ServerConfig;
 use tonic::service::Routes;
 
-use super::access_tokens::AccessTokens;
 use super::certificate::PageCertificate;
 use super::listener::WebListener;
 use super::login_links::LoginService;
@@ -28,7 +27,6 @@ pub(crate) struct Web {
     state_dir: PathBuf,
     /// The HTTP client for the OpenID provider.
     transport: Transport,
-    tokens: Arc<AccessTokens>,
     listener: WebListener,
     tls: Option<Arc<ServerConfig>>,
     /// The future that reloads the certificate when its files change.
@@ -43,7 +41,6 @@ impl Web {
     ) -> anyhow::Result<Self> {
         let listener = WebListener::bind(settings.listen)?;
         settings.listen = listener.address();
-        let tokens = Arc::new(AccessTokens::open(state_dir)?);
         let files = settings.certificate_files(state_dir)?;
         let opened = files.map(PageCertificate::open).transpose()?;
         let (tls, following): (_, Pin<Box<dyn Future<Output = ()> + Send>>) = match opened {
@@ -54,17 +51,16 @@ impl Web {
             settings,
             state_dir: state_dir.to_owned(),
             transport,
-            tokens,
             listener,
             tls,
             following,
         })
     }
 
-    pub(crate) fn login_service(&self) -> LoginService {
+    pub(crate) fn login_service(&self, collector: &Collector) -> LoginService {
         LoginService {
             page: self.settings.clone(),
-            tokens: Arc::clone(&self.tokens),
+            identities: collector.identities(),
             state_dir: self.state_dir.clone(),
         }
     }
@@ -81,7 +77,6 @@ impl Web {
         let oidc = self.settings.oidc.clone();
         let server = Arc::new(WebServer::new(
             self.settings,
-            self.tokens,
             oidc.map(|settings| Provider::new(settings, self.transport)),
             collector,
             services,

@@ -7,7 +7,6 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use tokio::sync::watch;
 
-use super::access_tokens::AccessTokens;
 use super::compression::Precompressed;
 use super::live::{PageKey, RenderedPage};
 use super::oidc::Provider;
@@ -32,7 +31,6 @@ const PAGES: Row = ("the page", 32, 300);
 pub(crate) struct WebServer {
     pub(super) settings: PageSettings,
     pub(super) identities: Arc<Identities>,
-    pub(super) tokens: Arc<AccessTokens>,
     pub(super) services: LocalServices,
     pub(super) refusals: Arc<Refusals>,
     pub(super) outlooks: Outlooks,
@@ -57,7 +55,6 @@ impl fmt::Debug for WebServer {
 impl WebServer {
     pub(super) fn new(
         settings: PageSettings,
-        tokens: Arc<AccessTokens>,
         provider: Option<Provider>,
         collector: &Collector,
         services: LocalServices,
@@ -70,7 +67,6 @@ impl WebServer {
         Self {
             settings,
             identities: collector.identities(),
-            tokens,
             services,
             refusals: collector.refusals(),
             outlooks,

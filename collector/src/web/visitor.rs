@@ -17,9 +17,9 @@ use facts::text::error_chain;
 use jiff::Timestamp;
 use proto::token::fingerprint;
 
-use super::access_tokens::AccessTokenKind;
 use super::server::WebServer;
 use crate::authorization::peer::{Peer, Stranger};
+use crate::identity::access_token::AccessTokenKind;
 use crate::identity::certificate::StoredCertificate;
 
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
@@ -177,8 +177,10 @@ impl WebServer {
         })
     }
 
-    fn holder(&self, kind: AccessTokenKind, secret: &str) -> Option<String> {
-        let found = self.tokens.holder(kind, secret, Timestamp::now());
+    pub(super) fn holder(&self, kind: AccessTokenKind, secret: &str) -> Option<String> {
+        let found = self
+            .identities
+            .access_token_holder(kind, secret, Timestamp::now());
         found
             .inspect_err(|error| tracing::error!("logins fail: {}", error_chain(error)))
             .ok()?

@@ -180,7 +180,7 @@ fn migration_keeps_the_only_ca() {
                         not_after_unix_s, revoked_unix_s, revoked_why FROM certificate;
                  DROP TABLE member; DROP TABLE replica; DROP TABLE identity_change; DROP TABLE certificate; ALTER TABLE older RENAME TO certificate;
                  DROP TABLE login_binding; DROP TABLE spoke; DROP TABLE ca; DROP TABLE nodelist; DROP TABLE approval; DROP TABLE audit;
-                 DROP TABLE audit_ends; ALTER TABLE collector DROP COLUMN backup_unix_s;
+                 DROP TABLE access_token; DROP TABLE audit_ends; ALTER TABLE collector DROP COLUMN backup_unix_s;
                  ALTER TABLE cluster DROP COLUMN machine_ca; CREATE TABLE token_name (token TEXT, name TEXT);
                  ALTER TABLE token DROP COLUMN asked_by; PRAGMA user_version = 1";
     database.execute_batch(older).unwrap();

@@ -1,6 +1,6 @@
 -- Login links, sessions and keys of the web page.
 
-CREATE TABLE IF NOT EXISTS pass (
+CREATE TABLE access_token (
     secret_hash BLOB PRIMARY KEY,
     kind TEXT NOT NULL,
     holder TEXT NOT NULL,

@@ -1,0 +1,259 @@
+//! The secrets that give access to the page: login links and sessions for people, keys for screens
+//! and programs.
+//!
+//! Only their hashes are stored. Like all of `identity.db` they are replicated to the other members,
+//! and a writer to PostgreSQL cannot forge one. A session or link is valid only while its person's
+//! certificate is valid.
+
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use jiff::Timestamp;
+use proto::token::fingerprint;
+use rusqlite::{Connection, OptionalExtension as _, params};
+
+use super::{DatabaseContext as _, Identities, IdentityError, random};
+
+const SECRET_BYTES: usize = 24;
+/// The most tokens per holder and kind. Above this, the oldest are deleted.
+const MAX_PER_HOLDER: u32 = 32;
+pub(crate) const LINK_LIFETIME: Duration = Duration::from_secs(15 * 60);
+pub(crate) const SESSION_LIFETIME: Duration = Duration::from_secs(7 * 86_400);
+
+/// The kind of access that a token gives.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AccessTokenKind {
+    /// A login link, good for one session. Its holder is the serial of a person's certificate.
+    Link,
+    /// A browser's session cookie. Its holder is the serial of a person's certificate.
+    Session,
+    /// A key for the wall and the glance. Its holder is a separate identity.
+    Wall,
+    /// A key for verdict images only, because it appears in notes that many people read. Its holder
+    /// is a separate identity.
+    Badge,
+    /// A key for everything that a viewer sees, as JSON. Its holder is a separate identity.
+    Api,
+}
+
+impl AccessTokenKind {
+    pub(crate) fn word(self) -> &'static str {
+        match self {
+            Self::Link => "link",
+            Self::Session => "session",
+            Self::Wall => "wall",
+            Self::Badge => "badge",
+            Self::Api => "api",
+        }
+    }
+
+    /// Returns `None` if the token is valid until it is revoked.
+    fn lifetime(self) -> Option<Duration> {
+        match self {
+            Self::Link => Some(LINK_LIFETIME),
+            Self::Session => Some(SESSION_LIFETIME),
+            Self::Wall | Self::Badge | Self::Api => None,
+        }
+    }
+}
+
+/// The listing of one key, without its secret.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ListedKey {
+    pub(crate) kind: String,
+    pub(crate) holder: String,
+    pub(crate) made_unix_s: i64,
+}
+
+impl Identities {
+    /// Creates a token and returns its secret, which cannot be retrieved later.
+    pub(crate) fn make_access_token(
+        &self,
+        kind: AccessTokenKind,
+        holder: &str,
+        now: Timestamp,
+    ) -> Result<String, IdentityError> {
+        let secret = URL_SAFE_NO_PAD.encode(random::<SECRET_BYTES>()?);
+        let not_after = kind
+            .lifetime()
+            .map(|lifetime| now.as_second().saturating_add_unsigned(lifetime.as_secs()));
+        self.borrow_from_reserve();
+        self.write(|changes| {
+            changes
+                .execute("DELETE FROM access_token WHERE not_after_unix_s <= ?1", params![now.as_second()])
+                .and_then(|_| {
+                    changes.execute(
+                        "INSERT INTO access_token VALUES (?1, ?2, ?3, ?4, ?5)",
+                        params![hash(&secret), kind.word(), holder, now.as_second(), not_after],
+                    )
+                })
+                .and_then(|_| {
+                    changes.execute(
+                        "DELETE FROM access_token WHERE rowid IN (
+                            SELECT rowid FROM access_token WHERE kind = ?1 AND holder = ?2 ORDER BY rowid DESC LIMIT -1 OFFSET ?3)",
+                        params![kind.word(), holder, MAX_PER_HOLDER],
+                    )
+                })
+                .doing("saving an access token")
+        })?;
+        Ok(secret)
+    }
+
+    /// Returns the token's holder, or `None` if the token is unknown or expired.
+    pub(crate) fn access_token_holder(
+        &self,
+        kind: AccessTokenKind,
+        secret: &str,
+        now: Timestamp,
+    ) -> Result<Option<String>, IdentityError> {
+        let sql = "SELECT holder FROM access_token WHERE secret_hash = ?1 AND kind = ?2
+                   AND (not_after_unix_s IS NULL OR not_after_unix_s > ?3)";
+        self.reader()
+            .query_row(
+                sql,
+                params![hash(secret), kind.word(), now.as_second()],
+                |row| row.get(0),
+            )
+            .optional()
+            .doing("looking up an access token")
+    }
+
+    /// Deletes a token and returns whether it existed. If two callers use the same link, only one
+    /// gets `true`, even on different members.
+    pub(crate) fn end_access_token(
+        &self,
+        kind: AccessTokenKind,
+        secret: &str,
+    ) -> Result<bool, IdentityError> {
+        self.borrow_from_reserve();
+        self.write(|changes| {
+            let sql = "DELETE FROM access_token WHERE secret_hash = ?1 AND kind = ?2";
+            let ended = changes.execute(sql, params![hash(secret), kind.word()]);
+            ended.map(|ended| ended > 0).doing("ending an access token")
+        })
+    }
+
+    /// Lists the keys of screens and programs, oldest first.
+    pub(crate) fn access_keys(&self) -> Result<Vec<ListedKey>, IdentityError> {
+        let reader = self.reader();
+        let sql = "SELECT kind, holder, made_unix_s FROM access_token WHERE kind IN ('wall', 'badge', 'api') ORDER BY made_unix_s, rowid";
+        let mut rows = reader.prepare(sql).doing("listing keys")?;
+        let rows = rows.query_map([], |row| {
+            Ok(ListedKey {
+                kind: row.get(0)?,
+                holder: row.get(1)?,
+                made_unix_s: row.get(2)?,
+            })
+        });
+        rows.and_then(Iterator::collect).doing("listing keys")
+    }
+
+    /// Deletes all keys with this name, in any cluster, and returns their number.
+    pub(crate) fn end_access_keys(&self, name: &str) -> Result<usize, IdentityError> {
+        self.use_reserve();
+        self.write(|changes| {
+            let sql = "DELETE FROM access_token WHERE kind IN ('wall', 'badge', 'api') AND substr(holder, -length(?1)) = ?1";
+            let ended = changes.execute(sql, params![format!("/{name}")]);
+            ended.doing("ending keys")
+        })
+    }
+}
+
+pub(super) fn end_all(changes: &Connection) -> Result<(), IdentityError> {
+    let ended = changes.execute_batch("DELETE FROM access_token");
+    ended.doing("ending the access tokens")
+}
+
+/// Hashes a secret. With 192 random bits, a slow hash is unnecessary.
+fn hash(secret: &str) -> [u8; 32] {
+    fingerprint(secret.as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn token_is_limited_by_kind_expiry_and_revocation() {
+        let dir = tempfile::tempdir().unwrap();
+        let tokens = Identities::init(dir.path(), &[], Timestamp::now()).unwrap();
+        let now = Timestamp::from_second(1_800_000_000).unwrap();
+        let link = tokens
+            .make_access_token(AccessTokenKind::Link, "4711", now)
+            .unwrap();
+        let of = |kind, at| tokens.access_token_holder(kind, &link, at).unwrap();
+        assert_eq!(of(AccessTokenKind::Link, now).as_deref(), Some("4711"));
+        assert_eq!(of(AccessTokenKind::Session, now), None);
+        assert_eq!(of(AccessTokenKind::Link, now + LINK_LIFETIME), None);
+        assert!(
+            tokens
+                .end_access_token(AccessTokenKind::Link, &link)
+                .unwrap()
+        );
+        assert!(
+            !tokens
+                .end_access_token(AccessTokenKind::Link, &link)
+                .unwrap()
+        );
+        assert_eq!(of(AccessTokenKind::Link, now), None);
+    }
+
+    #[test]
+    fn badge_key_opens_no_wall_and_is_revocable() {
+        let dir = tempfile::tempdir().unwrap();
+        let tokens = Identities::init(dir.path(), &[], Timestamp::now()).unwrap();
+        let now = Timestamp::from_second(1_800_000_000).unwrap();
+        let badge = tokens
+            .make_access_token(AccessTokenKind::Badge, "viewer/lobby", now)
+            .unwrap();
+        let opens = |kind| {
+            tokens
+                .access_token_holder(kind, &badge, now)
+                .unwrap()
+                .is_some()
+        };
+        assert!(opens(AccessTokenKind::Badge));
+        assert!(!opens(AccessTokenKind::Wall));
+        assert_eq!(tokens.end_access_keys("lobby").unwrap(), 1);
+        assert!(!opens(AccessTokenKind::Badge));
+    }
+
+    #[test]
+    fn tokens_are_hashed_and_limited_per_holder() {
+        let dir = tempfile::tempdir().unwrap();
+        let tokens = Identities::init(dir.path(), &[], Timestamp::now()).unwrap();
+        let now = Timestamp::from_second(1_800_000_000).unwrap();
+        let make = |_| {
+            tokens
+                .make_access_token(AccessTokenKind::Session, "4711", now)
+                .unwrap()
+        };
+        let sessions: Vec<String> = (0..=MAX_PER_HOLDER).map(make).collect();
+        let is_good = |session: &String| {
+            let holder = tokens.access_token_holder(AccessTokenKind::Session, session, now);
+            holder.unwrap().is_some()
+        };
+        assert!(!is_good(&sessions[0]));
+        assert!(sessions[1..].iter().all(is_good));
+        let read = |name| std::fs::read(dir.path().join(name)).unwrap();
+        let file = [read("identity.db"), read("identity.db-wal")].concat();
+        let is_there = |session: &String| {
+            let mut windows = file.windows(session.len());
+            windows.any(|window| window == session.as_bytes())
+        };
+        assert!(!sessions.iter().any(is_there));
+    }
+
+    #[test]
+    fn restore_ends_all_tokens() {
+        let (dir, now) = (tempfile::tempdir().unwrap(), Timestamp::now());
+        let tokens = Identities::init(dir.path(), &[], now).unwrap();
+        tokens
+            .make_access_token(AccessTokenKind::Api, "viewer/script", now)
+            .unwrap();
+        assert_eq!(tokens.access_keys().unwrap().len(), 1);
+        tokens.raise_epoch(now).unwrap();
+        assert_eq!(tokens.access_keys().unwrap(), []);
+    }
+}
