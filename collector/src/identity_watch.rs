@@ -19,6 +19,7 @@ use crate::identity::audit::AuditEntry;
 use crate::identity::{Identities, IdentityError};
 use crate::tls_listener::OwnCertificate;
 use crate::tls_listener::connections::Connections;
+use crate::tls_listener::members::OWNER_PREFIX;
 
 /// Part of a log line that tests wait for.
 pub const CONNECTION_CLOSED: &str = "its connection was closed";
@@ -125,7 +126,9 @@ impl IdentityWatch {
     }
 
     fn close_revoked(&self) -> Result<(), IdentityError> {
-        for serial in self.identities.revoked_among(&self.connections.owners())? {
+        let mut serials = self.connections.owners();
+        serials.retain(|owner| !owner.starts_with(OWNER_PREFIX));
+        for serial in self.identities.revoked_among(&serials)? {
             for address in self.connections.close(&serial) {
                 let more = format!("{CONNECTION_CLOSED} (certificate {serial})");
                 self.refusals.refuse(RefusalReason::Revoked, address, more);

@@ -2,25 +2,27 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use facts::text::error_chain;
 use proto::tls::TlsError;
 use tokio::net::TcpListener;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 use tonic::service::Routes;
 
 use crate::addresses::{AgentAddresses, BadAddress, HostAddress};
 use crate::authorization::auth_layer::AuthLayer;
+use crate::authorization::peer::Stranger;
 use crate::authorization::refusal::Refusals;
 use crate::clusters::keepers::Keepers;
 use crate::grpc::enrol::Enrol;
 use crate::identity::{Identities, IdentityError};
 use crate::identity_watch::IdentityWatch;
 use crate::tls_listener::connections::Connections;
-use crate::tls_listener::listener::{self, EnrolmentAdmission, PeerAdmission};
+use crate::tls_listener::listener::{self, Connection, EnrolmentAdmission, PeerAdmission};
+use crate::tls_listener::members::{self, FleetAdmission};
 use crate::tls_listener::{OwnCertificate, for_unauthenticated, server, with_certificates};
 
 // Log lines that tests wait for.
@@ -32,6 +34,8 @@ pub const ENROLMENT_CLOSED: &str = "enrolment is closed: there is no valid token
 /// connection, and a second while it renews.
 const MAX_CONNECTIONS: usize = 60_000;
 const MAX_PER_CERTIFICATE: usize = 16;
+/// The most connections of members that wait for the web server.
+const MAX_WAITING_MEMBERS: usize = 256;
 /// The connection limits for enrolment, in total and per address.
 const MAX_ENROLMENTS: usize = 256;
 const MAX_ENROLMENTS_PER_ADDRESS: usize = 128;
@@ -83,6 +87,7 @@ pub struct Collector {
     advertised: AgentAddresses,
     changes: watch::Sender<u64>,
     auth_layer: AuthLayer,
+    to_page: OnceLock<mpsc::Sender<Connection<Stranger>>>,
 }
 
 impl Collector {
@@ -118,6 +123,7 @@ impl Collector {
             fleet,
             enrolment,
             changes: watch::channel(0).0,
+            to_page: OnceLock::new(),
         })
     }
 
@@ -138,6 +144,14 @@ impl Collector {
     /// service.
     pub(crate) fn auth_layer(&self) -> AuthLayer {
         self.auth_layer.clone()
+    }
+
+    /// Returns the connections on which other members forward requests for the page. Only the
+    /// first caller gets any.
+    pub(crate) fn member_connections(&self) -> mpsc::Receiver<Connection<Stranger>> {
+        let (sender, connections) = mpsc::channel(MAX_WAITING_MEMBERS);
+        self.to_page.get_or_init(|| sender);
+        connections
     }
 
     /// Returns the open connections of agents and people.
@@ -190,10 +204,11 @@ impl Collector {
         let incoming = listener::open(
             self.listener,
             tls,
-            host,
+            FleetAdmission(host),
             self.connections,
             Arc::clone(&self.refusals),
         );
+        let incoming = members::divert(incoming, self.to_page.into_inner());
         let fleet = server()
             .layer(self.auth_layer)
             .serve_with_incoming(routes.prepare(), incoming);

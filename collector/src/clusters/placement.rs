@@ -52,6 +52,25 @@ impl ClusterPlacement {
         self.members.get(name).filter(|_| *name != self.own)
     }
 
+    /// Returns the addresses at which another member may watch the cluster, the decider's first.
+    /// Without the store, that can be any member.
+    pub(crate) fn addresses_for(&self, cluster: &ClusterId) -> Vec<String> {
+        let decider = self.decider(cluster).map(|state| &state.member);
+        let others = self
+            .others()
+            .filter(|other| self.store_error.is_some() && Some(*other) != decider);
+        let members = decider.into_iter().chain(others);
+        members
+            .flat_map(|member| member.addresses.fleet.clone())
+            .collect()
+    }
+
+    /// Returns all members except this one.
+    pub(crate) fn others(&self) -> impl Iterator<Item = &CollectorMember> {
+        let members = self.members.values().map(|state| &state.member);
+        members.filter(|member| member.name != self.own)
+    }
+
     /// Builds the data for `quorate status`. `is_wanted` filters clusters by id and name.
     pub(crate) fn status(&self, is_wanted: impl Fn(&ClusterId, &str) -> bool) -> v1::StoreStatus {
         let wanted = || {

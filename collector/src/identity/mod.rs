@@ -17,6 +17,7 @@ pub mod expiry;
 pub(crate) mod login_binding;
 pub mod machine;
 pub mod member;
+mod member_key;
 pub mod name_claim;
 pub mod node;
 pub mod nodelist;
@@ -120,6 +121,8 @@ pub enum IdentityError {
         "there is no member {name}: `quorate-collector member add` on another member makes one"
     )]
     NoMember { name: String },
+    #[error("cannot set up TLS to the other members")]
+    MemberTls(#[from] proto::tls::TlsError),
 }
 
 /// Adds the failed operation to a database error.

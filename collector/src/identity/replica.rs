@@ -11,6 +11,7 @@ use ring::hmac;
 use rusqlite::{Connection, params};
 
 use super::ca::CaError;
+use super::member_key::MemberKey;
 use super::{CA_DIR, IdentityError, row_changes};
 use crate::sql_backend::postgres::Postgres;
 use crate::sql_backend::sql::{Sql, SqlAccess, SqlResult, SqlRow};
@@ -30,6 +31,7 @@ pub(super) struct IdentityReplica {
     pub(super) member: String,
     pub(super) store: Arc<Postgres>,
     key: hmac::Key,
+    pub(super) member_key: MemberKey,
 }
 
 impl IdentityReplica {
@@ -46,10 +48,12 @@ impl IdentityReplica {
             std::fs::read_to_string(&path).map_err(|source| CaError::Read { path, source })
         };
         row_changes::record(writer)?;
+        let key = hmac::Key::new(hmac::HMAC_SHA256, read(KEY_FILE)?.trim().as_bytes());
         Ok(Some(Self {
             member: row.get(0)?,
             store: Arc::new(Postgres::new(read(URL_FILE)?.trim())?),
-            key: hmac::Key::new(hmac::HMAC_SHA256, read(KEY_FILE)?.trim().as_bytes()),
+            member_key: MemberKey::derive(&key)?,
+            key,
         }))
     }
 

@@ -433,6 +433,16 @@ pub struct Connection<G> {
 }
 
 impl<G> Connection<G> {
+    pub(super) fn with_guest<H>(self, guest: H) -> Connection<H> {
+        Connection {
+            tls: self.tls,
+            guest,
+            closed: self.closed,
+            is_closed: self.is_closed,
+            _place: self._place,
+        }
+    }
+
     fn check_open(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         if !self.is_closed {
             self.is_closed = Pin::new(&mut self.closed).poll(cx).is_ready();

@@ -8,6 +8,7 @@
 pub mod connections;
 pub(crate) mod handshakes;
 pub mod listener;
+pub(crate) mod members;
 mod verify;
 
 use std::sync::{Arc, PoisonError, RwLock};

@@ -1,5 +1,6 @@
 //! Verifies client certificates. A certificate must come from a CA of this collector that is not
-//! retired, not have expired, be recorded as issued, and not be revoked.
+//! retired, not have expired, be recorded as issued, and not be revoked. The only
+//! exception is the key of the members, whose connections never reach a gRPC service.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -102,6 +103,9 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
+        if self.identities.is_member_certificate(end_entity) {
+            return Ok(ClientCertVerified::assertion());
+        }
         let chains = self.chains()?;
         let verify = |at| chains.verify_client_cert(end_entity, intermediates, at);
         match verify(now) {

@@ -72,7 +72,7 @@ impl WebServer {
     /// Authenticates a program by its key, or a person by the browser session. A wall key gives
     /// access to the glance only and can be in the URL. Other keys cannot, because proxies log
     /// URLs.
-    fn program(&self, parts: &Parts, query: &str, name: &str) -> Option<Peer> {
+    pub(super) fn program(&self, parts: &Parts, query: &str, name: &str) -> Option<Peer> {
         let of_wall = |key: &str| {
             let of_wall = self.of_key(AccessTokenKind::Wall, key, HERE);
             of_wall.filter(|_| name == "glance")

@@ -30,6 +30,17 @@ impl WebServer {
         Ok(seen.collect())
     }
 
+    /// Returns the cluster that this identity means by `wanted`, if there is exactly one.
+    pub(super) fn cluster_id(&self, identity: &Identity, wanted: &str) -> Option<ClusterId> {
+        let cluster = find(&self.clusters_of(identity).ok()?, wanted).ok()??;
+        ClusterId::new(cluster.id.as_str()).ok()
+    }
+
+    /// Whether this member watches the cluster. A standalone collector watches all.
+    pub(super) fn is_here(&self, cluster: &ClusterId) -> bool {
+        self.outlooks.keepers().member_epoch(cluster).is_ok()
+    }
+
     /// Returns the data sources for a cluster's pages, or `None` if its keeper is unavailable.
     pub(super) async fn sources(&self, cluster: &Cluster) -> Option<PageSources> {
         let cluster = node::KnownCluster {

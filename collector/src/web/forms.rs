@@ -18,6 +18,9 @@ use super::maker::PageMaker;
 use super::server::WebServer;
 use super::visitor::Visitor;
 
+/// The size limit of a form.
+pub(super) const MAX_BODY_BYTES: usize = 16 << 10;
+
 /// The fields of all forms. `token` is the CSRF token from the page's frame.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]

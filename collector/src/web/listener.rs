@@ -14,16 +14,20 @@ use hyper_util::server::conn::auto;
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
+use tokio::sync::mpsc;
 use tokio::time::sleep;
 use tonic::codegen::tokio_stream::StreamExt as _;
 use tonic::transport::server::Connected as _;
 
+use crate::authorization::peer::Stranger;
 use crate::authorization::refusal::{RefusalReason, Refusals};
 use crate::backlog::Backlog;
 use crate::serve::ServeError;
 use crate::tls_listener::connections::Connections;
 use crate::tls_listener::handshakes::source;
-use crate::tls_listener::listener::{self, EnrolmentAdmission, PAUSE, is_connection_error};
+use crate::tls_listener::listener::{
+    self, Connection, EnrolmentAdmission, PAUSE, is_connection_error,
+};
 
 /// The connection limits, in total and per address. All clients of a proxy share one address.
 const MAX_CONNECTIONS: usize = 2_048;
@@ -80,6 +84,7 @@ impl WebListener {
             router,
             backlog: Arc::default(),
             refusals: Arc::clone(&refusals),
+            is_http2_only: false,
         };
         let Some(tls) = tls else {
             return accept_plain(&self.listener, &handler, &connections).await;
@@ -90,6 +95,24 @@ impl WebListener {
             let address = connection.connect_info().address;
             tokio::spawn(handler.clone().serve(connection, address));
         }
+    }
+}
+
+/// Serves the requests that other members forward, until the collector stops listening.
+pub(super) async fn serve_members(
+    mut connections: mpsc::Receiver<Connection<Stranger>>,
+    router: Router,
+    refusals: Arc<Refusals>,
+) {
+    let handler = ConnectionHandler {
+        router,
+        backlog: Arc::default(),
+        refusals,
+        is_http2_only: true,
+    };
+    while let Some(connection) = connections.recv().await {
+        let address = connection.connect_info().address;
+        tokio::spawn(handler.clone().serve(connection, address));
     }
 }
 
@@ -133,6 +156,8 @@ struct ConnectionHandler {
     router: Router,
     backlog: Arc<Backlog>,
     refusals: Arc<Refusals>,
+    /// A member waits for the server's first frame, so its version cannot be detected.
+    is_http2_only: bool,
 }
 
 impl ConnectionHandler {
@@ -149,6 +174,9 @@ impl ConnectionHandler {
             metered.call(request)
         });
         let mut http = auto::Builder::new(TokioExecutor::new());
+        if self.is_http2_only {
+            http = http.http2_only();
+        }
         http.http1()
             .timer(TokioTimer::new())
             .header_read_timeout(HEAD_TIMEOUT)

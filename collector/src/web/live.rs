@@ -124,13 +124,20 @@ pub(super) async fn live(
     Query(asked): Query<LiveQuery>,
     parts: Parts,
 ) -> Response {
-    let (path, query) = asked.page.split_once('?').unwrap_or((&asked.page, ""));
-    let Some(target) = Target::parse(path, query) else {
+    let Some(target) = Target::of_page(&asked.page) else {
         return StatusCode::NOT_FOUND.into_response();
     };
     let Some(reader) = server.reader(&parts, &target) else {
         return StatusCode::UNAUTHORIZED.into_response();
     };
+    // An error page in the stream would make the browser reload. Without a stream it shows
+    // UNKNOWN, and retries until it reaches the member that has the cluster.
+    let cluster = server.cluster_id(&reader.peer.identity, &target.cluster);
+    let has_moved =
+        move |server: &WebServer| cluster.as_ref().is_some_and(|it| !server.is_here(it));
+    if has_moved(&server) {
+        return StatusCode::SERVICE_UNAVAILABLE.into_response();
+    }
     let turn = match server.turn(&reader) {
         Ok(turn) => turn,
         Err(refused) => return refused.into_response(),
@@ -152,7 +159,7 @@ pub(super) async fn live(
                 checked = Instant::now();
                 identities.mark_unchanged();
             }
-            !is_due || server.reader(&parts, &target).is_some()
+            !has_moved(&server) && (!is_due || server.reader(&parts, &target).is_some())
         };
         send_changes(page, is_still_allowed, events).await;
     });

@@ -11,6 +11,7 @@ mod certificate;
 mod clusters;
 mod compression;
 mod forms;
+mod forward;
 mod listener;
 mod live;
 mod login;

@@ -41,7 +41,7 @@ pub(super) struct Reader {
     /// The identity that the shared rendering is made for.
     pub(super) rights: String,
     /// The client whose quota is charged.
-    peer: Peer,
+    pub(super) peer: Peer,
     /// `None` for a wall screen.
     person: Option<Visitor>,
 }

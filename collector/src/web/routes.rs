@@ -12,20 +12,11 @@ use super::browser_security::protect_browser;
 use super::compression::finish_compression;
 use super::server::WebServer;
 use super::validator::not_modified;
-use super::{api, badge, forms, live, login, oidc, reader};
-
-/// The size limit of a form.
-const MAX_BODY_BYTES: usize = 16 << 10;
+use super::{api, badge, forms, forward, live, login, oidc, reader};
 
 pub(super) fn routes(server: Arc<WebServer>) -> Router {
     let at = |path: &str| format!("{}{path}", server.settings.base);
     Router::new()
-        .route(&at("/login"), get(login::show_help))
-        .route(&at("/login/{link}"), get(login::show).post(login::log_in))
-        .route(&at("/oidc"), get(oidc::begin))
-        .route(&at("/oidc/back"), get(oidc::finish))
-        .route(&at("/logout"), post(login::log_out))
-        .route(&at("/assets/{name}"), get(reader::asset))
         .route(&at("/live"), get(live::live))
         .route(&at("/badge/{key}/{picture}"), get(badge::show))
         .route(&at("/api/v1/{name}"), get(api::show))
@@ -37,7 +28,15 @@ pub(super) fn routes(server: Arc<WebServer>) -> Router {
         )
         .route(&at("/incidents/{number}/silence"), post(forms::silence))
         .fallback(get(reader::show))
-        .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
+        // The routes above are about a cluster. Every member serves those below by itself.
+        .layer(from_fn_with_state(Arc::clone(&server), forward::to_decider))
+        .route(&at("/login"), get(login::show_help))
+        .route(&at("/login/{link}"), get(login::show).post(login::log_in))
+        .route(&at("/oidc"), get(oidc::begin))
+        .route(&at("/oidc/back"), get(oidc::finish))
+        .route(&at("/logout"), post(login::log_out))
+        .route(&at("/assets/{name}"), get(reader::asset))
+        .layer(DefaultBodyLimit::max(forms::MAX_BODY_BYTES))
         .layer(from_fn(not_modified))
         // It skips event streams and responses that are compressed already.
         .layer(CompressionLayer::new())

@@ -9,7 +9,8 @@ use rustls::ServerConfig;
 use tonic::service::Routes;
 
 use super::certificate::PageCertificate;
-use super::listener::WebListener;
+use super::forward;
+use super::listener::{WebListener, serve_members};
 use super::login_links::LoginService;
 use super::oidc::Provider;
 use super::outlook::Outlooks;
@@ -82,10 +83,15 @@ impl Web {
             services,
             Outlooks::new(gate),
         ));
-        let refusals = collector.refusals();
+        let (router, refusals) = (routes(server), collector.refusals());
+        let (members, forwarded) = (
+            collector.member_connections(),
+            forward::accept(router.clone()),
+        );
         async move {
+            tokio::spawn(serve_members(members, forwarded, Arc::clone(&refusals)));
             tokio::select! {
-                () = self.listener.serve(self.tls, routes(server), refusals) => {}
+                () = self.listener.serve(self.tls, router, refusals) => {}
                 () = self.following => {}
             }
         }

@@ -26,6 +26,8 @@ const MAX_FAILED_LOGINS: u32 = 20;
 /// The page quota per person or wall key: concurrent requests, and requests per minute. An open
 /// page counts for as long as it is open.
 const PAGES: Row = ("the page", 32, 300);
+/// The same for forwarding to another member. Each request costs a TLS handshake.
+const FORWARDED: Row = ("forwarding to another member", 64, 3_000);
 
 /// The state that all requests share.
 pub(crate) struct WebServer {
@@ -36,6 +38,7 @@ pub(crate) struct WebServer {
     pub(super) outlooks: Outlooks,
     pub(super) live_pages: SharedValues<PageKey, RenderedPage>,
     pub(super) page_quota: Quota,
+    pub(super) forward_quota: Quota,
     pub(super) failed_logins: Mutex<RateLimit<IpAddr>>,
     /// Increases when a certificate is issued or revoked.
     pub(super) identity_changes: watch::Receiver<u64>,
@@ -72,6 +75,7 @@ impl WebServer {
             outlooks,
             live_pages: SharedValues::default(),
             page_quota: Quota::new(PAGES),
+            forward_quota: Quota::new(FORWARDED),
             failed_logins: Mutex::new(RateLimit::new(MAX_FAILED_LOGINS)),
             identity_changes: collector.changes(),
             provider,

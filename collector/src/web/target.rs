@@ -32,6 +32,12 @@ pub(super) enum PagePlace {
 }
 
 impl Target {
+    /// Like `parse`, for a path with its query.
+    pub(super) fn of_page(page: &str) -> Option<Self> {
+        let (path, query) = page.split_once('?').unwrap_or((page, ""));
+        Self::parse(path, query)
+    }
+
     /// Parses a path, which is relative to the base and starts with a slash. Returns `None` if
     /// there is no such page.
     pub(super) fn parse(path: &str, query: &str) -> Option<Self> {

@@ -1,0 +1,85 @@
+//! The TLS client key with which members connect to each other.
+//!
+//! All members derive the same key from the one that protects the replicated changes, so it needs
+//! no renewal and never passes through PostgreSQL. It gives no rights: a forwarded request carries
+//! the visitor's own session or key.
+
+use rcgen::{CertificateParams, KeyPair, PKCS_ED25519};
+use ring::hmac;
+use rustls::ClientConfig;
+use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
+use rustls::server::ParsedCertificate;
+
+use super::ca::CaError;
+use super::{Identities, IdentityError};
+
+/// Shorter than any text that the MAC of a change covers, so the two uses cannot collide.
+const LABEL: &[u8] = b"member TLS key";
+/// The PKCS #8 encoding of an Ed25519 key, up to its 32 bytes (RFC 8410).
+const PKCS8_PREFIX: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
+const NAME: &str = "member.quorate.internal";
+
+#[derive(Debug)]
+pub(super) struct MemberKey {
+    /// Self-signed. Only its public key matters.
+    certificate: CertificateDer<'static>,
+    key: PrivatePkcs8KeyDer<'static>,
+}
+
+impl MemberKey {
+    pub(super) fn derive(shared: &hmac::Key) -> Result<Self, CaError> {
+        let seed = hmac::sign(shared, LABEL);
+        let key = PrivatePkcs8KeyDer::from([PKCS8_PREFIX, seed.as_ref()].concat());
+        let signed = KeyPair::from_pkcs8_der_and_sign_algo(&key, &PKCS_ED25519)
+            .and_then(|pair| CertificateParams::new([NAME.to_owned()])?.self_signed(&pair));
+        let what = "the members' certificate";
+        let signed = signed.map_err(|source| CaError::Sign { what, source })?;
+        let certificate = signed.der().clone();
+        Ok(Self { certificate, key })
+    }
+
+    fn is_in(&self, certificate: &CertificateDer<'_>) -> bool {
+        let public_key = |der: &CertificateDer<'_>| {
+            Some(
+                ParsedCertificate::try_from(der)
+                    .ok()?
+                    .subject_public_key_info(),
+            )
+        };
+        public_key(certificate).is_some_and(|shown| Some(shown) == public_key(&self.certificate))
+    }
+}
+
+impl Identities {
+    /// Whether the certificate has the members' public key. The handshake proves its possession.
+    pub(crate) fn is_member_certificate(&self, certificate: &CertificateDer<'_>) -> bool {
+        let replica = self.replica.as_ref();
+        replica.is_some_and(|replica| replica.member_key.is_in(certificate))
+    }
+
+    /// Returns the configuration for connecting to another member, or `None` for a standalone
+    /// collector.
+    pub(crate) fn member_tls(&self) -> Result<Option<ClientConfig>, IdentityError> {
+        let Some(replica) = &self.replica else {
+            return Ok(None);
+        };
+        let MemberKey { certificate, key } = &replica.member_key;
+        let (chain, key) = (vec![certificate.clone()], key.clone_key().into());
+        Ok(Some(proto::tls::client(chain, key, &self.trust()?.cas)?))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_same_shared_key_is_a_member() {
+        let of = |key: &str| {
+            MemberKey::derive(&hmac::Key::new(hmac::HMAC_SHA256, key.as_bytes())).unwrap()
+        };
+        assert!(of("ours").is_in(&of("ours").certificate));
+        assert!(!of("ours").is_in(&of("theirs").certificate));
+        assert!(!of("ours").is_in(&CertificateDer::from(vec![1, 2, 3])));
+    }
+}
