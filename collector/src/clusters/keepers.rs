@@ -14,7 +14,7 @@ use tokio::sync::{Mutex, RwLock, watch};
 use tokio::time::{Instant, timeout};
 use tonic::Status;
 
-use super::placement::ClusterPlacement;
+use super::placement::{ClusterPlacement, STAND_IN_EPOCH};
 use super::redirects::RedirectCounts;
 use crate::declarations::Declarations;
 use crate::identity::member::CollectorMember;
@@ -188,7 +188,12 @@ impl Keepers {
         }
         let member_epoch = self.member_epoch(cluster)?;
         // Load before locking, so that other clusters do not wait.
-        let (snapshot, remembered) = (self.snapshot(cluster).await, self.remembered(cluster).await);
+        let snapshot = match member_epoch {
+            // Do not make the agent wait for a store that is known to be down.
+            Some(STAND_IN_EPOCH) => Err("the store cannot be reached".to_owned()),
+            _ => self.snapshot(cluster).await,
+        };
+        let remembered = self.remembered(cluster).await;
         let mut keepers = self.keepers.write().await;
         if let Some(keeper) = keepers.get(cluster) {
             return Ok(keeper.clone());
@@ -196,8 +201,11 @@ impl Keepers {
         if self.member_epoch(cluster)? != member_epoch {
             return Err(KeepersError::NoDecider);
         }
+        let placement = self.placement().unwrap_or_default();
+        let placed = placement.clusters.get(cluster);
         let beginning = ActorOptions {
             cluster: cluster.clone(),
+            name: placed.map(|placed| placed.name.clone()).unwrap_or_default(),
             own: CollectorRole {
                 member_epoch,
                 ..(self.own)(cluster)
@@ -207,7 +215,7 @@ impl Keepers {
             last_heard: self.last_heard.clone(),
             clock: CollectorClock::start(),
             // A cluster that returns to this member restarts its decision counter.
-            writer: self.writer.wrapping_add(member_epoch.unwrap_or_default()),
+            writer: member_epoch.map_or(self.writer, |_| RandomState::new().hash_one(self.writer)),
             alert_news: self.alert_news.clone(),
             declared: self.declared.clone(),
             policy: Arc::clone(&*self.policy.lock().await),
@@ -222,6 +230,9 @@ impl Keepers {
 
     /// Like `keeper`, for an agent. Redirects only to a member that showed it was alive after the
     /// agent connected, because the agent may be here after that member died.
+    ///
+    /// Without the store nobody can take over. An agent that returns after a redirect cannot reach
+    /// its decider, so this member stands in: it sends alerts, but records and grants nothing.
     pub(crate) async fn keeper_or_live_decider(
         &self,
         cluster: &ClusterId,
@@ -238,15 +249,17 @@ impl Keepers {
             });
             drop(timeout(DECIDER_TIMEOUT, settled).await);
             let now = Arc::clone(&placement.borrow());
-            if let Some(placed) = now
-                .clusters
-                .get(cluster)
-                .filter(|placed| !placed.is_own && now.store_error.is_none())
-            {
-                self.redirects
+            if let Some(placed) = now.clusters.get(cluster).filter(|placed| !placed.is_own) {
+                let has_returned = self
+                    .redirects
                     .lock()
                     .await
                     .count(cluster, placed.epoch, node);
+                if has_returned && now.store_error.is_some() {
+                    tracing::warn!(%cluster, %node, "standing in for the decider until the store is back");
+                    self.place(|placement| placement.stand_in(cluster)).await;
+                    self.redirects.lock().await.forget(cluster);
+                }
             }
         }
         self.keeper(cluster).await

@@ -8,6 +8,10 @@ use tokio::time::Instant;
 
 use crate::identity::member::CollectorMember;
 
+/// The epoch of a member that watches a cluster without having taken it over in the store. Every
+/// decider's epoch is higher.
+pub(crate) const STAND_IN_EPOCH: u64 = 0;
+
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ClusterPlacement {
     /// This member's name.
@@ -63,6 +67,17 @@ impl ClusterPlacement {
         members
             .flat_map(|member| member.addresses.fleet.clone())
             .collect()
+    }
+
+    /// Watches a cluster in place of its decider, until the store is back.
+    pub(crate) fn stand_in(&mut self, cluster: &ClusterId) {
+        if self.store_error.is_some()
+            && let Some(placed) = self.clusters.get_mut(cluster)
+            && !placed.is_own
+        {
+            (placed.decider, placed.epoch, placed.is_own) =
+                (self.own.clone(), STAND_IN_EPOCH, true);
+        }
     }
 
     /// Returns all members except this one.

@@ -1,6 +1,6 @@
 //! Detects nodes that keep returning after a redirect to the deciding member.
 //!
-//! That member reaches the store, but these nodes cannot reach it.
+//! These nodes cannot reach that member, although it may reach the store.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,10 +18,16 @@ const FORGOTTEN_AFTER: Duration = Duration::from_secs(75);
 pub(crate) struct RedirectCounts(BTreeMap<(ClusterId, u64, NodeName), (u32, Instant)>);
 
 impl RedirectCounts {
-    pub(crate) fn count(&mut self, cluster: &ClusterId, epoch: u64, node: &NodeName) {
+    /// Counts a redirect, and returns whether the node was redirected shortly before.
+    pub(crate) fn count(&mut self, cluster: &ClusterId, epoch: u64, node: &NodeName) -> bool {
         let (key, now) = ((cluster.clone(), epoch, node.clone()), Instant::now());
         let times = self.0.get(&key).map_or(0, |(times, _)| *times);
         self.0.insert(key, (times.saturating_add(1), now));
+        times > 0
+    }
+
+    pub(crate) fn forget(&mut self, cluster: &ClusterId) {
+        self.0.retain(|(of, ..), _| of != cluster);
     }
 
     pub(crate) fn stranded(&mut self) -> StrandedNodes {

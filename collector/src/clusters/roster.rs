@@ -57,7 +57,7 @@ pub struct Roster {
 /// The state last sent to one keeper.
 #[derive(Debug, Default)]
 struct ClusterRoster {
-    member_epoch: Option<u64>,
+    keeper: Option<Keeper>,
     nodes: BTreeMap<NodeName, NodeStanding>,
     name: Option<String>,
     trust: Option<Trust>,
@@ -144,10 +144,13 @@ impl ClusterRoster {
         trust: &Trust,
         endings: &[Expiry],
     ) {
-        let member_epoch = keeper.view().own.member_epoch;
-        if member_epoch != self.member_epoch {
+        if !self
+            .keeper
+            .as_ref()
+            .is_some_and(|known| known.is_same(keeper))
+        {
             *self = Self {
-                member_epoch,
+                keeper: Some(keeper.clone()),
                 ..Self::default()
             };
         }

@@ -2,60 +2,95 @@
 //!
 //! Such a member cannot tell if the store is down, or if it alone is cut off and others have taken
 //! its clusters. So it has its agents ask another member. It releases a cluster when more than half
-//! of the connected agents report a newer decider.
+//! of the connected agents report a newer decider. Of two members that stand in, the later name wins.
+//!
+//! A member that loses the store and all agents of a cluster together is probably cut off itself. It
+//! releases that cluster too, with the alerts that it has queued, before it would report that it sees
+//! no node. The member that has the epoch when the store answers sends what the ledger lists as pending.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use facts::identity::ClusterId;
+use facts::name::NodeName;
 use model::fleet::Hearing;
 use proto::v1;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::clusters::keepers::Keepers;
 use crate::keeper::handle::Keeper;
+use crate::keeper::view::ClusterView;
 
 const EVERY: Duration = Duration::from_secs(1);
-/// After this many rounds the store is probably down for all members, so the rounds slow down.
-const QUICK_ROUNDS: usize = 15;
-const LATER_EVERY: Duration = Duration::from_secs(5);
+/// If agents still report this long after the store was lost, it is probably down for all members.
+const SETTLED_AFTER: Duration = Duration::from_secs(15);
+const SETTLED_EVERY: Duration = Duration::from_secs(5);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// A cluster that this member watches without the store.
+#[derive(Debug, Clone, Copy)]
+struct Outage {
+    since: Instant,
+    is_settled: bool,
+}
+
+impl Outage {
+    fn new(since: Instant) -> Self {
+        Self {
+            since,
+            is_settled: false,
+        }
+    }
+
+    /// Records whether an agent is connected, and returns whether this member seems to be cut off.
+    fn is_cut_off(&mut self, has_agent: bool, now: Instant) -> bool {
+        self.is_settled |= has_agent && now >= self.since + SETTLED_AFTER;
+        // The agent that made this member stand in needs a moment to open its stream.
+        !has_agent && !self.is_settled && now >= self.since + EVERY
+    }
+}
 
 /// Runs the hand-over checks. Never returns.
 pub(crate) async fn run(keepers: Arc<Keepers>) {
-    let mut round = 0;
+    let mut outages: BTreeMap<ClusterId, Outage> = BTreeMap::new();
+    let mut round: usize = 0;
     loop {
-        sleep(if round < QUICK_ROUNDS {
-            EVERY
-        } else {
-            LATER_EVERY
-        })
-        .await;
+        let is_settled = !outages.is_empty() && outages.values().all(|outage| outage.is_settled);
+        sleep(if is_settled { SETTLED_EVERY } else { EVERY }).await;
+        let before = std::mem::take(&mut outages);
         let Some(placement) = keepers
             .placement()
             .filter(|placement| placement.store_error.is_some())
         else {
-            round = 0;
             continue;
         };
-        round += 1;
-        let others = placement
-            .members
-            .iter()
-            .filter(|(name, _)| **name != placement.own);
-        let addresses = Vec::from_iter(others.flat_map(|(_, state)| &state.member.addresses.fleet));
+        round = round.wrapping_add(1);
+        let addresses = Vec::from_iter(placement.others().flat_map(|other| &other.addresses.fleet));
         let Some(address) = addresses.get(round % addresses.len().max(1)) else {
             continue;
         };
         let mut asking = JoinSet::new();
         for (cluster, keeper) in keepers.all().await {
+            let (view, now) = (keeper.view(), Instant::now());
+            let mut outage = before.get(&cluster).copied().unwrap_or(Outage::new(now));
+            if outage.is_cut_off(!connected(&view).is_empty(), now) || !view.sends_alerts() {
+                asking.spawn(async move { Some((cluster, String::new())) });
+                continue;
+            }
+            outages.insert(cluster.clone(), outage);
             // Rotate so that each node eventually asks each address.
-            let found = newer_decider(keeper, (*address).clone(), round / addresses.len());
+            let (own, turn) = (placement.own.clone(), round / addresses.len());
+            let found = newer_decider(keeper, own, (*address).clone(), turn);
             asking.spawn(async move { Some((cluster, found.await?)) });
         }
         let moved = asking.join_all().await;
         let placed = keepers.place(|placement| {
-            for (cluster, member) in moved.into_iter().flatten() {
+            // If the store is back, it has said who decides.
+            let is_still_away = placement.store_error.is_some();
+            for (cluster, member) in moved.into_iter().flatten().filter(|_| is_still_away) {
+                outages.remove(&cluster);
                 if let Some(placed) = placement.clusters.get_mut(&cluster) {
                     (placed.decider, placed.is_own) = (member, false);
                 }
@@ -65,27 +100,33 @@ pub(crate) async fn run(keepers: Arc<Keepers>) {
     }
 }
 
+fn connected(view: &ClusterView) -> Vec<NodeName> {
+    let nodes = view.nodes.iter();
+    let nodes = nodes.filter(|(_, node)| node.hearing == Hearing::Connected);
+    nodes.map(|(name, _)| name.clone()).collect()
+}
+
 /// Asks one node for a newer decider. If it reports one, asks all nodes and requires a majority.
-async fn newer_decider(keeper: Keeper, address: String, turn: usize) -> Option<String> {
+async fn newer_decider(
+    keeper: Keeper,
+    own: String,
+    address: String,
+    turn: usize,
+) -> Option<String> {
     let view = keeper.view();
-    let own_epoch = view.own.member_epoch?;
-    let nodes = view
-        .nodes
-        .iter()
-        .filter(|(_, node)| node.hearing == Hearing::Connected);
-    let nodes = Vec::from_iter(nodes.map(|(name, _)| name.clone()));
+    let (own, nodes) = ((view.own.member_epoch?, own), connected(&view));
     let ask = |node| {
         let question = v1::probe::Question::WhoDecides(v1::WhoDecides {
             address: address.clone(),
         });
-        let keeper = keeper.clone();
+        let (keeper, own) = (keeper.clone(), own.clone());
         async move {
             let answer = timeout(ANSWER_TIMEOUT, keeper.ask(&node, question))
                 .await
                 .ok()?
                 .ok()?;
             let (member, epoch): (String, u64) = serde_json::from_str(&answer).ok()?;
-            (epoch > own_epoch).then_some(member)
+            ((epoch, &member) > (own.0, &own.1)).then_some(member)
         }
     };
     let member = ask(nodes.get(turn.checked_rem(nodes.len())?)?.clone()).await?;
@@ -98,4 +139,31 @@ async fn newer_decider(keeper: Keeper, address: String, turn: usize) -> Option<S
         .filter(|named| **named == member)
         .count();
     (same * 2 > nodes.len()).then_some(member)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the first second at which the member counts as cut off.
+    fn cut_off_at(has_agent: impl Fn(u64) -> bool) -> Option<u64> {
+        let start = Instant::now();
+        let mut outage = Outage::new(start);
+        (0..600).find(|second| {
+            outage.is_cut_off(has_agent(*second), start + Duration::from_secs(*second))
+        })
+    }
+
+    #[test]
+    fn losing_store_and_agents_together_releases_the_cluster() {
+        assert_eq!(cut_off_at(|_| false), Some(1));
+        assert_eq!(cut_off_at(|second| second < 6), Some(6));
+    }
+
+    #[test]
+    fn nodes_that_fall_silent_later_are_still_watched() {
+        assert_eq!(cut_off_at(|_| true), None);
+        // Quorum is lost, which stops PostgreSQL. A minute later the nodes reset themselves.
+        assert_eq!(cut_off_at(|second| second < 60), None);
+    }
 }

@@ -72,19 +72,52 @@ pub(crate) async fn run(identities: Arc<Identities>, keepers: &Keepers, ledger: 
                 let why = error_chain(error.as_ref());
                 if !was_away {
                     tracing::error!(
-                        "cannot use the store: {why}; this member only sends alerts, and only for the clusters that it has"
+                        "cannot use the store: {why}; this member only sends alerts, for the nodes that report to it"
                     );
                 }
                 pulse.liveness.store_was_away();
-                keepers
-                    .place(|placement| placement.store_error = Some(why))
-                    .await;
+                let record = |placement: &mut ClusterPlacement| {
+                    if placement.members.is_empty() {
+                        // On an error the next pulse tries again.
+                        *placement = local_placement(&pulse.identities).unwrap_or_default();
+                    }
+                    placement.store_error = Some(why);
+                };
+                keepers.place(record).await;
             }
         }
         was_away = result.is_err();
         sleep(EVERY).await;
         pulse.stranded = keepers.redirects.lock().await.stranded();
     }
+}
+
+/// Returns the members and clusters in `identity.db`, without deciders, so that a member that starts
+/// without the store can stand in.
+fn local_placement(identities: &Identities) -> Result<ClusterPlacement> {
+    let (own, _) = identities
+        .membership()
+        .context("this collector is not a member")?;
+    let mut placement = ClusterPlacement {
+        own: own.to_owned(),
+        ..ClusterPlacement::default()
+    };
+    for member in identities.members()? {
+        let state = MemberState {
+            member,
+            is_alive: true,
+            lived_after: None,
+        };
+        placement.members.insert(state.member.name.clone(), state);
+    }
+    for cluster in identities.clusters()? {
+        let placed = PlacedCluster {
+            name: cluster.name,
+            ..PlacedCluster::default()
+        };
+        placement.clusters.insert(cluster.id, placed);
+    }
+    Ok(placement)
 }
 
 impl MemberPulse {

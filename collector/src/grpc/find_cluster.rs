@@ -42,11 +42,12 @@ pub(super) fn elsewhere(
     let Some(placement) = keepers.placement() else {
         return Ok(None);
     };
-    if let Some(why) = placement
-        .store_error
-        .as_ref()
-        .filter(|_| placement.members.is_empty())
-    {
+    if let Some(why) = placement.store_error.as_ref().filter(|_| {
+        placement
+            .clusters
+            .values()
+            .all(|placed| placed.decider.is_empty())
+    }) {
         return Err(Status::unavailable(format!(
             "this member waits for its store: {why}"
         )));

@@ -152,11 +152,10 @@ impl Fleet for FleetService {
     ) -> Result<Response<v1::GetDeciderResponse>, Status> {
         let (cluster, _) = speaker(&peer(&request)?)?;
         let placement = self.keepers.placement().unwrap_or_default();
-        let placed = placement
-            .clusters
-            .get(&cluster)
-            .cloned()
-            .unwrap_or_default();
+        // Without the store, this member's knowledge of the others may be outdated.
+        let placed = placement.clusters.get(&cluster);
+        let placed = placed.filter(|placed| placed.is_own || placement.store_error.is_none());
+        let placed = placed.cloned().unwrap_or_default();
         Ok(Response::new(v1::GetDeciderResponse {
             member: placed.decider,
             epoch: placed.epoch,

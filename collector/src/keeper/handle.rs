@@ -134,6 +134,8 @@ impl ClustersWithPendingAlerts {
 /// The parameters for starting an actor.
 pub struct ActorOptions {
     pub cluster: ClusterId,
+    /// The cluster's name, or empty if it follows with [`Keeper::called`].
+    pub name: String,
     pub own: CollectorRole,
     /// The collector's version.
     pub version: &'static str,
@@ -186,6 +188,7 @@ impl Keeper {
             beginning.writer,
             beginning.snapshot.clone().unwrap_or_default(),
         );
+        state.called(&beginning.name);
         state.declare(beginning.declared.clone());
         state.alert_by(Arc::clone(&beginning.policy));
         if let Err(why) = &beginning.snapshot {
@@ -354,6 +357,11 @@ impl Keeper {
     pub async fn stop(self) {
         self.is_stopped.store(true, Ordering::Release);
         self.send(KeeperCommand::Stop).await;
+    }
+
+    /// Whether both handles belong to the same actor.
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        self.commands.same_channel(&other.commands)
     }
 
     pub fn is_stopped(&self) -> bool {

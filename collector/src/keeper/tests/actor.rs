@@ -53,6 +53,7 @@ pub(crate) fn keeper(ledger: Arc<Memory>, last_heard: Option<LastHeardFiles>) ->
         declared: crate::declarations::Declarations::default(),
         policy: Arc::default(),
         cluster: cluster(),
+        name: String::new(),
         own: CollectorRole {
             collector: COLLECTOR.to_owned(),
             epoch: 1,
