@@ -7,6 +7,7 @@
 mod alerts;
 mod gate;
 mod history;
+mod member_addresses;
 mod members;
 pub(crate) mod own_node;
 mod server;
@@ -201,6 +202,9 @@ fn because(tried: &[AddressError]) -> String {
 #[derive(serde::Deserialize)]
 struct OperatorsFile {
     addresses: Vec<String>,
+    /// The addresses of other members, learned from the collector.
+    #[serde(default)]
+    members: Vec<String>,
     certificate_pem: String,
     key_pem: String,
     trust_pem: String,
@@ -210,6 +214,8 @@ struct OperatorsFile {
 #[derive(Debug)]
 pub(crate) struct Client {
     ways: Vec<Server>,
+    /// The operator's file, if the servers come from it.
+    file: Option<PathBuf>,
 }
 
 impl Client {
@@ -221,7 +227,7 @@ impl Client {
         let tls = Arc::new(file.tls(&path)?);
         let addresses = match &client_args.collector {
             Some(address) => vec![address.clone()],
-            None => file.addresses,
+            None => [file.addresses, file.members].concat(),
         };
         if addresses.is_empty() {
             return Err(ClientError::NoAddress { path });
@@ -231,7 +237,8 @@ impl Client {
             tls: Arc::clone(&tls),
         };
         let ways = addresses.into_iter().map(way).collect();
-        Ok(Self { ways })
+        let file = client_args.collector.is_none().then_some(path);
+        Ok(Self { ways, file })
     }
 
     /// Asks the first collector that answers for one cluster, or for all of them.
@@ -347,7 +354,7 @@ fn via_agent(client_args: &ClientArgs, tried: Vec<PathBuf>) -> Result<Client, Cl
         return Err(ClientError::NotRoot { tried });
     }
     let ways = vec![Server::Agent { socket }];
-    Ok(Client { ways })
+    Ok(Client { ways, file: None })
 }
 
 /// Asks one server, and returns its address and result. Fails only if another server is worth

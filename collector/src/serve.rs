@@ -10,7 +10,10 @@ use proto::tls::TlsError;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
+use tonic::body::Body;
+use tonic::codegen::http::Response;
 use tonic::service::Routes;
+use tower::util::MapResponseLayer;
 
 use crate::addresses::{AgentAddresses, BadAddress, HostAddress};
 use crate::authorization::auth_layer::AuthLayer;
@@ -209,8 +212,12 @@ impl Collector {
             Arc::clone(&self.refusals),
         );
         let incoming = members::divert(incoming, self.to_page.into_inner());
+        let listing = Arc::clone(&keepers);
         let fleet = server()
             .layer(self.auth_layer)
+            .layer(MapResponseLayer::new(move |response| {
+                with_members(response, &listing)
+            }))
             .serve_with_incoming(routes.prepare(), incoming);
         let enrolment = Enrolment {
             address: self.enrolment,
@@ -231,6 +238,21 @@ impl Collector {
             () = until => Ok(()),
         }
     }
+}
+
+/// Adds the members' addresses to a response, so that an operator's file can learn them.
+fn with_members(mut response: Response<Body>, keepers: &Keepers) -> Response<Body> {
+    let placement = keepers.placement().unwrap_or_default();
+    let members = placement.members.values();
+    let addresses = Vec::from_iter(members.map(|state| state.member.addresses.fleet.join(" ")));
+    if !addresses.is_empty()
+        && let Ok(value) = addresses.join(" ").parse()
+    {
+        response
+            .headers_mut()
+            .insert(proto::redirect::MEMBERS_HEADER, value);
+    }
+    response
 }
 
 /// The enrolment listener. It is open only while a valid token exists.

@@ -6,6 +6,8 @@ use std::collections::VecDeque;
 use tonic::Status;
 
 const HEADER: &str = "quorate-decider";
+/// The header of every response that lists the addresses of all members, separated by spaces.
+pub const MEMBERS_HEADER: &str = "quorate-members";
 const MAX_REDIRECTS: usize = 3;
 const MAX_ADDRESSES: usize = 4;
 

@@ -7,7 +7,7 @@ use proto::v1;
 use tonic::{Response, Status};
 
 use super::server::{Line, Server};
-use super::{AddressError, Client, ClientError, ask_one};
+use super::{AddressError, Client, ClientError, ask_one, member_addresses};
 
 impl Client {
     /// The same identity with other addresses. Root on a node gets none, because its agent picks
@@ -22,6 +22,7 @@ impl Client {
         };
         Self {
             ways: addresses.iter().filter_map(way).collect(),
+            file: None,
         }
     }
 
@@ -31,6 +32,13 @@ impl Client {
         &self,
         question: &impl AsyncFn(Line) -> Result<Response<T>, Status>,
     ) -> Result<(String, Result<T, Status>), Vec<AddressError>> {
+        let question = &async |line: Line| {
+            let answer = question(line).await;
+            if let (Ok(response), Some(file)) = (&answer, &self.file) {
+                member_addresses::learn(file, response.metadata());
+            }
+            answer
+        };
         let (mut tried, mut followed) = (Vec::new(), Vec::new());
         for way in &self.ways {
             let missed = match ask_one(way, question).await {
