@@ -1,22 +1,32 @@
-//! `quorate-collector member add|remove`: manages the machines that form one collector.
+//! `quorate-collector member add|list|remove`: manages the machines that form one collector.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use facts::name::NodeName;
+use facts::text::error_chain;
 use jiff::Timestamp;
+use serde::Serialize;
 
 use super::ConfigArg;
+use super::table::table;
 use crate::backup;
-use crate::exit::print;
+use crate::exit::{note, print, print_json};
 use crate::failover::tables;
 use crate::identity::member::CollectorMember;
 use crate::identity::{CA_DIR, Identities};
+use crate::sql_backend::postgres::Postgres;
 use crate::sql_backend::sql::SqlAccess;
+
+/// A member raises its counter every second. `member list` waits this long for that.
+const PULSE_WITHIN: Duration = Duration::from_secs(3);
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum MemberCommand {
     Add(AddMemberArgs),
+    List(ListMembersArgs),
     Remove(RemoveMemberArgs),
 }
 
@@ -36,18 +46,29 @@ pub(crate) struct AddMemberArgs {
     out: PathBuf,
 }
 
+/// Lists the members, whether they run, and for how many clusters they decide
+#[derive(Debug, clap::Args)]
+pub(crate) struct ListMembersArgs {
+    #[command(flatten)]
+    place: ConfigArg,
+    /// Prints JSON
+    #[arg(long)]
+    json: bool,
+}
+
 /// Removes a member; the others take its clusters
 #[derive(Debug, clap::Args)]
 pub(crate) struct RemoveMemberArgs {
     #[command(flatten)]
     place: ConfigArg,
-    /// The member's name in `quorate status`
+    /// The member's name in `member list`
     name: String,
 }
 
 pub(crate) fn run(command: &MemberCommand) -> Result<()> {
     match command {
         MemberCommand::Add(args) => add(args),
+        MemberCommand::List(args) => list(args),
         MemberCommand::Remove(args) => remove(args),
     }
 }
@@ -73,13 +94,88 @@ fn add(args: &AddMemberArgs) -> Result<()> {
     ))
 }
 
+/// The last two fields are `None` if PostgreSQL does not answer.
+#[derive(Serialize)]
+struct MemberRow {
+    name: String,
+    addresses: Vec<String>,
+    is_alive: Option<bool>,
+    clusters: Option<usize>,
+}
+
+fn list(args: &ListMembersArgs) -> Result<()> {
+    let (_, identities) = args.place.open()?;
+    let Some((_, store)) = identities.membership() else {
+        anyhow::bail!(
+            "this collector has no members: they need PostgreSQL, see `quorate-collector move --help`"
+        );
+    };
+    let seen = identities
+        .catch_up()
+        .map_err(anyhow::Error::from)
+        .and_then(|()| activity(store));
+    if let Err(error) = &seen {
+        note(format!("warning: {}", error_chain(error.as_ref())));
+    }
+    let seen = seen.ok();
+    let listed = Vec::from_iter(identities.members()?.into_iter().map(|member| {
+        let own = seen
+            .as_ref()
+            .map(|all| all.get(&member.name).copied().unwrap_or_default());
+        MemberRow {
+            name: member.name,
+            addresses: member.addresses.fleet,
+            is_alive: own.map(|(is_alive, _)| is_alive),
+            clusters: own.map(|(_, clusters)| clusters),
+        }
+    }));
+    if args.json {
+        return print_json(&listed);
+    }
+    let row = |member: MemberRow| {
+        let state = match member.is_alive {
+            Some(true) => "up",
+            Some(false) => "DOWN",
+            None => "unknown",
+        };
+        let clusters = member
+            .clusters
+            .map_or("unknown".to_owned(), |count| count.to_string());
+        [
+            member.name,
+            state.to_owned(),
+            clusters,
+            member.addresses.join(", "),
+        ]
+    };
+    let rows = Vec::from_iter(listed.into_iter().map(row));
+    print(table(["NAME", "STATE", "CLUSTERS", "ADDRESSES"], &rows))
+}
+
+/// Returns whether each member raises its counter, and the number of its clusters.
+fn activity(store: &Postgres) -> Result<BTreeMap<String, (bool, usize)>> {
+    let before = store.transaction(SqlAccess::Read, tables::counters)?;
+    std::thread::sleep(PULSE_WITHIN);
+    let counters = store.transaction(SqlAccess::Read, tables::counters)?;
+    let deciders = store.transaction(SqlAccess::Read, tables::deciders)?;
+    let of_member = |(name, counter): (String, u64)| {
+        let clusters = deciders
+            .values()
+            .filter(|(decider, _)| *decider == name)
+            .count();
+        let is_alive = before.get(&name) != Some(&counter);
+        (name, (is_alive, clusters))
+    };
+    Ok(counters.into_iter().map(of_member).collect())
+}
+
 fn remove(args: &RemoveMemberArgs) -> Result<()> {
     let (name, (_, identities)) = (&args.name, args.place.open()?);
     let is_own = identities.membership().is_some_and(|(own, _)| own == name);
     ensure!(!is_own, "{name} is this member: remove it on another one");
     ensure!(
         identities.remove_member(name, Timestamp::now())?,
-        "there is no member {name}: `quorate status` shows all"
+        "there is no member {name}: see `quorate-collector member list`"
     );
     print(format!(
         "{name} is removed. Stop it and delete its state directory: it still has the CA's key and the database's password."

@@ -68,9 +68,10 @@ impl TargetStore {
         let asked = server.transaction(SqlAccess::Write, |sql| {
             Ok((tables::owner(sql)?, tables::synchronous_standbys(sql)?))
         });
-        let (owner, standbys) = asked.context(
-            "cannot reach the database (it needs a certificate that this machine trusts, or `?sslmode=disable` in the URL)",
-        )?;
+        let (owner, standbys) = asked?;
+        if server.is_unverified() {
+            note("warning: PostgreSQL's certificate is not checked: use sslmode=verify-full");
+        }
         if standbys.is_empty() {
             note(
                 "warning: PostgreSQL has no synchronous_standby_names: a failover can lose a maintenance or a revocation",
@@ -87,6 +88,11 @@ impl TargetStore {
         ensure!(
             self.owner.is_none(),
             "this database holds a collector already: use an empty one, or run `quorate-collector member add` on that collector"
+        );
+        ensure!(
+            self.server
+                .transaction(SqlAccess::Write, tables::can_create)?,
+            "this user cannot create tables in the database: run `ALTER DATABASE quorate OWNER TO quorate` in PostgreSQL, with your names"
         );
         Ok(())
     }

@@ -21,6 +21,12 @@ pub(crate) fn create(sql: &dyn Sql, collector: &str) -> SqlResult<()> {
     )
 }
 
+/// Whether the user can create tables. Since PostgreSQL 15, `GRANT ALL` on the database is not enough.
+pub(crate) fn can_create(sql: &dyn Sql) -> SqlResult<bool> {
+    let select = "SELECT count(*) WHERE has_schema_privilege(current_schema(), 'CREATE')";
+    Ok(sql.count(select, &[])? == 1)
+}
+
 /// Returns the id of the collector that owns the database, and the schema version.
 pub(crate) fn owner(sql: &dyn Sql) -> SqlResult<Option<(String, u64)>> {
     if sql.count("SELECT count(to_regclass('collector'))", &[])? == 0 {
@@ -41,7 +47,7 @@ pub(super) fn raise_counter(sql: &dyn Sql, member: &str, run: u64, ca_key: u32) 
     )
 }
 
-pub(super) fn counters(sql: &dyn Sql) -> SqlResult<BTreeMap<String, u64>> {
+pub(crate) fn counters(sql: &dyn Sql) -> SqlResult<BTreeMap<String, u64>> {
     by_name(sql, "SELECT member, counter FROM pulse")
 }
 
@@ -58,7 +64,7 @@ fn by_name(sql: &dyn Sql, select: &str) -> SqlResult<BTreeMap<String, u64>> {
 }
 
 /// Returns the decider and epoch of each cluster.
-pub(super) fn deciders(sql: &dyn Sql) -> SqlResult<BTreeMap<String, (String, u64)>> {
+pub(crate) fn deciders(sql: &dyn Sql) -> SqlResult<BTreeMap<String, (String, u64)>> {
     let decider = |row: &SqlRow| Ok((row.get(0)?, (row.get(1)?, row.count(2)?)));
     sql.query("SELECT cluster, decider, epoch FROM head", &[])?
         .iter()

@@ -6,19 +6,22 @@
 
 use std::cell::RefCell;
 use std::collections::HashMap;
+use std::error::Error as _;
+use std::io;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::Duration;
 
 use rusqlite::ToSql;
 use rusqlite::types::{ToSqlOutput, Value, ValueRef};
-use rustls_platform_verifier::BuilderVerifierExt as _;
 use tokio::runtime::Runtime;
 use tokio::task::AbortHandle;
-use tokio_postgres::config::{Host, LoadBalanceHosts, SslMode, TargetSessionAttrs};
+use tokio_postgres::config::{LoadBalanceHosts, TargetSessionAttrs};
+use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Row, Statement};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
+use super::postgres_tls::PostgresTls;
 use super::sql::{DatabaseError, Sql, SqlAccess, SqlResult, SqlRow};
 
 /// The timeout for one statement, and for finding the primary.
@@ -32,7 +35,7 @@ const SESSION: &str = "SET synchronous_commit = on; SET statement_timeout = 0;
 const END_OF_READ: &str = "INSERT INTO barrier VALUES (1); DELETE FROM barrier; COMMIT";
 
 /// Drives all connections, so that any thread can wait for one.
-static DRIVER: LazyLock<std::io::Result<Runtime>> = LazyLock::new(|| {
+static DRIVER: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     builder
         .worker_threads(1)
@@ -45,29 +48,15 @@ static DRIVER: LazyLock<std::io::Result<Runtime>> = LazyLock::new(|| {
 #[derive(Debug)]
 pub struct Postgres {
     config: tokio_postgres::Config,
-    tls: rustls::ClientConfig,
+    tls: PostgresTls,
     idle: Mutex<Vec<PostgresConnection>>,
 }
 
 impl Postgres {
-    /// Does not connect yet. Over TCP the server needs a certificate that this machine trusts, unless the URL has `sslmode=disable`.
+    /// Does not connect yet. Over TCP, the default is `sslmode=verify-full`.
     pub fn new(url: &str) -> Result<Self, DatabaseError> {
-        let mut config: tokio_postgres::Config = url.parse()?;
-        let is_socket = |host: &Host| matches!(host, Host::Unix(_));
-        let is_local =
-            config.get_hostaddrs().is_empty() && config.get_hosts().iter().all(is_socket);
-        let tls = rustls::ClientConfig::builder_with_provider(proto::tls::provider())
-            .with_safe_default_protocol_versions()?;
-        let (mode, tls) = if is_local || config.get_ssl_mode() == SslMode::Disable {
-            (
-                SslMode::Disable,
-                tls.with_root_certificates(rustls::RootCertStore::empty()),
-            )
-        } else {
-            (SslMode::Require, tls.with_platform_verifier()?)
-        };
+        let (mut config, tls) = PostgresTls::parse(url)?;
         config
-            .ssl_mode(mode)
             .application_name("quorate-collector")
             .connect_timeout(CONNECT_TIMEOUT)
             // In random order, a hanging host does not block every attempt to reach the others.
@@ -75,9 +64,14 @@ impl Postgres {
             .target_session_attrs(TargetSessionAttrs::ReadWrite);
         Ok(Self {
             config,
-            tls: tls.with_no_client_auth(),
+            tls,
             idle: Mutex::default(),
         })
+    }
+
+    /// Whether anybody on the network could pose as the server.
+    pub(crate) fn is_unverified(&self) -> bool {
+        self.tls.is_unverified()
     }
 
     pub(crate) fn transaction<T>(
@@ -114,7 +108,7 @@ impl Postgres {
     fn connect(&self) -> SqlResult<PostgresConnection> {
         let (config, tls) = (
             self.config.clone(),
-            MakeRustlsConnect::new(self.tls.clone()),
+            MakeRustlsConnect::new(self.tls.client()?),
         );
         let connection = wait_for(async move {
             let (client, socket) = config.connect(tls).await?;
@@ -123,9 +117,34 @@ impl Postgres {
                 socket: tokio::spawn(socket).abort_handle(),
                 prepared: RefCell::default(),
             })
+        });
+        let connection = connection.map_err(|error| match error {
+            DatabaseError::Postgres(error) => connect_error(error),
+            other => other,
         })?;
         connection.script(SESSION)?;
         Ok(connection)
+    }
+}
+
+/// Tells the usual reasons for a failed connection apart.
+fn connect_error(error: tokio_postgres::Error) -> DatabaseError {
+    let refusals = [
+        SqlState::INVALID_PASSWORD,
+        SqlState::INVALID_AUTHORIZATION_SPECIFICATION,
+    ];
+    if error.code().is_some_and(|code| refusals.contains(code)) {
+        return DatabaseError::Login(error);
+    }
+    if let Some(bad @ rustls::Error::InvalidCertificate(_)) = proto::dial::tls_error(&error) {
+        return DatabaseError::Certificate(bad.clone());
+    }
+    let cause = error
+        .source()
+        .and_then(|cause| cause.downcast_ref::<io::Error>());
+    match cause.map(io::Error::kind) {
+        Some(io::ErrorKind::TimedOut) => DatabaseError::Timeout,
+        _ => DatabaseError::Connect(error),
     }
 }
 

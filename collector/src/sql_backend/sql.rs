@@ -13,6 +13,21 @@ pub enum DatabaseError {
     Postgres(#[from] tokio_postgres::Error),
     #[error("PostgreSQL does not answer")]
     Timeout,
+    #[error("PostgreSQL refused the login (check user, password and pg_hba.conf)")]
+    Login(#[source] tokio_postgres::Error),
+    #[error(
+        "PostgreSQL's certificate is not trusted (check `sslrootcert` and the host name in the URL)"
+    )]
+    Certificate(#[source] rustls::Error),
+    #[error("cannot connect to PostgreSQL")]
+    Connect(#[source] tokio_postgres::Error),
+    #[error("{0}")]
+    Url(&'static str),
+    #[error("cannot read the certificates in {} (`sslrootcert`)", path.display())]
+    RootCertificates {
+        path: std::path::PathBuf,
+        source: rustls::pki_types::pem::Error,
+    },
     #[error("cannot set up TLS to PostgreSQL")]
     Tls(#[from] rustls::Error),
     #[error("cannot start the thread for PostgreSQL")]
