@@ -56,6 +56,21 @@ fail_over() {
     echo "$old"
 }
 
+# Makes the primary require TLS and this password over TCP. Prints the certificate of its CA.
+secure() {
+    key="-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+    # shellcheck disable=SC2086 # several arguments
+    {
+        openssl req -x509 $key -subj /CN=ca -keyout ca.key -out ca.pem
+        openssl req -x509 $key -subj /CN=database -CA ca.pem -CAkey ca.key -keyout "$(primary)/server.key" -out "$(primary)/server.crt" \
+            -addext basicConstraints=CA:FALSE -addext "subjectAltName=IP:$address"
+    }
+    sql "$(primary)" "ALTER ROLE quorate PASSWORD '$1'"
+    echo "ssl = on" >>"$(primary)/postgresql.conf"
+    printf 'local all all trust\nlocal replication all trust\nhostssl quorate,granted quorate all scram-sha-256\n' >"$(primary)/pg_hba.conf"
+    pg_ctl -s -D "$(primary)" reload
+    cat ca.pem
+}
 destroy() {
     [ -f primary ]
     for one in 1 2 3; do crash $one || true; done

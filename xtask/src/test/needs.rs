@@ -37,6 +37,7 @@ const PROGRAMS: &[(&str, &str)] = &[
     ),
     ("g++", "g++"),
     ("pg_createcluster", "postgresql"),
+    ("nginx", "nginx-light"),
     ("mmdebstrap", "mmdebstrap"),
     ("qemu-system-x86_64", "qemu-system-x86"),
 ];

@@ -1,8 +1,10 @@
 //! Several collectors on a real PostgreSQL of three instances, with a real cluster and simulated ones.
 //!
-//! Needs root, corosync, iproute2, util-linux and postgresql.
+//! Needs root, corosync, iproute2, util-linux, postgresql, openssl, nginx, curl and chromium.
 
 mod failover;
+mod page;
+mod postgres_guide;
 mod site;
 
 use std::time::{Duration, Instant};
@@ -43,8 +45,79 @@ fn database_outage_allows_alerts_but_no_leases() {
 
 #[test]
 #[ignore = "needs root"]
+fn alerts_are_true_while_members_and_store_fail() {
+    let mut site = MemberSite::build(3);
+    let cut = site.deciding();
+    let station = site.member(cut).station();
+    let has_rule = |site: &MemberSite, rule: &str| {
+        let alerts = site.alerts();
+        alerts
+            .iter()
+            .any(|one| one.body["incident"]["rule"] == rule)
+    };
+    // The member still reaches its receiver, so any alert that it decides on arrives.
+    for link in 0..2 {
+        site.cluster.rack.cut_cable(station, link).unwrap();
+    }
+    let began = Instant::now();
+    site.wait_for_agents((cut + 1) % 3);
+    std::thread::sleep(Duration::from_secs(35).saturating_sub(began.elapsed()));
+    for link in 0..2 {
+        site.cluster.rack.plug_cable(station, link).unwrap();
+    }
+    site.wait_for_agents(cut);
+    assert!(!has_rule(&site, "cluster-out-of-sight"));
+
+    let decider = site.deciding();
+    let living = (decider + 1) % 3;
+    let status = super::json(&site.ask(living, &["status", "--json"]));
+    site.postgres.run("crash 1").unwrap();
+    site.kill(decider);
+    let began = Instant::now();
+    site.cluster.rack.kill_switch(1).unwrap();
+    wait("the alert", || has_rule(&site, "switch-down"));
+    println!(
+        "alert without store and decider after {:.1?}",
+        began.elapsed()
+    );
+    // All agents end up at the same member.
+    let stand_in = [living, (decider + 2) % 3];
+    wait("one member to have all agents", || {
+        stand_in
+            .iter()
+            .any(|member| site.connected_agents(*member) == 3)
+    });
+    for member in stand_in {
+        assert_eq!(
+            site.ask(member, &["check", "pve-02"]).status.code(),
+            Some(3)
+        );
+        let begun = site.asking_to_begin(member, "pve-02").output().unwrap();
+        assert_eq!(begun.status.code(), Some(3));
+    }
+    for alert in site.alerts() {
+        let cluster = &alert.body["cluster"];
+        if cluster["id"] == status["clusters"][0]["id"] {
+            assert_eq!(cluster["name"], status["clusters"][0]["name"]);
+        }
+    }
+
+    site.cluster.rack.revive_switch(1).unwrap();
+    site.postgres.run("start 1").unwrap();
+    wait("a GO", || {
+        site.ask(living, &["check", "pve-02"])
+            .status
+            .code()
+            .unwrap()
+            <= 1
+    });
+    assert!(!has_rule(&site, "cluster-out-of-sight"));
+}
+
+#[test]
+#[ignore = "needs root"]
 fn members_share_identities_and_reject_forged_ones() {
-    let site = MemberSite::build(2);
+    let mut site = MemberSite::build(2);
     let (rack, first, second) = (&site.cluster.rack, site.member(0), site.member(1));
     eprintln!("{}", text(&second.cli_output(rack, &["status"]).unwrap()));
     assert_eq!(
@@ -105,6 +178,7 @@ fn members_share_identities_and_reject_forged_ones() {
     wait("the second to decide", || {
         site.sql("SELECT decider FROM head") == second.station()
     });
+    postgres_guide::check(&mut site);
 }
 
 #[test]
@@ -134,4 +208,15 @@ fn unreachable_member_loses_the_cluster() {
         site.sql("SELECT decider FROM head") != deaf
     });
     site.wait_for_agents(0);
+    // If the member reported this before it was replaced, its successor resolves it.
+    let kinds = || {
+        let alerts = site.alerts().into_iter();
+        let alerts = alerts.filter(|one| one.body["incident"]["rule"] == "cluster-out-of-sight");
+        Vec::from_iter(alerts.map(|one| one.body["kind"].clone()))
+    };
+    wait("RESOLVED", || {
+        let kinds = kinds();
+        kinds.is_empty() || kinds.contains(&model::alert::MessageKind::Over.name().into())
+    });
+    eprintln!("messages that Quorate sees no node: {:?}", kinds());
 }

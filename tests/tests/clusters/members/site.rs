@@ -46,9 +46,14 @@ pub(super) fn next_state(fleet: &Program) -> Value {
 
 impl MemberSite {
     pub(super) fn build(members: usize) -> Self {
+        Self::with_config(members, "")
+    }
+
+    /// Like `build`, with more text in each collector.toml.
+    pub(super) fn with_config(members: usize, more: &str) -> Self {
         let plan = Plan::new(3, 2).token_ms(5_000).simulating_boot();
         let toml = format!(
-            "{RELAXED_THRESHOLDS}{}[[dependency]]\nservice = \"collector\"\non = \"external\"\n",
+            "{RELAXED_THRESHOLDS}{}[[dependency]]\nservice = \"collector\"\non = \"external\"\n{more}",
             declaration(&plan)
         );
         let mut cluster = TestCluster::with_config(plan, &toml).unwrap();
@@ -101,7 +106,12 @@ impl MemberSite {
             .map_or(&self.cluster.collector, |other| &self.others[other])
     }
 
-    fn address(&self, member: usize) -> String {
+    pub(super) fn kill(&mut self, number: usize) {
+        let other = number.checked_sub(1).map(|other| &mut self.others[other]);
+        other.unwrap_or(&mut self.cluster.collector).kill().unwrap();
+    }
+
+    pub(super) fn address(&self, member: usize) -> String {
         format!(
             "{}:7460",
             self.cluster
@@ -178,17 +188,20 @@ impl MemberSite {
         found.unwrap()
     }
 
+    pub(super) fn connected_agents(&self, asked: usize) -> usize {
+        let status = json(&self.ask(asked, &["status", "--json"]));
+        let nodes = status["clusters"][0]["nodes"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        nodes
+            .filter(|node| node["agent_state"] == "connected")
+            .count()
+    }
+
     pub(super) fn wait_for_agents(&self, asked: usize) {
         wait("the agents to connect", || {
-            let status = json(&self.ask(asked, &["status", "--json"]));
-            let nodes = status["clusters"][0]["nodes"]
-                .as_array()
-                .into_iter()
-                .flatten();
-            nodes
-                .filter(|node| node["agent_state"] == "connected")
-                .count()
-                == 3
+            self.connected_agents(asked) == 3
         });
     }
 

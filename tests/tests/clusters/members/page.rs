@@ -1,0 +1,225 @@
+//! Three members behind nginx look like one collector, also when the deciding one dies.
+
+use std::time::{Duration, Instant};
+
+use quorate_tests::{Browser, Program};
+
+use super::site::{DATABASE, MemberSite, wait};
+use crate::{ask, json};
+
+const BALANCER: &str = "balancer";
+const CONFIG: &str =
+    "[web]\nlisten = \"0.0.0.0:7462\"\n[alerts]\npage = \"http://127.0.0.1:8080/quorate\"\n";
+const PAGE: &str = "http://127.0.0.1:8080/quorate";
+const LIVE_WITHIN: Duration = Duration::from_secs(15);
+const IS_LIVE: &str = "document.getElementById('live')?.textContent === 'live'";
+const SHOWS_GO: &str =
+    "[...document.querySelectorAll('[data-verdict]')].some((it) => /GO|WARN/.test(it.textContent))";
+
+/// Starts nginx with the upstream and location of docs/page.md.
+fn start_nginx(site: &mut MemberSite) -> Program {
+    site.cluster.rack.add_station(BALANCER).unwrap();
+    let servers =
+        (0..3).map(|member| format!("server {};", site.address(member).replace(":7460", ":7462")));
+    let config = format!(
+        "daemon off; master_process off; pid /var/nginx.pid; events {{}}
+        http {{
+            access_log off;
+            client_body_temp_path /var/body; proxy_temp_path /var/proxy; fastcgi_temp_path /var/fastcgi;
+            uwsgi_temp_path /var/uwsgi; scgi_temp_path /var/scgi;
+            upstream quorate {{ {} }}
+            server {{
+                listen 8080;
+                location /quorate/ {{
+                    proxy_pass https://quorate;
+                    proxy_ssl_protocols TLSv1.3;
+                    proxy_connect_timeout 2s;
+                    proxy_http_version 1.1;
+                    proxy_set_header Host $http_host;
+                }}
+            }}
+        }}",
+        String::from_iter(servers)
+    );
+    let rack = &site.cluster.rack;
+    std::fs::write(rack.path(BALANCER, "/var/nginx.conf").unwrap(), config).unwrap();
+    let nginx = rack
+        .start(
+            BALANCER,
+            "nginx",
+            &["-e", "stderr", "-c", "/var/nginx.conf"],
+        )
+        .unwrap();
+    wait("nginx", || {
+        curl(site, &[&format!("{PAGE}/login")]).0 == "200"
+    });
+    nginx
+}
+
+/// Returns the status code and the body. All calls share their cookies.
+fn curl(site: &MemberSite, args: &[&str]) -> (String, String) {
+    let mut curl = site.cluster.rack.command(BALANCER, "curl").unwrap();
+    curl.args([
+        "-s",
+        "--compressed",
+        "-b",
+        "/var/cookies",
+        "-c",
+        "/var/cookies",
+        "-w",
+        "\n%{http_code}",
+    ]);
+    let output = String::from_utf8(curl.args(args).output().unwrap().stdout).unwrap();
+    let (body, code) = output.rsplit_once('\n').unwrap();
+    (code.to_owned(), body.to_owned())
+}
+
+/// Asks three times, which nginx spreads over all members.
+#[track_caller]
+fn assert_everywhere(site: &MemberSite, args: &[&str], code: &str, text: &str) {
+    for _ in 0..3 {
+        let answer = curl(site, args);
+        assert!(
+            answer.0 == code && answer.1.contains(text),
+            "{args:?}: {answer:?}"
+        );
+    }
+}
+
+fn between<'a>(text: &'a str, before: &str, after: char) -> &'a str {
+    let (_, rest) = text.split_once(before).unwrap();
+    rest.split_once(after).unwrap().0
+}
+
+fn login_link(site: &MemberSite) -> String {
+    let link = json(&ask(&site.cluster, &["login", "--json"]));
+    link["url"].as_str().unwrap().to_owned()
+}
+
+/// Logs in, and uses the forms on every member.
+fn check_forms(site: &MemberSite) {
+    let link = login_link(site);
+    assert_eq!(curl(site, &["-d", "", &link]).0, "303");
+    assert_everywhere(site, &[&format!("{PAGE}/")], "200", "pve-02");
+    assert_everywhere(site, &["-d", "", &link], "401", "");
+    let (_, page) = curl(site, &[&format!("{PAGE}/maintenance")]);
+    let form = |token: &str| format!("token={token}&target=pve-02&reason=forwarded&not_rebooted=1");
+    let good = form(between(&page, "name=\"token\" value=\"", '"'));
+    let (begin, end) = (
+        format!("{PAGE}/maintenance/begin"),
+        format!("{PAGE}/maintenance/end"),
+    );
+    assert_everywhere(
+        site,
+        &["-d", &form("forged"), &begin],
+        "403",
+        "another login",
+    );
+    wait("a GO", || site.check() <= 1);
+    // Of two requests in a row, at least one goes to a member that does not decide.
+    assert_eq!(curl(site, &["-d", &good, &begin]).0, "303");
+    let leases = json(&site.ask(0, &["maintenance", "list", "--json"])).to_string();
+    assert!(
+        leases.contains("anna") && leases.contains("forwarded"),
+        "{leases}"
+    );
+    assert_eq!(curl(site, &["-d", &good, &end]).0, "303");
+}
+
+#[test]
+#[ignore = "needs root"]
+fn page_and_keys_survive_failover_behind_nginx() {
+    let mut site = MemberSite::with_config(3, CONFIG);
+    let _nginx = start_nginx(&mut site);
+    let command = |site: &MemberSite, member, words: &[&str]| {
+        site.member(member)
+            .command(&site.cluster.rack, words)
+            .unwrap()
+    };
+    let keys = command(&site, 1, &["key", "add", "lobby"]);
+    let api_key = command(&site, 2, &["key", "add", "script", "--api"]);
+    let bearer = format!(
+        "Authorization: Bearer {}",
+        between(&api_key, "Bearer ", '\'')
+    );
+    let api = ["-H", &bearer, &format!("{PAGE}/api/v1/status")];
+    let badge = format!("{PAGE}/badge/{}/pve-01.svg", between(&keys, "/badge/", '/'));
+    let check_keys = |site: &MemberSite| {
+        assert_everywhere(site, &api, "200", "pve-02");
+        let has_verdict = || {
+            let (code, svg) = curl(site, &[&badge]);
+            code == "200" && !svg.contains("UNKNOWN")
+        };
+        wait("a verdict on the badge of every member", || {
+            (0..3).all(|_| has_verdict())
+        });
+    };
+    check_keys(&site);
+    let silence = format!("{PAGE}/incidents/1/silence");
+    assert_everywhere(
+        &site,
+        &["-H", &bearer, "-d", "hours=1", &silence],
+        "401",
+        "",
+    );
+    check_forms(&site);
+
+    let rack = &site.cluster.rack;
+    let browsers = [BALANCER, DATABASE].map(|station| Browser::open(rack, station).unwrap());
+    let [page, wall] = &browsers;
+    page.go_to(&login_link(&site)).unwrap();
+    page.click("#login button").unwrap();
+    let (balancer, key) = (
+        rack.address(BALANCER, 0).unwrap(),
+        between(&keys, "/wall/", '?'),
+    );
+    wall.go_to(&format!("http://{balancer}:8080/quorate/wall/{key}"))
+        .unwrap();
+    let all = |condition| {
+        browsers
+            .iter()
+            .all(|it| it.value(condition).is_ok_and(|is| is == true))
+    };
+    wait("verdicts on page and wall", || {
+        all(IS_LIVE) && all(SHOWS_GO)
+    });
+    assert!(all("window.isTheSame = true"));
+
+    let decider = site.deciding();
+    let living = if decider == 1 { 2 } else { 1 };
+    let first = site.sql("SELECT decider FROM head");
+    site.kill(decider);
+    let killed = Instant::now();
+    // By then a page has marked itself as not live, unless it really is.
+    wait("a takeover", || {
+        site.sql("SELECT decider FROM head") != first
+    });
+    wait("page and wall to be live", || all(IS_LIVE));
+    let live = killed.elapsed();
+    wait("verdicts on page and wall", || all(SHOWS_GO));
+    println!(
+        "page and wall are live after {live:.1?}, and show verdicts after {:.1?}",
+        killed.elapsed()
+    );
+    assert!(live < LIVE_WITHIN);
+    assert!(all("window.isTheSame"));
+    drop(browsers);
+
+    check_keys(&site);
+    assert_everywhere(&site, &[&format!("{PAGE}/")], "200", "pve-02");
+    assert!(command(&site, living, &["member", "list"]).contains("DOWN"));
+
+    assert_eq!(curl(&site, &["-d", "", &format!("{PAGE}/logout")]).0, "303");
+    command(&site, living, &["key", "revoke", "script"]);
+    wait("the key to end on all members", || {
+        (0..3).all(|_| curl(&site, &api).0 == "401")
+    });
+
+    // The operator's file on the first member is older than the other members.
+    if decider != 0 {
+        site.kill(0);
+    }
+    wait("the old file to work", || {
+        site.status()["clusters"][0]["nodes"].is_array()
+    });
+}
