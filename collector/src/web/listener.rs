@@ -227,6 +227,7 @@ mod tests {
             }))
         };
         let handler = ConnectionHandler {
+            is_http2_only: false,
             router: Router::new()
                 .route("/", get(async || "x".repeat(10_000)))
                 .route("/live", get(events)),
