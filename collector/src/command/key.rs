@@ -12,8 +12,8 @@ use super::operator::name;
 use super::table::table;
 use super::token::cluster;
 use crate::exit::{print, print_json};
-use crate::identity::audit::AuditActor;
 use crate::identity::access_token::AccessTokenKind;
+use crate::identity::audit::AuditActor;
 use crate::identity::node::KnownCluster;
 
 #[derive(Debug, clap::Subcommand)]

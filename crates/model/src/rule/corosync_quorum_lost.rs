@@ -186,7 +186,10 @@ fn with_resets<'a>(
 
 fn elsewhere<'a>(nodes: &'a [FreshNode<'_>], partitions: &Partitions<'_>) -> OtherNodes<'a> {
     let is_outside = |name| partitions.values().all(|names| !names.contains(&name));
-    if witness::quorate(nodes).iter().any(|node| is_outside(node.name())) {
+    if witness::quorate(nodes)
+        .iter()
+        .any(|node| is_outside(node.name()))
+    {
         return OtherNodes::Quorate;
     }
     let names = || nodes.iter().filter(|node| quorate(node).is_none());
