@@ -254,7 +254,8 @@ async fn revocation_includes_derived_tokens_and_nodes() {
     let config = place_of(fixture.state.path(), dir.path());
     let output = done(&config, &["node", "revoke", "pve-01"]);
     // The second line has the random ids of the tokens.
-    let nodes: Vec<&str> = output.lines().skip(2).collect();
+    // The last line is about maintenance, which is unknown: the fixture has no ledger file.
+    let nodes: Vec<&str> = output.lines().skip(2).take(2).collect();
     expect![[r#"
         Also revoked these nodes, which joined with its tokens and are not in the nodelist: pve-03
         Kept these nodes, which joined with its tokens but are in the nodelist: pve-02. If its key was stolen, check that they are your machines"#]].assert_eq(&nodes.join("\n"));
@@ -422,7 +423,7 @@ async fn revoking_ambiguous_node_requires_a_cluster() {
         assert!(why.contains(words), "{why}");
     }
     let output = done(&config, &["node", "revoke", "pve-01", "--cluster", "lab"]);
-    expect!["revoked pve-01 of the cluster lab; it can join again only after `quorate-collector node approve pve-01`"].assert_eq(output.trim_end());
+    expect!["revoked pve-01 of the cluster lab; it can join again only after `quorate-collector node approve pve-01`"].assert_eq(output.lines().next().unwrap());
 }
 
 #[tokio::test]

@@ -1,9 +1,8 @@
 //! Brings a message up to date that had to wait for its receiver.
 
-use super::message::{
-    Message, MessageKind, evidence_lines, lasting, one_line, printable, quorum_line,
-};
+use super::message::{Message, MessageKind, evidence_lines, one_line, printable, quorum_line};
 use super::planner::AlertInput;
+use crate::text::lasting;
 
 /// A younger message is sent as it was decided.
 const DELAYED_MS: i64 = 5_000;

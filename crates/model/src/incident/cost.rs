@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::{FreshNode, Node, Now};
+use crate::cluster::{Cluster, FreshNode, Node, Now};
 use crate::rule::membership::{all_have, id_of, listed, nodelist};
 use crate::scene::Scene;
 use crate::text::lasting;
@@ -175,7 +175,8 @@ impl CostWatch {
             let is_speaking = node.is_speaking(now);
             let last = old_boot.or((!is_speaking).then_some(node));
             if !self.absent.contains_key(name)
-                && let Some(absence) = last.and_then(|last| Absence::after(last, now))
+                && let Some(absence) =
+                    last.and_then(|last| Absence::after(scene.cluster, last, now))
             {
                 self.absent.insert(name.clone(), absence);
             }
@@ -207,7 +208,7 @@ impl CostWatch {
 
 impl Absence {
     /// Returns `None` if the node never reported, or announced its shutdown.
-    fn after(last: &Node, now: Now) -> Option<Self> {
+    fn after(cluster: &Cluster, last: &Node, now: Now) -> Option<Self> {
         let heard_ms = last.seen.heard_at_ms?;
         if last.seen.boot_id.is_empty() || last.going_down().is_some() {
             return None;
@@ -218,6 +219,7 @@ impl Absence {
             unix_ms: now.unix_ms.saturating_sub_unsigned(ago_ms),
         };
         let last = FreshNode {
+            cluster,
             node: last,
             now: then,
         };

@@ -43,6 +43,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
     // The reset silences the node, so its last report counts too.
     let all = scene.cluster.nodes.values().map(|node| FreshNode {
+        cluster: scene.cluster,
         node,
         now: scene.now,
     });
