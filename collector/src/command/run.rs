@@ -100,14 +100,19 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
     let (give, taken) = mpsc::channel(1);
     give.send(orders).await?;
     let reload_failed = watch::Sender::new(false);
+    let identities = collector.identities();
     let delivery = DeliveryService {
         keepers: Arc::clone(&keepers),
         transport,
         health: Arc::default(),
         can_write: ledger.can_write(),
         has_reload_failed: reload_failed.subscribe(),
-        state_dir: config.state_dir.clone(),
-        identities: collector.identities(),
+        state_dir: Some(config.state_dir.clone()),
+        collector_id: identities.id().to_owned(),
+        member: identities
+            .membership()
+            .map_or("", |(name, _)| name)
+            .to_owned(),
     };
     let receivers = delivery.receivers();
     let http = answer_http(http, sources(config, &collector, &delivery, &gate));

@@ -255,7 +255,10 @@ mod tests {
                     said,
                 }],
                 _ => vec![
-                    IncidentStep::Closed { why },
+                    IncidentStep::Closed {
+                        why,
+                        impact: Default::default(),
+                    },
                     IncidentStep::CameBack { said },
                 ],
             };

@@ -24,7 +24,6 @@ use super::{ReceiverTables, Transport};
 use crate::clusters::keepers::Keepers;
 
 use crate::grpc::receivers::Receivers;
-use crate::identity::Identities;
 
 /// The pause before a receiver is opened again. It is also the time after which one that is still
 /// being opened counts as disabled.
@@ -46,8 +45,11 @@ pub(crate) struct DeliveryService {
     /// Whether the ledger can be written.
     pub(crate) can_write: watch::Receiver<bool>,
     pub(crate) has_reload_failed: watch::Receiver<bool>,
-    pub(crate) state_dir: PathBuf,
-    pub(crate) identities: Arc<Identities>,
+    /// The directory in which the collector's own faults are saved, if any.
+    pub(crate) state_dir: Option<PathBuf>,
+    pub(crate) collector_id: String,
+    /// The name of this member. Empty for a single collector.
+    pub(crate) member: String,
 }
 
 impl DeliveryService {
@@ -83,7 +85,7 @@ impl DeliveryService {
         };
         tokio::select! {
             () = delivering => {}
-            () = check.clone().run(&self.state_dir, &self.identities) => {}
+            () = check.clone().run(self.state_dir.as_deref(), &self.collector_id, &self.member) => {}
         }
     }
 

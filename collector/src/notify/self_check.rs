@@ -18,7 +18,6 @@ use super::health::DeliveryHealth;
 use super::own_faults::{Audience, Observation, OwnFault, OwnFaults, OwnInput};
 use crate::clusters::keepers::Keepers;
 use crate::clusters::placement::ClusterPlacement;
-use crate::identity::Identities;
 use crate::keeper::view::ClusterView;
 
 const EVERY: Duration = Duration::from_secs(5);
@@ -41,12 +40,13 @@ pub(super) struct SelfCheck {
 
 impl SelfCheck {
     /// Runs until the future is dropped.
-    pub(super) async fn run(self, state_dir: &Path, identities: &Identities) {
-        let member = identities.membership().map_or("", |(name, _)| name);
+    pub(super) async fn run(self, state_dir: Option<&Path>, collector: &str, member: &str) {
         let name = format!("Quorate {member}");
-        let id = format!("collector-{}{member}", identities.id());
-        let mut file = FaultsFile::new(state_dir.join(FILE));
-        self.health.own_faults.send_replace(file.load().await);
+        let id = format!("collector-{collector}{member}");
+        let mut file = state_dir.map(|dir| FaultsFile::new(dir.join(FILE)));
+        if let Some(file) = &mut file {
+            self.health.own_faults.send_replace(file.load().await);
+        }
         let mut checked = Instant::now();
         loop {
             let views = self.views().await;
@@ -65,8 +65,10 @@ impl SelfCheck {
             };
             let own = &self.health.own_faults;
             own.send_if_modified(|own| own.update(&input));
-            let json = own.borrow().to_json();
-            file.save(json).await;
+            if let Some(file) = &mut file {
+                let json = own.borrow().to_json();
+                file.save(json).await;
+            }
             sleep(EVERY).await;
         }
     }

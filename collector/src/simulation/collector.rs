@@ -165,13 +165,17 @@ async fn collector(scenario: Scenario, timeline: Timeline, content: Arc<Memory>)
     }
     let config: Config = config_file::parse(Path::new("collector.toml"), CONFIG).unwrap();
     let (configs, configured) = mpsc::channel(1);
-    configs.send(config.orders().unwrap()).await.unwrap();
+    configs.send(config.orders()).await.unwrap();
     let can_write = watch::Sender::new(true);
     let delivery = DeliveryService {
         keepers,
         transport: TRANSPORT.clone(),
         health: Arc::default(),
         can_write: can_write.subscribe(),
+        has_reload_failed: watch::channel(false).1,
+        state_dir: None,
+        collector_id: own(&cluster).collector,
+        member: String::new(),
     };
     delivery.run(configured).await;
 }

@@ -90,9 +90,8 @@ fn check(scenario: &Scenario, received: &[Received]) -> Result<(), String> {
 
 #[track_caller]
 fn assert_holds(scenarios: impl Iterator<Item = Scenario>) {
-    let is_skipped = std::env::var_os("QUORATE_SKIP_LIES").is_some();
     let mut failures = Vec::new();
-    for scenario in scenarios.filter(|scenario| !is_skipped || scenario.lie.is_none()) {
+    for scenario in scenarios {
         let received = run(&scenario);
         if let Err(why) = check(&scenario, &received) {
             let lines = received.iter().map(|message| format!("\n  {message:?}"));

@@ -73,13 +73,6 @@ fn alerts_are_true_while_members_and_store_fail() {
     let status = super::json(&site.ask(living, &["status", "--json"]));
     site.postgres.run("crash 1").unwrap();
     site.kill(decider);
-    let began = Instant::now();
-    site.cluster.rack.kill_switch(1).unwrap();
-    wait("the alert", || has_rule(&site, "switch-down"));
-    println!(
-        "alert without store and decider after {:.1?}",
-        began.elapsed()
-    );
     // All agents end up at the same member.
     let stand_in = [living, (decider + 2) % 3];
     wait("one member to have all agents", || {
@@ -87,6 +80,17 @@ fn alerts_are_true_while_members_and_store_fail() {
             .iter()
             .any(|member| site.connected_agents(*member) == 3)
     });
+    // A switch counts as down only if the member has seen its ports up.
+    wait("the reports of all nodes", || {
+        let status = super::json(&site.ask(living, &["status", "--json"]));
+        let nodes = status["clusters"][0]["nodes"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        nodes.filter(|node| node["quorate"] == true).count() == 3
+    });
+    site.cluster.rack.kill_switch(1).unwrap();
+    wait("the alert", || has_rule(&site, "switch-down"));
     for member in stand_in {
         assert_eq!(
             site.ask(member, &["check", "pve-02"]).status.code(),
