@@ -2,6 +2,6 @@
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    // Packed relative relocations (glibc 2.36): 170 kB less to read and to keep in memory.
+    // Pack relative relocations (needs glibc 2.36). This makes the binary 170 kB smaller.
     println!("cargo::rustc-link-arg-bins=-Wl,-z,pack-relative-relocs");
 }

@@ -1,4 +1,4 @@
-//! The three clocks of a node. The code that drives a session reads them together.
+//! Reads the monotonic clock, the boot-time clock and the wall clock together.
 
 use std::time::{Duration, Instant};
 
@@ -8,16 +8,16 @@ use nix::time::{ClockId, clock_gettime};
 /// The values of all three clocks at one moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClockReading {
-    /// Used for pacing and timeouts. The origin is arbitrary.
+    /// Monotonic time since an arbitrary origin, used for pacing and timeouts.
     pub monotonic: Duration,
-    /// `CLOCK_BOOTTIME`, used for ages.
+    /// Milliseconds since boot (`CLOCK_BOOTTIME`), used to compute the age of data.
     pub boottime_ms: u64,
     /// Wall-clock time, for display and for the collector's clock check.
     pub unix_ms: i64,
 }
 
 impl ClockReading {
-    /// Reads the clocks. `monotonic` counts on tokio's clock from `since`.
+    /// Reads all three clocks. `monotonic` is the time elapsed since `since` on tokio's clock.
     pub(crate) fn read(since: tokio::time::Instant) -> Self {
         Self {
             monotonic: since.elapsed(),
@@ -29,7 +29,7 @@ impl ClockReading {
 
 /// Returns `CLOCK_BOOTTIME` in whole milliseconds. This clock also runs during suspend.
 pub(crate) fn boottime_ms() -> u64 {
-    // Every kernel has this clock.
+    // Every kernel has this clock, so the fallback to 0 is never used.
     clock_gettime(ClockId::CLOCK_BOOTTIME).map_or(0, |time| {
         u64::try_from(Duration::from(time).as_millis()).unwrap_or(u64::MAX)
     })

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use systemd_service::{Level, for_journal};
 
-/// The exit code when there is no answer. Matches UNKNOWN of monitoring plugins.
+/// The exit code when a command cannot give a result. Equals UNKNOWN of monitoring plugins.
 pub(crate) const NO_ANSWER: u8 = 3;
 /// The exit code for invalid arguments (`EX_USAGE` in sysexits.h).
 pub(crate) const USAGE: u8 = 64;

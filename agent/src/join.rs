@@ -25,7 +25,7 @@ use crate::runtime::runtime;
 
 /// The collector's port for nodes that have no certificate yet.
 const ENROLMENT_PORT: u16 = 7461;
-/// Read limit for a token. Real tokens are much shorter.
+/// Maximum number of bytes read for a token. Real tokens are much shorter.
 const MAX_TOKEN_BYTES: u64 = 4_096;
 
 /// Enrols this node with a collector

@@ -1,4 +1,4 @@
-//! Formats any JSON for people. A value that fits on one line stays on one; a longer one is
+//! Formats JSON as human-readable text. A value that fits on one line stays on one; a longer one is
 //! indented below its name. Null and empty values are omitted.
 
 use facts::text::is_unprintable;
@@ -40,8 +40,8 @@ fn write(text: &mut String, depth: usize, name: &str, value: &Value) {
     }
 }
 
-/// Writes a list item after a dash. An object too long for one line puts its first field there,
-/// which is usually its name.
+/// Writes a list item after a dash. If an object needs several lines, its first field (usually its
+/// name) goes on the line with the dash.
 fn write_item(text: &mut String, depth: usize, item: &Value) {
     let Some(line) = in_line(item) else {
         return;

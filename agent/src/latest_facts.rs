@@ -1,5 +1,5 @@
-//! The newest reading of each family, shared by all streams. Older readings are dropped, so this
-//! does not grow while a collector is stalled.
+//! The newest value of each kind of monitoring data (each "family"), waiting to be sent to the
+//! collector. Older values are dropped, so memory does not grow while a collector is stalled.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -18,7 +18,7 @@ pub(crate) struct LatestFacts {
 #[derive(Debug, Default)]
 struct FactTable {
     count: u64,
-    /// Each reading with the value of `count` when it was posted.
+    /// The newest reading of each kind, with the value of `count` at the time it was stored.
     facts: BTreeMap<Family, (u64, Arc<ReadFact>)>,
     dropped_announcements: u64,
 }
@@ -33,7 +33,8 @@ impl Default for LatestFacts {
 }
 
 impl LatestFacts {
-    /// Publishes a reading, changed or not. This is where readings leave the node.
+    /// Stores a reading for sending to the collector, even if it is unchanged. Strips the data that
+    /// is not meant to be sent.
     pub(crate) fn post(&self, mut read: ReadFact) {
         read.fact = Arc::new(Arc::unwrap_or_clone(read.fact).to_send());
         if *read.fact == read.fact.family().never_heard() {
@@ -49,7 +50,7 @@ impl LatestFacts {
         self.count.send_replace(count);
     }
 
-    /// Sets the number of announcements lost since the process started.
+    /// Sets the number of kernel notifications lost since the process started.
     pub(crate) fn announcements_dropped(&self, count: u64) {
         self.posted().dropped_announcements = count;
     }
@@ -58,7 +59,8 @@ impl LatestFacts {
         self.posted().dropped_announcements
     }
 
-    /// Returns the readings posted after `count`, and the current count.
+    /// Returns the readings stored since the update counter was `count`, and the counter's current
+    /// value.
     pub(crate) fn since(&self, count: u64) -> (Vec<Arc<ReadFact>>, u64) {
         let posted = self.posted();
         let newer = posted.facts.values().filter(|(at, _)| *at > count);
@@ -68,21 +70,21 @@ impl LatestFacts {
         )
     }
 
-    /// The newest reading of a family, if there was one.
+    /// Returns the newest reading of the given kind, if there is one.
     pub(crate) fn newest(&self, family: Family) -> Option<Arc<ReadFact>> {
         let posted = self.posted();
         posted.facts.get(&family).map(|(_, fact)| Arc::clone(fact))
     }
 
-    /// Waits until the family has a reading from `boottime_ms` or later. Returns at once if it has
-    /// no reading at all.
+    /// Waits until there is a reading of this kind taken at `boottime_ms` or later. Returns
+    /// immediately if there has never been one.
     pub(crate) async fn has_since(&self, family: Family, boottime_ms: u64) {
         let mut posts = self.listen();
         let is_old = |read: Arc<ReadFact>| read.read_at_boottime_ms < boottime_ms;
         while self.newest(family).is_some_and(is_old) && posts.changed().await.is_ok() {}
     }
 
-    /// Returns a receiver that is notified of every post.
+    /// Returns a receiver that is notified whenever a reading is stored.
     pub(crate) fn listen(&self) -> watch::Receiver<u64> {
         self.count.subscribe()
     }
@@ -102,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_journal_events_for_rules_are_sent() {
+    fn journal_reading_keeps_only_events_that_the_collectors_rules_need() {
         let event = |event: &str| {
             let json = format!(
                 r#"{{"time": null, "identifier": "x", "message": "{event}", "meaning": "{event}"}}"#

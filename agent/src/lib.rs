@@ -1,4 +1,5 @@
-//! `quorate-agent`: reads what only its own node can see.
+//! `quorate-agent`: runs on each node, reads its network and cluster state, and reports to a
+//! collector.
 
 mod capture;
 mod clock;
@@ -66,8 +67,8 @@ pub fn command() -> clap::Command {
 
 /// Runs the program.
 pub fn main() -> ExitCode {
-    // Panics appear in the source's report or in the error below, never in the middle of the
-    // output.
+    // Silence the default panic message, which would corrupt the output. Panics are reported as
+    // errors instead.
     std::panic::set_hook(Box::new(|_| {}));
     let cli = match AgentCli::try_parse() {
         Ok(cli) => cli,

@@ -14,7 +14,7 @@ pub(crate) fn begin() {
     let log = Log {
         is_journal: systemd::is_journal(),
     };
-    // If a subscriber is already installed, it stays.
+    // Ignore the error: it only means that a subscriber is already installed.
     let _ = tracing::subscriber::set_global_default(log);
 }
 
@@ -23,7 +23,8 @@ struct Log {
 }
 
 impl Subscriber for Log {
-    /// Logs only this crate's events. Those of libraries are useful only for debugging them.
+    /// Accepts only this crate's events at level INFO or more severe. Events of libraries are
+    /// dropped.
     fn enabled(&self, about: &Metadata<'_>) -> bool {
         *about.level() <= Level::INFO && about.target().starts_with(env!("CARGO_CRATE_NAME"))
     }

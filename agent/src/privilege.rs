@@ -17,8 +17,8 @@ use crate::host::Host;
 
 const KEPT: Capability = Capability::CAP_NET_ADMIN;
 
-/// Groups that replace `CAP_DAC_OVERRIDE` for reading lldpd's socket, and the task lists and other
-/// files that Proxmox VE writes as www-data.
+/// Supplementary groups that the agent joins. They let it read lldpd's socket and Proxmox VE's
+/// www-data files without `CAP_DAC_OVERRIDE`.
 const GROUPS: &[&str] = &["_lldpd", "adm", "www-data"];
 
 #[derive(Debug, thiserror::Error)]
@@ -32,8 +32,8 @@ pub(crate) enum PrivilegeError {
 /// Permanently drops every capability except `CAP_NET_ADMIN`, for this thread and those it starts.
 /// Call this before starting any other thread.
 ///
-/// Never gains a capability that the process started without. Returns harmless failures as full
-/// sentences.
+/// Never gains a capability that the process started without. Returns a message for each non-fatal
+/// failure.
 pub(crate) fn give_up(host: &Host) -> Result<Vec<String>, PrivilegeError> {
     let mut remarks = Vec::new();
     remarks.extend(join_groups(host).err());
@@ -120,7 +120,7 @@ pub(crate) fn may_see_lacp() -> bool {
     caps::has_cap(None, CapSet::Effective, KEPT).unwrap_or(false)
 }
 
-/// Lists, in full sentences, what this process cannot see for lack of privileges.
+/// Returns a message for each kind of data that this process cannot read for lack of privileges.
 pub(crate) fn blind_spots() -> Vec<String> {
     blind_spots_of(geteuid().is_root(), may_see_lacp())
 }
@@ -156,8 +156,8 @@ mod tests {
 
     const NET_ADMIN: u64 = 1 << 12;
     const SETPCAP: u64 = 1 << 8;
-    /// Environment variable that selects how the child starts. If unset, this process is the
-    /// parent.
+    /// Environment variable that selects the child process's initial privileges. It is unset in the
+    /// parent test process.
     const BEGIN: &str = "QUORATE_TEST_PRIVILEGE";
     const BETWEEN: &str = "-- a process that it starts --";
 
@@ -166,7 +166,8 @@ mod tests {
     struct Status {
         uid: u64,
         no_new_privs: u64,
-        /// Inheritable, permitted, effective, bounding, ambient.
+        /// The capability sets, in this order: inheritable, permitted, effective, bounding,
+        /// ambient.
         sets: [u64; 5],
     }
 
@@ -186,8 +187,8 @@ mod tests {
         }
     }
 
-    /// Runs a child. Returns its status after `give_up`, the status of its own child, and the
-    /// remarks.
+    /// Runs a child process that drops its privileges. Returns its resulting status, the status of
+    /// a process that it starts, and its warnings.
     fn begun(how: &str) -> (Status, Status, String) {
         // `setpriv` is from util-linux. With it, all threads of the child start with the same sets.
         let child = Command::new("/usr/bin/setpriv")
@@ -204,7 +205,7 @@ mod tests {
             })
             .arg(std::env::current_exe().unwrap())
             .args(["--ignored", "--exact", "--nocapture"])
-            .arg("privilege::tests::as_root::only_net_admin_remains")
+            .arg("privilege::tests::as_root::dropping_privileges_leaves_only_cap_net_admin")
             .env(BEGIN, how)
             .output()
             .unwrap();
@@ -240,7 +241,7 @@ mod tests {
         /// The test process keeps its privileges; a child drops them.
         #[test]
         #[ignore = "needs root"]
-        fn only_net_admin_remains() {
+        fn dropping_privileges_leaves_only_cap_net_admin() {
             if let Ok(how) = std::env::var(BEGIN) {
                 return begin(&how);
             }
@@ -267,7 +268,8 @@ mod tests {
             assert_eq!(started, own);
             assert_eq!(remarks, "");
 
-            // The bounding set stays, but `no_new_privs` makes it useless.
+            // Without `CAP_SETPCAP` the bounding set cannot shrink, but `no_new_privs` makes that
+            // harmless.
             let (own, started, remarks) = begun("without setpcap");
             assert_eq!(
                 own,
@@ -284,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_privileges_are_listed_as_blind_spots() {
+    fn each_missing_privilege_produces_a_warning() {
         assert!(blind_spots_of(true, true).is_empty());
         let only_lacp = blind_spots_of(true, false);
         assert!(only_lacp[0].contains("LACP") && only_lacp.len() == 1);

@@ -25,13 +25,14 @@ const MAX_CEPH_PROBES: usize = 60;
 /// The limit for `/etc/pve` probes, each of which is one small read.
 const MAX_ETC_PVE_PROBES: usize = 600;
 const IN: Duration = Duration::from_secs(60);
-/// `/etc/pve` answers in a millisecond, or a little later if its disk is slow.
+/// Time limit for an `/etc/pve` probe. A healthy file system answers in about a millisecond.
 const ETC_PVE_TIMEOUT: Duration = Duration::from_secs(2);
 const REPORT_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Maximum number of daemons in one probe.
 const MAX_IDS: usize = 64;
 const MAX_ID_BYTES: usize = 64;
-/// Without a monitor quorum, `ceph` waits five minutes by default.
+/// Connection timeout for `ceph`, in seconds. By default it waits five minutes if the monitors have
+/// no quorum.
 const CONNECT_TIMEOUT_S: &str = "3";
 
 /// The reason why a probe is not answered.
@@ -76,8 +77,8 @@ impl From<ProbeRefusal> for ReadError {
     }
 }
 
-/// A kind of probe, for rate limiting. One verdict on a Ceph node needs one probe each for
-/// monitors, OSDs and MDS.
+/// A kind of probe with its own rate limit. Ceph's daemon kinds are limited separately, because
+/// checking one node needs a probe for each of them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum ProbeKind {
     EtcPve,
@@ -86,7 +87,7 @@ enum ProbeKind {
 }
 
 impl ProbeKind {
-    /// Returns the maximum number of probes of this kind within `IN`.
+    /// Returns the maximum number of probes of this kind per minute.
     fn limit(&self) -> usize {
         match self {
             Self::EtcPve | Self::JoiningNode => MAX_ETC_PVE_PROBES,
@@ -178,7 +179,7 @@ async fn etc_pve(
             latest_facts.has_since(family, changed_ms).await;
         }
     };
-    // After the timeout the facts are stale, which the gate sees from their age.
+    // Continue after a timeout: the collector can tell from the age of the data that it is stale.
     let _ = timeout(REPORT_TIMEOUT, reported).await;
     Ok("true".to_owned())
 }
@@ -224,7 +225,7 @@ impl ProbeQuestion {
                 return name.map(Self::JoiningNode).map_err(|bad| failed(&bad));
             }
             v1::probe::Question::CephOkToStop(ceph) => ceph,
-            // The uplink answers it.
+            // This probe is answered in the `uplink` module, not here.
             v1::probe::Question::WhoDecides(_) => return Err(ProbeRefusal::Unknown),
         };
         let what = match ceph.kind() {
@@ -304,9 +305,10 @@ fn ok_to_stop(
     let mut args = vec![word, "ok-to-stop"];
     args.extend(ids.iter().map(String::as_str));
     let output = ceph(host, &args)?;
-    // Take the daemon ids from ceph's output: a yes that names none does not cover those requested.
+    // Take the daemon ids from ceph's output, not from the request: an approval covers only the
+    // daemons that it names.
     let answer = ceph::ok_to_stop::parse(what, &output.text).map_err(ReadError::from)?;
-    // A yes with a failing exit code is contradictory.
+    // Reject output that says "ok to stop" although `ceph` exited with an error.
     if answer.ok == Some(true) && !output.is_success {
         return Err(ProbeRefusal::Contradicts);
     }

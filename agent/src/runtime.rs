@@ -2,10 +2,10 @@
 
 use tokio::runtime::{Builder, Runtime};
 
-/// Maximum number of blocking threads. It exceeds the number of sources, so none waits for one that
-/// hangs.
+/// Maximum number of blocking threads. It exceeds the number of data sources, so a hanging source
+/// never delays another.
 const MAX_THREADS: usize = 48;
-/// Nothing here recurses deeply, and only touched pages cost memory.
+/// Stack size of each runtime thread. It can be small, because nothing recurses deeply.
 const STACK_BYTES: usize = 512 << 10;
 
 pub(crate) fn runtime() -> std::io::Result<Runtime> {

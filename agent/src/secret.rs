@@ -1,7 +1,7 @@
 //! Keeps secrets out of captures and reports.
 //!
 //! Files that hold secrets are never opened, and the values of secret options are redacted. Logs
-//! are reduced to the lines of the programs that decide about quorum.
+//! are reduced to the lines of the programs that affect quorum.
 
 use std::borrow::Cow;
 
@@ -129,8 +129,8 @@ fn without_secrets(text: &str) -> (Cow<'_, str>, usize) {
     (Cow::Owned(clean), changed)
 }
 
-/// Finds the start of a secret's value: `wpa-psk |topsecret`, `key: |…`, `psk=|…`,
-/// `totem.key (str) = |…`.
+/// Returns the offset at which a secret's value starts in `line`. In these examples `|` marks it:
+/// `wpa-psk |topsecret`, `key: |…`, `psk=|…`, `totem.key (str) = |…`.
 fn secret_begins(line: &str) -> Option<usize> {
     let mut offset = 0;
     for piece in line.split_inclusive(|sign: char| sign.is_whitespace() || "=:".contains(sign)) {
@@ -140,7 +140,7 @@ fn secret_begins(line: &str) -> Option<usize> {
             continue;
         }
         let tail = line.get(offset..)?;
-        // In corosync's map, the value's type is not part of the secret.
+        // Keep the type annotation in corosync's map output, such as `(str) = `. It is not secret.
         let value = match tail.split_once(" = ") {
             Some((kind, value)) if kind.starts_with('(') => value,
             _ => tail.trim_start_matches(|sign: char| sign.is_whitespace() || "=:".contains(sign)),
@@ -163,13 +163,15 @@ fn only(text: &str, keep: impl Fn(&str) -> bool) -> (Cow<'_, str>, usize) {
     (Cow::Owned(kept), dropped)
 }
 
-/// Matches the package fields to keep, and the blank line that ends a paragraph.
+/// Returns whether to keep a line of dpkg's status file: a package's name, status or version, or a
+/// blank separator.
 fn is_of_a_package(line: &str) -> bool {
     let fields = ["Package:", "Status:", "Version:"];
     line.trim().is_empty() || fields.iter().any(|field| line.starts_with(field))
 }
 
-/// Rejects network mounts, which reveal the server, share and user.
+/// Returns whether to keep a line of the mount table. Network mounts are dropped, because they
+/// reveal the server, share and user.
 fn is_of_a_device(line: &str) -> bool {
     let device = line.split_ascii_whitespace().next().unwrap_or_default();
     let options = ["password=", "secret=", "username=", "user="];
@@ -289,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn drops_network_mounts() {
+    fn network_mounts_are_removed_from_the_mount_table() {
         let kept = "/dev/mapper/pve-root / ext4 rw 0 0\nrpool/ROOT / zfs rw 0 0\n";
         let dropped = "192.0.2.1:/x /mnt nfs rw 0 0\n//nas/x /mnt cifs rw,username=me 0 0\n\
                        [2001:db8::1]:/x /mnt ceph rw,name=admin,secret=<hidden> 0 0\n";

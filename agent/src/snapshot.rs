@@ -56,7 +56,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     }
 }
 
-/// A read that takes this long is blocked: a healthy node is read within a second.
+/// Time after which the user is told that reading is slow. A healthy node is read within a second.
 const LONG: Duration = Duration::from_secs(2);
 
 /// Runs `read`, and prints a notice on a terminal if it is slow.
@@ -111,7 +111,7 @@ fn nothing(root: Option<&Path>) -> String {
     }
 }
 
-/// Prints why there is no report, also as JSON if JSON was requested.
+/// Prints the error that prevented a report. With `--json`, also prints it as JSON.
 fn refuse(args: &Args, why: &str) -> ExitCode {
     print_error(why);
     if args.json {
@@ -152,7 +152,7 @@ fn print_lines(report: &NodeReport) -> io::Result<()> {
     out.flush()
 }
 
-/// A summary of the readings of all families.
+/// Summarises whether any data source exists on the node, and whether any could be read.
 struct FamilySummary {
     anything_there: bool,
     anything_known: bool,

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-/// Generous, because it only ends a test that will never pass.
+/// Time limit for polling. It is generous, because it only has to end a test that will never pass.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Polls `check` until it succeeds. Panics with its last error on timeout.
@@ -31,7 +31,8 @@ pub(crate) async fn wait_until_async(mut condition: impl FnMut() -> bool) {
     }
 }
 
-/// The pause grows with the time waited, because some checks start a process.
+/// Returns the delay before the next poll, or panics on timeout. The delay grows with the time
+/// waited, because some checks start a process.
 #[track_caller]
 fn next_pause(start: Instant, last: &str) -> Duration {
     let waited = start.elapsed();

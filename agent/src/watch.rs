@@ -66,9 +66,9 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 }
 
 async fn watch(config: &Config, mut printer: Printer) -> io::Result<()> {
-    // The initial directory could be on a file system that hangs or needs to be unmounted.
+    // Leave the initial working directory: its file system may hang or need to be unmounted.
     std::env::set_current_dir("/")?;
-    // Start now: `snapshot` shows the earlier journal entries.
+    // Follow the journal from its current end. Earlier entries are shown by `snapshot`.
     let mut eyes = SourceSet::open(SourceSetOptions {
         timeouts: Timeouts::new(Timeouts::FOR_DAEMON),
         disabled: config.sources_disabled.clone(),
@@ -93,10 +93,10 @@ async fn watch(config: &Config, mut printer: Printer) -> io::Result<()> {
     Ok(())
 }
 
-/// The maximum number of problems per family to print at the start. `snapshot` shows them all.
+/// Maximum number of problems printed per data source at startup. `snapshot` shows them all.
 const MAX_PROBLEMS: usize = 3;
 
-/// Builds the first lines: the watched families, the absent ones, and the failed ones with reasons.
+/// Builds the startup lines, which list the data sources that are watched, absent or failed.
 fn ready(report: &NodeReport, opened: Instant) -> Vec<TimedChange> {
     let (mut seen, mut absent, mut failed) = (Vec::new(), Vec::new(), Vec::new());
     for (family, standing) in report.standings() {
@@ -153,7 +153,7 @@ struct ChangeLine<'a> {
 }
 
 const DIM: Style = Style::new().dimmed();
-/// The length of the longest common family name.
+/// Width of the output column for the kind of data. It fits the longest common name.
 const FAMILY_WIDTH: usize = 9;
 
 impl Printer {

@@ -1,4 +1,4 @@
-//! Tests `capture`, and `snapshot` on its result.
+//! Tests `quorate-agent capture`, and `snapshot --root` on the captured directory.
 #![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use std::collections::BTreeSet;
@@ -21,14 +21,14 @@ fn path(dir: &Path) -> &str {
     dir.to_str().unwrap()
 }
 
-/// Keys that change between two reads, or that a tree cannot hold, such as disk usage or a file's
-/// absence.
+/// JSON keys that the comparison ignores. Their values change between two reads or cannot be
+/// captured, such as disk usage.
 const NOT_COMPARED: &[&str] = &[
     "at",
     "statistics",
     "valid",
     "preferred",
-    // The kernel reports these on a live node, but an older iproute2 or a capture does not.
+    // Only a live node reports the following keys; an older iproute2 or a capture does not.
     // netlink.rs compares them.
     "protocol",
     "allmulti",
@@ -40,7 +40,8 @@ const NOT_COMPARED: &[&str] = &[
     "used_percent",
     "used_inodes_percent",
 ];
-/// Families that differ between two reads: the journal grows, and the time is measured again.
+/// Report sections that differ between two reads: the journal grows, and the time is measured
+/// again.
 const VOLATILE_FAMILIES: &[&str] = &["journal", "time"];
 
 /// Returns the report without the keys in `NOT_COMPARED`.
@@ -77,7 +78,7 @@ fn captured_report_matches_live_report() {
         if ["agent", "host"].contains(&family.as_str()) {
             continue;
         }
-        // A tool's error message can contain a time.
+        // Skip failed readings too, because a tool's error message can contain the current time.
         if !VOLATILE_FAMILIES.contains(&family.as_str()) && !reading["failed"].is_object() {
             assert_eq!(facts(reading), facts(&from_tree[family]), "{family}");
         }
@@ -129,7 +130,7 @@ fn refuses_directory_writable_by_others() {
 }
 
 #[test]
-fn capture_does_not_overwrite() {
+fn capture_refuses_an_existing_file_or_non_empty_directory() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("mine");
     fs::write(&file, "precious").unwrap();

@@ -55,7 +55,7 @@ fn path(dir: &Path) -> &str {
 }
 
 #[test]
-fn report_with_known_facts_exits_0() {
+fn snapshot_with_readable_data_exits_0() {
     let dir = one_bond();
     let json = check(&["snapshot", "--root", path(dir.path()), "--json"], 0);
     let text = String::from_utf8(json.stdout).unwrap();
@@ -83,7 +83,7 @@ fn fully_failed_report_is_printed_and_exits_3() {
 }
 
 #[test]
-fn invalid_root_is_refused_with_advice() {
+fn invalid_root_directory_is_refused_with_advice() {
     let dir = one_bond();
     let missing = dir.path().join("no-such");
     let file = dir.path().join("proc/net/bonding/bond0");
@@ -141,7 +141,7 @@ fn join_rejects_invalid_arguments() {
 }
 
 #[test]
-fn nothing_to_join_or_leave_exits_0() {
+fn join_and_leave_exit_0_when_there_is_nothing_to_do() {
     let root = tempfile::tempdir().unwrap();
     let found = check(&["join", "--found", "--root", path(root.path())], 0);
     assert_eq!((found.stdout.len(), found.stderr.len()), (0, 0));
@@ -155,7 +155,7 @@ fn nothing_to_join_or_leave_exits_0() {
 }
 
 #[test]
-fn reboot_guard_defaults_off_and_needs_systemd() {
+fn reboot_guard_is_off_by_default_and_cannot_be_enabled_without_systemd() {
     let root = tempfile::tempdir().unwrap();
     let root = path(root.path());
     check(&["guard-reboot"], 64);
@@ -168,7 +168,7 @@ fn reboot_guard_defaults_off_and_needs_systemd() {
     let off = printed("status");
     expect!["The reboot guard is off."].assert_eq(off.trim_end());
     expect!["The reboot guard is already off."].assert_eq(printed("disable").trim_end());
-    // This root has no sign of systemd.
+    // This directory contains no systemd data, so enabling the guard must fail.
     check_refusal(
         &["guard-reboot", "enable", "--root", root],
         &expect![
@@ -242,7 +242,7 @@ fn output_error_exits_3() {
 }
 
 #[test]
-fn malformed_tree_causes_no_hang_or_crash() {
+fn malformed_capture_causes_no_hang_or_crash() {
     let dir = one_bond();
     let commands = dir.path().join("commands");
     fs::create_dir_all(commands.join("ip_addr")).unwrap();

@@ -24,7 +24,7 @@ fn check(tree: &str, lines: &[&str]) {
 }
 
 #[test]
-fn shows_bond_votes_and_vlans() {
+fn snapshot_text_shows_the_bond_the_votes_and_the_vlans() {
     check(
         "lab-pve-01-healthy",
         &[
@@ -39,7 +39,7 @@ fn shows_bond_votes_and_vlans() {
 }
 
 #[test]
-fn shows_port_down_and_lost_quorum() {
+fn snapshot_text_shows_a_down_port_and_lost_quorum() {
     check(
         "lab-pve-01-one-port-down",
         &[

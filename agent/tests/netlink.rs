@@ -12,8 +12,8 @@ use std::process::Command;
 
 use serde_json::Value;
 
-/// The setup script. Kinds that this kernel lacks are skipped. `$P` is a process in another
-/// namespace.
+/// A shell script that creates the test interfaces, skipping kinds that this kernel lacks. `$P` is
+/// the pid of a process in another network namespace.
 const SETUP: &str = r#"
 mount -t sysfs sysfs /sys
 ip link set lo up
@@ -93,7 +93,7 @@ mod as_root {
 
     #[test]
     #[ignore = "needs root"]
-    fn netlink_matches_ip_and_bridge() {
+    fn netlink_data_matches_the_output_of_ip_and_bridge() {
         let dir = tempfile::tempdir().unwrap();
         let (live, captured) = both(dir.path());
         let mut differences = String::new();

@@ -1,5 +1,6 @@
-//! `quorate-agent capture`: copies what the sources read from this node into a tree, for `snapshot --root` elsewhere
-//! (docs/agent.md). It only reads the node, and leaves secrets out.
+//! `quorate-agent capture`: copies the files and command outputs that the agent reads on this node
+//! into a directory, so that `snapshot --root` can examine them elsewhere (docs/agent.md). It
+//! changes nothing on the node, and leaves secrets out.
 
 mod tree;
 
@@ -104,7 +105,7 @@ fn is_zero(count: &usize) -> bool {
     *count == 0
 }
 
-/// Fills the directory and returns the number of captured files.
+/// Writes the capture into `dir` and returns the number of captured files.
 fn capture(dir: &Path) -> Result<usize, tree::TreeError> {
     let tree = Tree::make(dir)?;
     let host = Host::live(&Timeouts::new(Timeouts::FOR_REPORT));
@@ -209,7 +210,7 @@ fn file(
 }
 
 impl Contents {
-    /// Records the result of a read: the text and whether it was truncated.
+    /// Records the result of reading one file: its text, and whether the text was truncated.
     fn found(
         &mut self,
         tree: &Tree,
@@ -261,7 +262,8 @@ fn skip_first_line(text: &str) -> &str {
         .map_or("", |(_, whole_lines)| whole_lines)
 }
 
-/// Checks the effective user id in `/proc/self/status`: `Uid: real effective saved file-system`.
+/// Returns whether this process runs as root, from the effective user id in `/proc/self/status`.
+/// The line's format is `Uid: real effective saved file-system`.
 fn is_root(host: &Host) -> Option<bool> {
     let status = host.read("proc/self/status").ok()??;
     let line = status
@@ -285,7 +287,7 @@ impl CaptureProgress {
 
     fn step(&mut self, what: &str) {
         if self.shown {
-            // A closed terminal needs no progress output.
+            // Ignore write errors: a closed terminal needs no progress output.
             let _ = write!(io::stderr(), "\r\u{1b}[Kreading {what}");
         }
     }

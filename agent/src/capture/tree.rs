@@ -18,7 +18,7 @@ const OTHERS_WRITE: u32 = 0o022;
 pub(super) enum TreeError {
     #[error("{path} exists and is not an empty directory; choose another one, or remove it first")]
     Taken { path: PathBuf },
-    /// Another user could read or replace the captured files.
+    /// The directory is not private, so another user could read or replace the captured files.
     #[error("{path} belongs to another user or is writable by others; choose a new directory")]
     NotOurs { path: PathBuf },
     #[error("cannot create {path}")]
@@ -30,8 +30,8 @@ pub(super) enum TreeError {
 #[derive(Debug)]
 pub(super) struct Tree {
     root: PathBuf,
-    /// Files are created below this handle, even if the path changes meanwhile. In a home
-    /// directory, the owner could replace the path with a symlink.
+    /// The open output directory. Files are created through this handle and not by path, because
+    /// another user could replace the path with a symlink during the capture.
     dir: File,
 }
 
@@ -111,7 +111,7 @@ fn make(dir: &Path) -> Result<(), TreeError> {
 mod tests {
     use super::*;
 
-    /// The owner of a home directory can do this while root runs a capture.
+    /// The owner of a home directory can replace the output directory while root runs a capture.
     #[test]
     fn symlink_replacing_directory_is_not_followed() {
         let dir = tempfile::tempdir().unwrap();

@@ -21,15 +21,16 @@ config_file::keys! {
     check excluded;
     "state_dir" => state_dir: PathBuf = PathBuf::from("/var/lib/quorate/agent"), absolute;
     "socket" => socket: PathBuf = PathBuf::from("/run/quorate/agent.sock"), socket;
-    /// `None`: the node's own journal.
+    /// The directory of the journal to read. `None` means the node's own journal.
     "journal.directory" => journal_directory: Option<PathBuf> = None, absolute_or_none;
-    /// `None`: the default one.
+    /// The journal namespace to read. `None` means the default namespace.
     "journal.namespace" => journal_namespace: Option<String> = None, word_or_none;
     "spool.max_mib" => spool_max_mib: u32 = 16, spool_mib;
     "sources.disabled" => sources_disabled: Vec<Family> = Vec::new(), families;
 }
 
-/// Rejects a journal directory combined with a namespace, which has its own directories.
+/// Returns a conflict if both a journal directory and a journal namespace are set. A namespace has
+/// its own directories.
 fn excluded(config: &Config) -> Vec<KeyConflict> {
     let both = config.journal_directory.is_some() && config.journal_namespace.is_some();
     let contradiction = || {

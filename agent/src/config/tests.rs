@@ -33,7 +33,7 @@ fn example_lists_every_key_with_its_default() {
 }
 
 #[test]
-fn keys_override_defaults() {
+fn configured_values_override_the_defaults() {
     assert_eq!(parse("").unwrap(), Config::default());
     let text = "state_dir = '/srv/q'\nsocket='/run/q.sock'\nspool.max_mib = 0x20\n[journal]\n\
                 namespace = 'lab-1'\n[sources]\n\
@@ -86,7 +86,7 @@ fn all_errors_are_reported_with_their_lines() {
 }
 
 #[test]
-fn types_and_bounds_are_checked() {
+fn value_of_wrong_type_or_out_of_range_is_rejected() {
     for (key, text) in [
         ("spool", "spool = 3"),
         ("spool.max_mib", "spool.max_mib = 1025"),

@@ -10,11 +10,12 @@ use config_file::value::{absolute, refused, text, texts, whole_number};
 use config_file::{Taken, Value};
 use facts::report::Family;
 
-/// Size of `sun_path` in unix(7), without the terminating NUL.
+/// Maximum length of a socket path: `sun_path` in unix(7), without the terminating NUL.
 const MAX_SOCKET_BYTES: usize = 107;
-/// The limit of journald, which uses the namespace in unit and directory names.
+/// Maximum length of a journal namespace. journald uses it in unit and directory names.
 const MAX_NAMESPACE_BYTES: usize = 128;
-/// The minimum holds a few hours of a quiet node. The maximum is still negligible on disk.
+/// Allowed sizes of the spool (the on-disk event queue), in MiB. The minimum holds a few hours of
+/// events from a quiet node.
 const SPOOL_MIB: RangeInclusive<u32> = 1..=1024;
 
 pub(super) fn socket(value: &Value<'_>) -> Taken<PathBuf> {

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 /// Initial retry interval. It is short because a stopped corosync is usually restarted soon.
 const SOON: Duration = Duration::from_secs(1);
-/// Number of attempts at the initial interval: about a minute.
+/// Number of attempts at the initial retry interval. They take about a minute in total.
 const SOON_TRIES: u32 = 60;
 const MAX_DELAY: Duration = Duration::from_secs(30);
 
-/// Exponential backoff with jitter, so that the agents of a cluster do not retry in step.
+/// Exponential backoff with jitter, so that the agents of a cluster do not retry at the same time.
 #[derive(Debug, Default)]
 pub(super) struct CorosyncBackoff {
     tries: u32,
@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn retries_quickly_then_at_least_twice_a_minute() {
+    fn retry_delay_starts_short_and_stays_within_30_seconds() {
         let mut pause = CorosyncBackoff::default();
         let first: Duration = (0..SOON_TRIES).map(|_| pause.next()).sum();
         assert!(first <= Duration::from_secs(60) && first >= Duration::from_secs(30));

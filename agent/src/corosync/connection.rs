@@ -29,7 +29,8 @@ use crate::host::Host;
 /// the tracking request.
 const MAX_MEMBERSHIP_POLLS: u32 = 100;
 const MEMBERSHIP_POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// Twice the size of the buffer that the libraries put on the stack.
+/// Stack size of the dispatching thread: twice the buffer that corosync's libraries put on the
+/// stack.
 const DISPATCH_STACK_BYTES: usize = 2 << 20;
 /// Maximum number of members queried for votes: corosync's `PROCESSOR_COUNT_MAX`.
 const MAX_MEMBERS: usize = 384;
@@ -47,7 +48,7 @@ pub(super) struct RingMembership {
     pub(super) members: Vec<u32>,
 }
 
-/// A summary of the notifications since the last dispatch.
+/// A summary of the notifications that corosync has sent since the last dispatch.
 #[derive(Debug, Default)]
 pub(super) struct Notifications {
     membership: Option<RingMembership>,
@@ -95,14 +96,14 @@ const CMAP_CALLBACK: cmap::NotifyCallback = cmap::NotifyCallback {
     }),
 };
 
-/// The readings of one moment, from all of corosync's libraries.
+/// The results of one query of all of corosync's libraries.
 #[derive(Debug)]
 pub(crate) struct CorosyncReadings {
     pub(crate) corosync: Reading<Corosync>,
     pub(crate) cmap: Reading<Cmap>,
 }
 
-/// Queries corosync once, under the host's deadline.
+/// Queries corosync once, and gives up after the timeout configured in `host`.
 pub(crate) fn read_once(host: &Host) -> CorosyncReadings {
     match host.ask_corosync(read_all) {
         Ok(Ok(answer)) => answer,
@@ -141,7 +142,7 @@ pub(super) fn read_all() -> Result<CorosyncReadings, CorosyncError> {
 pub(super) struct CorosyncConnection {
     maps: Maps,
     quorum: quorum::Handle,
-    /// `None` if corosync runs without votequorum.
+    /// The connection to the votequorum service, or `None` if corosync runs without it.
     votes: Option<votequorum::Handle>,
     cfg: cfg::Handle,
     tracks: Vec<cmap::TrackHandle>,
@@ -153,7 +154,8 @@ pub(super) struct CorosyncConnection {
 
 impl Drop for CorosyncConnection {
     fn drop(&mut self) {
-        // The library keeps a list of the tracks. If corosync has exited, they are gone already.
+        // Unregister the key change subscriptions, which the library keeps in a list. Errors are
+        // ignored: if corosync has exited, the subscriptions are already gone.
         for track in self.tracks.drain(..) {
             let _ = cmap::track_delete(&self.maps.icmap, track);
         }
@@ -167,7 +169,8 @@ impl CorosyncConnection {
             quorum::initialize(&QUORUM_CALLBACKS, 0).map_err(CorosyncError::closed("quorum"))?;
         let votes = match votequorum::initialize(&VOTEQUORUM_CALLBACKS) {
             Ok(votes) => Some(votes),
-            // The socket does not exist if another quorum provider, or none, is configured.
+            // The votequorum socket does not exist if corosync uses another quorum provider, or
+            // none.
             Err(_) if !has_votequorum(&maps)? => None,
             Err(error) => return Err(CorosyncError::closed("votequorum")(error)),
         };
@@ -264,7 +267,7 @@ impl CorosyncConnection {
         Ok(NOTIFICATIONS.take())
     }
 
-    /// Rereads one part of the maps and returns whether it changed.
+    /// Rereads one group of keys from corosync's key-value maps, and returns whether it changed.
     pub(super) fn read(&mut self, part: MapPart) -> Result<bool, CorosyncError> {
         let changed = self.keys.read(&self.maps, part, &self.links)?;
         if part == MapPart::Configuration {
@@ -301,7 +304,8 @@ impl CorosyncConnection {
         }
     }
 
-    /// Combines the keys read so far with the current answers of the other libraries.
+    /// Builds the result from the map keys read so far and a fresh query of the other corosync
+    /// libraries.
     pub(super) fn answer(&self) -> Result<CorosyncReadings, CorosyncError> {
         let quorate = retry_while_busy(|| quorum::getquorate(&self.quorum));
         let quorate = quorate.map_err(CorosyncError::lost("quorum_getquorate"))?;
@@ -368,7 +372,7 @@ fn ignore_empty(dispatched: rust_corosync::Result<()>) -> rust_corosync::Result<
 }
 
 fn has_votequorum(maps: &Maps) -> Result<bool, CorosyncError> {
-    // Only votequorum itself writes this key.
+    // Only votequorum writes this key, so its presence shows that votequorum is in use.
     let own_id = maps.count("runtime.votequorum.this_node_id")?;
     Ok(own_id.is_some())
 }

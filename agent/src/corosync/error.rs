@@ -6,7 +6,7 @@ use rust_corosync::CsError;
 
 use crate::host::Host;
 
-/// A node without this file does not use corosync.
+/// The path of corosync's configuration. A node without this file does not use corosync.
 const CONF: &str = "etc/corosync/corosync.conf";
 /// Corosync writes this file when it starts, and removes it only when it exits normally.
 const PID: &str = "run/corosync.pid";
@@ -43,7 +43,7 @@ pub(crate) enum CorosyncError {
 }
 
 impl CorosyncError {
-    /// Maps the error from opening a connection to `service`.
+    /// Returns a function that converts the error from connecting to `service` into this type.
     pub(super) fn closed(service: &'static str) -> impl Fn(CsError) -> Self {
         move |error| match error {
             CsError::CsErrTryAgain

@@ -1,4 +1,4 @@
-//! Reads selected keys from corosync's two maps (see cmap_keys(8)).
+//! Reads selected keys from corosync's two key-value maps (see cmap_keys(8)).
 //!
 //! Keys are selected because each costs a round trip and the map holds secrets (`totem.key`). Whole
 //! branches are read only if their key names are not known in advance. The library's iterator does
@@ -15,7 +15,7 @@ use rust_corosync::{CsError, cmap};
 use super::error::CorosyncError;
 use crate::secret;
 
-/// The branches of the active configuration.
+/// Prefixes of the keys that hold corosync's active configuration.
 const CONFIGURED_BELOW: &[&str] = &[
     "nodelist.",
     "quorum.",
@@ -41,14 +41,14 @@ const CONFIGURED: &[&str] = &[
     "totem.consensus",
     "totem.block_unlisted_ips",
 ];
-/// Never stored: these keys hold operator commands, whose arguments may be secret.
+/// Prefix of keys that are never stored. They hold commands whose arguments may be secret.
 const NEVER_BELOW: &str = "quorum.device.heuristics.exec_";
 
 const MEMBERS_BELOW: &[&str] = &["runtime.members.", "runtime.votequorum."];
 
 /// Link state fields below `stats.knet.nodeX.linkY.`.
 const LINK_STATE: &[&str] = &["enabled", "connected", "mtu"];
-/// Link counters and measurements below the same prefix.
+/// Link counter and measurement fields below `stats.knet.nodeX.linkY.`.
 const LINK_MEASURES: &[&str] = &[
     "latency_ave",
     "latency_max",
@@ -79,10 +79,11 @@ const TOTEM_MEASURES: &[&str] = &[
     "stats.srp.rx_msg_dropped",
     "stats.srp.time_since_token_last_received",
 ];
-/// Corosync keeps its last ten scheduling misses (`MAX_SCHEDMISS_EVENTS`), numbered without gaps.
+/// Number of scheduling misses that corosync remembers (`MAX_SCHEDMISS_EVENTS`). Their keys are
+/// numbered without gaps.
 const SCHEDMISSES: usize = 10;
 
-/// Maximum number of keys read from one branch.
+/// Maximum number of keys read below one key prefix.
 const MAX_BRANCH_KEYS: usize = 4096;
 /// Maximum number of peer links read. Corosync allows eight each for a few hundred nodes.
 const MAX_LINKS: usize = 1024;
@@ -90,7 +91,7 @@ const MAX_LINKS: usize = 1024;
 const TRIES: u32 = 4;
 const BETWEEN_TRIES: Duration = Duration::from_millis(5);
 
-/// A part of the maps that is read together.
+/// A group of keys in corosync's maps that are read together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum MapPart {
     Configuration,
@@ -126,7 +127,7 @@ fn is_link_state(key: &str) -> bool {
 /// A link to a peer: the peer's node id and the link's number.
 pub(super) type PeerLink = (u32, u8);
 
-/// The keys read so far, part by part.
+/// The keys and values read so far from corosync's maps.
 #[derive(Debug, Default)]
 pub(super) struct Keys {
     pub(super) known: BTreeMap<String, CmapValue>,
@@ -134,7 +135,7 @@ pub(super) struct Keys {
 }
 
 impl Keys {
-    /// Rereads one part and returns whether it changed.
+    /// Rereads one group of keys and returns whether any of them changed.
     pub(super) fn read(
         &mut self,
         maps: &Maps,
@@ -184,7 +185,8 @@ impl Keys {
     }
 }
 
-/// The two maps: `icmap` for configuration and state, `stats` for statistics.
+/// Handles to corosync's two key-value maps: `icmap` for configuration and state, `stats` for
+/// statistics.
 pub(super) struct Maps {
     pub(super) icmap: cmap::Handle,
     pub(super) stats: cmap::Handle,
@@ -241,8 +243,9 @@ impl KeyReader<'_> {
 
     fn configured(&mut self, key: &str) -> Result<(), CorosyncError> {
         let value = match retry_while_busy(|| cmap::get(&self.maps.icmap, key)) {
-            // `cmap::get` requests only 16 bytes; only the iterator fetches the full value. Exhaust
-            // it, because corosync keeps an unfinished iterator until the connection closes.
+            // Fetch long values with the iterator, because `cmap::get` requests only 16 bytes. Run
+            // the iterator to its end: corosync keeps an unfinished one until the connection
+            // closes.
             Err(CsError::CsErrInvalidParam) => iterate(&self.maps.icmap, key)?
                 .filter(|entry| entry.key_name() == key)
                 .last()
@@ -337,7 +340,8 @@ fn convert_value(data: cmap::Data) -> Option<CmapValue> {
     copied(&data)
 }
 
-/// Converts a value. Returns `None` for a type that the library does not support yet.
+/// Converts a value from corosync's library. Returns `None` if the library does not support its
+/// type.
 fn copied(data: &cmap::Data) -> Option<CmapValue> {
     use cmap::Data;
     Some(match data {
@@ -351,8 +355,8 @@ fn copied(data: &cmap::Data) -> Option<CmapValue> {
         Data::UInt64(number) => CmapValue::U64(*number),
         Data::Float(number) => float(f64::from(*number), CmapValue::Flt),
         Data::Double(number) => float(*number, CmapValue::Dbl),
-        // Trim to match the parsed tool output, which has no trailing blanks. The raw value can
-        // have them: `r(0) ip(10.20.0.11) `.
+        // Trim trailing blanks, as in `r(0) ip(10.20.0.11) `, so that the value equals the one
+        // parsed from the command-line tool.
         Data::String(text) => CmapValue::Str(text.trim_end().to_owned().into()),
         Data::Binary(_) => CmapValue::Bin(None),
         Data::Unknown => return None,
@@ -372,7 +376,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_key_belongs_to_one_part() {
+    fn every_key_belongs_to_exactly_one_map_part() {
         let parts = [
             MapPart::Configuration,
             MapPart::Members,

@@ -11,7 +11,7 @@ use facts::name::LinkNumber;
 const MAX_RINGS: usize = 16;
 const MEMBERS: &str = "runtime.members.";
 
-/// A node of the nodelist.
+/// One node of the `nodelist` section in corosync's configuration.
 #[derive(Debug, Default)]
 pub(crate) struct NodelistEntry {
     pub(crate) id: u32,
@@ -25,7 +25,8 @@ impl NodelistEntry {
     }
 }
 
-/// Builds the fact from the map. `node_id` is the local id from other tools, used as a fallback.
+/// Builds corosync's state from its key-value map. `node_id` is the local node's id as other tools
+/// report it, used as a fallback.
 pub(crate) fn corosync(map: &Cmap, node_id: Option<u32>) -> Corosync {
     let text = |key| map.text(key).map(str::to_owned);
     let nodes = nodelist(map);
@@ -51,7 +52,7 @@ fn id(map: &Cmap, key: &str) -> Option<u32> {
     u32::try_from(map.count(key)?).ok().filter(|id| *id != 0)
 }
 
-/// The nodes that have an id: `nodelist.node.0.{nodeid,name,ring0_addr}`.
+/// Returns the configured nodes that have an id, from keys such as `nodelist.node.0.nodeid`.
 pub(crate) fn nodelist(map: &Cmap) -> Vec<NodelistEntry> {
     let mut nodes = BTreeMap::<u32, NodelistEntry>::new();
     for (key, value) in map.below("nodelist.node.") {
@@ -78,13 +79,14 @@ pub(crate) fn nodelist(map: &Cmap) -> Vec<NodelistEntry> {
     nodes.into_values().filter(|node| node.id != 0).collect()
 }
 
-/// `ring0_addr` is link 0.
+/// Extracts the link number from a field name: `ring0_addr` gives 0.
 fn ring_number(field: &str) -> Option<LinkNumber> {
     let number = field.strip_prefix("ring")?.strip_suffix("_addr")?;
     number.parse().ok()
 }
 
-/// Returns totem's current and former members. Their votes come from votequorum, not the map.
+/// Returns the current and former cluster members listed in the map. The map does not hold their
+/// votes; those come from votequorum.
 fn members(
     map: &Cmap,
     nodes: &[NodelistEntry],
@@ -126,7 +128,7 @@ fn members(
     (or_silent(there), or_silent(gone))
 }
 
-/// Parses `r(0) ip(10.20.0.11) r(1) ip(10.21.0.11) `.
+/// Extracts the IP addresses from a text such as `r(0) ip(10.20.0.11) r(1) ip(10.21.0.11) `.
 fn ring_addresses(text: &str) -> Option<Vec<String>> {
     let addresses: Vec<String> = text
         .split("ip(")
@@ -182,7 +184,7 @@ fn links(map: &Cmap, nodes: &[NodelistEntry], own_id: Option<u32>) -> Option<Vec
     (!links.is_empty()).then_some(links)
 }
 
-/// Parses a key such as `2.link1.connected`.
+/// Splits a key such as `2.link1.connected` into node id, link number and field name.
 fn knet_key(key: &str) -> Option<(u32, LinkNumber, &str)> {
     let (node_id, rest) = key.split_once(".link")?;
     let (link, field) = rest.split_once('.')?;

@@ -18,10 +18,10 @@ use mio::{Poll, Waker};
 use super::watch::{CorosyncWatch, WAKE};
 use crate::host::Timeouts;
 
-/// Maximum duration of one step.
+/// Maximum time that the watcher thread may spend in one operation before it counts as hung.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// The map parser and the libraries need little stack. Dispatching needs more and has its own
-/// thread.
+/// Stack size of the watcher thread. It can be small, because notifications are dispatched on
+/// another thread.
 const STACK_BYTES: usize = 512 << 10;
 
 /// Starts the thread that watches corosync.
@@ -61,12 +61,14 @@ impl Supervisor {
         self.waker.wake()
     }
 
-    /// Returns when the next sign of life is due. Until then, [`Self::overdue`] reports no timeout.
+    /// Returns the time by which the watcher thread must next show that it is alive. Until then,
+    /// [`Self::overdue`] reports no timeout.
     pub(crate) fn deadline(&self) -> Instant {
         self.life.deadline()
     }
 
-    /// Returns failed facts if the thread missed its deadline or ended. Reports each stall once.
+    /// Returns failure readings for corosync if the watcher thread missed its deadline or ended.
+    /// Reports each stall only once.
     pub(crate) fn overdue(&self, now: Instant) -> Option<[Fact; 2]> {
         let has_ended = self.thread.is_finished();
         if now < self.life.deadline() && !has_ended {
@@ -104,7 +106,7 @@ pub(super) struct Life {
     began: Instant,
     /// The deadline for the next sign of life, in milliseconds since `began`.
     sign_due_ms: AtomicU64,
-    /// A stall was reported, and no fact has been sent since.
+    /// Whether a stall was reported and the thread has sent no data since.
     silent: AtomicBool,
     over: AtomicBool,
 }
@@ -121,7 +123,8 @@ impl Life {
         life
     }
 
-    /// Records a sign of life. `wait` is how long the thread intends to sleep before its next step.
+    /// Records that the thread is alive and extends its deadline. `wait` is how long the thread
+    /// intends to sleep next.
     pub(super) fn sign(&self, wait: Duration) {
         let due = self.began.elapsed() + wait + TIMEOUT;
         let due_ms = u64::try_from(due.as_millis()).unwrap_or(u64::MAX);

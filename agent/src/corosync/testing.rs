@@ -1,5 +1,5 @@
-//! A test rack: real corosync processes on two switches, each in its own network and mount
-//! namespace. Needs root, `ip`, `unshare` and `corosync`.
+//! A test cluster (a "rack"): real corosync processes on two switches, each in its own network and
+//! mount namespace. Needs root, `ip`, `unshare` and `corosync`.
 
 use std::fs;
 use std::os::unix::process::CommandExt as _;
@@ -23,8 +23,8 @@ pub(super) struct Rack {
 }
 
 impl Rack {
-    /// Builds the rack, starts corosync on every node and waits for one quorate cluster. `options`
-    /// goes into the `quorum` section.
+    /// Creates the test network, starts corosync on every node and waits for one quorate cluster.
+    /// `options` goes into the `quorum` section.
     pub(super) fn start(nodes: usize, options: &str) -> Self {
         assert!(
             nix::unistd::geteuid().is_root(),
@@ -121,7 +121,7 @@ impl Rack {
             "mount --make-rprivate / && mount -t tmpfs -o size=256m tmpfs /dev/shm && \
              mount --rbind /run/netns {home}/run/netns && mount --rbind {home}/run /run && exec corosync -f -c {home}/corosync.conf"
         );
-        // Corosync gives its whole process group the highest priority. Keep the tests out of it.
+        // Corosync raises the priority of its whole process group, so give it a group of its own.
         Command::new("ip")
             .process_group(0)
             .args(["netns", "exec", &self.namespace(node)])
@@ -148,7 +148,8 @@ impl Rack {
         self.corosyncs[node].wait().unwrap();
     }
 
-    /// Restarts a killed corosync in the caller's namespaces. Call this inside `on`.
+    /// Restarts a killed corosync in the caller's namespaces. Call this from the closure passed to
+    /// `on`.
     pub(super) fn start_again(&mut self, node: usize) {
         let conf = self.home(node).join("corosync.conf");
         self.corosyncs[node] = Command::new("corosync")

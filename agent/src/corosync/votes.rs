@@ -1,4 +1,5 @@
-//! Converts the answers of libquorum and libvotequorum to the same fact that the tool output gives.
+//! Converts the answers of libquorum and libvotequorum to the same structure that parsing
+//! `corosync-quorumtool` gives.
 //!
 //! Flag names and the vote total follow corosync's `tools/corosync-quorumtool.c` and
 //! `exec/votequorum.c`.
@@ -11,7 +12,7 @@ use rust_corosync::votequorum::{NodeInfo, NodeInfoFlags};
 
 use super::connection::RingMembership;
 
-/// The flags with the names that corosync's tools print.
+/// The votequorum flags, each with the name that corosync's tools print for it.
 const FLAGS: &[(NodeInfoFlags, &str)] = &[
     (NodeInfoFlags::VOTEQUORUM_INFO_TWONODE, "2Node"),
     (NodeInfoFlags::VOTEQUORUM_INFO_QUORATE, "Quorate"),
@@ -33,8 +34,8 @@ const FLAGS: &[(NodeInfoFlags, &str)] = &[
 
 const SOURCE: &str = "libvotequorum";
 
-/// Merges the answers of both libraries into the fact built from the map. `votes` holds
-/// votequorum's data for this node and for each member it knows.
+/// Adds the answers of libquorum and libvotequorum to `corosync`, which was built from corosync's
+/// key-value map. `votes` holds votequorum's data for this node and each member it knows.
 pub(super) fn lay(
     corosync: &mut Corosync,
     membership: &RingMembership,
@@ -73,8 +74,8 @@ pub(super) fn lay(
     corosync.members = Some(members);
 }
 
-/// Builds the member list. Only libquorum decides membership; the map adds details, but is read a
-/// moment later.
+/// Builds the member list from libquorum's membership. `of_map` only adds details, because it was
+/// read a moment later and can differ.
 fn members(
     of_map: Option<Vec<Member>>,
     membership: &RingMembership,
@@ -119,7 +120,7 @@ fn total(members: &[Member], own: &NodeInfo) -> Option<u32> {
 }
 
 fn words(corosync: &mut Corosync, own: &NodeInfo, quorate: bool, problems: &mut Vec<Problem>) {
-    // The library returns the empty set if any flag is unknown to it.
+    // The library returns no flags at all if it does not recognise one of them.
     if own.flags.is_empty() && quorate {
         let why = "the node's flags are unknown: one of them is newer than the library";
         problems.push(Problem::whole(SOURCE, why));
@@ -136,7 +137,7 @@ fn qdevice(own: &NodeInfo) -> Qdevice {
         flags: Some(qdevice_flags(own)),
         ..Qdevice::default()
     };
-    // Another node's device says nothing about the votes cast for this node.
+    // Use only this node's own quorum device flags: other nodes' flags say nothing about its votes.
     if has(own, NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_REGISTERED) {
         let casts = has(own, NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_CAST_VOTE);
         qdevice.votes = Some(if casts { own.qdevice_votes } else { 0 });
@@ -145,7 +146,8 @@ fn qdevice(own: &NodeInfo) -> Qdevice {
     qdevice
 }
 
-/// Formats the flags as `A,V,NMW`, or `NR` if no device is registered.
+/// Formats the quorum device flags as corosync's tools do: for example `A,V,NMW`, or `NR` if no
+/// device is registered.
 fn qdevice_flags(vote: &NodeInfo) -> String {
     if !has(vote, NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_REGISTERED) {
         return "NR".to_owned();
@@ -222,7 +224,7 @@ mod tests {
     const QUORATE: NodeInfoFlags = NodeInfoFlags::VOTEQUORUM_INFO_QUORATE;
 
     #[test]
-    fn qdevice_counts_only_while_it_votes() {
+    fn qdevice_votes_count_only_while_it_casts_them() {
         let device = || {
             NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_REGISTERED
                 | NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_ALIVE
@@ -246,14 +248,14 @@ mod tests {
     }
 
     #[test]
-    fn total_needs_the_votes_of_every_member() {
+    fn total_is_unknown_if_a_members_votes_are_unknown() {
         let (corosync, _) = laid([vote(1, QUORATE)], true);
         assert_eq!(corosync.total_votes, None);
         assert_eq!(corosync.members.unwrap()[1].votes, None);
     }
 
     #[test]
-    fn unrecognised_flag_makes_flags_unknown() {
+    fn one_unrecognised_flag_makes_all_flags_unknown() {
         let none = NodeInfoFlags::empty;
         let (corosync, problems) = laid([vote(1, none()), vote(2, none())], true);
         assert_eq!(corosync.flags, None);
@@ -263,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn member_missing_from_map_is_a_problem() {
+    fn member_missing_from_corosync_map_is_listed_and_reported() {
         let membership = RingMembership {
             ring_node: 1,
             ring_sequence: 1,

@@ -29,17 +29,19 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_PEERS_PER_POLL: usize = 8;
 /// Interval for reading counters and knet measurements, and for resending all facts.
 const MEASURE_EVERY: Duration = Duration::from_secs(30);
-/// With more links than this, statistics are read less often to keep the cost constant.
+/// Number of links whose statistics can be read at the normal interval. With more links the
+/// interval grows, to keep the cost constant.
 const LINKS_PER_INTERVAL: usize = 16;
 /// Interval for rereading the configuration, in case a notification was missed.
 const CONFIGURATION_EVERY: Duration = Duration::from_secs(300);
 /// Minimum time between two readings, because changes come in bursts.
 const BETWEEN_READINGS: Duration = Duration::from_millis(100);
-/// After a change, every poll rereads the state for this long. Parts of a change can become visible
-/// after its notification.
+/// How long after a change every poll rereads corosync's state. Parts of a change can become
+/// visible only after its notification.
 const SETTLING: Duration = Duration::from_secs(3);
 
-/// A practically unlimited wait, used while the sink blocks.
+/// A practically unlimited deadline for this thread, used while the output callback (`sink`)
+/// blocks.
 const UNLIMITED_WAIT: Duration = Duration::from_secs(7 * 24 * 3600);
 
 pub(super) const WAKE: Token = Token(0);
@@ -51,7 +53,7 @@ pub(super) struct CorosyncWatch<S> {
     life: Arc<Life>,
     timeouts: Timeouts,
     sink: S,
-    /// The last reading sent to the sink.
+    /// The last corosync state passed to the output callback (`sink`).
     reported: Reading<Corosync>,
 }
 
@@ -107,7 +109,8 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
         }
     }
 
-    /// Sends a fact to the sink. Time spent blocked there does not count as a corosync stall.
+    /// Passes `fact` to the output callback. Time spent blocked there does not count as a corosync
+    /// stall.
     fn hand_on(&mut self, fact: Fact, noticed: Instant) {
         self.life.sign(UNLIMITED_WAIT);
         (self.sink)(fact, noticed);
@@ -136,7 +139,7 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
             .register(&fds)
             .and_then(|()| self.watch_registered(connection));
         for fd in fds {
-            // Fails only for a descriptor that was never registered.
+            // Ignore the result: this fails only for a descriptor that was never registered.
             let _ = self.poll.registry().deregister(&mut SourceFd(&fd));
         }
         attended
@@ -208,8 +211,8 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
         })
     }
 
-    /// Reads the parts in `want` and sends the facts that changed, or both facts if statistics were
-    /// read. Returns whether anything changed.
+    /// Reads the data selected by `want` and sends what changed. If statistics were read, sends
+    /// both the cluster state and the raw map. Returns whether anything changed.
     fn publish(
         &mut self,
         connection: &mut CorosyncConnection,
@@ -264,7 +267,7 @@ enum WakeReason {
     BySomebody,
 }
 
-/// The parts to read.
+/// Selects which of corosync's data to read next.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct ReadPlan {
     configuration: bool,
@@ -291,7 +294,7 @@ struct Round {
     settled: Instant,
     last_read: Instant,
     want: ReadPlan,
-    /// When the need for the pending read was noticed.
+    /// When the event that triggered the pending read was noticed.
     noticed: Option<Instant>,
     seen: HashMap<u32, Option<PeerLinks>>,
     turn: usize,
@@ -363,7 +366,8 @@ impl Round {
         Ok(())
     }
 
-    /// Returns the pending read, if enough time has passed since the last one.
+    /// Returns what to read next and when the need was noticed, if enough time has passed since the
+    /// last read.
     fn take_want(&mut self, now: Instant) -> Option<(ReadPlan, Instant)> {
         if now < self.last_read + BETWEEN_READINGS {
             return None;

@@ -1,5 +1,5 @@
 //! `quorate-agent guard-reboot`: controls whether the running agent blocks a reboot of its own node
-//! while the verdict is NO-GO.
+//! while the collector judges a reboot unsafe (NO-GO).
 
 mod setting;
 mod ups;
@@ -23,7 +23,7 @@ pub(crate) use setting::is_enabled;
 /// The first systemd version in which block inhibitors apply to root. In older ones, `reboot`
 /// ignores them.
 const FIRST_VERSION: u32 = 257;
-/// The request sent to the running agent's socket.
+/// The request that asks the running agent, over its socket, for the state of the reboot guard.
 pub(crate) const QUESTION: &str = "guard-reboot";
 const TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -1,4 +1,5 @@
-//! The guard's on/off switch: an empty file in the state directory, polled by the running agent.
+//! The reboot guard's on/off switch: an empty file in the state directory, polled by the running
+//! agent.
 
 use std::fs::{self, File};
 use std::io;
@@ -14,7 +15,8 @@ pub(super) enum SettingError {
     Remove { path: PathBuf, source: io::Error },
 }
 
-/// Returns `false` if the file cannot be checked: when in doubt, nothing is blocked.
+/// Returns whether the reboot guard is enabled. Returns `false` if the file cannot be checked, so
+/// that an error never blocks a reboot.
 pub(crate) fn is_enabled(state_dir: &Path) -> bool {
     state_dir.join(FILE).exists()
 }
@@ -25,7 +27,7 @@ pub(super) fn enable(state_dir: &Path) -> Result<(), SettingError> {
     written.map_err(|source| SettingError::Write { path, source })
 }
 
-/// Removes the file and returns whether it existed.
+/// Disables the reboot guard by removing its file. Returns whether the file existed.
 pub(super) fn disable(state_dir: &Path) -> Result<bool, SettingError> {
     let path = state_dir.join(FILE);
     match fs::remove_file(&path) {

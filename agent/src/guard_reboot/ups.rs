@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use crate::host::{Host, HostCommand, HostError};
 
-/// Prints one block of lines per unit. For an alias, systemd reports the unit it points to.
+/// The `systemctl` command that prints the state of the UPS services, one block of lines per unit.
+/// For an alias, it reports the unit that the alias points to.
 const SHOW: HostCommand = HostCommand {
     path: "/usr/bin/systemctl",
     args: &[

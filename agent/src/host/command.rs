@@ -1,5 +1,5 @@
-//! Runs the commands of the fixed list without a shell, with a clean environment and a deadline.
-//! Also defines the file names of their captured output.
+//! Runs the agent's predefined commands without a shell, with a clean environment and a deadline.
+//! Also defines the names under which `quorate-agent capture` stores their output.
 
 use std::ffi::OsStr;
 use std::io;
@@ -19,21 +19,23 @@ use super::HostError;
 use super::file::{MAX_TEXT_BYTES, is_absence};
 use super::timeouts::Timeouts;
 
-/// First poll interval for the exit. A tool exits almost at once after closing its pipes.
+/// First interval for polling whether a tool has exited. It usually exits right after closing its
+/// pipes.
 const FIRST_POLL_INTERVAL: Duration = Duration::from_millis(1);
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Maximum number of polls for the exit of a killed tool.
 const MAX_POLLS_AFTER_KILL: u32 = 10;
 const PIECE_BYTES: usize = 16 << 10;
 
-/// A command of the fixed list: an absolute path, fixed arguments, and how its captured output is recognised.
+/// A predefined command that the agent may run: its absolute path, its fixed arguments, and how to
+/// find its output in a capture directory.
 #[derive(Debug)]
 pub(crate) struct HostCommand {
     pub(crate) path: &'static str,
     pub(crate) args: &'static [&'static str],
-    /// In a capture, every file of this program whose name contains one of these words matches.
-    /// With no words, all its files match. So `ip_addr` and `ip_-d_-s_addr_show` work as well as
-    /// `ip_-j_-d_addr`.
+    /// Keywords that identify this command's output files in a capture directory. A file of this
+    /// program matches if its name contains one of them, or if the list is empty. For example,
+    /// `addr` matches both `ip_addr` and `ip_-j_-d_addr`.
     pub(crate) words: &'static [&'static str],
 }
 
@@ -52,7 +54,8 @@ impl HostCommand {
         self.path.rsplit('/').next().unwrap_or(self.path)
     }
 
-    /// Returns whether `name` is the output of this command or of a variant.
+    /// Returns whether the captured file `name` holds the output of this command or of a variant of
+    /// it.
     pub(super) fn is_answered_by(&self, name: &str) -> bool {
         let mut words = words_of(name);
         words.next() == Some(self.program())
@@ -120,7 +123,7 @@ pub(super) fn run<S: AsRef<OsStr>>(
         }
     };
     if let Some(signal) = status.signal() {
-        // The output so far may be incomplete.
+        // The tool was killed, so its output may be incomplete.
         return Err(failed(io::Error::other(format!(
             "it was killed by signal {signal}"
         ))));
@@ -155,8 +158,8 @@ pub(super) fn spawn<S: AsRef<OsStr>>(path: &str, args: &[S]) -> io::Result<Child
         .spawn()
 }
 
-/// A tool's two output streams, each cut one byte past the size limit. The rest is read and
-/// discarded, so that the tool can exit.
+/// A tool's stdout and stderr, each truncated to one byte more than the size limit. The rest is
+/// read and discarded, so that the tool can exit.
 #[derive(Debug, Default)]
 struct RawOutput {
     answer: Vec<u8>,
@@ -251,7 +254,7 @@ pub(super) fn ended(child: &mut Child) -> io::Result<Option<ExitStatus>> {
 /// Kills a tool and its process group, then polls briefly for its exit. Returns `true` if it is
 /// still there: it is stuck in the kernel, and waiting for it would hang too.
 pub(super) fn end(child: &mut Child) -> bool {
-    // The processes may have exited already.
+    // Ignore errors: the processes may have exited already.
     if let Ok(group) = i32::try_from(child.id()) {
         let _ = killpg(Pid::from_raw(group), Signal::SIGKILL);
     }
@@ -276,7 +279,7 @@ mod tests {
     };
 
     #[test]
-    fn captured_output_matches_by_program_and_word() {
+    fn captured_file_name_is_matched_by_program_and_keyword() {
         assert_eq!(ADDR.capture_name(), "ip_-j_-d_addr");
         for name in [
             "ip_-j_-d_addr",
@@ -322,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn long_output_is_complete_but_bounded() {
+    fn output_is_read_in_full_up_to_the_size_and_time_limits() {
         let long = ask("/usr/bin/seq", &["200000"], &one_minute_timeouts());
         assert!(long.unwrap().unwrap().ends_with(b"\n200000\n"));
         let endless = ask(
@@ -359,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn orphan_holding_the_pipes_is_killed() {
+    fn orphan_process_that_keeps_the_pipes_open_is_killed() {
         // The shell ends at once; the sleep that it leaves behind holds the pipes.
         const ORPHAN: &[&str] = &["-c", "echo half; sleep 4711 & exit 0"];
         let timeouts = Timeouts::new(Duration::from_millis(500));
@@ -374,7 +377,7 @@ mod tests {
             assert!(began.elapsed() < Duration::from_secs(60));
             thread::sleep(MAX_POLL_INTERVAL);
         }
-        // The lane is free for the next command.
+        // The timed-out command must not block the next one.
         assert!(
             ask("/bin/sh", &["-c", "echo whole"], &timeouts)
                 .unwrap()

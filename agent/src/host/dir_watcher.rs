@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use inotify::{Inotify, WatchMask};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
-/// Room for a few events. Their contents are ignored.
+/// Size of the buffer for inotify events. It can be small, because their contents are ignored.
 const BUFFER_BYTES: usize = 4 << 10;
 
 /// Watches a set of directories that can grow.
@@ -20,7 +20,7 @@ pub(crate) struct DirWatcher {
     inotify: Inotify,
 }
 
-/// The reason why the waiting ended.
+/// The reason why a wait returned: a file changed, the timeout expired, or a stop was requested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum WaitOutcome {
     Changed,
@@ -43,7 +43,7 @@ impl DirWatcher {
             | WatchMask::DELETE
             | WatchMask::ONLYDIR;
         for dir in dirs {
-            // If the watch fails, the slow poll still finds changes.
+            // Ignore errors: without a watch, periodic polling still finds the changes.
             let _ = self.inotify.watches().add(dir, mask);
         }
     }
@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn distinguishes_change_stop_and_timeout() {
+    fn wait_reports_whether_it_ended_by_change_or_stop_or_timeout() {
         let dir = tempfile::tempdir().unwrap();
         let dirs = [dir.path().to_owned(), dir.path().join("not-there")];
         let mut changes = DirWatcher::new().unwrap();

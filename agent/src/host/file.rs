@@ -12,7 +12,7 @@ use super::HostError;
 pub(super) const MAX_TEXT_BYTES: u64 = 32 << 20;
 /// The symlink target of masked systemd files.
 const NOTHING: &str = "/dev/null";
-/// The kernel's limit (`MAXSYMLINKS`).
+/// Maximum number of symbolic links followed in one path, as in the kernel (`MAXSYMLINKS`).
 const MAX_LINKS: usize = 40;
 
 /// Resolves a path in a captured tree, following symbolic links as the original node would.
@@ -56,7 +56,7 @@ pub(super) fn locate(root: &Path, path: &str) -> Result<PathBuf, HostError> {
                 ahead.extend(parts(&target));
                 last_target = Some(target);
             }
-            // Not a link, or missing. Opening the path will show which.
+            // The path is not a symbolic link, or does not exist. Opening it later shows which.
             Err(_) => depth += 1,
         }
     }
@@ -157,7 +157,7 @@ fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     });
     let moved = written.and_then(|()| fs::rename(&new, path));
     if moved.is_err() {
-        // A leftover partial file is harmless and is overwritten next time.
+        // Ignore errors: a leftover temporary file is harmless and is overwritten next time.
         let _ = fs::remove_file(&new);
     }
     moved
@@ -251,7 +251,8 @@ pub(super) fn is_absence(error: &io::Error) -> bool {
     )
 }
 
-/// Bytes that are not UTF-8 are replaced: interface aliases and switch names can hold anything.
+/// Converts bytes to text, replacing invalid UTF-8. Interface aliases and switch names can contain
+/// any bytes.
 pub(super) fn into_text(bytes: Vec<u8>) -> String {
     String::from_utf8(bytes)
         .unwrap_or_else(|bad| String::from_utf8_lossy(bad.as_bytes()).into_owned())
@@ -291,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_file_is_none_and_directory_an_error() {
+    fn reading_gives_none_for_missing_file_and_error_for_directory() {
         let dir = tempfile::tempdir().unwrap();
         assert!(read(&dir.path().join("no/such")).unwrap().is_none());
         let error = read(dir.path()).unwrap_err();
@@ -300,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn usage_is_counted_like_df() {
+    fn disk_usage_percentage_is_computed_like_df() {
         for (used, left, expect) in [
             (0, 100, Some(0)),
             (1, 999, Some(1)),

@@ -1,4 +1,5 @@
-//! Serialises access to a resource that can hang. Each such resource has one *lane*.
+//! Serialises access to a resource that can hang. Each such resource has one *lane*, a lock with a
+//! deadline.
 //!
 //! A caller that stays in the lane past the deadline blocks it, and later callers fail at once
 //! instead of queueing. The lane is free again when the stuck call returns or its process exits. So
@@ -14,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use super::timeouts::CommandSlot;
 
-/// The worker thread only opens, reads and lists files.
+/// Stack size of the worker thread. It can be small, because the thread only reads and lists files.
 const STACK_BYTES: usize = 128 << 10;
 
 type Work = Box<dyn FnOnce() + Send>;
@@ -28,27 +29,27 @@ pub(super) struct HangGuard {
 
 #[derive(Debug, Default)]
 struct GuardedWork {
-    /// When the current holder started.
+    /// When the current holder acquired the lock.
     since: Option<Instant>,
-    /// When a caller last gave up. Callers already queued at that time give up too.
+    /// When a holder last failed. Callers that were already waiting at that time fail too.
     last_failure: Option<Instant>,
     /// A killed process that has not exited yet because it is stuck in the kernel.
     left_behind: Option<(Child, CommandSlot)>,
-    /// The lane's worker thread, started on first use.
+    /// The channel to the worker thread, which is started on first use.
     thread: Option<Sender<Work>>,
 }
 
 /// The reason why guarded work failed.
 #[derive(Debug)]
 pub(super) enum HangError {
-    /// Another caller is stuck in the lane.
+    /// An earlier call is still stuck on the same resource.
     Hangs,
     /// The work started but missed the deadline.
     Late,
     Broken(io::Error),
 }
 
-/// Exclusive use of the lane, until dropped.
+/// Exclusive access to the guarded resource, released on drop.
 #[derive(Debug)]
 pub(super) struct Permit {
     guard: Arc<HangGuard>,
@@ -63,7 +64,8 @@ impl HangGuard {
         }
     }
 
-    /// Waits for the lane, at most until the deadline. Returns `None` if the lane is stuck.
+    /// Waits for exclusive access, at most until the deadline. Returns `None` if an earlier call is
+    /// stuck.
     pub(super) fn turn(self: &Arc<Self>) -> Option<Permit> {
         self.turn_asked_for(Instant::now())
     }
@@ -91,8 +93,8 @@ impl HangGuard {
         })
     }
 
-    /// Runs `work` on the lane's worker thread. After a timeout the work continues and blocks the
-    /// lane, because a read that hangs in the kernel cannot be cancelled.
+    /// Runs `work` on this guard's worker thread. After a timeout, `work` keeps running and later
+    /// calls fail, because a read that hangs in the kernel cannot be cancelled.
     pub(super) fn within<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce() -> T + Send + 'static,
@@ -102,7 +104,7 @@ impl HangGuard {
         let work = Box::new(move || {
             let result = work();
             drop(turn);
-            // The receiver is gone once the deadline has passed.
+            // Ignore send errors: the caller drops the receiver once the deadline has passed.
             let _ = done.send(result);
         });
         self.hand_over(work).map_err(HangError::Broken)?;
@@ -131,7 +133,8 @@ impl HangGuard {
             .stack_size(STACK_BYTES)
             .spawn(move || {
                 for work in works {
-                    // After a panic, the caller sees a closed channel.
+                    // Keep the thread alive if `work` panics. The caller then sees a closed
+                    // channel.
                     let _ = catch_unwind(AssertUnwindSafe(work));
                 }
             })?;
@@ -162,8 +165,8 @@ impl Permit {
         self.guard.state().since = Some(Instant::now());
     }
 
-    /// Releases the permit after a failure. A process that could not be killed blocks the lane
-    /// until it exits.
+    /// Releases the permit after a failure. A process that could not be killed keeps the resource
+    /// locked until it exits.
     pub(super) fn release_after_failure(self, left_behind: Option<(Child, CommandSlot)>) {
         let mut state = self.guard.state();
         state.last_failure = Some(Instant::now());
@@ -186,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lane_is_exclusive_and_survives_a_panic() {
+    fn guard_runs_one_call_at_a_time_even_after_a_panic() {
         let guard = Arc::new(HangGuard::new(Duration::from_secs(60)));
         let broken = guard.within(|| panic!("a panic in the lane"));
         assert!(matches!(broken, Err::<(), _>(HangError::Broken(_))));
@@ -203,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn stuck_call_rejects_others_until_it_returns() {
+    fn other_calls_fail_until_the_stuck_call_returns() {
         let guard = Arc::new(HangGuard::new(Duration::from_millis(200)));
         let (release, stuck) = mpsc::channel::<()>();
         let late = guard.within(move || stuck.recv());
@@ -222,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn queued_caller_gives_up_with_the_holder() {
+    fn waiting_caller_fails_when_the_lock_holder_fails() {
         let guard = Arc::new(HangGuard::new(Duration::from_secs(60)));
         let first = guard.turn().unwrap();
         let asked = Instant::now();
@@ -232,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn unkillable_process_blocks_lane_until_exit() {
+    fn unkillable_process_keeps_the_guard_locked_until_it_exits() {
         let timeouts = Timeouts::new(Duration::from_secs(60));
         let guard = timeouts.lane("somewhere");
         let mut cat = Process::new("/bin/cat");

@@ -77,11 +77,11 @@ pub(crate) struct CephOutput {
     pub(crate) is_success: bool,
 }
 
-/// A service that files and tools depend on; they all hang when it does. After one timeout, the
-/// service is skipped for the rest of the report.
+/// A service that some files and tools depend on, so that they hang when it hangs. After one
+/// timeout, the same [`Host`] does not try the service again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum HostService {
-    /// A FUSE file system: reading below `/etc/pve` can hang for ever.
+    /// Proxmox VE's cluster file system, mounted at `/etc/pve`. Reading from it can hang forever.
     Pmxcfs,
     Corosync,
     Ceph,
@@ -110,12 +110,12 @@ impl HostService {
     }
 }
 
-/// A text and where and when it was read.
+/// The contents of a file or the output of a command, with its origin and the time of reading.
 #[derive(Debug)]
 pub(crate) struct RawText {
-    /// Below the root: `proc/net/bonding/bond0`, `commands/ip_-j_-d_addr`.
+    /// The origin, as a relative path such as `proc/net/bonding/bond0` or `commands/ip_-j_-d_addr`.
     pub(crate) source: String,
-    /// Bytes that are not UTF-8 are replaced: interface aliases and switch names can hold anything.
+    /// The contents. Invalid UTF-8, which can occur in interface and switch names, is replaced.
     pub(crate) text: String,
     pub(crate) at: Timestamp,
 }
@@ -131,7 +131,8 @@ pub(crate) struct LongFile<R> {
 /// The cached result of a command.
 type Remembered = Result<Option<Arc<RawText>>, ReadError>;
 
-/// A live or captured node, for the duration of one report.
+/// Access to the files and commands of a live node, or of a captured copy of one. It lives for one
+/// report.
 ///
 /// Each command runs only once, and a service that timed out is not tried again. Each source can
 /// have its own `Host` on its own thread; they share the hang state through [`Timeouts`]. No
@@ -139,15 +140,15 @@ type Remembered = Result<Option<Arc<RawText>>, ReadError>;
 #[derive(Debug)]
 pub(crate) struct Host {
     root: PathBuf,
-    /// `None` in a captured tree: nothing there can hang.
+    /// The shared time limits. `None` when reading a captured directory, where nothing can hang.
     timeouts: Option<Timeouts>,
     hanging: RefCell<BTreeSet<HostService>>,
-    /// Cached command results, keyed by capture name.
+    /// Cached command results, keyed by the file name that the output has in a capture.
     answers: RefCell<BTreeMap<String, Remembered>>,
 }
 
 impl Host {
-    /// Returns the local node. All hosts of a process share the same `timeouts`.
+    /// Returns a `Host` for this machine. All `Host`s of a process must share the same `timeouts`.
     pub(crate) fn live(timeouts: &Timeouts) -> Self {
         Self::below(Path::new("/"), Some(timeouts.clone()))
     }
@@ -157,13 +158,13 @@ impl Host {
         Self::below(root, Some(timeouts.clone()))
     }
 
-    /// Returns the local node, for a test that queries it once.
+    /// Returns a `Host` for this machine with its own timeouts, for tests.
     #[cfg(test)]
     pub(crate) fn here() -> Self {
         Self::live(&Timeouts::new(Timeouts::FOR_REPORT))
     }
 
-    /// A captured tree; `root` must be a directory.
+    /// Returns a `Host` that reads from `root`, a directory written by `quorate-agent capture`.
     pub(crate) fn captured(root: &Path) -> Result<Self, HostError> {
         std::fs::read_dir(root).map_err(|source| HostError::Read {
             path: root.to_owned(),
@@ -192,8 +193,8 @@ impl Host {
         }))
     }
 
-    /// Changes a small file atomically. `edit` receives the text and returns the change. Used only
-    /// on an administrator's request; sources never write.
+    /// Changes a small file atomically. `edit` receives the current text and returns the change to
+    /// apply. The code that collects monitoring data never calls this.
     pub(crate) fn edit<T: Send + 'static>(
         &self,
         path: &str,
@@ -295,7 +296,7 @@ impl Host {
 
     /// Runs `ceph` on a live node with validated arguments. Returns `None` if it is not installed.
     pub(crate) fn ask_ceph(&self, args: &[String]) -> Result<Option<CephOutput>, HostError> {
-        /// The only program whose arguments are not fixed.
+        /// The path of `ceph`, the only program that is run with variable arguments.
         const CEPH: &str = "usr/bin/ceph";
         let Some(timeouts) = &self.timeouts else {
             return Ok(None);
@@ -478,7 +479,7 @@ impl Host {
         done
     }
 
-    /// When the file was last written.
+    /// Returns the modification time of the file at `path`.
     pub(crate) fn written_at(&self, path: &str) -> Option<Timestamp> {
         written_at(&self.root.join(path))
     }
@@ -495,7 +496,7 @@ fn written_at(full: &Path) -> Option<Timestamp> {
     written.try_into().ok()
 }
 
-/// One answer of a command, or the captured file that could not be read and why.
+/// One output of a command, or the path of a captured file that could not be read and the error.
 pub(crate) type Answer = Result<Arc<RawText>, (String, HostError)>;
 
 #[cfg(test)]
@@ -509,7 +510,7 @@ mod tests {
     }
 
     #[test]
-    fn host_is_send() {
+    fn host_implements_send() {
         fn is_send<T: Send>(_: &T) {}
         is_send(&live());
     }
@@ -529,7 +530,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_file_is_unknown_until_pmxcfs_mounts() {
+    fn missing_file_is_an_error_while_etc_pve_is_not_mounted() {
         let root = tempfile::tempdir().unwrap();
         let timeouts = Timeouts::new(Duration::from_secs(60));
         let host = Host::live_below(root.path(), &timeouts);
@@ -576,7 +577,7 @@ mod tests {
     }
 
     #[test]
-    fn hung_service_is_skipped() {
+    fn service_that_timed_out_is_not_tried_again() {
         let host = live();
         let late = || HostError::Deadline {
             what: "/etc/pve/.members".to_owned(),
@@ -594,7 +595,7 @@ mod tests {
     }
 
     #[test]
-    fn unreadable_output_does_not_hide_the_others() {
+    fn unreadable_captured_output_does_not_hide_readable_ones() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir_all(dir.path().join("commands/ip_addr")).unwrap();
         std::fs::write(dir.path().join("commands/ip_link"), "x").unwrap();

@@ -1,12 +1,13 @@
 //! Detects an unmounted `/etc/pve`. The directory is empty after each boot until pmxcfs mounts it,
-//! and for a second when pve-cluster restarts. A file missing then is unknown, not absent.
+//! and for a second when pve-cluster restarts. During that time, a missing file does not prove that
+//! the file does not exist.
 
 use std::fs;
 use std::path::Path;
 
 use super::HostError;
 
-/// If this program is installed, an empty `/etc/pve` means that pmxcfs is not mounted.
+/// The pmxcfs executable. If it is installed, an empty `/etc/pve` means that pmxcfs is not mounted.
 const SERVER: &str = "usr/bin/pmxcfs";
 const MOUNT_POINT: &str = "etc/pve";
 

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use nix::errno::Errno;
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, UnixAddr, connect, socket};
 
-/// A few hundred ports take about 100 KiB.
+/// Maximum size of an answer. The answer for a few hundred ports takes about 100 KiB.
 const MAX_ANSWER_BYTES: usize = 4 << 20;
 const PIECE_BYTES: usize = 16 << 10;
 
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_socket_is_none_and_unresponsive_an_error() {
+    fn request_gives_none_without_socket_and_error_without_answer() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("db.sock");
         assert!(ask(&path, "{}", MINUTE).unwrap().is_none());

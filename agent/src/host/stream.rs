@@ -42,7 +42,7 @@ impl StuckCommand {
 /// A running command. Dropping it kills the process.
 #[derive(Debug)]
 pub(crate) struct CommandStream {
-    /// Always `Some` until drop.
+    /// The child process. Always `Some` until the stream is dropped.
     child: Option<Child>,
     left_behind: StuckCommand,
     pub(crate) lines: BufReader<TimedPipe<ChildStdout>>,
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn silent_command_times_out() {
+    fn command_without_output_times_out() {
         let begun = Instant::now();
         let mut stream = start("/bin/sleep", &["600"], Duration::from_millis(50)).unwrap();
         let error = stream.lines.read_line(&mut String::new()).unwrap_err();

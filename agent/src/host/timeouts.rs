@@ -1,6 +1,5 @@
-//! Process-wide limits on operations that can hang: a deadline, one lane per resource, and a
-//! maximum number of concurrent commands. Every [`super::Host`] of a process shares them, however
-//! short-lived it is.
+//! Process-wide limits on operations that can hang: a deadline, one lock per resource, and a
+//! maximum number of concurrent commands. All [`super::Host`] values of a process share them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
@@ -11,19 +10,20 @@ use super::hang_guard::HangGuard;
 /// Maximum number of concurrent commands, including killed ones stuck in the kernel.
 const MAX_COMMANDS: usize = 4;
 
-/// The deadline, the lanes and the command slots. Clones share them.
+/// The deadline, the per-resource locks and the limit on concurrent commands. Clones share them.
 #[derive(Debug, Clone)]
 pub(crate) struct Timeouts {
     deadline: Duration,
-    /// Keyed by service, or by program if it depends on no service. The set of keys is fixed.
+    /// One lock per service, or per program if the program depends on no service.
     lanes: Arc<Mutex<BTreeMap<&'static str, Arc<HangGuard>>>>,
     places: Arc<CommandSlots>,
 }
 
 impl Timeouts {
-    /// The deadline for a single report. A person is waiting and wants it complete.
+    /// The timeout for one-off commands such as `snapshot`. It is long, because the user wants a
+    /// complete report.
     pub(crate) const FOR_REPORT: Duration = Duration::from_secs(20);
-    /// The deadline in the running agent. It is short because every source is read again soon.
+    /// The timeout in the running agent. It is short, because all data is read again soon anyway.
     pub(crate) const FOR_DAEMON: Duration = Duration::from_secs(5);
 
     /// `deadline` is the time limit for one read or one command.
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn concurrent_commands_are_limited() {
+    fn number_of_concurrent_commands_is_limited() {
         let timeouts = Timeouts::new(Duration::from_millis(50));
         let places: Vec<_> = (0..MAX_COMMANDS).map(|_| timeouts.place()).collect();
         assert!(places.iter().all(Option::is_some));

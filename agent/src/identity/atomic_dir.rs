@@ -1,5 +1,5 @@
 //! A directory that is replaced atomically: `NAME` is a symbolic link to `.NAME.NUMBER`, which
-//! holds all files of one state.
+//! holds all files of one version (a "state") of the contents.
 //!
 //! A new state is written to a new directory and synced before a rename moves the link to it. So
 //! even after a power cut, a key is never paired with the wrong certificate. Directories left by a
@@ -10,7 +10,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 
-/// Only root may access these directories.
+/// Permissions of the created directories: only the owner, root, has access.
 const DIR_MODE: u32 = 0o700;
 const LOCK: &str = ".lock";
 const NEW_LINK: &str = ".link";
@@ -18,7 +18,7 @@ const NEW_LINK: &str = ".link";
 /// use.
 const MAX_NUMBERS: u32 = 1000;
 
-/// An error from storing a state.
+/// An error from replacing or removing the stored directory.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StoreError {
     #[error("cannot write {path}")]
@@ -29,7 +29,7 @@ pub(crate) enum StoreError {
     Inspect { path: PathBuf, source: io::Error },
 }
 
-/// One file of a state. It may be a key, so it must not be printed.
+/// One file to store in the directory. It may be a private key, so it must not be printed.
 pub(super) struct Content {
     pub(super) name: &'static str,
     pub(super) mode: u32,
@@ -43,8 +43,8 @@ pub(super) struct LockedDir<'a> {
     _lock: File,
 }
 
-/// Returns the directory of the current state, if any. A plain directory created by hand also
-/// counts.
+/// Returns the directory that the link `name` points to, if any. A plain directory called `name` is
+/// accepted too.
 pub(super) fn current(dir: &Path, name: &str) -> Result<Option<PathBuf>, StoreError> {
     let path = dir.join(name);
     match fs::canonicalize(&path) {
@@ -72,7 +72,8 @@ impl<'a> LockedDir<'a> {
         Ok(Self { dir, _lock: lock })
     }
 
-    /// Makes `files` the state of `name`. They are on disk when this returns.
+    /// Atomically replaces the contents of the directory `name` with `files`, and syncs them to
+    /// disk.
     pub(super) fn store(&self, name: &str, files: &[Content]) -> Result<(), StoreError> {
         self.sweep()?;
         let fresh = self.fresh(name)?;
@@ -84,7 +85,7 @@ impl<'a> LockedDir<'a> {
         self.sweep()
     }
 
-    /// Removes the state of `name`. Returns `false` if there was none.
+    /// Removes the directory `name` and its files. Returns `false` if it did not exist.
     pub(super) fn forget(&self, name: &str) -> Result<bool, StoreError> {
         let link = self.dir.join(name);
         let failed = |source| StoreError::Remove {
@@ -103,7 +104,7 @@ impl<'a> LockedDir<'a> {
         Ok(true)
     }
 
-    /// Creates an empty directory for the next state.
+    /// Creates an empty numbered directory for the next version of `name`.
     fn fresh(&self, name: &str) -> Result<PathBuf, StoreError> {
         let mut path = self.dir.to_owned();
         for number in 1..=MAX_NUMBERS {
@@ -130,7 +131,7 @@ impl<'a> LockedDir<'a> {
         sync(self.dir)
     }
 
-    /// Removes the states that no link points to.
+    /// Removes the numbered directories that no link points to.
     fn sweep(&self) -> Result<(), StoreError> {
         for entry in entries(self.dir)? {
             let Some((name, number)) = entry
@@ -224,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn new_state_replaces_the_old_one() {
+    fn stored_files_replace_the_previous_ones() {
         let dir = tempfile::tempdir().unwrap();
         let dir = &dir.path().join("enrolment");
         assert_eq!(current(dir, NAME).unwrap(), None);
@@ -242,16 +243,16 @@ mod tests {
     fn crash_leftovers_are_ignored_and_removed() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path();
-        // A crash before the first state was complete.
+        // Simulate a crash before the first version was completely written.
         fs::create_dir(dir.join(".a.1")).unwrap();
         fs::write(dir.join(".a.1/key"), "half").unwrap();
         assert_eq!(current(dir, NAME).unwrap(), None);
         store(dir, "one");
-        // A crash after writing part of the second state, before the link was renamed.
+        // Simulate a crash while writing the second version, before the link was renamed.
         fs::create_dir(dir.join(".a.9")).unwrap();
         fs::write(dir.join(".a.9/key"), "two").unwrap();
         symlink(".a.9", dir.join(NEW_LINK)).unwrap();
-        // A state of another name that was never linked.
+        // Add a leftover directory for a different name, to which no link points.
         fs::create_dir(dir.join(".b.1")).unwrap();
         assert_eq!(texts(dir), both("one"));
         store(dir, "three");

@@ -15,7 +15,8 @@ pub(super) struct LeafCertificate {
     pub(super) not_after: Timestamp,
     /// The subject's URIs: `quorate://CLUSTER/node/NAME`.
     pub(super) uris: Vec<String>,
-    /// Jitter that differs per certificate, so that nodes enrolled together do not act together.
+    /// A jitter value that differs per certificate, so that nodes enrolled together do not renew
+    /// together.
     pub(super) spread: u8,
     /// The name of the signing CA, in DER. Each CA of a collector has a different name.
     pub(super) issuer: Vec<u8>,
@@ -56,9 +57,9 @@ pub(super) fn subject(der: &[u8]) -> Result<Vec<u8>, NoCertificate> {
 /// The fields that identify a CA.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct CaIdentity {
-    /// The unit (OU) of its subject.
+    /// The organisational unit (OU) in the CA's subject.
     pub(super) unit: Option<String>,
-    /// Its public key, DER (SubjectPublicKeyInfo).
+    /// The CA's public key, as DER-encoded `SubjectPublicKeyInfo`.
     pub(super) public_key: Vec<u8>,
 }
 

@@ -41,10 +41,10 @@ const ABOUT: &str = "collector.json";
 const MAX_FILE_BYTES: u64 = 1 << 20;
 /// Maximum number of read attempts. A read is retried if the state was replaced meanwhile.
 const READS: u32 = 8;
-/// A certificate is renewed after this fraction of its lifetime.
+/// The fraction (numerator, denominator) of a certificate's lifetime after which it is renewed.
 const RENEWED_AFTER: (i64, i64) = (2, 3);
-/// Renewal is delayed by up to the lifetime divided by this, so that nodes that joined together do
-/// not renew together.
+/// Divisor for the renewal jitter: renewal is delayed by up to `lifetime / RENEWED_WITHIN`, so that
+/// nodes that joined together do not renew together.
 const RENEWED_WITHIN: i64 = 20;
 
 /// An error from reading or changing the stored enrolment.
@@ -78,12 +78,13 @@ pub(crate) enum EnrolledError {
     OtherTrust,
 }
 
-/// This node's collector.
+/// Identifies the collector that this node is enrolled with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Authority {
     /// The collector's id, a UUID.
     pub(crate) collector: String,
-    /// The highest epoch that it has reported. A restore increases it.
+    /// The highest epoch that the collector has reported. Its epoch increases each time it is
+    /// restored from a backup.
     pub(crate) epoch: u64,
 }
 
@@ -104,12 +105,13 @@ impl From<Authority> for v1::Authority {
 /// A snapshot of this node's enrolment. Changes return a new snapshot or need a reload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct NodeEnrolment {
-    /// The HOST:PORT addresses of the Fleet listener, in the order to try. Never empty.
+    /// The collector's HOST:PORT addresses for enrolled nodes, in the order to try. Never empty.
     pub(crate) addresses: Vec<String>,
     pub(crate) cluster: ClusterId,
     pub(crate) cluster_name: String,
     pub(crate) node: NodeName,
-    /// Sent in `Hello`, so that a collector learns that a restored copy of it exists.
+    /// The collector's id and epoch. They are sent in the `Hello` message, so that a collector
+    /// notices if a restored copy of it exists.
     pub(crate) authority: Authority,
     pub(crate) dir: PathBuf,
     leaf: LeafCertificate,
@@ -129,7 +131,7 @@ pub(super) struct EnrolmentJson {
 /// The files of one enrolment. They include the key, so they must not be printed.
 pub(super) struct EnrolmentFiles {
     pub(super) key_pem: String,
-    /// The node's own certificate comes first.
+    /// The certificate chain, starting with the node's own certificate.
     pub(super) chain: Vec<CertificateDer<'static>>,
     pub(super) trust: Vec<CertificateDer<'static>>,
     pub(super) about: EnrolmentJson,
@@ -141,10 +143,11 @@ impl NodeEnrolment {
         Self::read(&state_dir.join(ENROLMENT))
     }
 
-    /// Returns whether a stream opened with `before` must be replaced by a new one.
+    /// Returns whether the enrolment differs so much from `before` that the stream to the collector
+    /// must be reopened.
     pub(crate) fn needs_new_stream(&self, before: &Self) -> bool {
         let before = Self {
-            // An open stream is already verified. New CAs only matter for the next one.
+            // Ignore changed CAs and addresses: they matter only for the next connection.
             trust: self.trust.clone(),
             addresses: self.addresses.clone(),
             ..before.clone()
@@ -152,7 +155,7 @@ impl NodeEnrolment {
         *self != before
     }
 
-    /// Returns `None` if this node is not enrolled.
+    /// Reads the enrolment stored below `parent`. Returns `None` if this node is not enrolled.
     fn read(parent: &Path) -> Result<Option<Self>, EnrolledError> {
         let Some(kept) = EnrolmentFiles::read(parent)? else {
             return Ok(None);
@@ -267,8 +270,9 @@ impl NodeEnrolment {
         })
     }
 
-    /// Stores the epoch from a `Welcome` if it is higher. A lower one comes from a collector that
-    /// was restored elsewhere, and every later Hello must keep telling it so.
+    /// Stores the epoch (the restore counter) that the collector sent, if it is higher than the
+    /// stored one. A lower epoch comes from an outdated copy of the collector, and later `Hello`
+    /// messages must keep showing it the higher one.
     pub(crate) fn store_epoch(&self, epoch: u64) -> Result<Self, EnrolledError> {
         if epoch <= self.authority.epoch {
             return Ok(self.clone());
@@ -305,7 +309,8 @@ impl EnrolmentFiles {
         LeafCertificate::read(self.chain.first().ok_or(NoCertificate)?)
     }
 
-    /// Fails if the key does not match the certificate, or there is no trusted CA.
+    /// Builds the TLS client configuration. Fails if the key does not match the certificate, or if
+    /// there is no trusted CA.
     pub(super) fn tls(&self) -> Result<ClientConfig, TlsError> {
         tls::client(self.chain.clone(), self.key()?, &self.trust)
     }
@@ -339,7 +344,7 @@ impl EnrolmentFiles {
             if !matches!(read, Err(EnrolledError::Read { .. })) || reads == READS {
                 return read.map(Some);
             }
-            // Retry only if the state was replaced during the read.
+            // Retry only if another writer replaced the enrolment files during the read.
             if atomic_dir::current(parent, CURRENT)?.is_some_and(|now| now == state) {
                 return read.map(Some);
             }
@@ -362,7 +367,7 @@ impl EnrolmentFiles {
     }
 }
 
-/// Converts DER certificates as they arrive on the wire.
+/// Converts raw DER bytes from a protocol message to rustls certificates.
 pub(super) fn certificates(der: &[Vec<u8>]) -> Vec<CertificateDer<'static>> {
     der.iter().cloned().map(CertificateDer::from).collect()
 }

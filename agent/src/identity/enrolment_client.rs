@@ -28,7 +28,7 @@ use crate::host::HostError;
 
 /// The time limit from request to response. Connecting has its own deadline.
 const DEADLINE: Duration = Duration::from_secs(20);
-/// Maximum number of collector addresses accepted.
+/// Maximum number of addresses accepted in a collector's answer.
 const MAX_ADDRESSES: usize = 16;
 
 /// An error from a request to a collector.
@@ -120,12 +120,12 @@ impl From<BadAnswer> for ExchangeError {
 /// The address and the token that a node joins with.
 #[derive(Debug)]
 pub(crate) struct Invitation {
-    /// HOST:PORT of the Enrolment listener.
+    /// HOST:PORT at which the collector accepts enrolment requests.
     pub(crate) address: String,
     pub(crate) token: JoinToken,
 }
 
-/// Describes this program to the collector.
+/// Returns this program's version information, which is sent to the collector.
 pub(crate) fn software() -> Software {
     Software {
         version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -133,14 +133,15 @@ pub(crate) fn software() -> Software {
     }
 }
 
-/// Proofs of which machine is enrolling.
+/// Signatures that prove to the collector which machine is enrolling.
 #[derive(Debug)]
 pub(super) struct MachineProofs {
     pub(super) machine: Option<v1::MachineProof>,
     pub(super) former: Option<v1::FormerCertificate>,
 }
 
-/// Trades the token for a certificate; returns the files to store. `known` is this node's collector so far.
+/// Exchanges the token for a certificate and returns the files to store. `known` identifies the
+/// collector that this node is currently enrolled with, if any.
 pub(super) async fn enrol(
     invitation: &Invitation,
     member: &ClusterMembership,
@@ -209,7 +210,7 @@ pub(super) async fn renew(
     Ok(kept)
 }
 
-/// A token for the other nodes of the cluster, as the join file holds it.
+/// A token that lets the other nodes of the cluster enrol, with its expiry time.
 #[derive(Debug)]
 pub(super) struct ClusterToken {
     pub(super) token: String,
@@ -246,7 +247,7 @@ pub(super) async fn cluster_token(
     })
 }
 
-/// Connects as the enrolled node to the first address that answers.
+/// Connects to the first collector address that answers, using this node's certificate.
 pub(super) async fn connect_enrolled(
     enrolled: &NodeEnrolment,
     now: Timestamp,

@@ -1,4 +1,4 @@
-//! Joining: from an invitation to an enrolment on disk.
+//! Enrols this node with a collector, using an address and a token, and stores the result on disk.
 
 use std::path::Path;
 
@@ -39,7 +39,8 @@ pub(crate) async fn join(
     if let Some(known) = former.filter(is_valid).filter(|_| !replace) {
         return Ok(JoinOutcome::Already(known.clone()));
     }
-    // While the enrolment is valid, any other collector refuses this node.
+    // Name the current collector in the request while the enrolment is valid, so that any other
+    // collector refuses this node.
     let collector = known
         .as_ref()
         .filter(is_valid)
@@ -56,7 +57,7 @@ pub(crate) async fn join(
     let announced = announced.map(|_| machine::announce(host, &member.node, &request.der));
     let answer = enrol(invitation, member, request, proofs, collector, now).await;
     if let Some(Ok(())) = announced {
-        // A leftover announcement is harmless and is overwritten next time.
+        // Ignore errors: a leftover announcement file is harmless and is overwritten next time.
         let _ = machine::withdraw(host, &member.node);
     }
     let kept = match (answer, announced) {

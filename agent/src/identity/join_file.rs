@@ -53,18 +53,19 @@ pub(crate) struct JoinFile {
 pub(crate) struct StandingInvitation {
     /// The collector's id.
     pub(crate) collector: String,
-    /// HOST:PORT of its Enrolment listener, to be tried in this order.
+    /// The HOST:PORT addresses at which the collector accepts enrolments, in the order to try.
     pub(crate) enrolment_addresses: Vec<String>,
     token: String,
     /// The nodes that the token is valid for.
     nodelist: Vec<NodeName>,
     made_unix_s: i64,
     not_after_unix_s: i64,
-    /// The epoch of the collector that created the token. A restore increases it.
+    /// The collector's epoch when it created the token. The epoch increases each time the collector
+    /// is restored from a backup.
     epoch: u64,
 }
 
-/// Hides the token.
+/// Omits the secret token from the debug output.
 impl std::fmt::Debug for StandingInvitation {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Standing({}, ..)", self.collector)
@@ -104,7 +105,7 @@ impl StandingInvitation {
 }
 
 impl JoinFile {
-    /// Returns `None` if there is no join file.
+    /// Reads the join file. Returns `None` if it does not exist.
     pub(crate) fn read(host: &Host) -> Result<Option<Self>, JoinFileError> {
         let text = host.read(PATH).map_err(JoinFileError::Read)?;
         let parsed = text.map(|text| serde_json::from_str(&text.text));
@@ -232,9 +233,10 @@ fn standing(
     }
 }
 
-/// Returns the number of members with a lower node id, or `None` unless the cluster is known to be
-/// quorate with this node in it. One node is enough to renew the file, so each node gives those
-/// with lower ids a head start.
+/// Returns the number of cluster members with a lower node id than this node. Returns `None` unless
+/// this node is known to be in a quorate cluster.
+///
+/// Nodes with lower ids try to renew the file first, because one renewal is enough.
 pub(crate) fn nodes_before(corosync: &Corosync) -> Option<u32> {
     let own = corosync
         .node_id

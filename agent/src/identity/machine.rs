@@ -21,7 +21,8 @@ const SCHEMES: [SignatureScheme; 2] = [
     SignatureScheme::ECDSA_NISTP256_SHA256,
 ];
 
-/// Signs the request. Returns `None` if the node has no readable Proxmox VE key.
+/// Signs the certificate request with the node's Proxmox VE key. Returns `None` if that key cannot
+/// be read.
 pub(super) fn prove(
     host: &Host,
     member: &ClusterMembership,
@@ -70,7 +71,8 @@ fn read<T: PemObject>(host: &Host, path: &str) -> Option<T> {
     T::from_pem_slice(text.text.as_bytes()).ok()
 }
 
-/// Announces the request to the other nodes, until it is answered.
+/// Records the certificate request in a file below `/etc/pve`, where the other nodes can confirm
+/// it.
 pub(super) fn announce(host: &Host, node: &NodeName, request: &[u8]) -> Result<(), HostError> {
     let text = announced(request).into_bytes();
     host.edit(&path(node), move |_| (Edit::Write(text), ()))
@@ -80,7 +82,7 @@ pub(super) fn withdraw(host: &Host, node: &NodeName) -> Result<(), HostError> {
     host.edit(&path(node), |_| (Edit::Remove, ()))
 }
 
-/// Returns the request that `node` has announced, if any.
+/// Reads the certificate request announcement that `node` left below `/etc/pve`, if any.
 pub(crate) fn announced_by(host: &Host, node: &NodeName) -> Result<Option<String>, HostError> {
     let text = host.read(&path(node))?;
     Ok(text.map(|text| text.text.trim().to_owned()))
@@ -105,7 +107,7 @@ mod tests {
 
     const SELF_SIGNED: &str = "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=pve-01 -keyout pve-ssl.key -out pve-ssl.pem";
 
-    /// Uses an RSA key written by openssl, as Proxmox VE creates it.
+    /// The test key is an RSA key written by openssl, like the ones that Proxmox VE creates.
     #[test]
     #[ignore = "needs openssl"]
     fn node_signs_with_its_proxmox_key() {

@@ -1,4 +1,4 @@
-//! The paths that the identity commands work on, taken from this node's configuration.
+//! Resolves the paths that commands such as `join` and `leave` use, from this node's configuration.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -22,7 +22,7 @@ pub(crate) struct PathArgs {
     root: Option<PathBuf>,
 }
 
-/// The paths of a node that the caller is allowed to change.
+/// This node's root and state directories, obtained after checking the caller's permissions.
 #[derive(Debug)]
 pub(crate) struct NodePaths {
     root: PathBuf,
@@ -61,8 +61,8 @@ impl NodePaths {
         Host::live_below(&self.root, &Timeouts::new(Timeouts::FOR_REPORT))
     }
 
-    /// Asks systemd to restart the agent and returns whether it accepted. It does not if the
-    /// package's unit is not installed.
+    /// Asks systemd to restart the agent, and returns whether systemd accepted the request. It
+    /// refuses if the agent's unit is not installed.
     pub(crate) fn restart_agent(&self) -> bool {
         let is_here = self.root == Path::new("/") && Path::new("/run/systemd/system").exists();
         let restart = || {

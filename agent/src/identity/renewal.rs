@@ -12,12 +12,13 @@ use super::enrolled::{EnrolmentJson, NodeEnrolment};
 use super::enrolment_client::{self, ExchangeError};
 
 const FIRST_PAUSE: Duration = Duration::from_secs(60);
-/// A certificate has days left at the first attempt, so hourly retries are enough.
+/// Longest delay between renewal attempts. A certificate has days left at the first attempt, so
+/// hourly retries are enough.
 const MAX_PAUSE: Duration = Duration::from_secs(3600);
 /// Minimum delay of a renewal after the collector announces a new signing CA.
 const MIN_DELAY: Duration = Duration::from_secs(1);
 const ASKED_WITHIN: Duration = Duration::from_secs(30);
-/// Up to the pause divided by this is added as per-certificate jitter, so that nodes that failed
+/// Divisor for the retry jitter: up to `pause / SPREAD` is added, so that nodes that failed
 /// together do not retry together.
 const SPREAD: u32 = 4;
 
@@ -49,7 +50,7 @@ pub(crate) struct Renewal {
     failures: u32,
     /// The earliest time to retry after a failure.
     again: Option<Timestamp>,
-    /// Set when the collector has a new signing CA: renew at this time, whatever lifetime is left.
+    /// The time of an early renewal, scheduled because the collector has a new signing CA.
     asked: Option<Timestamp>,
 }
 

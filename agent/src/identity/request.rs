@@ -15,13 +15,14 @@ use rcgen::{CertificateParams, KeyPair};
 
 use super::atomic_dir::{LockedDir, StoreError};
 
-/// File name prefix of a pending key. Part of the digest of the token's secret follows.
+/// File name prefix of a key whose certificate request is not answered yet. The rest of the name is
+/// derived from the token's secret.
 const PENDING: &str = ".request-";
 
 /// A key and its certificate request. The key is only written to this node's disk, never printed.
 pub(super) struct CertificateRequest {
     pub(super) key_pem: String,
-    /// PKCS#10, DER.
+    /// The certificate request in PKCS#10 format, DER-encoded.
     pub(super) der: Vec<u8>,
 }
 
@@ -30,8 +31,8 @@ impl CertificateRequest {
         Self::new(&KeyPair::generate()?)
     }
 
-    /// The request has no names: the collector takes them from the token or the current
-    /// certificate.
+    /// Creates a request for `key`. It contains no names, because the collector takes them from the
+    /// token or the current certificate.
     fn new(key: &KeyPair) -> Result<Self, rcgen::Error> {
         let request = CertificateParams::default().serialize_request(key)?;
         Ok(Self {
@@ -70,7 +71,7 @@ pub(super) fn pending_key(
     Ok(Ok(request))
 }
 
-/// Removes all pending keys.
+/// Removes the keys that were stored for unanswered certificate requests.
 pub(super) fn answered(dir: &Path) -> Result<(), StoreError> {
     let _locked = LockedDir::open(dir)?;
     let removed = || -> io::Result<()> {

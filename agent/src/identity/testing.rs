@@ -1,5 +1,5 @@
-//! A fake collector for tests: a CA, an Enrolment listener and a Fleet listener. Tests can corrupt
-//! its answers.
+//! A fake collector for tests, with a CA and the two gRPC services that agents use (`Enrolment` and
+//! `Fleet`). Tests can corrupt its answers.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -40,7 +40,7 @@ const DAY: SignedDuration = SignedDuration::from_hours(24);
 
 /// Controls the fake collector's answers.
 pub(crate) struct Answers {
-    /// If set, `Enrol` fails with this status.
+    /// If set, enrolment requests fail with this status.
     pub(crate) refusal: Option<Status>,
     pub(crate) tamper: fn(&mut v1::EnrolResponse),
     pub(crate) certificate_life: (SignedDuration, SignedDuration),
@@ -62,7 +62,7 @@ pub(crate) type Opened = (
     mpsc::Sender<Result<v1::CollectorMessage, Status>>,
 );
 
-/// State shared by both listeners.
+/// State shared by the fake collector's two gRPC services.
 #[derive(Clone)]
 struct Shared {
     opened: mpsc::Sender<Opened>,
@@ -250,7 +250,8 @@ impl Fleet for Shared {
     ) -> Result<Response<Self::StreamStream>, Status> {
         let (answer, answers) = mpsc::channel(8);
         let opened = (request.into_inner(), answer);
-        // Fails once the queue is full, as in tests that do not accept streams.
+        // Refuse the stream once the queue is full, which happens in tests that never accept
+        // streams.
         if self.opened.try_send(opened).is_err() {
             return Err(Status::unavailable("nobody takes streams here"));
         }
@@ -383,7 +384,8 @@ impl AsyncWrite for Tls {
     }
 }
 
-/// The text with placeholders for what differs between runs: times, local addresses and random ids.
+/// Returns `text` with placeholders for values that differ between runs: times, local addresses and
+/// random ids.
 pub(crate) fn masked(text: &str) -> String {
     let mask = |word: &str| {
         let value = word.trim_matches(|ch: char| !ch.is_ascii_alphanumeric());

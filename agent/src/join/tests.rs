@@ -133,7 +133,7 @@ fn reads_token_from_file() {
 }
 
 #[test]
-fn node_rejoins_after_leave_while_invited() {
+fn node_that_left_joins_again_while_the_join_file_exists() {
     let cluster = Cluster::new(&["pve-01"]);
     let collector = FakeCollector::in_thread();
     let token = collector.token().to_text();

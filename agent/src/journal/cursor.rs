@@ -48,8 +48,8 @@ impl Cursor {
         Timestamp::from_microsecond(i64::try_from(self.wall_us).ok()?).ok()
     }
 
-    /// Returns whether both cursors name the same entry. Its sequence number changes when journald
-    /// moves it from `/run` to `/var`.
+    /// Returns whether both cursors refer to the same entry. The sequence numbers can differ,
+    /// because they change when journald moves an entry from `/run` to `/var`.
     pub(crate) fn names_the_same(&self, other: &Self) -> bool {
         if self.journal == other.journal {
             return self.number == other.number;
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn entry_matches_after_flush_to_disk() {
+    fn cursor_still_matches_after_journald_moves_the_entry_to_disk() {
         let in_memory = cursor("aa", 10, 500);
         let on_disk = cursor("bb", 3, 500);
         assert!(in_memory.names_the_same(&on_disk));

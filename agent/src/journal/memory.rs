@@ -8,12 +8,12 @@ use facts::read_error::ReadError;
 use facts::reading::{Problem, Reading};
 use jiff::Timestamp;
 
-/// Maximum number of events in memory. The spool has all of them.
+/// Maximum number of journal events kept in memory. Older ones are only in the on-disk queue.
 pub(super) const MAX_SHOWN: usize = 500;
 /// Maximum number of problems kept. The oldest are dropped.
 const MAX_PROBLEMS: usize = 20;
-/// A read without progress for this long hangs. journalctl times out sooner, so the cause is the
-/// disk.
+/// Time without progress after which a journal read counts as hung. Waiting for journalctl times
+/// out sooner, so the cause is then the disk.
 const TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) const SOURCE: &str = "journal";
 
@@ -30,10 +30,11 @@ pub(super) struct JournalMemory {
     state: JournalStatus,
     /// When the current read last made progress.
     came_on: Option<Instant>,
-    /// The start of the current read, and (`last_read_at`) of the last completed one.
+    /// When the current read started. `last_read_at` is the same for the last completed read.
     began: Option<Instant>,
     last_read_at: Option<Instant>,
-    /// Counts and times only. The events are in `events`, where dropping the oldest is cheap.
+    /// The journal summary, with counts and times only. Its events are kept separately in `events`,
+    /// where dropping the oldest is cheap.
     journal: Journal,
     events: VecDeque<JournalEvent>,
     problems: VecDeque<Problem>,
@@ -63,7 +64,7 @@ impl JournalMemory {
         }
     }
 
-    /// Records an entry from a program that the model knows.
+    /// Counts a journal entry from a monitored program, and stores its event if it has one.
     pub(super) fn entry(&mut self, time: Option<Timestamp>, event: Option<JournalEvent>) {
         self.journal.count(time, event.is_some());
         if let Some(event) = event {

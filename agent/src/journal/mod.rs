@@ -13,7 +13,8 @@
 //! - journalctl can miss a file that journald is rotating. So the files are listed before it starts
 //!   and again at its first line. If the lists differ, it runs again.
 //!
-//! The model interprets the entries, and the spool's readers decide what is sent where.
+//! This module neither interprets the entries nor sends them. It stores them in the spool, the
+//! agent's on-disk event queue.
 
 mod cursor;
 mod memory;
@@ -38,27 +39,27 @@ use memory::{JournalMemory, MAX_SHOWN};
 use reader::JournalReader;
 pub(crate) use settings::JournalSettings;
 
-/// The journal is read at least this often, even without a change notification.
+/// Maximum time between two reads of the journal, in case a change notification is missed.
 const SAFETY: Duration = Duration::from_secs(60);
 const STACK_BYTES: usize = 512 << 10;
 
-/// The spool, shared with other readers and writers. Writes wait for the disk, so lock it only on a
-/// blocking thread.
+/// A shared handle to the spool (the on-disk event queue). Writes wait for the disk, so lock it
+/// only on a blocking thread.
 pub(crate) type SharedSpool = Arc<Mutex<Spool>>;
 
-/// The starting position, and whether events are stored.
+/// Where to start reading the journal, and whether to store its events on disk.
 #[derive(Debug, Clone)]
 pub(crate) enum Start {
-    /// After the last record in the spool, or at this boot's newest entries if it is empty. All
-    /// events are stored in the spool.
+    /// Resume after the last entry stored in this on-disk queue, and store all new events in it. If
+    /// it is empty, start at this boot's newest entries.
     Spool(SharedSpool),
-    /// At this boot's newest entries. Events stay in memory only.
+    /// Start at this boot's newest entries, and keep events in memory only.
     Boot,
-    /// At the current end of the journal. Events stay in memory only.
+    /// Start at the current end of the journal, and keep events in memory only.
     Now,
 }
 
-/// The journal as a report shows it.
+/// A shared handle to the recent journal events and the status of the journal reader.
 #[derive(Debug, Clone)]
 pub(crate) struct View(Arc<Mutex<JournalMemory>>);
 
@@ -76,7 +77,7 @@ impl View {
     }
 }
 
-/// Stops the follower when dropped.
+/// A guard that stops the journal-following thread when dropped.
 #[derive(Debug)]
 pub(crate) struct Stopper {
     _pipe: PipeWriter,
@@ -136,7 +137,8 @@ impl Follower {
         loop {
             locked(&shown).comes_on();
             self.changes.watch(&self.reader.dirs());
-            // Anything written from here on is either read now or causes another wake-up.
+            // Clear pending notifications before the read. A later write is then either included in
+            // this read or triggers the next one.
             self.changes.drain();
             let (began, before) = (Instant::now(), cost::spent());
             let (spacing, again) = match self.reader.read_new(noticed, on_event) {
@@ -172,7 +174,7 @@ impl Follower {
 /// Returns the newest journal events in the spool, so that the report is not empty after a restart.
 fn newest_events(spool: &mut Spool) -> Vec<JournalEvent> {
     let from = spool.next_number().saturating_sub(MAX_SHOWN as u64);
-    // A read error loses nothing: the events stay in the spool.
+    // Ignore a read error: it loses nothing, because the events stay on disk.
     let items = spool.read_from(from, MAX_SHOWN).unwrap_or_default();
     let records = items.into_iter().filter_map(|item| match item {
         crate::spool::SpoolItem::Record(record) if record.kind == RecordKind::Journal => {

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-/// Reads may use `1 / SHARE` of one core.
+/// Divisor for the CPU budget: journal reads may use `1 / SHARE` of one core.
 const SHARE: u32 = 500;
 const MIN_DELAY: Duration = Duration::from_secs(1);
 const MAX_DELAY: Duration = Duration::from_secs(10);
@@ -12,7 +12,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(60);
 /// Extra CPU time allowed after a quiet period, so that a burst is seen within a second.
 const ALLOWANCE: Duration = Duration::from_millis(100);
 
-/// Tracks the CPU time that reads used beyond their share.
+/// Tracks how much CPU time the journal reads have used beyond their budget.
 #[derive(Debug, Default)]
 pub(super) struct Pace {
     debt: Duration,
@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bursts_are_fast_and_average_cost_is_bounded() {
+    fn short_burst_is_read_quickly_but_average_cpu_use_is_limited() {
         let mut pace = Pace::default();
         let (took, mut spent, mut passed) =
             (Duration::from_millis(5), Duration::ZERO, Duration::ZERO);

@@ -26,29 +26,33 @@ const JOURNALCTL: &str = "/usr/bin/journalctl";
 const FIELDS: &str = "_HOSTNAME,_TRANSPORT,SYSLOG_IDENTIFIER,_SYSTEMD_UNIT,_COMM,UNIT,_PID,SYSLOG_PID,PRIORITY,MESSAGE";
 /// Number of entries of this boot to read when there is no cursor to resume from.
 const FIRST_ENTRIES: &str = "5000";
-/// Size limits of one write to the spool, so that a long backlog is never in memory as a whole.
+/// Maximum records and bytes in one write to the on-disk queue, so that a long backlog is never in
+/// memory as a whole.
 const MAX_BATCH_RECORDS: usize = 2_000;
 const MAX_BATCH_BYTES: usize = 256 << 10;
-/// After this many irrelevant entries the cursor is stored anyway, so that they are not reread.
+/// Number of skipped entries after which the journal cursor is stored anyway, so that they are not
+/// read again.
 const MAX_PASSED: u64 = 5_000;
-/// journalctl has failed if it prints nothing for this long.
+/// How long journalctl may print nothing before it counts as failed.
 const SILENCE: Duration = Duration::from_secs(20);
 /// Maximum number of journalctl runs per read, and the pause between them. A run is repeated if the
 /// journal files changed or the cursor was not found.
 const ATTEMPTS: u32 = 4;
 const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(100);
-/// An entry further in the future than this is not deferred: no clock explains such an offset.
+/// Entries up to this many microseconds newer than journalctl's start are left for the next run. A
+/// larger offset means that the timestamp is wrong, so the entry is read at once.
 const MAX_AHEAD_US: u64 = 60_000_000;
 
 /// The starting point of a journalctl run.
 #[derive(Debug, Clone)]
 enum ReadFrom {
-    /// This boot's newest entries.
+    /// Start at the newest entries of the current boot.
     Boot,
-    /// Only the newest entry, to get its cursor.
+    /// Read only the newest entry, to get its cursor.
     Newest,
     Place(Cursor),
-    /// The cursor is gone. Read this boot's newest entries, unless the cursor is from this boot.
+    /// The entry at this cursor was deleted. Read the current boot's newest entries instead, unless
+    /// the cursor is from the current boot.
     OtherBoot(Cursor),
 }
 
@@ -67,7 +71,7 @@ enum RunOutcome {
     },
 }
 
-/// The next step after a line.
+/// What the reader does after processing one line of journalctl's output.
 enum LineOutcome {
     Line,
     Later,
@@ -81,18 +85,18 @@ pub(super) struct JournalReader {
     spool: Option<SharedSpool>,
     shown: Arc<Mutex<JournalMemory>>,
     boot_id: String,
-    /// The last entry reported.
+    /// The cursor of the last entry that was reported.
     seen: Option<Cursor>,
     from_now: bool,
-    /// Number of consecutive failed writes to the spool. Until `retry_at`, entries are reported but
-    /// not stored.
+    /// Number of consecutive failed writes to the on-disk queue. Until `retry_at`, entries are
+    /// reported but not stored.
     failures: u32,
     retry_at: Option<Instant>,
     batch: Vec<NewRecord>,
     batch_bytes: usize,
     passed: u64,
-    /// Bad lines since the last entry. They have no cursor, so they are counted with the next
-    /// entry.
+    /// Number of unparsable lines since the last valid entry. They have no cursor, so they are
+    /// recorded with the next entry.
     unreadable: u64,
     too_long: u64,
     left_behind: StuckCommand,
@@ -101,11 +105,11 @@ pub(super) struct JournalReader {
 /// The state of one journalctl run.
 struct JournalRun<'a> {
     from: ReadFrom,
-    /// An earlier run did not find the cursor.
+    /// Whether an earlier journalctl run failed to find the cursor.
     is_gone: bool,
     is_first: bool,
-    /// The spool lags behind the reported entries. Those up to `seen` are stored, but not reported
-    /// again.
+    /// Whether entries that were already reported still have to be written to disk. They are not
+    /// reported again.
     is_catching_up: bool,
     is_storing: bool,
     started_us: u64,
@@ -224,8 +228,8 @@ impl JournalReader {
         Ok(again)
     }
 
-    /// Handles a missing cursor. It counts as gone only the second time, because journalctl can
-    /// miss a file once.
+    /// Handles a cursor that journalctl did not find. The entry counts as deleted only after the
+    /// second miss, because journalctl can overlook a file once.
     fn place_gone(&mut self, pass: &mut JournalRun<'_>, any: bool) {
         if let (true, false, ReadFrom::Place(place)) = (pass.is_gone, any, &pass.from) {
             let why = "the last entry read is gone from the journal, and there is no newer one";
@@ -344,8 +348,8 @@ impl JournalReader {
             return LineOutcome::Line;
         };
         let ahead_us = cursor.monotonic_us().saturating_sub(pass.started_us);
-        // Never defer the `Newest` entry. It only provides a cursor, and without one the next read
-        // would report this whole boot as new.
+        // With `ReadFrom::Newest`, never leave the entry for a later run. Its cursor is needed now,
+        // or the next read would report this whole boot as new.
         let is_taken = !matches!(pass.from, ReadFrom::Newest);
         let is_ahead = ahead_us > 0 && ahead_us < MAX_AHEAD_US;
         if is_taken && is_ahead && cursor.is_of_boot(&self.boot_id) {
@@ -385,7 +389,8 @@ impl JournalReader {
             self.passed_over(&cursor, is_new, pass.is_storing);
         }
         if is_new {
-            // Add the event to the list first, so that `on_event` receivers can find it there.
+            // Store the event in memory before calling `on_event`, so that its receivers can find
+            // it there.
             locked(&self.shown).entry(entry.time, entry.event.clone());
             if let Some(event) = &entry.event {
                 (pass.on_event)(event, pass.noticed);
@@ -425,7 +430,7 @@ impl JournalReader {
     fn keep(&mut self, event: Option<JournalEvent>, cursor: &Cursor) {
         let (kind, json) = match event {
             Some(mut event) => {
-                // The record has its own cursor field.
+                // Do not store the cursor twice: the on-disk record has its own field for it.
                 event.cursor = None;
                 // An event is plain text and numbers, so serialising cannot fail.
                 let json = serde_json::to_string(&event).unwrap_or_default();

@@ -22,7 +22,7 @@ const SHUTDOWN: &str = "shutdown";
 
 /// Timeout for connecting and for each reply. The bus may have to start logind first.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Queue length for signals; further ones wait. logind sends only two per boot.
+/// Maximum number of queued D-Bus signals; further ones wait. logind sends only two per boot.
 const MAX_SIGNALS: usize = 8;
 
 #[derive(Debug, thiserror::Error)]
@@ -45,7 +45,7 @@ pub(crate) enum BusError {
 /// A request for an inhibitor lock, in logind's terms.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Inhibit<'a> {
-    /// `delay` or `block`.
+    /// The inhibitor mode: `delay` or `block`.
     pub(super) mode: &'a str,
     pub(super) why: &'a str,
 }
@@ -111,7 +111,7 @@ impl Bus {
             source,
         };
         let (held, answer): (OwnedFd, Message) = fd.map_err(failed)?;
-        // The sender of the reply owns logind's name.
+        // Remember who replied: that is logind's unique bus name.
         self.owner = answer.header().sender().map(ToString::to_string);
         Ok(InhibitorLock { _held: held })
     }

@@ -5,7 +5,8 @@
 //! report the shutdown while the network is still up.
 //!
 //! The agent delays a shutdown by at most [`MAX_SHUTDOWN_DELAY`]; logind itself waits at most 5 s
-//! (`InhibitDelayMaxSec=`). Without a bus or logind, the agent keeps running and reports the gap.
+//! (`InhibitDelayMaxSec=`). Without a bus or logind, the agent keeps running and reports that it
+//! cannot see shutdowns.
 
 mod bus;
 #[cfg(test)]
@@ -58,7 +59,7 @@ const DELAY: Inhibit<'_> = Inhibit {
     why: "telling the collector that this node goes down",
 };
 
-/// An event for the rest of the agent.
+/// A shutdown-related event that the logind watcher sends to the agent's main loop.
 #[derive(Debug)]
 pub(crate) enum LogindEvent {
     /// The agent holds a delay lock and will be notified of shutdowns.
@@ -74,7 +75,7 @@ pub(crate) enum LogindEvent {
     TakenBack,
 }
 
-/// Follows logind across its restarts, until the receiver is dropped.
+/// Sends shutdown events to `events` until its receiver is dropped. Reconnects if logind restarts.
 pub(crate) async fn watch_shutdowns(address: &str, events: mpsc::Sender<LogindEvent>) {
     let mut pause = FIRST_RETRY;
     loop {
@@ -109,7 +110,8 @@ async fn once(
     let mut is_going = false;
     loop {
         match bus.next().await? {
-            // A shutdown is announced twice: with its type, and by the old signal without it.
+            // Ignore duplicates: logind announces each shutdown with both a new and a legacy
+            // signal.
             Signal::GoingDown(_) if is_going => {}
             Signal::TakenBack if !is_going => {}
             Signal::GoingDown(mode) => {
@@ -138,9 +140,10 @@ async fn once(
                 }
                 lock = Some(bus.inhibit(&DELAY).await?);
             }
-            // A stopped logind forgets its locks.
+            // logind forgets its locks when it stops, so take the lock again.
             Signal::LogindCameBack if !is_going => lock = Some(bus.inhibit(&DELAY).await?),
-            // logind grants no lock during a shutdown, so getting one means that it was cancelled.
+            // logind grants no lock during a shutdown, so getting one means that the shutdown was
+            // cancelled.
             Signal::LogindCameBack => {
                 if let Ok(again) = bus.inhibit(&DELAY).await {
                     (lock, is_going) = (Some(again), false);

@@ -64,7 +64,7 @@ impl Drop for FakeBus {
     }
 }
 
-/// A granted lock.
+/// An inhibitor lock that the fake logind has granted.
 #[derive(Debug, Clone)]
 pub(crate) struct Given {
     pub(crate) what: String,
@@ -153,7 +153,8 @@ impl FakeLogind {
         Self { connection, locks }
     }
 
-    /// Sends the new signal and then the old one, as systemd 255 and later do.
+    /// Emits the shutdown signal with a type and then the legacy one without, as systemd 255 and
+    /// later do.
     pub(crate) async fn announce(&self, start: bool, kind: &str) {
         let emitter = SignalEmitter::new(&self.connection, PATH).unwrap();
         let about = HashMap::from([("type", Value::from(kind))]);

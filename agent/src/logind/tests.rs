@@ -39,7 +39,7 @@ async fn expect_watching(events: &mut mpsc::Receiver<LogindEvent>) {
 
 #[tokio::test]
 #[ignore = "needs dbus-daemon"]
-async fn shutdown_is_delayed_until_reported_or_timeout() {
+async fn shutdown_is_delayed_until_it_is_reported_or_the_timeout_expires() {
     let dir = tempfile::tempdir().unwrap();
     let bus = FakeBus::start(dir.path()).await;
     let logind = FakeLogind::start(&bus).await;

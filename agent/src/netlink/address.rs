@@ -11,10 +11,10 @@ use nix::libc;
 use super::attribute::{Attribute, BadAttribute, UnreadParts, each};
 use super::{Names, names};
 
-/// sizeof(struct ifaddrmsg)
+/// Size of the kernel's `struct ifaddrmsg`.
 const HEADER_BYTES: usize = 8;
 
-/// The addresses of one answer.
+/// The addresses from one netlink dump, grouped by interface index.
 #[derive(Default)]
 pub(super) struct AddressDump {
     pub(super) by_index: BTreeMap<u32, Vec<Address>>,
@@ -85,8 +85,8 @@ impl RawAddress {
     }
 
     fn finish(self) -> Result<Address, BadAttribute> {
-        // Only a point-to-point address has two different values. Other IPv6 addresses have no
-        // `IFA_LOCAL`.
+        // Prefer `IFA_LOCAL`, because on a point-to-point link `IFA_ADDRESS` is the peer. Other
+        // IPv6 addresses have no `IFA_LOCAL`.
         let own = self
             .local
             .or(self.address)

@@ -8,7 +8,7 @@ use netlink_packet_core::{DecodeError, NlaBuffer, NlasIterator, parse_u8, parse_
 const MAX_SENTENCES: usize = 50;
 const MAX_CHARS: usize = 200;
 
-/// The parts of one answer that could not be read.
+/// Error messages for the parts of a netlink dump that could not be parsed.
 #[derive(Debug, Default)]
 pub(super) struct UnreadParts {
     sentences: Vec<String>,
@@ -48,7 +48,7 @@ impl UnreadParts {
     }
 }
 
-/// One attribute.
+/// One netlink attribute: its type and its payload.
 pub(super) struct Attribute<'a> {
     pub(super) kind: u16,
     pub(super) bytes: &'a [u8],
@@ -72,8 +72,8 @@ pub(super) fn each<'a>(
             }
         };
         let kind = whole.kind();
-        // The library's `value` borrows from the `NlaBuffer`. This slice lives as long as the
-        // message.
+        // Slice the payload by hand. The library's `value()` borrows from the `NlaBuffer`, but the
+        // slice must live as long as the message.
         let length = usize::from(whole.length());
         let bytes = whole.into_inner().get(4..length).unwrap_or_default();
         if let Err(BadAttribute(why)) = take(Attribute { kind, bytes, whole }) {
@@ -129,7 +129,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn bad_attribute_is_skipped_and_bad_length_stops() {
+    fn parsing_skips_a_bad_attribute_but_stops_at_a_bad_length() {
         let mtu = [8, 0, 4, 0, 220, 5, 0, 0];
         let short = [6, 0, 4, 0, 1, 2, 0, 0];
         let broken = [3, 0, 4, 0];
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn error_messages_are_bounded_and_counted() {
+    fn error_messages_beyond_the_limit_are_only_counted() {
         let mut unread = UnreadParts::default();
         for _ in 0..60 {
             unread.add("ä".repeat(1000));

@@ -9,7 +9,7 @@ use netlink_packet_route::link::{InfoBond, InfoBondPort, InfoBridge, InfoBridgeP
 
 use super::attribute::{Attribute, BadAttribute};
 
-/// Applies one attribute of an interface of type `kind`.
+/// Parses one type-specific attribute of an interface of type `kind` into `link`.
 pub(super) fn own(
     link: &mut Link,
     kind: &str,
@@ -43,7 +43,7 @@ pub(super) fn own(
     Ok(())
 }
 
-/// Applies one attribute of a port whose master is of type `kind`.
+/// Parses one port attribute into `link`. `kind` is the type of the port's master: bond or bridge.
 pub(super) fn of_port(
     link: &mut Link,
     kind: &str,

@@ -61,7 +61,7 @@ pub(super) struct DumpRequest {
     message_type: u16,
     answer_type: u16,
     family: u8,
-    /// Length of the request's fixed part: the family, followed by zeros.
+    /// Length of the request's fixed header, which holds the address family followed by zeros.
     fixed_bytes: usize,
     /// `RTEXT_FILTER_*` flags that request extra link data.
     filter: Option<u32>,
@@ -69,7 +69,7 @@ pub(super) struct DumpRequest {
 
 const RTEXT_FILTER_VF: u32 = 1;
 const RTEXT_FILTER_BRVLAN_COMPRESSED: u32 = 4;
-/// sizeof(struct ifinfomsg), ifaddrmsg, ndmsg
+/// Sizes of the kernel's `struct ifinfomsg`, `struct ifaddrmsg` and `struct ndmsg`.
 const LINK_BYTES: usize = 16;
 const ADDRESS_BYTES: usize = 8;
 const NEIGHBOUR_BYTES: usize = 12;
@@ -146,7 +146,7 @@ pub(super) struct DumpAnswer<T> {
     pub(super) problems: Vec<String>,
 }
 
-/// The result of one attempt.
+/// How one attempt to read a netlink dump ended.
 enum DumpEnd {
     Done,
     /// The answer is complete, but the network changed meanwhile.
@@ -252,7 +252,7 @@ struct DumpReader<'a> {
 }
 
 impl DumpReader<'_> {
-    /// Processes one datagram. Returns the attempt's result if it was the last one.
+    /// Processes one datagram of the dump. If the dump ends with it, returns how it ended.
     fn piece(
         &mut self,
         mut rest: &[u8],
@@ -289,8 +289,8 @@ impl DumpReader<'_> {
         Ok(None)
     }
 
-    /// Checks the negative error number that starts `NLMSG_DONE` and `NLMSG_ERROR`. Zero is
-    /// success.
+    /// Returns an error if the payload of `NLMSG_DONE` or `NLMSG_ERROR` starts with a negative
+    /// error number. Zero means success.
     fn refusal(&self, payload: &[u8]) -> Result<(), NetlinkError> {
         let number = payload.get(..4).and_then(|bytes| parse_i32(bytes).ok());
         match number {
@@ -307,7 +307,7 @@ impl DumpReader<'_> {
 mod tests {
     use super::*;
 
-    /// Builds a message of the answer to our request.
+    /// Builds a netlink message as the kernel would send it in reply to our request.
     fn message(message_type: u16, flags: u16, payload: &[u8]) -> Vec<u8> {
         let mut header = NetlinkHeader::default();
         header.length = (HEADER_BYTES + payload.len()) as u32;
@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn distinguishes_the_ways_a_dump_ends() {
+    fn dump_is_classified_as_complete_interrupted_lost_or_refused() {
         let link = message(libc::RTM_NEWLINK, 0, &[0; 17]);
         let done = message(NLMSG_DONE, 0, &0_i32.to_ne_bytes());
         check(&[link.clone(), link.clone()].concat(), "2 more");

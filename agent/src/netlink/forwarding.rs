@@ -1,5 +1,5 @@
-//! Counts the addresses that bridges have learnt (`RTM_NEWNEIGH` of `AF_BRIDGE`). Entries are not
-//! stored, so a bridge with 100,000 of them costs time but no memory.
+//! Counts the MAC addresses that bridges have learnt (`RTM_NEWNEIGH` of `AF_BRIDGE`). Entries are
+//! not stored, so a bridge with 100,000 of them costs time but no memory.
 //!
 //! Only current entries learnt from frames count. The addresses of the bridge and its ports
 //! (permanent), manual entries (static, `NUD_NOARP`) and entries from a control plane
@@ -14,7 +14,7 @@ use super::attribute::{Attribute, UnreadParts, each};
 
 /// Maximum number of port and VLAN combinations counted, over all bridges.
 const MAX_COUNTS: usize = 16_384;
-/// sizeof(struct ndmsg)
+/// Size of the kernel's `struct ndmsg`.
 const HEADER_BYTES: usize = 12;
 const NDA_MASTER: u16 = 9;
 const NTF_EXT_LEARNED: u8 = 0x10;

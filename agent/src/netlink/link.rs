@@ -14,13 +14,13 @@ use nix::libc;
 use super::attribute::{Attribute, BadAttribute, UnreadParts, each};
 use super::{Names, details, names};
 
-/// sizeof(struct ifinfomsg)
+/// Size of the kernel's `struct ifinfomsg`.
 const HEADER_BYTES: usize = 16;
 const IFLA_ALT_IFNAME: u16 = 53;
 /// `sizeof(struct rtnl_link_stats64)` in current kernels. Older ones send less.
 const STATISTICS_BYTES: usize = 200;
 
-/// The links of one answer.
+/// The network interfaces from one netlink dump.
 #[derive(Default)]
 pub(super) struct LinkDump {
     links: Vec<(Link, RelatedLinks)>,
@@ -32,7 +32,7 @@ pub(super) struct LinkDump {
 #[derive(Default)]
 struct RelatedLinks {
     link: Option<u32>,
-    /// `link` lives in another namespace.
+    /// Whether the interface that `link` refers to is in another network namespace.
     is_elsewhere: bool,
     master: Option<u32>,
 }
@@ -269,7 +269,8 @@ impl LinkReader {
     }
 }
 
-/// Returns `None` for IP tunnels, whose address attribute holds their endpoint.
+/// Parses a hardware address. Returns `None` for IP tunnels, where this attribute holds the
+/// tunnel's endpoint.
 fn hardware_address(link_type: u16, bytes: &[u8]) -> Result<Option<HardwareAddress>, BadAttribute> {
     if names::has_ip_for_mac(link_type) || bytes.is_empty() {
         return Ok(None);

@@ -44,9 +44,9 @@ pub(crate) struct KernelNotice {
     pub(crate) at: Instant,
     /// Number of notifications read since listening started.
     pub(crate) messages: u64,
-    /// Number of those that were ignored.
+    /// Number of notifications that were ignored as irrelevant.
     pub(crate) passed_over: u64,
-    /// Number of overruns, in which notifications were lost.
+    /// Number of times the socket's buffer overflowed and notifications were lost.
     pub(crate) overruns: u64,
 }
 
@@ -128,7 +128,7 @@ async fn receive_notices(socket: &TokioSocket, mut woke: impl FnMut(KernelNotice
     }
 }
 
-/// Counts the messages read in the current window.
+/// Counts the messages read in the current rate-limit window.
 struct Window {
     began: Instant,
     read: u32,
@@ -151,7 +151,7 @@ impl Window {
         self.read < BUDGET
     }
 
-    /// Returns the end of the window if its budget is used up.
+    /// Returns when the rate-limit window ends, if no more messages may be read in it.
     fn is_spent(&self) -> Option<Instant> {
         (self.read >= BUDGET).then(|| self.began + WINDOW)
     }
@@ -192,7 +192,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn flood_is_limited_per_window() {
+    fn messages_read_per_time_window_are_limited() {
         let began = Instant::now();
         let mut window = Window::begin(began);
         let read = (1..=BUDGET).take_while(|_| window.has_room(began)).count();
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_wireless_event_is_noise() {
+    fn only_wireless_events_are_ignored() {
         let mut message = vec![44, 0, 0, 0, 16, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
         message.extend([0; 16]);
         let mtu = [8, 0, 4, 0, 220, 5, 0, 0];

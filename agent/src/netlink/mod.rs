@@ -46,11 +46,11 @@ use dump::{DumpRequest, ask};
 #[derive(Debug)]
 pub(crate) struct KernelAnswer<T> {
     pub(crate) value: T,
-    /// A bounded list of error messages.
+    /// Error messages for the parts that could not be read. Their number is limited.
     pub(crate) problems: Vec<String>,
 }
 
-/// Interface names by index, as of the dump that they came from.
+/// Interface names by interface index, as they were at the time of one netlink dump.
 pub(crate) type Names = BTreeMap<u32, IfaceName>;
 
 /// Returns every interface of this network namespace with its addresses.
@@ -75,7 +75,7 @@ pub(crate) fn links() -> Result<KernelAnswer<Vec<Link>>, NetlinkError> {
             unread.merge(addresses.value.unread);
             unread.extend(addresses.problems);
         }
-        // Links are still useful without addresses, which stay `None`.
+        // If the address dump fails, still return the links, with their addresses set to `None`.
         Err(error) => unread.add(error_chain(&error)),
     }
     Ok(KernelAnswer {

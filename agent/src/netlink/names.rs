@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unknown_numbers_stay_numbers() {
+    fn unknown_constant_is_formatted_as_its_number() {
         assert_eq!((operstate(6), operstate(7)), ("UP".into(), "7".into()));
         assert_eq!(
             (link_type(1), link_type(9999)),

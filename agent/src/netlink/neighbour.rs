@@ -10,7 +10,7 @@ use nix::libc;
 
 use super::attribute::{Attribute, UnreadParts, each};
 
-/// sizeof(struct ndmsg)
+/// Size of the kernel's `struct ndmsg`.
 const HEADER_BYTES: usize = 12;
 
 pub(super) struct NeighbourDump {

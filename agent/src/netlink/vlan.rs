@@ -15,7 +15,7 @@ use super::attribute::{Attribute, BadAttribute, UnreadParts, each};
 use super::details::vlan_id;
 use super::link::{index_and_attributes, name_in};
 
-/// The VLAN tables of one answer.
+/// The VLAN tables of all bridge ports, from one netlink dump.
 #[derive(Default)]
 pub(super) struct VlanDump {
     pub(super) ports: Vec<PortVlans>,
@@ -64,7 +64,7 @@ impl VlanDump {
         }
     }
 
-    /// Stores a port's ranges. Returns the reason if they cannot be stored.
+    /// Stores a port's VLAN ranges. Returns an error message if they cannot be stored.
     fn put(&mut self, name: IfaceName, ranges: Vec<VlanRange>) -> Option<String> {
         if let Some(place) = self.places.get(&name) {
             // A VLAN-aware bridge that is itself a bridge port is listed twice. The first entry

@@ -19,7 +19,7 @@ fn ceph(kind: v1::ceph_ok_to_stop::Kind, ids: &[&str]) -> Result<ProbeQuestion, 
 }
 
 #[test]
-fn only_names_and_numbers_become_arguments() {
+fn unsafe_daemon_ids_are_rejected_as_ceph_arguments() {
     use v1::ceph_ok_to_stop::Kind::{Mds, Mon, Osd, Unspecified};
     for good in [(Mon, "pve-01"), (Osd, "12"), (Mds, "pve-01.a_b")] {
         assert!(ceph(good.0, &[good.1]).is_ok(), "{good:?}");
@@ -43,7 +43,7 @@ fn only_names_and_numbers_become_arguments() {
 }
 
 #[test]
-fn each_kind_is_rate_limited() {
+fn each_probe_kind_is_rate_limited() {
     let (mut asked, now) = (ProbeHistory::default(), Instant::now());
     let of = ProbeKind::CephOkToStop;
     for _ in 0..MAX_CEPH_PROBES {
@@ -121,7 +121,7 @@ async fn hanging_etc_pve_times_out() {
 const CONF: &str = "etc/ceph/ceph.conf";
 const LONG: Duration = Duration::from_secs(60);
 const YES: &str = "{\"ok_to_stop\":true,\"osds\":[3],\"num_ok_pgs\":15,\"num_not_ok_pgs\":0}\n";
-/// An OSD and an MDS of the same name.
+/// Output of `ceph node ls` in which an OSD and an MDS have the same id.
 const NODE_LS: &str =
     "{\"mon\":{},\"osd\":{\"pve-02\":[3,4]},\"mds\":{\"pve-02\":[\"3\"]},\"mgr\":{}}\n";
 const QUORUM: &str =
@@ -160,7 +160,7 @@ impl Node {
         self.root.path().join("asked")
     }
 
-    /// Returns the arguments of each run, one run per line.
+    /// Returns the arguments of each call of the fake `ceph`, one call per line.
     fn asked(&self) -> String {
         std::fs::read_to_string(self.asked_path()).unwrap_or_default()
     }
@@ -200,7 +200,7 @@ fn check_no_answer(script: &str, part: &str) {
 }
 
 #[test]
-fn ceph_yes_and_no_are_passed_on() {
+fn ceph_ok_to_stop_result_is_forwarded() {
     use DaemonKind::{Mds, Osd};
     let no = "{\"ok_to_stop\":false,\"osds\":[3],\"num_ok_pgs\":21,\"num_not_ok_pgs\":2,\
               \"bad_become_inactive\":[\"1.2\",\"1.9\"],\"ok_become_degraded\":[\"1.0\"]}\n";
@@ -220,7 +220,7 @@ fn ceph_yes_and_no_are_passed_on() {
 }
 
 #[test]
-fn ids_come_only_from_ceph_output() {
+fn daemon_ids_in_the_answer_come_from_ceph_not_from_the_request() {
     let output = [
         (DaemonKind::Osd, printing(YES, "", 0), json!(["3"])),
         (
@@ -241,7 +241,7 @@ fn ids_come_only_from_ceph_output() {
 }
 
 #[test]
-fn yes_with_failing_exit_code_is_an_error() {
+fn ceph_approval_with_failing_exit_code_is_an_error() {
     expect!["ceph says yes, but exits with an error"].assert_eq(&no_answer(&printing(YES, "", 1)));
 }
 
@@ -269,7 +269,7 @@ fn unusable_ceph_output_is_an_error() {
 }
 
 #[test]
-fn without_ceph_there_is_no_answer() {
+fn ceph_probe_fails_on_a_node_without_ceph() {
     let answer = Node::without_ceph().answer(DaemonKind::Osd, &["3"], LONG);
     assert_eq!(answer, Err(ProbeRefusal::NoCeph.to_string()));
     let node = Node::with(&printing(YES, "", 0));
@@ -284,7 +284,7 @@ fn without_ceph_there_is_no_answer() {
 }
 
 #[test]
-fn hanging_ceph_times_out_and_runs_once() {
+fn hanging_ceph_times_out_and_is_not_retried() {
     let node = Node::with("sleep 600");
     let why = node.answer(DaemonKind::Mon, &["pve-01"], Duration::from_millis(300));
     let why = why.unwrap_err();

@@ -1,7 +1,7 @@
-//! Writes the node's changes to the spool.
+//! Writes the node's state changes to the spool, the on-disk event queue.
 //!
-//! The hub hands a change over without waiting, and a blocking thread writes it. Changes that
-//! arrive too fast are counted and dropped; the state converges without them.
+//! The main loop hands a change over without waiting, and a blocking thread writes it. Changes that
+//! arrive too fast are counted and dropped; the collector still receives the latest state.
 
 use std::time::{Duration, Instant};
 
@@ -17,7 +17,7 @@ use super::limits::Limits;
 use crate::journal::SharedSpool;
 use crate::spool::{NewRecord, RecordKind};
 
-/// Sustained rate of stored changes per second, and the burst size.
+/// Number of changes that can be stored per second on average. `AT_ONCE` is the burst size.
 const A_SECOND: u32 = 50;
 const AT_ONCE: u32 = 200;
 /// Maximum number of jobs waiting for the disk.
@@ -43,7 +43,7 @@ enum WriterJob {
     Mark(oneshot::Sender<()>),
 }
 
-/// The hub's handle to the writer.
+/// A handle to the task that writes changes to the on-disk queue.
 #[derive(Debug)]
 pub(super) struct ChangeWriter {
     sender: mpsc::Sender<WriterJob>,
@@ -53,7 +53,7 @@ pub(super) struct ChangeWriter {
 }
 
 impl ChangeWriter {
-    /// Must be called within the runtime.
+    /// Starts the writer task. Must be called within a tokio runtime.
     pub(super) fn begin(spool: SharedSpool, limits: Limits) -> Self {
         let (sender, waiting) = mpsc::channel(MAX_WAITING);
         Self {
@@ -118,14 +118,14 @@ async fn write(mut waiting: mpsc::Receiver<WriterJob>, spool: SharedSpool, limit
                 .lock()
                 .unwrap_or_else(std::sync::PoisonError::into_inner);
             let before = spool.next_number();
-            // The spool reports write errors in its own state.
+            // Ignore the error here: the queue records write errors in its own status.
             let _ = spool.append(&batch);
             spool.next_number().saturating_sub(before)
         });
         let lost = (count as u64).saturating_sub(written.await.unwrap_or(0));
         limits.hit(NOT_WRITTEN, lost);
         for mark in marks {
-            // The receiver may have stopped waiting.
+            // Ignore send errors: the receiver may have stopped waiting.
             let _ = mark.send(());
         }
     }
@@ -166,7 +166,7 @@ mod tests {
     use crate::spool::{MIN_MAX_BYTES, Spool, SpoolItem};
 
     #[test]
-    fn flood_is_limited_to_burst_plus_rate() {
+    fn accepted_changes_are_limited_to_burst_size_plus_rate() {
         let now = Instant::now();
         let mut allowance = Allowance::new(now);
         let ms = |ms| now + Duration::from_millis(ms);

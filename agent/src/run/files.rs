@@ -1,5 +1,6 @@
-//! Wakes sources when files in certain directories change (inotify(7)). Nothing below `/etc/pve` is
-//! watched: inotify does not see writes by other nodes there, and a watch would prevent unmounting.
+//! Triggers a new read of the affected data sources when files in certain directories change
+//! (inotify(7)). Nothing below `/etc/pve` is watched: inotify does not see writes by other nodes
+//! there, and a watch would prevent unmounting.
 
 use std::io;
 use std::os::fd::AsFd as _;
@@ -30,9 +31,9 @@ const WATCHED: &[(&str, Wake)] = &[
     ("/run/systemd", Wake::Power),
     ("/run/systemd/shutdown", Wake::Power),
 ];
-/// Interval for retrying directories that did not exist.
+/// Interval in milliseconds between attempts to watch directories that did not exist.
 const AGAIN_MS: u16 = 60_000;
-/// Room for a few events at a time. Only their directory matters.
+/// Size of the buffer for inotify events. It can be small, because only their directory matters.
 const ROOM_BYTES: usize = 2048;
 const STACK_BYTES: usize = 64 << 10;
 
@@ -45,7 +46,7 @@ pub(super) fn listen(wakes: Wakes, limits: Limits) -> io::Result<()> {
         .stack_size(STACK_BYTES);
     thread.spawn(move || {
         if forward_events(inotify, &wakes, &limits).is_err() {
-            // The sources still poll at their own intervals.
+            // Record the failure. Changes are still found later by periodic polling.
             limits.hit("changes of files cannot be heard any more", 1);
         }
     })?;
@@ -82,8 +83,9 @@ fn forward_events(mut inotify: Inotify, wakes: &Wakes, limits: &Limits) -> io::R
     }
 }
 
-/// Adds the missing watches. Directories can come and go: the one for a scheduled shutdown does,
-/// and its parent reports that. Adding an existing watch returns the same descriptor.
+/// Adds a watch for each directory that exists now. Called repeatedly, because directories can
+/// appear later, such as the one for a scheduled shutdown. Adding an existing watch again is
+/// harmless.
 fn watch_all(inotify: &Inotify, watched: &mut Vec<(WatchDescriptor, Wake)>) {
     let mask = WatchMask::CREATE
         | WatchMask::CLOSE_WRITE

@@ -1,5 +1,5 @@
-//! The owner of this node's report. Receives facts from the sources, updates the report and returns
-//! the changes.
+//! Holds this node's current report. Receives new readings from the data sources, updates the
+//! report and returns what changed.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -9,13 +9,13 @@ use facts::journal::JournalEvent;
 use facts::report::{Fact, Family, NodeReport};
 use jiff::Timestamp;
 
-/// Capacity of the hub's queue. Sources wait when it is full, so nothing is lost.
+/// Capacity of the queue of incoming readings. Senders wait when it is full, so nothing is lost.
 pub(crate) const MAX_WAITING: usize = 64;
 
-/// An input to the hub.
+/// New data for this node's report: a reading or a journal entry.
 #[derive(Debug)]
 pub(crate) enum HubEvent {
-    /// A new reading of a family.
+    /// A new reading of one kind of data, such as bonds or corosync.
     Fact {
         fact: Box<Fact>,
         /// When the kernel's or corosync's notification arrived. `None` for a scheduled poll.
@@ -44,7 +44,7 @@ pub(crate) struct TimedChange {
 pub(crate) struct Hub {
     report: NodeReport,
     seen_families: Vec<Family>,
-    /// The last known fact of each family that is currently unreadable.
+    /// For each kind of data that is currently unreadable, its last successfully read value.
     known_before: BTreeMap<Family, Fact>,
 }
 
@@ -94,7 +94,8 @@ impl Hub {
         changes
     }
 
-    /// When a family becomes readable again, returns what changed while it was not.
+    /// When a kind of data becomes readable again, returns how it differs from its last readable
+    /// value.
     fn while_it_was_unknown(&mut self, before: Fact, now: &Fact) -> Vec<Change> {
         let family = now.family();
         match (before.standing().known, now.standing().known) {
@@ -108,7 +109,7 @@ impl Hub {
         Vec::new()
     }
 
-    /// Returns the families that have no reading yet.
+    /// Returns the kinds of data that have not been read yet.
     pub(crate) fn missing(&self) -> impl Iterator<Item = Family> {
         Family::ALL
             .iter()
@@ -148,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_during_outage_are_reported_afterwards() {
+    fn changes_made_while_a_source_was_unreadable_are_reported_afterwards() {
         let mut hub = Hub::new();
         assert!(sentences_for(&mut hub, corosync(true)).is_empty());
         let failed = Family::Corosync.failed(facts::read_error::ReadError::other("gone"));

@@ -1,5 +1,5 @@
-//! Counts the limits that the agent has hit since it started. A limit hit by a single source is a
-//! problem in that source's reading; this module covers the rest.
+//! Counts how often the agent has hit each of its internal limits since it started. Limits that
+//! affect only one data source are reported with that source's data instead.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};

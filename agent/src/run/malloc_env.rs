@@ -17,8 +17,8 @@ const VARIABLE: &str = "GLIBC_TUNABLES";
 const VALUE: &str =
     "glibc.malloc.mmap_threshold=131072:glibc.malloc.arena_max=2:glibc.pthread.stack_cache_size=0";
 
-/// Re-executes the program, unless the variable is already set, possibly by the user. If that
-/// fails, it returns and the agent just uses a little more memory.
+/// Re-executes the program with the glibc settings in its environment, unless that variable is
+/// already set. If `exec` fails, this returns and the agent uses a little more memory.
 pub(super) fn reexec() {
     if env::var_os(VARIABLE).is_none() {
         let args = env::args_os().skip(1);

@@ -1,7 +1,7 @@
 //! `quorate-agent run`: the daemon on a node.
 //!
-//! One thread runs all async tasks. Sources are read on short-lived blocking threads. Facts flow
-//! one way: source -> hub -> listeners.
+//! One thread runs all async tasks. Sources are read on short-lived blocking threads. Data flows
+//! one way: from the sources to the hub, which holds the node's report, and on to the collector.
 
 mod change_writer;
 mod files;
@@ -53,7 +53,7 @@ use socket::{Socket, SocketQuestion, SocketRequest};
 pub(crate) use source_set::{SourceSet, SourceSetOptions};
 use systemd::SystemdNotifier;
 
-/// Maximum number of socket requests waiting for the hub.
+/// Maximum number of socket requests waiting for the main loop.
 const MAX_QUESTIONS: usize = 8;
 const MAX_LOGIND_EVENTS: usize = 4;
 const BYTES_PER_MIB: u64 = 1 << 20;
@@ -85,7 +85,7 @@ fn live(args: &Args) -> anyhow::Result<()> {
     let began = Instant::now();
     log::begin();
     let config = Config::read(args.config.as_deref())?;
-    // The initial directory may be on a file system that hangs or needs to be unmounted.
+    // Leave the initial working directory: its file system may hang or need to be unmounted.
     std::env::set_current_dir("/").context("cannot change directory to /")?;
     let timeouts = Timeouts::new(Timeouts::FOR_DAEMON);
     for remark in privilege::give_up(&Host::live(&timeouts))? {
@@ -136,7 +136,7 @@ fn live(args: &Args) -> anyhow::Result<()> {
         tokio::spawn(guard.keep(config.state_dir.clone()));
         main_loop(sources, asked, own, began).await
     });
-    // A hanging source must not keep the agent from stopping.
+    // Do not wait for blocking threads: a hanging read must not keep the agent from stopping.
     runtime.shutdown_background();
     ended
 }
@@ -195,9 +195,9 @@ struct SocketAnswerer {
     guard: RebootGuard,
 }
 
-/// The agent's own state, beyond what its source reads.
+/// The running agent's internal state: its event queue, limit counters and data to send.
 struct AgentStatus {
-    /// The spool, or a sentence on why events are not stored.
+    /// The on-disk event queue, or a message that explains why events are not stored.
     spool: Result<SharedSpool, String>,
     limits: Limits,
     latest_facts: LatestFacts,
@@ -206,8 +206,8 @@ struct AgentStatus {
 }
 
 impl AgentStatus {
-    /// Publishes an urgent event. Notifies its waiter once the event is on disk and handed to the
-    /// connected collector.
+    /// Publishes an urgent event, such as a shutdown. Notifies the event's sender once it is on
+    /// disk and passed to the collector connection.
     fn publish_urgent(
         &self,
         urgent: UrgentEvent,
@@ -231,8 +231,8 @@ impl AgentStatus {
         });
     }
 
-    /// Passes an event to the hub, the resulting changes to the spool, and the fact to the
-    /// collector.
+    /// Applies `news` to the node's report, stores the resulting changes on disk, and queues the
+    /// new reading for the collector.
     fn publish(&self, news: HubEvent, hub: &mut Hub, mut transitions: Option<&mut ChangeWriter>) {
         let read = match &news {
             HubEvent::Fact {
@@ -240,7 +240,7 @@ impl AgentStatus {
                 began_boottime_ms,
                 ..
             } => Some((fact.family(), *began_boottime_ms)),
-            // The journal's thread writes these events to the spool itself.
+            // The journal thread stores its events on disk itself.
             HubEvent::Event { .. } => None,
         };
         let changes = hub.take(news);
@@ -265,8 +265,8 @@ impl AgentStatus {
         });
     }
 
-    /// Adds the agent's own state to a fact. The spool's state is unknown while it is being
-    /// written.
+    /// Adds data that only the running agent has to a reading: an announced shutdown, the limits
+    /// hit, and the event queue's status. That status is omitted while the queue is locked.
     fn complete(&self, news: &mut HubEvent) {
         let HubEvent::Fact { fact, .. } = news else {
             return;
@@ -283,8 +283,9 @@ impl AgentStatus {
     }
 }
 
-/// Opens the spool. On a full or read-only disk the agent keeps running and reports that it stores
-/// nothing (the inner error). A spool in use by another agent is fatal (the outer error).
+/// Opens the spool, the on-disk event queue. On a full or read-only disk the agent keeps running
+/// and reports that it stores nothing (the inner error). A spool in use by another agent is fatal
+/// (the outer error).
 fn open_spool(config: &Config) -> anyhow::Result<Result<SharedSpool, String>> {
     let max_bytes = u64::from(config.spool_max_mib) * BYTES_PER_MIB;
     match Spool::open(&config.spool_dir(), max_bytes) {
@@ -299,7 +300,8 @@ fn open_spool(config: &Config) -> anyhow::Result<Result<SharedSpool, String>> {
 }
 
 impl SocketAnswerer {
-    /// Answers from memory. A command runs on a blocking thread, so that only its client waits.
+    /// Answers a socket request. If that needs an external command, it runs on a blocking thread,
+    /// so that only this client waits.
     fn answer(&self, asked: SocketRequest, report: &NodeReport) {
         let SocketRequest { question, answer } = asked;
         // Send errors are ignored: the client has stopped waiting.

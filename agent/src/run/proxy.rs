@@ -39,7 +39,7 @@ pub(super) async fn pass_on(mut root: UnixStream, state_dir: PathBuf) -> io::Res
     root.write_all(format!("{answer}\n").as_bytes()).await
 }
 
-/// The collector's addresses and this node's credentials, read again for each request.
+/// Loads the collector's addresses and this node's TLS configuration from disk.
 fn collector(state_dir: &Path) -> Result<(Vec<String>, Arc<ClientConfig>), String> {
     let enrolled = NodeEnrolment::load(state_dir).map_err(|error| error_chain(&error))?;
     let enrolled = enrolled.ok_or("this node is not enrolled: run `quorate-agent join`")?;

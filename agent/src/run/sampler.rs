@@ -1,6 +1,6 @@
-//! Reads each source at its own interval and when it is woken.
+//! Reads each source at its own interval, and early when a change notification wakes it.
 //!
-//! Every read has its own thread, so a source that hangs or panics affects only its own family. A
+//! Every read has its own thread, so a source that hangs or panics affects only its own data. A
 //! hanging source fails at its deadline and is not read again until the call returns.
 
 use std::time::{Duration, Instant};
@@ -20,15 +20,16 @@ use crate::run::hub::HubEvent;
 use crate::run::wakes::{Subscriber, Wakes};
 use crate::source::Source;
 
-/// Ratio of rest to work. However often it is woken, a source uses at most 5 % of a core.
+/// Minimum idle time after a read, as a multiple of the read's CPU time. This limits each data
+/// source to 5 % of a core.
 const REST_PER_WORK: u32 = 20;
-/// The longest rest after a wake.
+/// Upper limit for the enforced idle time between a read and the next triggered read.
 const MAX_REST: Duration = Duration::from_secs(30);
 const FIRST_RETRY: Duration = Duration::from_secs(1);
-/// Poll interval for an absent source, unless something wakes it.
+/// Poll interval for a data source that does not exist on this node.
 const ABSENT_POLL_INTERVAL: Duration = Duration::from_secs(MISSING_EVERY_S);
 
-/// The context shared by the loops of all sources.
+/// State shared by the polling loops of all data sources.
 #[derive(Debug, Clone)]
 pub(crate) struct Sampler {
     timeouts: Timeouts,
@@ -57,7 +58,7 @@ impl Sampler {
     }
 }
 
-/// The pause and the cost of one reading.
+/// The CPU time that one read used, and the delay until the next read.
 struct SampleTiming {
     /// The time until the next scheduled read.
     pause: Duration,
@@ -85,7 +86,8 @@ impl SourceLoop {
         }
     }
 
-    /// Reads the source once and sends the fact to the hub. Returns `None` if the hub is gone.
+    /// Reads the source once and sends the result to the main loop. Returns `None` if that loop has
+    /// ended.
     async fn ask(&mut self, noticed: Option<Instant>) -> Option<SampleTiming> {
         let (source, timeouts) = (self.source, self.sampler.timeouts.clone());
         let began = boottime_ms();
@@ -105,7 +107,7 @@ impl SourceLoop {
                 let failed = self.late();
                 let pause = self.pause_after(&failed.standing());
                 self.hand_on(failed, noticed, began).await?;
-                // The late answer is stale. Discard it; the source is read again.
+                // Wait for the timed-out read to return, and discard its stale result.
                 let _ = asked.await;
                 return Some(SampleTiming {
                     pause,
@@ -154,15 +156,16 @@ impl SourceLoop {
         }
     }
 
-    /// Waits for `pause`, or for a wake and until further wakes settle. After a wake it still waits
-    /// out `rest`, which is proportional to the cost of the last read.
+    /// Waits until the next read is due: after `pause`, or earlier on a change notification. In
+    /// that case it waits for further notifications to stop, and for at least `rest`.
     async fn wait(&mut self, pause: Duration, rest: Duration) -> Option<Instant> {
         let asked = time::Instant::now();
         tokio::select! {
             () = time::sleep(pause) => None,
             noticed = self.wakes.woken() => {
                 self.settle().await;
-                // Even an expired timer takes up to a millisecond.
+                // Skip the sleep if it is not needed, because even an expired timer takes up to a
+                // millisecond.
                 if asked.elapsed() < rest {
                     time::sleep_until(asked + rest).await;
                 }
@@ -203,8 +206,8 @@ mod tests {
         }
     }
 
-    /// Releases a hanging source on drop, even if the test fails, because the runtime waits for its
-    /// threads.
+    /// A guard that unblocks a hanging test source on drop. Without it, a failed test would hang
+    /// while the runtime waits for its threads.
     struct Release(&'static AtomicBool);
 
     impl Drop for Release {
@@ -213,7 +216,7 @@ mod tests {
         }
     }
 
-    /// Returns the next fact of this family, skipping others.
+    /// Returns the next reading of the given kind, skipping all others.
     async fn next(news: &mut mpsc::Receiver<HubEvent>, family: Family) -> Fact {
         loop {
             match news.recv().await {

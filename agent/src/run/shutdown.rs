@@ -1,4 +1,4 @@
-//! Passes logind's shutdown announcement to the hub, the spool and the collector, while the network
+//! Stores logind's shutdown announcement on disk and sends it to the collector, while the network
 //! is still up and before the agent is stopped.
 
 use facts::power::{AnnouncedShutdown, Power};
@@ -85,7 +85,8 @@ impl ShutdownWatch {
         }
     }
 
-    /// Adds the data that only the running agent has to a reading.
+    /// Adds logind's state to a reading: an announced shutdown, or a warning that shutdowns cannot
+    /// be observed.
     pub(super) fn complete(&self, fact: &mut Fact) {
         match fact {
             Fact::Agent(Reading::Known { value, .. }) => {
@@ -158,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn announced_shutdown_holds_until_cancelled() {
+    fn announced_shutdown_is_reported_until_it_is_cancelled() {
         let (mut shutdown, mut report) = (ShutdownWatch::default(), running());
         let fact = fact_after(&mut shutdown, going_down(), &report);
         assert_eq!(state(&fact), PowerState::ShuttingDown);
@@ -184,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_logind_is_a_blind_spot() {
+    fn missing_logind_is_reported_as_a_monitoring_gap() {
         let (mut shutdown, report) = (ShutdownWatch::default(), running());
         let spots = |shutdown: &ShutdownWatch| {
             let value = facts::agent::Agent::default();

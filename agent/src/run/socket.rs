@@ -35,7 +35,7 @@ const COLLECTOR: &str = "collector";
 const MAX_QUESTION_BYTES: u64 = 256;
 /// Timeout for reading the request and for writing the answer.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Pause after `accept` fails (too many open files).
+/// Delay before retrying after `accept` fails, for example because too many files are open.
 const AFTER_AN_ERROR: Duration = Duration::from_millis(200);
 
 #[derive(Debug, thiserror::Error)]
@@ -52,7 +52,7 @@ pub(crate) enum SocketError {
     Listen { path: PathBuf, source: io::Error },
 }
 
-/// A question about the agent itself.
+/// A request on the agent's socket that the agent answers itself, without the collector.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SocketQuestion {
     Report,
@@ -135,7 +135,7 @@ impl Socket {
 
 impl Drop for Socket {
     fn drop(&mut self) {
-        // The directory may be gone already.
+        // Ignore errors: the socket's directory may be gone already.
         let _ = fs::remove_file(&self.path);
     }
 }
@@ -169,7 +169,7 @@ async fn handle_connection(
     let reading = BufReader::new((&mut stream).take(MAX_QUESTION_BYTES));
     timeout(TIMEOUT, { reading }.read_line(&mut line)).await??;
     if line.trim() == COLLECTOR {
-        // No timeout: the connection lasts as long as root wants.
+        // No timeout: a forwarded connection stays open as long as the client needs it.
         return pass_on(stream, state_dir).await;
     }
     let answer = match SocketQuestion::read(&line) {

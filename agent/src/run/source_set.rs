@@ -29,7 +29,7 @@ use crate::source::{self, SOURCES, Wake};
 
 /// Delay before reopening a listener whose socket failed.
 const AGAIN: Duration = Duration::from_secs(1);
-/// Families that have their own threads and are not polled by the sampler.
+/// The kinds of data that dedicated threads deliver, so that they need no polling.
 const PUSHED_FAMILIES: [Family; 3] = [Family::Corosync, Family::Cmap, Family::Journal];
 
 pub(super) const LOST_ANNOUNCEMENTS: &str =
@@ -39,7 +39,7 @@ pub(super) const LOST_ANNOUNCEMENTS: &str =
 #[derive(Debug)]
 pub(crate) struct SourceSetOptions {
     pub(crate) timeouts: Timeouts,
-    /// The families disabled in the configuration.
+    /// The kinds of data that the configuration says not to read.
     pub(crate) disabled: Vec<Family>,
     pub(crate) journal: JournalSettings,
     /// Where to start reading the journal, and whether to store its events.
@@ -56,7 +56,7 @@ pub(crate) struct SourceSet {
 }
 
 impl SourceSet {
-    /// Must be called within the runtime.
+    /// Starts all data sources. Must be called within a tokio runtime.
     pub(crate) fn open(opening: SourceSetOptions) -> io::Result<Self> {
         let opened = Instant::now();
         let SourceSetOptions {
@@ -84,7 +84,7 @@ impl SourceSet {
             wakes.clone(),
             counter_checks,
         ));
-        // One thread reports both families.
+        // A single thread delivers both the corosync state and its raw key-value map.
         if is_wanted(&Family::Corosync) || is_wanted(&Family::Cmap) {
             corosync::corosync(timeouts.clone(), &wakes, sender.clone(), disabled.clone())?;
         }
@@ -102,13 +102,14 @@ impl SourceSet {
         Ok(Self { news, opened })
     }
 
-    /// Waits for the next event. There always is one, as sources run until the runtime stops.
+    /// Waits for the next event from any source. The sources keep running until the runtime stops.
     pub(crate) async fn next(&mut self) -> Option<HubEvent> {
         self.news.recv().await
     }
 }
 
-/// Reports disabled families as failed. They are unknown, not absent.
+/// Sends a failed reading for each disabled source, so that its data counts as unknown rather than
+/// as nonexistent.
 async fn report_disabled(disabled: Vec<Family>, news: mpsc::Sender<HubEvent>) {
     for family in disabled {
         let error =
@@ -143,7 +144,7 @@ async fn listen_to_the_kernel(wakes: Wakes, limits: Limits) {
     }
 }
 
-/// Wraps a fact whose reading started at `noticed`, or just now if that is `None`.
+/// Wraps `fact` in an event. Its read counts as started at `noticed`, or now if that is `None`.
 fn fact_now(fact: Fact, noticed: Option<Instant>) -> HubEvent {
     fact_of(fact, noticed, noticed.unwrap_or_else(Instant::now))
 }

@@ -20,7 +20,7 @@ const PACE: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(super) struct SystemdNotifier {
     systemd: Systemd,
-    /// `None` if systemd is not listening.
+    /// The timer for watchdog pings and status updates. `None` if systemd is not listening.
     pace: Option<Interval>,
     status_text: String,
 }
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn status_names_missing_families_and_the_connection() {
+    fn status_text_lists_unread_sources_and_the_connection_state() {
         let status_text = [
             sentence(&[], UplinkState::NotEnrolled),
             sentence(&[], UplinkState::Connected),

@@ -1,5 +1,6 @@
-//! Wakes sources when the kernel, corosync or the journal reports a change. Wakes coalesce: ten
-//! thousand of them while a source is busy cause one more read, and no queue grows.
+//! Tells data sources to read again ("wakes" them) when the kernel, corosync or the journal reports
+//! a change. Wakes coalesce: ten thousand of them while a source is busy cause one more read, and
+//! no queue grows.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
@@ -14,10 +15,10 @@ pub(crate) struct Wakes {
     subscriptions: Arc<Mutex<Vec<Listener>>>,
 }
 
-/// The kinds that a subscriber listens to, and its subscription.
+/// A subscription, with the kinds of change that it listens for.
 type Listener = (&'static [Wake], Arc<Subscription>);
 
-/// The state of one subscriber: the time of its first unhandled wake.
+/// The state of one subscriber: the time of its oldest unhandled notification.
 #[derive(Debug, Default)]
 struct Subscription {
     first: Mutex<Option<Instant>>,
@@ -68,8 +69,8 @@ impl Subscription {
 pub(crate) struct Subscriber(Arc<Subscription>);
 
 impl Subscriber {
-    /// Waits for a wake of any subscribed kind, or forever if there is none. Returns the time of
-    /// the first wake since the last call.
+    /// Waits for a notification of any subscribed kind. Returns the time of the first one since the
+    /// last call.
     pub(crate) async fn woken(&mut self) -> Instant {
         loop {
             if let Some(noticed) = self.0.first().take() {
@@ -87,7 +88,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn wakes_are_filtered_by_kind_and_coalesced() {
+    async fn notifications_are_filtered_by_kind_and_coalesced() {
         let wakes = Wakes::default();
         let mut network = wakes.listen(&[Wake::Power, Wake::Network]);
         let mut nobody = wakes.listen(&[]);

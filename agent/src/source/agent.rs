@@ -1,4 +1,4 @@
-//! The agent itself: its blind spots and its resource usage.
+//! Reads data about the agent itself: its resource usage, and what it lacks the privileges to see.
 
 use facts::agent::{Agent, AgentCost};
 use facts::parse::own_cost;
@@ -8,10 +8,11 @@ use jiff::Timestamp;
 use crate::host::Host;
 use crate::privilege;
 
-/// The kernel reports process times in hundredths of a second (USER_HZ), whatever its tick rate.
+/// Milliseconds per unit of CPU time in `/proc`. The kernel always reports hundredths of a second
+/// (`USER_HZ`).
 const MS_PER_TICK: u64 = 10;
 
-/// Absent for a captured tree, which another agent made.
+/// Reads the agent's own state. Returns `Absent` when examining a capture instead of a live node.
 pub(crate) fn collect(host: &Host) -> Reading<Agent> {
     if host.is_captured() {
         return Reading::Absent;

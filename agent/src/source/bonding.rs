@@ -18,7 +18,8 @@ pub(crate) const FILES: &[&str] = &["proc/net/bonding/"];
 
 const HIDDEN: &str = "cannot read this bond's LACP partners: quorate-agent lacks CAP_NET_ADMIN";
 
-/// Absent without a bonding driver or bonds. An unreadable bond does not affect the others.
+/// Reads all bonds. Returns `Absent` if there are none. An unreadable bond does not affect the
+/// others.
 pub(crate) fn collect(host: &Host) -> Reading<Vec<Bond>> {
     let mut builder = ReadingBuilder::default();
     let mut bonds = Vec::new();

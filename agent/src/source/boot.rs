@@ -1,5 +1,5 @@
-//! Conditions for the next boot: pending network changes, and writable file systems with free
-//! space.
+//! Reads what affects the next boot: pending network changes, and whether the file systems are
+//! writable and have free space.
 
 use facts::boot::{Boot, FileSystem};
 use facts::parse::mounts;
@@ -20,7 +20,8 @@ pub(crate) const FILES: &[&str] = &[MOUNTS];
 /// File systems that the node needs to boot, log and store the cluster configuration.
 const MOUNT_POINTS: &[&str] = &["/", "/boot", "/boot/efi", "/var", "/var/lib", "/var/log"];
 
-/// Absent for a captured tree without any of these files.
+/// Reads the conditions for the next boot. Returns `Absent` for a capture that has none of the
+/// relevant files.
 pub(crate) fn collect(host: &Host) -> Reading<Boot> {
     let mut builder = ReadingBuilder::default();
     let boot = Boot {
@@ -35,7 +36,7 @@ fn network_pending(host: &Host, builder: &mut ReadingBuilder) -> Option<bool> {
     Some(names.iter().any(|name| name == PENDING))
 }
 
-/// Lists a directory. On a live node the listing itself counts as a reading.
+/// Lists a directory. On a live node, a successful listing counts as data even if no file is read.
 fn seen(builder: &mut ReadingBuilder, host: &Host, dir: &str) -> Option<Vec<String>> {
     let names = builder.found(dir, host.list(dir))?;
     if host.is_captured() {
@@ -96,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_tree_is_absent() {
+    fn empty_capture_is_reported_as_absent() {
         let dir = tempfile::tempdir().unwrap();
         let host = Host::captured(dir.path()).unwrap();
         assert_eq!(collect(&host), Reading::Absent);

@@ -27,8 +27,8 @@ const VLANS: HostCommand = HostCommand {
 };
 pub(crate) const COMMANDS: &[HostCommand] = &[VLANS];
 
-/// Absent if there is no bridge. Failed if neither links nor VLANs could be read, or if the VLANs
-/// could not be read and no bridge is known.
+/// Reads all bridges. Returns `Absent` if there are none. Returns `Failed` if neither links nor
+/// VLANs could be read, or if the VLANs could not be read and no bridge is known.
 pub(crate) fn collect(host: &Host) -> Reading<Vec<Bridge>> {
     if host.is_captured() {
         captured(host)
@@ -45,7 +45,7 @@ fn live(host: &Host) -> Reading<Vec<Bridge>> {
     let Some(links) = links::listed(host, &mut link_builder) else {
         return link_builder.fail();
     };
-    // Problems with the links are reported by the links source.
+    // Use a fresh builder, because the `links` module already reports problems with the links.
     let mut builder = ReadingBuilder::default();
     if !links
         .iter()
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn assigns_ports_to_bridges_and_keeps_strays() {
+    fn ports_are_grouped_by_bridge_including_those_without_one() {
         let captured = [
             ("bridge_-j_vlan_show", VLAN_TABLE),
             ("ip_-j_-d_-s_addr", LINKS),
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn keeps_vlans_without_links() {
+    fn vlans_are_reported_even_if_the_link_list_is_missing() {
         let captured = [("bridge_vlan", VLAN_TABLE)];
         check(
             &captured,
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn no_bridge_is_absent_and_tool_error_fails() {
+    fn reading_is_absent_without_bridges_and_failed_on_tool_error() {
         check(
             &[("ip_-j_addr", r#"[{"ifname":"eno1"}]"#)],
             &expect![[r#""absent""#]],

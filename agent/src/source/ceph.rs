@@ -15,7 +15,7 @@ use crate::source::reading_builder::ReadingBuilder;
 
 const CEPH: &str = "/usr/bin/ceph";
 
-/// The order matters: earlier commands give better answers than later ones.
+/// The `ceph` commands to run. If their answers overlap, the earlier command takes precedence.
 pub(crate) const COMMANDS: &[HostCommand] = &[
     HostCommand {
         path: CEPH,
@@ -39,13 +39,13 @@ pub(crate) const COMMANDS: &[HostCommand] = &[
     },
 ];
 
-/// The cluster's file is on pmxcfs, which can hang. It is read first, with a deadline, because on
-/// Proxmox VE the other file is a link to it.
+/// The paths of ceph.conf. The cluster-wide file comes first, because reading it has a deadline:
+/// `/etc/pve` can hang, and on Proxmox VE the other path is a link into it.
 pub(crate) const FILES: &[&str] = &["etc/pve/ceph.conf", OWN];
 /// The file that `ceph` itself reads.
 const OWN: &str = "etc/ceph/ceph.conf";
 
-/// Absent if this node is not set up for Ceph.
+/// Reads Ceph's state. Returns `Absent` if this node is not set up for Ceph.
 pub(crate) fn collect(host: &Host) -> Reading<Ceph> {
     let mut builder = ReadingBuilder::default();
     let configuration = configuration(host, &mut builder);
@@ -58,7 +58,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Ceph> {
         return builder.finish(Some(ceph));
     }
     match (builder.finish(None), configuration) {
-        // Only if no error was recorded: that would be more specific.
+        // Use this generic error only if no more specific one was recorded.
         (Reading::Absent, Some(text)) => Reading::Failed(ReadError::other(format!(
             "{} exists, but {CEPH} gave no output",
             text.source
@@ -73,7 +73,8 @@ pub(crate) fn is_set_up(host: &Host) -> bool {
 }
 
 fn configuration(host: &Host, builder: &mut ReadingBuilder) -> Option<RawText> {
-    // The other file is cluster-wide. This one can be checked even when pmxcfs is down.
+    // Check the node's own ceph.conf first. Unlike the cluster-wide file, its existence can be
+    // checked even when `/etc/pve` is down.
     if !host.is_captured() && !host.is_there(OWN) {
         return None;
     }
@@ -83,7 +84,7 @@ fn configuration(host: &Host, builder: &mut ReadingBuilder) -> Option<RawText> {
             Ok(None) => {}
             Err(error) => {
                 builder.found::<()>(path, Err(error));
-                // The Ceph setup is unknown, and on a live node the other path could hang as well.
+                // Do not try the next path: on a live node it could hang as well.
                 return None;
             }
         }
@@ -129,14 +130,14 @@ mod tests {
         "monmap":{"epoch":3,"fsid":"f","mons":[{"rank":0,"name":"a"},{"rank":1,"name":"b"}]}}"#;
 
     #[test]
-    fn unconfigured_is_absent_and_no_output_fails() {
+    fn reading_is_absent_without_ceph_conf_and_failed_without_output() {
         assert_eq!(tree(&[]), Reading::Absent);
         let silent = tree(&[("etc/pve/ceph.conf", "[global]\n")]);
         assert!(matches!(silent, Reading::Failed(_)), "{silent:?}");
     }
 
     #[test]
-    fn tool_error_fails_with_its_message() {
+    fn ceph_error_gives_a_failed_reading_with_its_message() {
         let printed = "[errno 110] RADOS timed out (error connecting to the cluster)\n";
         let Reading::Failed(error) = tree(&[("commands/ceph_-s_-f_json", printed)]) else {
             panic!("it has not failed");

@@ -29,8 +29,8 @@ pub(crate) const COMMANDS: &[HostCommand] = &[
     ),
 ];
 
-/// Absent if this is not a Proxmox VE node. `pveproxy-ssl.pem` exists only if somebody installed
-/// it.
+/// Reads the node's certificates. Returns `Absent` if this is not a Proxmox VE node.
+/// `pveproxy-ssl.pem` is optional.
 pub(crate) fn collect(host: &Host) -> Reading<Vec<Certificate>> {
     let mut builder = ReadingBuilder::default();
     let mut certificates = Vec::new();
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_captured_certificate_or_is_absent() {
+    fn certificate_is_read_if_captured_and_absent_otherwise() {
         let dir = tempfile::tempdir().unwrap();
         let host = Host::captured(dir.path()).unwrap();
         assert_eq!(collect(&host), Reading::Absent);

@@ -25,10 +25,11 @@ const TIMEDATE: HostCommand = HostCommand {
 };
 pub(crate) const COMMANDS: &[HostCommand] = &[TRACKING, TIMEDATE];
 
-/// Exists if systemd is the init system (sd_booted(3)).
+/// A directory that exists if systemd is the init system (sd_booted(3)).
 const SYSTEMD: &str = "run/systemd/system";
 
-/// Absent if neither chrony nor systemd manages the clock.
+/// Reads the time synchronisation state. Returns `Absent` if neither chrony nor systemd manages the
+/// clock.
 pub(crate) fn collect(host: &Host) -> Reading<Clock> {
     let mut builder = ReadingBuilder::default();
     let by_chrony = builder.answer(host, &TRACKING, chronyc::tracking);
@@ -81,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn unresponsive_daemon_is_a_failure() {
+    fn unresponsive_chrony_gives_a_failed_reading() {
         let printed = "506 Cannot talk to daemon\n";
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir(dir.path().join("commands")).unwrap();

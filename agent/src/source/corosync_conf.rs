@@ -1,4 +1,4 @@
-//! corosync.conf: the cluster's copy and the one that corosync reads.
+//! Reads both copies of corosync.conf: the cluster-wide one, and the local one that corosync uses.
 
 use facts::corosync_conf::CorosyncConfFiles;
 use facts::parse::corosync_conf;

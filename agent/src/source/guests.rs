@@ -1,4 +1,5 @@
-//! The guests of this node: their files below `/etc/pve`, and whether they run.
+//! Reads this node's guests (VMs and containers): their configuration files below `/etc/pve`, and
+//! whether they run.
 //!
 //! Reading hundreds of files below `/etc/pve` is expensive. pmxcfs changes a guest's version in
 //! `.vmlist` on each write, so a live node rereads only files whose version changed. The files of
@@ -24,14 +25,15 @@ mod running;
 use running::RunningGuests;
 
 const LIST: &str = "etc/pve/.vmlist";
-/// Links to this node's directories. A capture can hold them as real directories.
+/// The directories of this node's VM and container configurations. They are symbolic links on a
+/// live node, but can be real directories in a capture.
 const MACHINES: &str = "etc/pve/qemu-server";
 const CONTAINERS: &str = "etc/pve/lxc";
 pub(crate) const FILES: &[&str] = &[LIST, "etc/pve/qemu-server/", "etc/pve/lxc/"];
 
 /// The maximum number of guests reported for this node.
 const MAX_GUESTS: usize = 2000;
-/// After this many unreadable files, the rest are skipped.
+/// Number of unreadable guest files after which the remaining ones are skipped.
 const MAX_FAILURES: usize = 3;
 
 /// The cached guest files, each with its pmxcfs version.
@@ -48,8 +50,8 @@ static REMEMBERED: Mutex<GuestCache> = Mutex::new(GuestCache {
     configs: BTreeMap::new(),
 });
 
-/// Absent if this is not Proxmox VE or pmxcfs is not mounted. Failed if the guests cannot be
-/// listed, even if other data could be read.
+/// Reads this node's guests. Returns `Absent` if this is not Proxmox VE or `/etc/pve` is not
+/// mounted. Returns `Failed` if the guests cannot be listed, even if other data could be read.
 pub(crate) fn collect(host: &Host) -> Reading<Guests> {
     if host.is_captured() {
         return collect_with(host, &mut GuestCache::default());
@@ -93,7 +95,7 @@ fn collect_with(host: &Host, remembered: &mut GuestCache) -> Reading<Guests> {
     builder.finish(anything.then_some(guests))
 }
 
-/// One guest's file.
+/// The configuration file of one VM or container.
 #[derive(Debug, PartialEq, Eq)]
 struct GuestFile {
     id: u32,
@@ -110,7 +112,8 @@ fn files(host: &Host, builder: &mut ReadingBuilder) -> Result<(Vec<GuestFile>, u
     ] {
         let mut dir = dir.to_owned();
         let mut names = builder.seen(&dir, host.list(&dir))?;
-        // A handmade tree can lack the links.
+        // A hand-made capture can lack the symbolic links, so fall back to the node's own
+        // directory.
         if names.is_none()
             && host.is_captured()
             && let Some(node) = own_name(host, &mut ReadingBuilder::default())
@@ -151,7 +154,7 @@ fn read(
             .remove(&file.id)
             .filter(|(known, _)| version == Some(*known));
         let parsed = match same {
-            // An unchanged file is as fresh as the list from pmxcfs.
+            // The file's version is unchanged, so the cached contents are current.
             Some((_, parsed)) => Some((parsed, Timestamp::now())),
             None if failures >= MAX_FAILURES => None,
             None => match host.read(&file.path) {

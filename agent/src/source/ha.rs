@@ -20,7 +20,8 @@ use crate::source::reading_builder::ReadingBuilder;
 
 const CRM: &str = "usr/sbin/pve-ha-crm";
 const NODES: &str = "etc/pve/nodes";
-/// In a link to this node's directory. A capture can hold the link as a real directory.
+/// The status file of this node's local resource manager (LRM). `local` is a symbolic link on a
+/// live node, but can be a real directory in a capture.
 const LOCAL: &str = "etc/pve/local/lrm_status";
 const MANAGER: &str = "etc/pve/ha/manager_status";
 const COMMANDS_WAITING: &str = "etc/pve/ha/crm_commands";
@@ -42,7 +43,8 @@ pub(crate) const FILES: &[&str] = &[
 /// The maximum number of queued commands to report.
 const MAX_COMMANDS: usize = 100;
 
-/// Absent if HA has never been used here.
+/// Reads the state of Proxmox VE's high availability (HA). Returns `Absent` if HA has never been
+/// used.
 pub(crate) fn collect(host: &Host) -> Reading<Ha> {
     let mut builder = ReadingBuilder::default();
     let own = own_name(host, &mut builder);
@@ -60,8 +62,8 @@ fn manager(host: &Host, builder: &mut ReadingBuilder, own: Option<&str>) -> Opti
     let text = builder.found(MANAGER, host.read(MANAGER))?;
     let mut manager = builder.take(&text, lrm_status::parse_manager_status(&text.text))?;
     if !host.is_captured() {
-        // A master that was stopped or restarted no longer leads, however recent its last status
-        // is.
+        // An HA master that was stopped or restarted is no longer the master, however recent its
+        // status file is.
         let is_own = manager.master_node.as_ref().map(NodeName::as_str) == own;
         let is_of_before = |written| crm_runs_since(host).is_none_or(|since| written < since);
         let leads_no_more =
@@ -128,7 +130,8 @@ fn lrms(
             if !host.is_captured() {
                 let is_own = own == Some(name.as_str());
                 if is_own && is_before_boot(host, builder, status.timestamp) {
-                    // The LRM has written nothing since boot, and no longer holds its old watchdog.
+                    // This node's resource manager (LRM) has written nothing since boot, so its old
+                    // status no longer applies.
                     status = LrmStatus::default();
                 } else {
                     status.is_old = is_old(status.timestamp, text.at);
@@ -137,7 +140,7 @@ fn lrms(
             lrms.insert(node, status);
         }
     }
-    // This duplicates a file above, unless the capture holds only the link.
+    // Fall back to `etc/pve/local` if no per-node status file was found, as in a partial capture.
     if lrms.is_empty()
         && let Some(text) = builder.found(LOCAL, host.read(LOCAL))
     {
@@ -197,7 +200,7 @@ mod tests {
     const IDLE: &str = r#"{"mode":"active","state":"wait_for_agent_lock","timestamp":1700000000}"#;
 
     #[test]
-    fn reads_each_node_from_its_directory() {
+    fn status_of_each_node_is_read_from_its_directory() {
         let ha = known(&[
             ("etc/pve/nodes/pve1/lrm_status", ACTIVE),
             ("etc/pve/nodes/pve2/lrm_status", IDLE),
@@ -211,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn live_node_detects_stale_managers() {
+    fn old_status_files_are_marked_stale_on_a_live_node() {
         let root = tempfile::tempdir().unwrap();
         let now = jiff::Timestamp::now().as_second();
         for (path, age) in [
@@ -236,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn stopped_master_no_longer_leads() {
+    fn stopped_ha_manager_is_not_reported_as_master() {
         let root = tempfile::tempdir().unwrap();
         let write = |path: &str, text: &str| {
             let path = root.path().join(path);
@@ -277,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn captured_link_belongs_to_local_node() {
+    fn status_in_etc_pve_local_is_assigned_to_the_local_node() {
         for whose in [
             ("etc/pve/.members", "{\"nodename\":\"pve7\",\"version\":1}"),
             ("etc/hostname", "pve7.example.org\n"),
@@ -307,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn lrm_is_disarmed_once_manager_confirms() {
+    fn watchdog_counts_as_disarmed_only_after_the_manager_confirms() {
         let lrm = ACTIVE.replace(r#""mode":"active""#, r#""mode":"disarm""#);
         for (state, armed) in [("disarming", Armed::Unknown), ("disarmed", Armed::No)] {
             let manager =
@@ -323,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn read_error_is_not_absent() {
+    fn read_error_is_not_reported_as_absent() {
         assert_eq!(read(&[]), Reading::Absent);
         let broken = read(&[("etc/pve/nodes/pve1/lrm_status", "{\"mode\":")]);
         assert!(matches!(broken, Reading::Failed(_)));

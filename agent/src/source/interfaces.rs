@@ -17,13 +17,14 @@ const CURRENT: &str = "etc/network/interfaces";
 const PENDING: &str = "etc/network/interfaces.new";
 pub(crate) const FILES: &[&str] = &[CURRENT, PENDING, "etc/network/interfaces.d/"];
 
-/// Includes outside this directory are not followed: a capture does not hold them, and neither PVE
-/// nor SDN writes any.
+/// The only directory in which included files are read. A capture holds no others, and Proxmox VE
+/// writes none elsewhere.
 const WITHIN: &str = "etc/network/";
 /// The maximum number of files in one configuration. More are reported as a problem.
 const MAX_FILES: usize = 200;
 
-/// Absent if something else configures this node's network.
+/// Reads the network configuration. Returns `Absent` if this node does not use
+/// `/etc/network/interfaces`.
 pub(crate) fn collect(host: &Host) -> Reading<Interfaces> {
     let mut builder = ReadingBuilder::default();
     let current = configuration(host, &mut builder, CURRENT);
@@ -100,7 +101,7 @@ fn add(
 fn files_of(host: &Host, builder: &mut ReadingBuilder, source: &IncludeLine) -> Vec<String> {
     let path = match source.pattern.strip_prefix('/') {
         Some(path) => path.to_owned(),
-        // ifupdown: relative to the file that holds the line.
+        // As in ifupdown, a relative path starts at the directory of the including file.
         None => match source.file.rsplit_once('/') {
             Some((dir, _)) => format!("{dir}/{}", source.pattern),
             None => source.pattern.clone(),
@@ -199,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn pending_file_has_its_own_includes() {
+    fn includes_of_interfaces_new_are_resolved_separately() {
         let (found, problems) = read(&[
             (
                 "interfaces",
@@ -218,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn stops_at_cycles_and_outside_paths() {
+    fn cyclic_includes_and_paths_outside_etc_network_are_not_followed() {
         let (found, problems) = read(&[
             (
                 "interfaces",
@@ -248,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_file_is_absent() {
+    fn missing_interfaces_file_is_reported_as_absent() {
         let root = tempfile::tempdir().unwrap();
         assert_eq!(
             collect(&Host::captured(root.path()).unwrap()),

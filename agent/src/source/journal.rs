@@ -7,8 +7,8 @@ use facts::reading::Reading;
 use crate::host::{Host, HostCommand};
 use crate::source::reading_builder::ReadingBuilder;
 
-/// Selects only the programs that the model knows. The rest of the journal is private and must stay
-/// out of support bundles.
+/// The `journalctl` command, restricted to the monitored programs. The rest of the journal is
+/// private and must stay out of support bundles.
 const JOURNALCTL: HostCommand = HostCommand {
     path: "/usr/bin/journalctl",
     args: &[
@@ -41,12 +41,13 @@ const JOURNALCTL: HostCommand = HostCommand {
         "-t",
         "systemd-pstore",
     ],
-    // Other captured outputs of journalctl hold no entries.
+    // Match only captured JSON output: other outputs of journalctl hold no entries.
     words: &["json"],
 };
 pub(crate) const COMMANDS: &[HostCommand] = &[JOURNALCTL];
 
-/// Absent if journalctl is not installed or was not captured.
+/// Reads this boot's journal. Returns `Absent` if journalctl is not installed or its output was not
+/// captured.
 pub(crate) fn collect(host: &Host) -> Reading<Journal> {
     let mut builder = ReadingBuilder::default();
     let journal = builder.answer(host, &JOURNALCTL, journal::parse);
@@ -58,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn queries_exactly_the_known_programs() {
+    fn journalctl_filter_lists_exactly_the_monitored_programs() {
         let asked: Vec<&str> = JOURNALCTL
             .args
             .windows(2)

@@ -23,11 +23,12 @@ pub(crate) const FILES: &[&str] = &[
     "sys/class/net/*/duplex",
     "sys/class/net/*/device/uevent",
 ];
-/// The maximum number of interfaces to name as missing from the kernel's answer.
+/// Maximum number of interfaces reported as present in sysfs but missing from the netlink answer.
 const MAX_MISSING: usize = 10;
 const SOURCE: &str = "rtnetlink";
 
-/// `ip addr` with details shows everything that `ip link` shows, plus the addresses.
+/// The `ip addr` command. With details, it shows everything that `ip link` shows, plus the
+/// addresses.
 const IP: HostCommand = HostCommand {
     path: "/usr/sbin/ip",
     args: &["-j", "-d", "-s", "addr"],
@@ -35,7 +36,7 @@ const IP: HostCommand = HostCommand {
 };
 pub(crate) const COMMANDS: &[HostCommand] = &[IP];
 
-/// Absent if the output of `ip` was not captured.
+/// Reads all network interfaces. Returns `Absent` for a capture without the output of `ip`.
 pub(crate) fn collect(host: &Host) -> Reading<Vec<Link>> {
     let mut builder = ReadingBuilder::default();
     let mut links = listed(host, &mut builder);
@@ -76,15 +77,15 @@ fn captured(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<Link>> {
     builder.answer(host, &IP, ip::parse)
 }
 
-/// Compares the kernel's list with `/sys/class/net`, and reports interfaces that are missing from
-/// two lists in a row. Returns `false` if `/sys` shows a different network namespace.
+/// Compares the netlink interface list with `/sys/class/net`, and reports interfaces that netlink
+/// omits twice in a row. Returns `false` if `/sys` shows a different network namespace.
 fn check(host: &Host, links: &mut Option<Vec<Link>>, builder: &mut ReadingBuilder) -> bool {
     let Some(first) = links else {
         return false;
     };
     let in_sysfs = || -> Result<Vec<String>, HostError> {
         let names = host.list(SYSFS)?.unwrap_or_default();
-        // The bonding driver puts a file among the interfaces.
+        // Skip `bonding_masters`, a file of the bonding driver that is not an interface.
         Ok(names
             .into_iter()
             .filter(|name| name != "bonding_masters")
@@ -101,7 +102,8 @@ fn check(host: &Host, links: &mut Option<Vec<Link>>, builder: &mut ReadingBuilde
     if missing.is_empty() {
         return true;
     }
-    // The interface could have been created or renamed between the two reads.
+    // Read both lists again: an interface may have been created or renamed between the first two
+    // reads.
     let (Ok(again), Ok(named)) = (netlink::links(), in_sysfs()) else {
         return true;
     };
@@ -245,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn no_output_is_absent_and_tool_error_fails() {
+    fn reading_is_absent_without_ip_output_and_failed_on_ip_error() {
         let dir = tempfile::tempdir().unwrap();
         let host = Host::captured(dir.path()).unwrap();
         assert_eq!(collect(&host), Reading::Absent);

@@ -18,7 +18,8 @@ const NEIGHBOURS: HostCommand = HostCommand {
 
 pub(crate) const SOCKET: &str = "run/lldpd.socket";
 
-/// Absent if lldpd is not running. Empty if it runs and sees no neighbours.
+/// Reads the LLDP neighbours. Returns `Absent` if lldpd is not running, and an empty list if it
+/// sees none.
 pub(crate) fn collect(host: &Host) -> Reading<Vec<Neighbour>> {
     let mut builder = ReadingBuilder::default();
     // Without the socket, every run of lldpcli would fail.
@@ -46,14 +47,14 @@ mod tests {
     }
 
     #[test]
-    fn distinguishes_no_lldpd_from_no_neighbours() {
+    fn missing_lldpd_is_distinguished_from_an_empty_neighbour_list() {
         assert_eq!(reading(&[]), Reading::Absent);
         let nobody = reading(&[("lldpcli_-f_json0_show_neighbors", r#"{"lldp":[{}]}"#)]);
         assert_eq!(nobody.known(), Some(&Vec::new()));
     }
 
     #[test]
-    fn tool_error_is_not_an_empty_list() {
+    fn lldpcli_error_is_not_reported_as_an_empty_list() {
         let printed = "2026-01-01T00:00:00 [WARN/control] unable to connect to socket \
                     /run/lldpd.socket: No such file or directory\n";
         let Reading::Failed(error) =

@@ -9,7 +9,8 @@ use sysinfo::{MemoryRefreshKind, System};
 
 use crate::host::Host;
 
-/// Absent for a captured tree.
+/// Reads the node's load and memory usage. Returns `Absent` when examining a capture instead of a
+/// live node.
 pub(crate) fn collect(host: &Host) -> Reading<HostLoad> {
     if host.is_captured() {
         return Reading::Absent;

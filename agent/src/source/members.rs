@@ -1,4 +1,5 @@
-//! The cluster as pmxcfs sees it. On a node without quorum the list is still right: pmxcfs answers from memory.
+//! Reads the cluster's member list from pmxcfs, Proxmox VE's cluster file system. The list is
+//! correct even without quorum, because pmxcfs answers from memory.
 
 use facts::members::Members;
 use facts::name::NodeName;
@@ -12,7 +13,7 @@ const MEMBERS: &str = "etc/pve/.members";
 const HOSTNAME: &str = "etc/hostname";
 pub(crate) const FILES: &[&str] = &[MEMBERS, HOSTNAME];
 
-/// Absent if pmxcfs is not mounted or this is not Proxmox VE.
+/// Reads the member list. Returns `Absent` if `/etc/pve` is not mounted or this is not Proxmox VE.
 pub(crate) fn collect(host: &Host) -> Reading<Members> {
     let mut builder = ReadingBuilder::default();
     let text = builder.found(MEMBERS, host.read(MEMBERS));
@@ -22,7 +23,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Members> {
 
 /// Returns this node's name in the cluster: from pmxcfs, or else the host name without the domain.
 pub(crate) fn own_name(host: &Host, builder: &mut ReadingBuilder) -> Option<String> {
-    // The members source reports problems with this file.
+    // Ignore problems with this file here: `collect` reports them.
     if let Ok(Some(text)) = host.read(MEMBERS)
         && let Ok(members) = members::parse(&text.text)
         && let Some(name) = members.value.node_name

@@ -39,21 +39,24 @@ use facts::report::{Fact, Family, NodeReport};
 use crate::host::{Host, HostCommand};
 pub(crate) use power::systemd_version;
 
-/// A source: its family, its read function and its schedule in the running agent.
+/// A data source: the kind of data, the function that reads it, and its schedule in the running
+/// agent.
 pub(crate) struct Source {
     pub(crate) family: Family,
-    /// The polling interval. Applies even if nothing wakes the source.
+    /// The interval of regular polling, which happens even without a change notification.
     pub(crate) every: Duration,
-    /// A read that takes longer has failed. The next read starts only after it returns.
+    /// The time limit for one read. After a timeout, the next read starts only when the slow one
+    /// returns.
     pub(crate) deadline: Duration,
     /// The events that trigger an immediate read.
     pub(crate) woken_by: &'static [Wake],
-    /// After a wake, the read waits until there has been no further wake for this long.
+    /// The debounce time: a triggered read starts only after no further trigger arrived for this
+    /// long.
     pub(crate) settle: Duration,
     pub(crate) collect: fn(&Host) -> Fact,
 }
 
-/// An event after which some sources have new data.
+/// A kind of change that triggers an immediate read of the data sources subscribed to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Wake {
     /// The kernel reported a changed link, address or VLAN.
@@ -62,11 +65,10 @@ pub(crate) enum Wake {
     Corosync,
     /// The membership or quorum changed.
     Membership,
-    /// pmxcfs incremented one of its versions. Only polling detects this (see
+    /// A configuration file below `/etc/pve` changed. Only polling detects this (see
     /// [`pve_version::changed`]).
     Pve,
-    /// A guest was created, moved or removed, or its file was written. pmxcfs counts these frequent
-    /// changes too.
+    /// A VM or container was created, moved, removed or reconfigured.
     Guests,
     /// systemd or logind logged that the node is shutting down or has started, or a shutdown is
     /// scheduled.
@@ -175,7 +177,7 @@ pub(crate) const COMMANDS: &[&[HostCommand]] = &[
     clock::COMMANDS,
 ];
 
-/// Every file that any source reads, below the root, as patterns for [`Host::expand`].
+/// The files that the data sources read, as relative path patterns for [`Host::expand`].
 pub(crate) const FILES: &[&[&str]] = &[
     bonding::FILES,
     links::FILES,
@@ -193,7 +195,7 @@ pub(crate) const FILES: &[&[&str]] = &[
     boot::FILES,
 ];
 
-/// Returns the files of the network configuration, including those that only `source` lines name.
+/// Returns the files of the network configuration, including those included by `source` lines.
 pub(crate) fn sourced_files(host: &Host) -> Vec<String> {
     interfaces::files(host)
 }
@@ -230,13 +232,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_family_has_one_source() {
+    fn every_kind_of_data_has_exactly_one_source() {
         let families: Vec<Family> = SOURCES.iter().map(|source| source.family).collect();
         assert_eq!(families, Family::ALL);
     }
 
     #[test]
-    fn panicking_source_is_a_failure() {
+    fn panic_in_a_source_gives_a_failed_reading() {
         // Keep the panic message out of the test output.
         std::panic::set_hook(Box::new(|_| {}));
         let broken = source(Family::Ovs, |_| panic!("no {}", "bridge"));

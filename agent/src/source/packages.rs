@@ -14,7 +14,8 @@ use crate::source::reading_builder::ReadingBuilder;
 const STATUS: &str = "var/lib/dpkg/status";
 pub(crate) const FILES: &[&str] = &[STATUS];
 
-/// Absent if dpkg is not installed or its status file was not captured.
+/// Reads the package versions. Returns `Absent` if dpkg is not installed or its status file was not
+/// captured.
 pub(crate) fn collect(host: &Host) -> Reading<Packages> {
     let mut builder = ReadingBuilder::default();
     let packages = installed(host, &mut builder);
@@ -81,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn skips_overlong_line_and_reads_on() {
+    fn parsing_continues_after_an_overlong_line() {
         let long = "x".repeat(MAX_LINE_BYTES * 3);
         let text = format!(
             "Package: a\nConffiles: {long}\nStatus: install ok unpacked\n\nPackage: b\nStatus: install ok unpacked"

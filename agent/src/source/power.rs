@@ -12,7 +12,7 @@ use jiff::{SignedDuration, Timestamp};
 use crate::host::{Host, HostCommand};
 use crate::source::reading_builder::ReadingBuilder;
 
-/// Gets systemd's state in four lines, with one bus call.
+/// The `systemctl` command that prints systemd's state. It needs only one D-Bus call.
 const SHOW: HostCommand = HostCommand {
     path: "/usr/bin/systemctl",
     args: &[
@@ -28,7 +28,7 @@ const SHOW: HostCommand = HostCommand {
     ],
     words: &["show"],
 };
-/// Runs only while jobs are queued. A node in normal operation has none.
+/// The command that lists systemd's queued jobs. It is run only if there are any, which is rare.
 const LIST_JOBS: HostCommand = HostCommand {
     path: "/usr/bin/systemctl",
     args: &["list-jobs", "--no-pager", "--full"],
@@ -39,17 +39,20 @@ pub(crate) const COMMANDS: &[HostCommand] = &[SHOW, LIST_JOBS];
 const SCHEDULED: &str = "run/systemd/shutdown/scheduled";
 const BOOT_ID: &str = "proc/sys/kernel/random/boot_id";
 const UPTIME: &str = "proc/uptime";
-/// Gives the boot time in a container, where the kernel started earlier.
+/// The status file of process 1. It gives the boot time in a container, whose kernel started
+/// earlier.
 const FIRST_PROCESS: &str = "proc/1/stat";
 pub(crate) const FILES: &[&str] = &[SCHEDULED, BOOT_ID, UPTIME, FIRST_PROCESS];
-/// Exists if systemd is the init system (sd_booted(3)). Otherwise systemctl is not run.
+/// A directory that exists if systemd is the init system (sd_booted(3)). If it is missing,
+/// systemctl is not run.
 const SYSTEMD: &str = "run/systemd/system";
 
 /// The tolerated drift of the boot time (clock minus uptime). Time servers adjust the clock
 /// slightly all the time.
 const CLOCK_CORRECTION: SignedDuration = SignedDuration::from_secs(60);
 
-/// Absent for a captured tree without this data. Without systemd, only the boot is known.
+/// Reads the power state. Returns `Absent` for a capture without this data. Without systemd, only
+/// the boot id and time are known.
 pub(crate) fn collect(host: &Host) -> Reading<Power> {
     let mut builder = ReadingBuilder::default();
     let boot_id = boot_id(host, &mut builder);
@@ -66,7 +69,8 @@ pub(crate) fn collect(host: &Host) -> Reading<Power> {
         booted_at,
         scheduled: scheduled.ok().flatten(),
         systemd,
-        // Only the running agent receives announcements (run/shutdown.rs).
+        // Only the running agent receives logind's shutdown announcements; run/shutdown.rs fills
+        // this in.
         announced: None,
     }))
 }
@@ -89,8 +93,8 @@ fn systemd(host: &Host, builder: &mut ReadingBuilder) -> Option<SystemdState> {
     match &mut systemd {
         Some(systemd) if systemd.queued_jobs == Some(0) => systemd.jobs = Some(Jobs::default()),
         Some(systemd) => systemd.jobs = jobs(host, builder),
-        // A captured tree can hold only the jobs. A live systemd that did not answer is not queried
-        // again.
+        // A capture may contain the job list without systemd's state. On a live node, do not query
+        // a systemd that has just failed to answer.
         None if host.is_captured() => {
             let jobs = jobs(host, builder)?;
             systemd = Some(SystemdState {
@@ -144,7 +148,7 @@ pub(crate) fn booted_at(host: &Host, builder: &mut ReadingBuilder) -> Option<Tim
     Some(steady(&mut last, whole_second))
 }
 
-/// Returns the last reported time as long as `now` is close to it.
+/// Returns the previously reported boot time if the newly computed one, `now`, is close to it.
 fn steady(last: &mut Option<Timestamp>, now: Timestamp) -> Timestamp {
     match *last {
         Some(before) if now.duration_since(before).abs() <= CLOCK_CORRECTION => before,
@@ -173,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn rebooting_node_reports_its_target() {
+    fn rebooting_node_reports_its_systemd_target() {
         let reading = captured(&[
             ("commands/systemctl_show", "systemctl/lab-257-show-stopping"),
             (
@@ -197,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn unreadable_schedule_makes_state_unknown() {
+    fn unreadable_shutdown_schedule_makes_power_state_unknown() {
         let state = |show: &str| {
             let reading = captured(&[
                 ("commands/systemctl_show", show),
@@ -214,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn another_init_is_not_an_error() {
+    fn init_system_other_than_systemd_is_not_an_error() {
         let show = "commands/systemctl_show";
         let reading = captured(&[(show, "systemctl/systemd-252-not-the-init")]);
         let Reading::Known {
@@ -228,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_tree_is_absent() {
+    fn empty_capture_is_reported_as_absent() {
         assert_eq!(captured(&[]), Reading::Absent);
     }
 

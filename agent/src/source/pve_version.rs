@@ -26,10 +26,10 @@ pub(crate) struct CounterChecks {
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CounterCheck {
-    /// The start of the check, on the boot-time clock.
+    /// When the check started, in milliseconds since boot.
     pub(crate) began_ms: u64,
     pub(crate) failed: Option<ReadError>,
-    /// For each kind of wake, the start of the last check that saw a change.
+    /// For each kind of change, the start time of the last check that detected it.
     pub(crate) changed_ms: BTreeMap<Wake, u64>,
 }
 
@@ -65,19 +65,18 @@ pub(crate) fn read(host: &Host) -> Result<Option<PveVersion>, HostError> {
     Ok(text.and_then(|text| Some(pve_version::parse(&text.text).ok()?.value)))
 }
 
-/// The values from one counter check.
+/// The values read in one poll: the pmxcfs version counters and the start time of the HA manager.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CounterValues {
     pub(crate) counters: Option<PveVersion>,
     crm_runs_since: Option<Timestamp>,
 }
 
-/// Reads the counters and returns the wakes for those that changed since `before`, which it
-/// updates.
+/// Reads the version counters and returns the kinds of change since `before`, which it updates.
 ///
-/// When pmxcfs appears or disappears, all its sources are woken. An error means that it is still
-/// gone. A start or stop of this node's HA manager also causes a wake, because the manager does not
-/// write that to pmxcfs.
+/// If pmxcfs has appeared or disappeared, all its data counts as changed. An error means that it is
+/// still unavailable. A start or stop of this node's HA manager also counts as a change, because
+/// the manager does not write that to pmxcfs.
 pub(crate) fn changed(
     host: &Host,
     before: &mut CounterValues,
@@ -94,8 +93,8 @@ pub(crate) fn changed(
             .filter_map(wake)
             .collect(),
         (None, None) => BTreeSet::new(),
-        // The first check looks like a return of pmxcfs. At that point the caller has just read all
-        // sources anyway.
+        // pmxcfs appeared or disappeared, so everything may have changed. The first check also ends
+        // up here, which is harmless.
         (Some(_), None) | (None, Some(_)) => BTreeSet::from([Wake::Pve, Wake::Guests]),
     };
     if before.counters.is_some() && before.crm_runs_since != crm_runs_since {
@@ -108,8 +107,8 @@ pub(crate) fn changed(
     Ok(wakes)
 }
 
-/// Maps a counter to its wake. `ha/manager_status` has none: with HA in use it gets a new timestamp
-/// every 10 s, so its source polls it instead.
+/// Returns the kind of change that a version counter indicates. `ha/manager_status` is ignored,
+/// because it changes every 10 s while HA is in use; it is polled instead.
 fn wake(counter: &str) -> Option<Wake> {
     match counter {
         "vmlist" => Some(Wake::Guests),
@@ -124,7 +123,7 @@ fn wake(counter: &str) -> Option<Wake> {
 mod tests {
     use super::*;
 
-    /// Checks the wakes caused by a change from `first` to `second`.
+    /// Checks which notifications result when the version file changes from `first` to `second`.
     #[track_caller]
     fn check(first: Option<&str>, second: Option<&str>, wakes: &[Wake]) {
         let root = tempfile::tempdir().unwrap();
@@ -146,7 +145,7 @@ mod tests {
     const START: &str = r#"{"starttime":1,"clinfo":1,"vmlist":1,"user.cfg":1,"ha/manager_status":1,"kvstore":{"a":{"b":1}}}"#;
 
     #[test]
-    fn only_relevant_counters_cause_wakes() {
+    fn only_relevant_version_counters_trigger_a_read() {
         check(Some(START), Some(START), &[]);
         for (from, to, wakes) in [
             (r#""vmlist":1"#, r#""vmlist":2"#, vec![Wake::Guests]),
@@ -169,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn pmxcfs_going_away_wakes_all() {
+    fn disappearance_of_pmxcfs_triggers_all_dependent_sources() {
         check(Some(START), None, &[Wake::Pve, Wake::Guests]);
         check(None, Some(START), &[Wake::Pve, Wake::Guests]);
         check(None, None, &[]);

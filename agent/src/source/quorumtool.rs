@@ -1,7 +1,7 @@
 //! The output of `corosync-quorumtool`, which `pvecm status` also prints.
 //!
-//! The tool is independent of the agent, with its own process and connection. A rule compares the
-//! two.
+//! The tool is independent of the agent, with its own process and connection. The collector
+//! compares its output with what the agent reads through corosync's libraries.
 
 use facts::corosync::Corosync;
 use facts::parse::quorumtool;
@@ -16,8 +16,8 @@ pub(super) const STATUS: HostCommand = HostCommand {
     words: &[],
 };
 
-/// Absent if the tool is not installed or was not captured. Failed if it could not reach corosync,
-/// or its output is invalid.
+/// Runs and parses `corosync-quorumtool`. Returns `Absent` if it is not installed or was not
+/// captured, and `Failed` if it could not reach corosync or its output is invalid.
 pub(crate) fn collect(host: &Host) -> Reading<Corosync> {
     let mut builder = ReadingBuilder::default();
     let output = builder.answer(host, &STATUS, quorumtool::parse);

@@ -1,4 +1,5 @@
-//! Combines several texts into one reading. Readable parts are kept; the rest become problems.
+//! Combines the files and command outputs of one data source into one [`Reading`]. Readable parts
+//! are kept, and unreadable ones are listed as problems.
 
 use std::sync::Arc;
 
@@ -9,17 +10,18 @@ use jiff::Timestamp;
 
 use crate::host::{Host, HostCommand, HostError, RawText};
 
-/// The data exists but could not be read; the problems say why. Never treat this as absent.
+/// Marks data that exists but could not be read. The builder has recorded the reason. Never treat
+/// such data as absent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct NotRead;
 
 /// Collects the texts and the problems of one reading.
 #[derive(Debug, Default)]
 pub(crate) struct ReadingBuilder {
-    /// The time of the oldest text: a fact is as old as its oldest input.
+    /// When the oldest input was read. This becomes the timestamp of the result.
     at: Option<Timestamp>,
     problems: Vec<Problem>,
-    /// The greatest kind among the errors so far. It is used if the whole reading fails.
+    /// The highest-ranking error kind so far, reported if the whole reading fails.
     error_kind: Option<ReadErrorKind>,
 }
 
@@ -58,14 +60,14 @@ impl ReadingBuilder {
         }
     }
 
-    /// Accepts a value that was not parsed from a text.
+    /// Records that `value` was obtained at `at` without parsing a text, and returns it.
     pub(crate) fn value<T>(&mut self, at: Timestamp, value: T) -> Option<T> {
         let bad_lines = Vec::new();
         self.take_from("", at, Ok(Parsed { value, bad_lines }))
     }
 
-    /// Unwraps a result from the host. An error is recorded as a problem and gives the default
-    /// value.
+    /// Returns the value of a successful file or command access. On error, records a problem and
+    /// returns the default value.
     pub(crate) fn found<T: Default>(&mut self, source: &str, found: Result<T, HostError>) -> T {
         found.unwrap_or_else(|error| {
             self.error(source, &error);
@@ -196,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn no_other_error_hides_a_timeout() {
+    fn timeout_takes_precedence_over_other_error_kinds() {
         let denied = HostError::Read {
             path: "/etc/pve/.members".into(),
             source: io::ErrorKind::PermissionDenied.into(),

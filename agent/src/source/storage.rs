@@ -16,7 +16,8 @@ const STATISTICS: &str = "etc/pve/.rrd";
 const JOBS: &str = "etc/pve/replication.cfg";
 pub(crate) const FILES: &[&str] = &[CONFIG, STATISTICS, JOBS];
 
-/// Absent if this is not Proxmox VE or pmxcfs is not mounted.
+/// Reads the storages and replication jobs. Returns `Absent` if this is not Proxmox VE or
+/// `/etc/pve` is not mounted.
 pub(crate) fn collect(host: &Host) -> Reading<Storage> {
     let mut builder = ReadingBuilder::default();
     let configured = builder
@@ -59,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn combines_all_files() {
+    fn storage_config_and_statistics_are_combined_into_one_reading() {
         let reading = read(&[
             (CONFIG, "dir: local\n\tpath /var/lib/vz\n"),
             (STATISTICS, "pve-storage-9.0/a/local:1700000000:2:1\n"),
@@ -71,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_data_is_unknown_not_empty() {
+    fn missing_data_is_reported_as_unknown_rather_than_empty() {
         let config = (CONFIG, "dir: local\n\tpath /var/lib/vz\n");
         let reading = read(&[config, (JOBS, "\0\0")]);
         let storage = reading.known().unwrap();

@@ -14,15 +14,15 @@ use crate::source::reading_builder::{NotRead, ReadingBuilder};
 const LOGS: &str = "var/log/pve/tasks";
 const ACTIVE: &str = "var/log/pve/tasks/active";
 const INDEX: &str = "var/log/pve/tasks/index";
-/// The previous `index`, rotated when it grew too long.
+/// The previous task index, which Proxmox VE rotated when it grew too long.
 const OLDER_INDEX: &str = "var/log/pve/tasks/index.1";
 pub(crate) const FILES: &[&str] = &[ACTIVE, INDEX, OLDER_INDEX];
 
-/// The number of bytes read from the end of each index: more than 5,000 tasks.
+/// Number of bytes read from the end of each task index. This covers more than 5,000 tasks.
 const MAX_INDEX_BYTES: u64 = 512 << 10;
 
-/// Absent if there are no lists, so this is not Proxmox VE. Failed if the running tasks cannot be
-/// read, even if other data could.
+/// Reads the node's tasks. Returns `Absent` if there are no task lists, and `Failed` if the running
+/// tasks cannot be read, even if other data could.
 pub(crate) fn collect(host: &Host) -> Reading<Tasks> {
     let mut builder = ReadingBuilder::default();
     let Ok(active) = builder.file(host, ACTIVE, tasks::parse_active) else {
@@ -47,8 +47,8 @@ pub(crate) fn collect(host: &Host) -> Reading<Tasks> {
     builder.finish(found.then_some(tasks))
 }
 
-/// Merges both indexes. An unreadable older index only shortens the history. An unreadable newer
-/// one gives `None`, because the rest would be outdated.
+/// Merges the backups from the current and the rotated task index. Returns `None` if the current
+/// index is unreadable, because the rotated one alone would be outdated.
 fn backups(
     newer: Result<Option<Backups>, NotRead>,
     older: Result<Option<Backups>, NotRead>,
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn unreadable_list_is_not_empty() {
+    fn unreadable_task_list_is_not_treated_as_empty() {
         let ended = format!("{BACKUP} 655A0100 OK\n");
         let without_active = read(&[(ACTIVE, "what\n"), (INDEX, &ended)]);
         assert!(matches!(without_active, Reading::Failed(_)));
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn task_is_alive_if_start_time_matches() {
+    fn task_is_running_if_its_process_start_time_matches() {
         let host = Host::here();
         let stat = host.read("proc/self/stat").unwrap().unwrap().text;
         let pid_start = tasks::start_ticks(&stat).unwrap();
@@ -176,7 +176,7 @@ mod tests {
             is_alive(&host, &line(own, pid_start + 1), &mut builder),
             Some(false)
         );
-        // No process has this number: the kernel's limit is 2^22.
+        // No process can have this pid, because the kernel's limit is 2^22.
         assert_eq!(
             is_alive(&host, &line(1 << 30, pid_start), &mut builder),
             Some(false)
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_lists_are_absent_and_broken_ones_fail() {
+    fn reading_is_absent_without_task_lists_and_failed_with_broken_ones() {
         assert_eq!(read(&[]), Reading::Absent);
         assert!(matches!(read(&[(ACTIVE, "what\n")]), Reading::Failed(_)));
         assert!(read(&[(ACTIVE, "")]).known().is_some());

@@ -1,7 +1,7 @@
 //! Reads batches of records and reports the missing ones.
 //!
-//! A segment is read in pieces, and a read resumes where an earlier one ended. So a long backlog is
-//! read only once, however small the batches are.
+//! A segment (one file of the on-disk queue) is read in chunks, and a read resumes where an earlier
+//! one ended. So a long backlog is read only once, however small the batches are.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -12,18 +12,19 @@ use super::record::{ScanItem, find_intact, step};
 use super::segment::{self, HEADER_BYTES, MAX_READ_BYTES};
 use super::{Segment, SpoolItem};
 
-/// A batch ends once it holds this much JSON.
+/// Number of JSON bytes at which a batch is full.
 const MAX_HANDED_OUT_BYTES: usize = 1 << 20;
-/// The size of one read. Larger than the longest record.
+/// Number of bytes read from a segment file at a time. It exceeds the size of the longest record.
 const PIECE_BYTES: u64 = 128 << 10;
-/// The number of end positions to remember. A read is repeated after a lost acknowledgement.
+/// Number of recent read positions to remember. More than one is needed, because a read is repeated
+/// if its acknowledgement is lost.
 const MAX_PLACES: usize = 8;
 
 /// The position of a record in its segment.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct RecordPlace {
     pub(super) number: u64,
-    /// The first record number of the segment.
+    /// Identifies the segment file by the number of its first record.
     pub(super) segment: u64,
     pub(super) at: u64,
 }
@@ -46,20 +47,20 @@ impl RecordPlaces {
     }
 }
 
-/// The reason why reading a piece stopped, with the number of bytes consumed.
+/// The reason why parsing a chunk of a segment file stopped, with the number of bytes consumed.
 enum BatchEnd {
     /// The batch is full.
     Enough {
         bytes: usize,
     },
-    /// The next record is damaged or continues in the next piece.
+    /// The next record is damaged or continues in the next chunk.
     Part {
         bytes: usize,
     },
     Whole,
 }
 
-/// Items being collected for a reader.
+/// A batch of records and gaps that is being read from the queue.
 pub(super) struct RecordBatch {
     pub(super) expected: u64,
     limit: usize,
@@ -105,15 +106,16 @@ impl RecordBatch {
             match self.take_piece(&piece, rest <= piece_bytes, &mut last) {
                 BatchEnd::Enough { bytes } => return Ok(at + bytes as u64),
                 BatchEnd::Whole => return Ok(end),
-                // Any record fits in a piece, so this one is damaged. Search the rest of the
-                // segment for the next intact one.
+                // A whole record always fits in one chunk, so this record is damaged. Read the rest
+                // of the file to find the next intact one.
                 BatchEnd::Part { bytes: 0 } => piece_bytes = MAX_READ_BYTES,
                 BatchEnd::Part { bytes } => at += bytes as u64,
             }
         }
     }
 
-    /// Adds a piece's records to the batch. `last` is the number of the previous record.
+    /// Adds the records in one chunk of a segment file to the batch. `last` is the number of the
+    /// previous record.
     fn take_piece(&mut self, bytes: &[u8], is_last: bool, last: &mut u64) -> BatchEnd {
         let mut at = 0;
         while !self.is_full() {

@@ -1,4 +1,5 @@
-//! Scans the spool's directory on open, and finds where to continue.
+//! Scans the directory of the spool (the on-disk event queue) at startup, and finds where to
+//! continue writing.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -13,9 +14,9 @@ pub(super) struct SpoolDirectory {
     pub(super) segments: VecDeque<Segment>,
     /// The header of the newest segment, if it is intact.
     pub(super) header: Option<SegmentHeader>,
-    /// The scan of the newest segment.
+    /// The result of scanning the records of the newest segment file.
     pub(super) scan: Option<Scan>,
-    /// The newest intact header of all.
+    /// The newest intact header in any segment file.
     any_header: Option<SegmentHeader>,
 }
 
@@ -60,8 +61,8 @@ impl SpoolDirectory {
         Ok(found)
     }
 
-    /// Builds the header for a segment created on open: the very first one, or the successor of one
-    /// that lost its header.
+    /// Builds the header for a segment file created at startup, either because the queue is new or
+    /// because the newest file's header is damaged.
     pub(super) fn fresh_header(&self, next: u64) -> io::Result<SegmentHeader> {
         let known = self.any_header.as_ref();
         Ok(SegmentHeader {

@@ -1,4 +1,5 @@
-//! The agent's on-disk queue for the collector: numbered records in a few files of bounded size.
+//! The spool: an on-disk queue of events for the collector. It holds numbered records in a few
+//! files of bounded size, called segments.
 //!
 //! A journal record includes the journal cursor after it, in the same write. Reading therefore
 //! resumes at the cursor of the last intact record, and every line is in the spool exactly once, no
@@ -34,7 +35,8 @@ use record::{MAX_JSON_BYTES, encode, encoded_bytes};
 pub use record::{NewRecord, Record, RecordKind};
 use segment::{HEADER_BYTES, SegmentHeader};
 
-/// A smaller spool could not drop its oldest part and keep the rest.
+/// The lowest allowed size limit of the queue. A smaller queue could not drop its oldest file and
+/// still keep newer ones.
 pub const MIN_MAX_BYTES: u64 = 1 << 20;
 const MIN_SEGMENT_BYTES: u64 = 128 << 10;
 const SEGMENTS: u64 = 16;
@@ -53,7 +55,7 @@ pub enum SpoolError {
     Read { dir: PathBuf, source: io::Error },
 }
 
-/// A record, or a gap, in the order of the numbers.
+/// An item read from the queue: a record, or a range of missing records.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SpoolItem {
     Record(Record),
@@ -72,15 +74,15 @@ struct Segment {
     bytes: u64,
 }
 
-/// The spool, open and locked.
+/// The on-disk event queue, opened and locked for this process.
 #[derive(Debug)]
 pub struct Spool {
     dir: PathBuf,
-    /// Held as long as the spool is open.
+    /// The lock file, which keeps other agents out while the queue is open.
     _lock: File,
     max_bytes: u64,
     segment_bytes: u64,
-    /// Oldest first; the last one is being written.
+    /// The queue's files, oldest first. New records are appended to the last one.
     segments: VecDeque<Segment>,
     newest: File,
     id: [u8; 16],
@@ -90,7 +92,7 @@ pub struct Spool {
     places: RecordPlaces,
     /// Publishes the next record number after each append.
     grown: watch::Sender<u64>,
-    /// A failed write could not be undone. The file is truncated before the next write.
+    /// Whether the newest file ends in a failed write, and must be truncated before the next one.
     needs_cut: bool,
     dropped: u64,
     overflows: u64,
@@ -165,7 +167,7 @@ impl Spool {
             not_written: None,
         };
         if found.header.is_none() {
-            // A segment without records was recreated under the same name.
+            // If the damaged segment had no records, the new one has the same name and replaces it.
             spool.segments.pop_back_if(|newest| newest.first == next);
             spool.segments.push_back(Segment {
                 first: next,
@@ -174,10 +176,12 @@ impl Spool {
         } else if let Some(scan) = found.scan {
             spool.cut = scan.cut;
             spool.needs_cut = scan.cut > 0;
-            // If the disk is not writable, this is retried before the next write.
+            // Truncate an incomplete last record. If that fails, it is retried before the next
+            // write.
             let mut begun = spool.cut_off();
             if scan.is_number_lost {
-                // The next segment's name records that the number is used.
+                // Start a new segment: its file name ensures that the lost record number is never
+                // reused.
                 begun = begun.and_then(|()| spool.begin_segment());
             }
             spool.not_written = begun.err().map(|error| error.to_string());
@@ -271,7 +275,7 @@ impl Spool {
         self.segments.iter().map(|segment| segment.bytes).sum()
     }
 
-    /// Returns the first record number after the oldest segment.
+    /// Returns the number of the first record after the oldest segment file.
     fn second(&self) -> u64 {
         self.segments
             .get(1)
@@ -293,7 +297,8 @@ impl Spool {
             bytes = bytes.saturating_sub(segment.bytes);
             (goes, oldest) = (index + 1, next_first);
         }
-        // The new header records the drop before it happens, so a kill in between is safe.
+        // The new header records which segments are dropped before they are deleted, so a crash in
+        // between is safe.
         let header = SegmentHeader {
             id: self.id,
             first: self.next,
@@ -317,7 +322,7 @@ impl Spool {
     fn remove_oldest(&mut self) -> io::Result<()> {
         if let Some(segment) = self.segments.front() {
             match std::fs::remove_file(segment::path(&self.dir, segment.first)) {
-                // A segment that somebody else removed must not block the later ones.
+                // Ignore a file that is already gone, so that the later ones are still removed.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 removed => removed?,
             }
@@ -348,7 +353,7 @@ impl Spool {
         self.grown.subscribe()
     }
 
-    /// The number up to which the collector has all records.
+    /// Returns the number of the last record that the collector has acknowledged.
     pub fn acknowledged(&self) -> u64 {
         self.position.up_to().min(self.next.saturating_sub(1))
     }
@@ -428,13 +433,13 @@ impl Spool {
 
 impl Drop for Spool {
     fn drop(&mut self) {
-        // If this fails, some records are only sent twice.
+        // Ignore errors: an outdated position only causes some records to be sent twice.
         let _ = self.position.write();
     }
 }
 
-/// Takes the exclusive lock, retrying for a while. A child that was being spawned when an agent was
-/// killed holds the lock a moment longer.
+/// Takes the exclusive file lock, retrying briefly. After an agent is killed, a child process that
+/// it was spawning can hold the lock a moment longer.
 fn take(lock: &File) -> Result<(), TryLockError> {
     for _ in 1..LOCK_ATTEMPTS {
         match lock.try_lock() {

@@ -1,4 +1,4 @@
-//! The number up to which the collector has all records, saved in a small file.
+//! Stores the number of the last record that the collector has acknowledged, in a small file.
 //!
 //! The file is written only occasionally. An outdated number is safe: records are sent again and
 //! the collector skips them.
@@ -16,7 +16,8 @@ const FILE: &str = "acknowledged";
 #[derive(Debug)]
 pub(super) struct AckPosition {
     path: PathBuf,
-    /// Record numbers are per spool, so a file with another spool's id is ignored.
+    /// The id of the queue that the position belongs to. A file with a different id is ignored,
+    /// because record numbers are per queue.
     spool: String,
     up_to: u64,
     written: u64,
@@ -50,7 +51,8 @@ impl AckPosition {
         self.write()
     }
 
-    /// Not synced: after a power cut the number can be older, or the file empty.
+    /// Writes the position to its file if it has changed. The file is not synced, so after a power
+    /// cut it can be outdated or empty.
     pub(super) fn write(&mut self) -> io::Result<()> {
         if self.written == self.up_to {
             return Ok(());

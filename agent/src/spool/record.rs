@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The longest JSON of a record.
+/// Maximum size of a record's JSON.
 pub(crate) const MAX_JSON_BYTES: usize = 60 << 10;
-/// The longest cursor; journald's are about 150 bytes.
+/// Maximum size of a journal cursor. journald's cursors are about 150 bytes long.
 pub(crate) const MAX_CURSOR_BYTES: usize = 512;
 
 const HEAD_BYTES: usize = 8;
@@ -16,7 +16,7 @@ const MAX_LEAP: u64 = 1 << 20;
 /// The kind of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RecordKind {
-    /// A `JournalEvent` without its cursor, which the record holds itself.
+    /// A journal entry, stored as a `JournalEvent`. Its cursor is in the record's own cursor field.
     Journal,
     /// Something that changed on the node.
     Change,
@@ -49,11 +49,11 @@ pub(crate) struct JournalGap {
     /// The times of the last entry before the gap and the first one after it.
     pub from: Option<jiff::Timestamp>,
     pub to: Option<jiff::Timestamp>,
-    /// `None` if unknown.
+    /// The number of lost entries, or `None` if unknown.
     pub count: Option<u64>,
 }
 
-/// A record that is to be written.
+/// A record to append to the queue. It has no number yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewRecord {
     pub kind: RecordKind,
@@ -62,7 +62,7 @@ pub struct NewRecord {
     pub json: String,
 }
 
-/// A record as it was read.
+/// A numbered record read from the queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
     pub number: u64,
@@ -92,7 +92,7 @@ pub(super) fn encoded_bytes(new: &NewRecord) -> usize {
     HEAD_BYTES + FIXED_BYTES + cursor_bytes + new.json.len()
 }
 
-/// The item at an offset in a segment.
+/// What was found at one offset of a segment file.
 #[derive(Debug)]
 pub(super) enum ScanItem {
     Record {
@@ -125,7 +125,7 @@ pub(super) fn step(bytes: &[u8], at: usize) -> ScanItem {
     }
 }
 
-/// Finds the next intact record after the damaged offset `behind`.
+/// Returns the offset of the first intact record that starts past the offset `after`.
 pub(super) fn find_intact(bytes: &[u8], after: usize, last_number: u64) -> Option<usize> {
     (after + 1..bytes.len()).find(|at| {
         let rest = bytes.get(*at..).unwrap_or_default();

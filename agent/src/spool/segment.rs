@@ -1,4 +1,4 @@
-//! One file of the spool: a header, then records.
+//! A segment, which is one file of the spool (the on-disk event queue): a header, then records.
 //!
 //! The header holds the data that must survive when all earlier records are gone: the spool's id
 //! and the journal cursor.
@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use super::record::{MAX_CURSOR_BYTES, ScanItem, checksum, find_intact, le_u32, le_u64, step};
 
 pub(super) const HEADER_BYTES: usize = 1024;
-/// The most bytes read from a segment, whatever its file size, because it is read into memory.
+/// Maximum number of bytes read from a segment file into memory, however large the file is.
 pub(super) const MAX_READ_BYTES: u64 = 64 << 20;
 const MAGIC: &[u8; 8] = b"QUORSPL1";
 const SUFFIX: &str = ".segment";
@@ -21,9 +21,10 @@ const FIXED_BYTES: usize = 58;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct SegmentHeader {
     pub(super) id: [u8; 16],
-    /// The number of its first record.
+    /// The number of the segment's first record.
     pub(super) first: u64,
-    /// The oldest record to keep when this segment was created. Older segments must be removed.
+    /// The number of the oldest record still kept when this segment was created. Segments with only
+    /// older records must be removed.
     pub(super) oldest: u64,
     pub(super) dropped: u64,
     pub(super) overflows: u64,
@@ -108,7 +109,7 @@ pub(super) fn create(dir: &Path, header: &SegmentHeader) -> io::Result<File> {
         .and_then(|()| std::fs::rename(&beside, &place))
         .and_then(|()| File::open(dir)?.sync_all());
     if made.is_err() {
-        // If this fails, the file is removed at the next start.
+        // Ignore errors: a leftover temporary file is removed at the next start.
         let _ = std::fs::remove_file(&beside);
     }
     made.map(|()| file)
@@ -131,7 +132,7 @@ pub(super) struct Scan {
     pub(super) cursor: Option<String>,
     pub(super) damaged: u64,
     pub(super) cut: u64,
-    /// A record number was skipped at the end.
+    /// Whether the segment ends in a damaged record, whose number must not be reused.
     pub(super) is_number_lost: bool,
 }
 

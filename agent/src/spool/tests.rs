@@ -87,7 +87,7 @@ fn records_cursor_and_id_survive_a_restart() {
 }
 
 #[test]
-fn second_agent_is_refused() {
+fn second_agent_cannot_open_a_locked_spool() {
     let dir = tempfile::tempdir().unwrap();
     let first = open(dir.path());
     let error = Spool::open(dir.path(), MIN_MAX_BYTES).unwrap_err();
@@ -97,7 +97,7 @@ fn second_agent_is_refused() {
 }
 
 #[test]
-fn torn_tail_is_truncated_and_counted() {
+fn incomplete_last_record_is_truncated_and_counted() {
     let dir = tempfile::tempdir().unwrap();
     open(dir.path()).append(&lines(1..=2)).unwrap();
     let path = newest_file(dir.path());
@@ -121,7 +121,7 @@ fn torn_tail_is_truncated_and_counted() {
 }
 
 #[test]
-fn damaged_record_becomes_a_gap_of_one() {
+fn damaged_record_is_reported_as_one_missing_record() {
     let dir = tempfile::tempdir().unwrap();
     open(dir.path()).append(&lines(1..=9)).unwrap();
     let path = newest_file(dir.path());
@@ -166,7 +166,7 @@ fn number_of_damaged_last_record_is_not_reused() {
 }
 
 #[test]
-fn damaged_header_keeps_records_and_cursor() {
+fn records_and_cursor_survive_a_damaged_header() {
     for records in [0, 3] {
         let dir = tempfile::tempdir().unwrap();
         let mut spool = open(dir.path());
@@ -192,7 +192,7 @@ fn damaged_header_keeps_records_and_cursor() {
 }
 
 #[test]
-fn size_limit_holds_after_segment_is_removed() {
+fn size_limit_is_enforced_after_a_segment_file_is_deleted_externally() {
     let dir = tempfile::tempdir().unwrap();
     let mut spool = open(dir.path());
     spool.append(&lines(1..=700)).unwrap();
@@ -216,7 +216,7 @@ fn overflow(spool: &mut Spool) {
 }
 
 #[test]
-fn overflow_leaves_a_leading_gap() {
+fn oldest_records_dropped_on_overflow_are_reported_as_missing() {
     let dir = tempfile::tempdir().unwrap();
     let mut spool = open(dir.path());
     for batch in 0..60 {
@@ -244,7 +244,7 @@ fn overflow_leaves_a_leading_gap() {
 }
 
 #[test]
-fn kill_while_dropping_a_segment_is_harmless() {
+fn crash_while_deleting_a_segment_is_harmless() {
     let dir = tempfile::tempdir().unwrap();
     let mut spool = open(dir.path());
     spool.append(&lines(1..=200)).unwrap();
@@ -369,7 +369,8 @@ fn acknowledged_position_survives_a_restart() {
     spool.acknowledge(500, now).unwrap();
     let first = spool.first_number();
     assert!(first > 1 && first <= 501, "{first}");
-    // Too soon for another write; it is saved on drop.
+    // This position is not written immediately, because the last write was too recent. It is saved
+    // on drop.
     spool.acknowledge(600, now).unwrap();
     drop(spool);
     assert_eq!(open(dir.path()).acknowledged(), 600);
@@ -383,7 +384,7 @@ fn bytes_read() -> u64 {
 }
 
 #[test]
-fn each_reader_reads_the_backlog_about_once() {
+fn batched_reads_do_not_reread_the_backlog_from_disk() {
     let dir = tempfile::tempdir().unwrap();
     let mut spool = Spool::open(dir.path(), 16 * MIN_MAX_BYTES).unwrap();
     spool.append(&lines(1..=5000)).unwrap();
@@ -396,7 +397,7 @@ fn each_reader_reads_the_backlog_about_once() {
     }
     let times = (bytes_read() - before) / spool.bytes();
     assert!((2..6).contains(&times), "{times} times");
-    // New records are also read from the remembered position.
+    // Reading a newly appended record also starts at the cached file offset.
     spool.append(&lines(5001..=5001)).unwrap();
     let before = bytes_read();
     assert_eq!(spool.read_from(5001, 256).unwrap().len(), 1);
@@ -404,7 +405,7 @@ fn each_reader_reads_the_backlog_about_once() {
 }
 
 #[test]
-fn damage_loses_same_records_for_any_batch_size() {
+fn records_lost_to_damage_do_not_depend_on_batch_size() {
     let dir = tempfile::tempdir().unwrap();
     let mut spool = Spool::open(dir.path(), 16 * MIN_MAX_BYTES).unwrap();
     spool.append(&lines(1..=2000)).unwrap();

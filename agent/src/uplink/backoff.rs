@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 const FIRST: Duration = Duration::from_millis(100);
-/// The longest delay. A collector that is back has no data from a node for up to this long.
+/// Maximum reconnect delay. After a collector restarts, it has no data from a node for up to this
+/// long.
 const MAX_DELAY: Duration = Duration::from_secs(8);
-/// A stream that lasted this long resets the backoff.
+/// How long a connection must last to reset the backoff.
 const GOOD: Duration = Duration::from_secs(10);
 
 /// The backoff state for one collector.
@@ -15,9 +16,9 @@ pub(super) struct Backoff {
 }
 
 impl Backoff {
-    /// Returns the next delay. `lived` is how long the stream lasted after `Welcome`, if it got
-    /// that far. `random` spreads a cluster's agents over half of the delay, because they all lose
-    /// their collector at the same moment.
+    /// Returns the delay before the next connection attempt. `lived` is how long the last stream
+    /// lasted after the collector accepted it, if it did. `random` adds jitter, because all agents
+    /// of a cluster lose their collector at the same moment.
     pub(super) fn pause(&mut self, lived: Option<Duration>, random: u32) -> Duration {
         if lived.is_some_and(|lived| lived >= GOOD) {
             self.failures = 0;
@@ -34,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn grows_to_eight_seconds_and_resets() {
+    fn delay_grows_to_eight_seconds_and_resets_after_a_stable_connection() {
         let mut backoff = Backoff::default();
         let pauses: Vec<u128> = (0..11)
             .map(|_| backoff.pause(None, u32::MAX).as_millis())

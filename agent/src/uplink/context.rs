@@ -1,4 +1,5 @@
-//! State that the uplink's tasks share: the latest facts, the spool, and the connection's status.
+//! State shared by the tasks that talk to the collector: the latest readings, the on-disk event
+//! queue, and the connection's status.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -25,7 +26,8 @@ use crate::spool::{SpoolError, SpoolItem};
 /// The state of the connection, as the agent's socket shows it.
 #[derive(Debug, Clone, Default, Serialize)]
 pub(crate) struct UplinkStatus {
-    /// Also true if the enrolment cannot be read.
+    /// Whether this node is enrolled with a collector. Also `true` if its enrolment files cannot be
+    /// read.
     pub(crate) is_enrolled: bool,
     /// The connected address, or `null` if not connected.
     pub(crate) connected_to: Option<String>,
@@ -38,22 +40,23 @@ pub(crate) struct UplinkStatus {
     /// The collector rejected this node's certificate.
     #[serde(skip)]
     is_refused: bool,
-    /// The count of `LatestFacts` up to which all facts were handed to the connection.
+    /// The value of the `LatestFacts` update counter up to which all readings were passed to the
+    /// connection.
     #[serde(skip)]
     handed: u64,
 }
 
-/// The uplink's shared state. Clones refer to the same state.
+/// State shared by the tasks that talk to the collector. Clones refer to the same state.
 #[derive(Debug, Clone)]
 pub(super) struct UplinkContext {
     pub(super) latest_facts: LatestFacts,
-    /// `None` if events cannot be stored.
+    /// The on-disk event queue, or `None` if events cannot be stored.
     pub(super) spool: Option<SharedSpool>,
     pub(super) prober: Prober,
     /// Notified when the enrolment could have changed and its files should be reread.
     pub(super) recheck: Arc<Notify>,
     pub(super) status: Arc<Mutex<UplinkStatus>>,
-    /// Signals each hand-over to the collector, and each disconnect.
+    /// Notified each time readings are passed to the connection, and on each disconnect.
     handed: watch::Sender<()>,
     root: PathBuf,
     timeouts: Timeouts,
@@ -86,7 +89,8 @@ impl UplinkContext {
         }
     }
 
-    /// Returns this node's `Host`, which shares its lanes with all sources.
+    /// Returns a `Host` for reading this node's files. It shares its timeouts with all data
+    /// sources.
     pub(super) fn host(&self) -> Host {
         Host::live_below(&self.root, &self.timeouts)
     }
@@ -103,7 +107,7 @@ impl UplinkContext {
                 capabilities: Vec::new(),
             }),
             boot_id: self.boot_id.clone(),
-            // Without a spool there are no events, and none are missed.
+            // Defaults for an agent without an on-disk queue: they describe an empty queue.
             spool_id: self.instance.to_vec(),
             spool_first: 1,
             spool_next: 1,
@@ -124,13 +128,15 @@ impl UplinkContext {
         hello
     }
 
-    /// Subscribes to the spool's next record number.
+    /// Returns a receiver for the on-disk queue's next record number, which changes with each
+    /// append.
     pub(super) fn spool_growth(&self) -> watch::Receiver<u64> {
         match &self.spool {
             // Blocking is acceptable: writers hold the lock briefly, and this runs once per stream.
             Some(spool) => {
                 let mut growth = locked(spool).listen();
-                // Records written since `Hello` must count as a change.
+                // Mark the value as changed, so that records written since the `Hello` message are
+                // noticed.
                 growth.mark_changed();
                 growth
             }
@@ -190,12 +196,13 @@ impl UplinkContext {
         self.handed.send_replace(());
     }
 
-    /// Waits until the facts posted up to this count are sent, or the connection is gone.
+    /// Waits until all readings up to the update counter value `count` are sent, or the connection
+    /// is gone.
     pub(super) async fn handed_over(&self, count: u64) {
         let mut handed = self.handed.subscribe();
         let lacks = |status: &UplinkStatus| status.connected_to.is_some() && status.handed < count;
         while lacks(&locked(&self.status)) {
-            // The sender lives as long as `self`.
+            // This cannot fail, because the sender lives as long as `self`.
             let _ = handed.changed().await;
         }
     }
@@ -235,7 +242,7 @@ impl UplinkContext {
     }
 }
 
-/// Ignores errors: without random numbers, TLS would not work either.
+/// Returns 16 random bytes. Errors are ignored: without random numbers, TLS would not work either.
 fn random_bytes() -> [u8; 16] {
     let mut bytes = [0; 16];
     let _ = SystemRandom::new().fill(&mut bytes);
@@ -261,7 +268,7 @@ mod tests {
     use crate::source::pve_version::CounterChecks;
 
     #[tokio::test]
-    async fn hand_over_waits_only_while_connected() {
+    async fn waiting_for_data_to_be_sent_blocks_only_while_connected() {
         let latest_facts = LatestFacts::default();
         let shared = UplinkContext::new(UplinkOptions {
             state_dir: PathBuf::new(),

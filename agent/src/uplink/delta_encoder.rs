@@ -1,6 +1,6 @@
 //! Tracks which facts a collector has received, and selects what to send next.
 //!
-//! A family that changes ten times while nothing can be sent goes out once, in its latest state.
+//! If one kind of data changes ten times while nothing can be sent, only its latest state is sent.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,17 +13,17 @@ use prost::Message as _;
 use proto::fact::{ReadFact, family_to_wire};
 use proto::v1;
 
-/// Measurements are sent together, at most this often.
+/// Minimum interval between sending fluctuating measurements, which are batched.
 pub(super) const MINUTE: Duration = Duration::from_secs(60);
 pub(super) const QUARTER_HOUR: Duration = Duration::from_secs(900);
-/// A larger fact is replaced by a "too large" error. The links of a node with 500 guests take 1.2
-/// MiB.
+/// Maximum size of one reading. A larger one is replaced by a "too large" error. For comparison,
+/// the interfaces of a node with 500 guests take 1.2 MiB.
 pub(super) const MAX_FACT_BYTES: usize = 3 << 20;
-/// A message is full at this many bytes of facts; the rest go in the next one. A collector rejects
-/// a message of 5 MiB.
+/// Number of bytes at which a message is full. Further readings go into the next message, because a
+/// collector rejects a message of 5 MiB.
 pub(super) const MAX_FACTS_BYTES: usize = 1 << 20;
 
-/// The send state of all families, for one collector.
+/// Tracks, for each kind of data, what was last sent to the collector and what is pending.
 #[derive(Debug, Default)]
 pub(super) struct DeltaEncoder {
     families: BTreeMap<Family, LastSent>,
@@ -36,7 +36,7 @@ struct LastSent {
     latest: Arc<ReadFact>,
     /// The fact as it was last sent.
     last_sent: Option<Arc<ReadFact>>,
-    /// How long `latest` can wait, or `None` if it has nothing new.
+    /// How long sending `latest` may be delayed, or `None` if it holds nothing new.
     due: Option<SendDelay>,
 }
 
@@ -82,7 +82,8 @@ impl DeltaEncoder {
             .filter(|slot| slot.is_wanted(due))
         {
             if bytes >= MAX_FACTS_BYTES {
-                // The remaining facts stay pending, and the deadlines do not move.
+                // The message is full. The remaining readings stay pending, and their deadlines do
+                // not move.
                 return facts;
             }
             let fact = slot.next_delta();
@@ -103,7 +104,7 @@ impl DeltaEncoder {
         self.families.values().any(|slot| slot.is_wanted(due))
     }
 
-    /// Returns whether anything other than measurements changed.
+    /// Returns whether a change other than a fluctuating measurement is waiting to be sent.
     pub(super) fn has_news(&self) -> bool {
         self.families
             .values()
@@ -118,7 +119,8 @@ impl DeltaEncoder {
         [minute, quarter_hour].into_iter().flatten().min()
     }
 
-    /// Returns all families that were read, and their ages in seconds, rounded up.
+    /// Returns each kind of data that has been read, and the age of its latest reading in seconds,
+    /// rounded up.
     pub(super) fn ages(&self, boottime_ms: u64) -> (Vec<i32>, Vec<u32>) {
         let age = |slot: &LastSent| {
             let ms = boottime_ms.saturating_sub(slot.latest.read_at_boottime_ms);

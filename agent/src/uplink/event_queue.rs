@@ -8,10 +8,10 @@ use proto::v1;
 
 use crate::spool::{RecordKind, SpoolItem};
 
-/// The limits for the events in one message.
+/// Maximum number of events, and of bytes, in one message.
 pub(super) const MAX_BATCH_EVENTS: usize = 256;
 pub(super) const MAX_BATCH_BYTES: usize = 128 << 10;
-/// The limits for unacknowledged events in flight.
+/// Maximum number of events, and of bytes, that are sent but not yet acknowledged.
 pub(super) const MAX_IN_FLIGHT_EVENTS: u64 = 2048;
 pub(super) const MAX_IN_FLIGHT_BYTES: usize = 1 << 20;
 /// The delay before retrying a failed spool read.
@@ -20,15 +20,15 @@ pub(super) const RETRY: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(super) struct EventQueue {
     pub(super) spool_id: Vec<u8>,
-    /// The number that the spool's next record gets.
+    /// The number that the next record in the on-disk queue will get.
     pub(super) next: u64,
     /// The collector has stored all events up to this number.
     kept: u64,
-    /// The last number read from the spool. `sent` is the last number sent.
+    /// The number of the last event read from disk. `sent` is the number of the last event sent.
     read: u64,
     sent: u64,
     waiting: VecDeque<v1::Event>,
-    /// The last number of each message in flight, and its size.
+    /// For each unacknowledged message: the number of its last event, and its size in bytes.
     flying: VecDeque<(u64, usize)>,
     is_being_read: bool,
     not_before: Duration,
@@ -53,7 +53,8 @@ impl EventQueue {
         }
     }
 
-    /// Resumes after the number `kept`. Returns `false` if the spool never reached it.
+    /// Resumes sending after event number `kept`. Returns `false` if no such event was ever
+    /// written.
     pub(super) fn begin(&mut self, kept: u64) -> bool {
         (self.kept, self.read, self.sent) = (kept, kept, kept);
         kept < self.next
@@ -87,8 +88,8 @@ impl EventQueue {
         true
     }
 
-    /// Returns the number from which to read the spool now, at most [`MAX_BATCH_EVENTS`] items. The
-    /// caller must read them and report the result.
+    /// Returns the event number at which to read the next batch from disk, if a read is needed now.
+    /// The caller must read at most [`MAX_BATCH_EVENTS`] items and report the result.
     pub(super) fn wants(&mut self, now: Duration) -> Option<u64> {
         let is_wanted = !self.is_being_read
             && self.waiting.is_empty()
@@ -118,8 +119,8 @@ impl EventQueue {
         self.not_before = Duration::ZERO;
         for item in items {
             let (event, last) = event(item);
-            // Accept only the next number. Even a gap that extends past the previous read starts
-            // where that read ended.
+            // Accept only the item that directly follows the last one read. This also holds for a
+            // range of missing records, which starts where the previous read ended.
             if event.number == self.read + 1 {
                 if let Some(v1::event::Event::Missing(missing)) = &event.event
                     && self.read > 0

@@ -18,7 +18,7 @@ use crate::latest_facts::LatestFacts;
 /// The interval between checks, and between retries. If nothing is due, a check only reads the
 /// file.
 const EVERY: Duration = Duration::from_secs(1800);
-/// The delay between one node's check and the next node's.
+/// The delay between the checks of two nodes, which take turns in the order of their ids.
 const HEAD_START: Duration = Duration::from_secs(60);
 
 /// The schedule of join file checks for one stream.

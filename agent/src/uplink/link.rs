@@ -38,7 +38,8 @@ use crate::spool::{SpoolError, SpoolItem};
 const TIMEOUT: Duration = Duration::from_secs(15);
 /// The interval between checks for a due renewal of the certificate or the join file.
 const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_secs(60);
-/// The minimum time between spool reads, because one read can scan a whole segment.
+/// Minimum time between two reads of the on-disk event queue, because one read can scan a whole
+/// file.
 const BETWEEN_READS: Duration = Duration::from_millis(50);
 const MAX_ANSWERS: usize = 16;
 
@@ -69,8 +70,8 @@ pub(super) enum StreamEnd {
 }
 
 impl StreamEnd {
-    /// Wraps a status with `wrap`, unless it comes from a broken connection and not from the
-    /// collector.
+    /// Converts a gRPC status to the reason why the stream ended. Uses `wrap` if the collector sent
+    /// the status, and `Connection` if the connection broke.
     fn by(status: Status, wrap: fn(Status) -> Self) -> Self {
         BrokenOff::from_status(&status).map_or_else(|| wrap(status), Self::Connection)
     }
@@ -81,7 +82,7 @@ pub(super) struct CollectorLink {
     pub(super) shared: UplinkContext,
     pub(super) enrolled: watch::Receiver<Arc<NodeEnrolment>>,
     pub(super) renewal: Renewal,
-    /// Events that were missing on earlier streams.
+    /// Number of events that were found to be lost on earlier streams.
     pub(super) missed: u64,
 }
 
@@ -127,14 +128,14 @@ impl CollectorLink {
             let pause = backoff.pause(lived, self.shared.random());
             tokio::select! {
                 () = sleep(pause) => {}
-                // Reconnect at once: whoever changed the enrolment is waiting.
+                // The enrolment changed, so reconnect at once: a user is probably waiting for it.
                 _ = self.enrolled.changed() => {}
             }
         }
     }
 
-    /// Runs one stream from dialling to its end. Also returns the time of `Welcome`, if there was
-    /// one.
+    /// Runs one stream from dialling to its end. Also returns when the collector accepted the
+    /// stream, if it did.
     async fn once(&mut self, address: &str) -> (StreamEnd, Option<Instant>) {
         let mut welcomed = None;
         let ended = match self.opened(address).await {
@@ -161,7 +162,7 @@ impl CollectorLink {
         session.missed_before(self.missed);
         let (outgoing, messages) = mpsc::channel(1);
         if let Some(hello) = session.next(now) {
-            // The channel is empty, and the collector waits for `Hello`.
+            // This cannot fail: the channel is still empty, because `Hello` is the first message.
             let _ = outgoing.try_send(hello);
         }
         let mut client = FleetClient::new(channel.clone());
@@ -209,7 +210,7 @@ impl CollectorLink {
                             None => self.handed(open),
                         }
                     }
-                    // The collector's last message gives the reason.
+                    // The stream is closed. Read the collector's last message to learn why.
                     Err(_) => return last_word(&mut open.incoming).await,
                 },
                 received = open.incoming.message() => {
@@ -288,7 +289,8 @@ impl CollectorLink {
             let (host, now) = (shared.host(), Timestamp::now());
             let for_ca = Arc::clone(&enrolled);
             let ca = spawn_blocking(move || for_ca.ca_of(&shown)).await;
-            // An unknown CA is not a reason to renew.
+            // If the collector's CA cannot be determined, use `None`, which does not trigger a
+            // renewal.
             let ca = ca.ok().and_then(Result::ok).flatten();
             let of = (&corosync, nodelist.as_slice());
             let renewed = renew_join_file(host, channel, &enrolled, of, ca, now).await;
@@ -317,7 +319,7 @@ impl CollectorLink {
                         }
                         _ => prober.answer(probe).await,
                     };
-                    // The stream that asked can be gone by now.
+                    // Ignore send errors: the stream that requested the probe may have ended.
                     let _ = answer.send(found).await;
                 });
             }
@@ -340,7 +342,7 @@ impl CollectorLink {
         }
     }
 
-    /// Applies an effect. Disk writes run on blocking threads.
+    /// Performs an action that the session requested. Disk writes run on blocking threads.
     fn effect(&self, open: &mut CollectorStream, effect: Effect, address: &str) {
         let enrolled = Arc::clone(&open.enrolled);
         let shared = self.shared.clone();
@@ -403,7 +405,7 @@ impl BackgroundTasks {
     }
 }
 
-/// An open stream.
+/// An open gRPC stream to the collector, with its protocol state.
 pub(super) struct CollectorStream {
     pub(super) session: Session,
     since: Instant,
@@ -414,9 +416,10 @@ pub(super) struct CollectorStream {
     pub(super) shown: PeerCertificates,
     pub(super) enrolled: Arc<NodeEnrolment>,
     welcomed: Option<Instant>,
-    /// The count up to which `LatestFacts` was read.
+    /// The value of the `LatestFacts` update counter when readings were last fetched from it.
     seen: u64,
-    /// The count up to which the transport has taken all due facts.
+    /// The value of the `LatestFacts` update counter up to which all due readings were passed to
+    /// the transport.
     handed: u64,
 }
 
@@ -425,7 +428,8 @@ impl CollectorStream {
         ClockReading::read(self.since)
     }
 
-    /// Returns whether a completed hand-over still has to be reported.
+    /// Returns whether the session has received readings that are not yet recorded as passed to the
+    /// transport.
     fn has_unreported_hand_over(&self) -> bool {
         self.welcomed.is_some() && self.handed < self.seen
     }
@@ -441,7 +445,7 @@ impl CollectorStream {
     }
 }
 
-/// Waits for the spool read. Never completes if there is none.
+/// Waits for the running read of the on-disk queue. Never completes if no read is running.
 async fn finished(reading: &mut Option<Reading>) -> Option<Vec<SpoolItem>> {
     match reading {
         Some(reading) => reading.await.ok()?.ok(),

@@ -1,4 +1,4 @@
-//! The connection to the collector: one stream that reports everything and loses nothing.
+//! The connection to the collector: one gRPC stream that carries all readings and events.
 //! [`Session`] decides what to send and does no I/O; the other files here drive it.
 
 mod backoff;
@@ -26,7 +26,7 @@ use crate::source::pve_version::CounterChecks;
 pub use crate::clock::ClockReading;
 pub use session::{Effect, MAX_PROBES, ProtocolError, Session};
 
-/// The parts of the agent that the uplink needs.
+/// The paths and shared state needed to run the connection to the collector.
 #[derive(Debug)]
 pub(crate) struct UplinkOptions {
     pub(crate) state_dir: PathBuf,
@@ -35,7 +35,7 @@ pub(crate) struct UplinkOptions {
     pub(crate) timeouts: Timeouts,
     pub(crate) latest_facts: LatestFacts,
     pub(crate) counter_checks: CounterChecks,
-    /// `None` if events cannot be stored.
+    /// The on-disk event queue, or `None` if events cannot be stored.
     pub(crate) spool: Option<SharedSpool>,
 }
 
@@ -46,7 +46,7 @@ pub(crate) enum UplinkState {
     Connected,
 }
 
-/// The uplink's tasks; they end with the runtime.
+/// A handle to the tasks that maintain the connection to the collector. They end with the runtime.
 #[derive(Debug)]
 pub(crate) struct Uplink {
     shared: context::UplinkContext,
@@ -66,7 +66,7 @@ impl Uplink {
         Self { shared }
     }
 
-    /// Waits until everything posted so far is sent, if the collector is connected.
+    /// Waits until all current readings are sent. Returns early if the collector is not connected.
     pub(crate) fn handed_over(&self) -> impl Future<Output = ()> + Send + use<> {
         let shared = self.shared.clone();
         let count = shared.latest_facts.since(u64::MAX).1;

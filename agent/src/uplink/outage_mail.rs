@@ -18,9 +18,11 @@ use super::context::{UplinkContext, locked};
 use super::outage_votes::{vote, withdraw};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
-/// Long enough for a collector to be updated or moved.
+/// How long the collector must be unreachable before a mail is sent. It allows for an update or a
+/// move of the collector.
 const GONE_AFTER: Duration = Duration::from_secs(120);
-/// Shorter than `GONE_AFTER`, so that all nodes have voted by then.
+/// How long the collector must be unreachable before this node votes to send a mail. It is shorter
+/// than `GONE_AFTER`, so that all nodes vote in time.
 const VOTES_AFTER: Duration = Duration::from_secs(60);
 /// The address of the local mail server.
 const MAIL: &str = "127.0.0.1:25";
@@ -139,8 +141,8 @@ async fn send(server: &str, subject: &str, text: &str) -> io::Result<()> {
     Ok(())
 }
 
-/// Reads a positive reply of one or more lines. A hyphen after the code means that more lines
-/// follow.
+/// Reads an SMTP reply and fails unless it is positive. A hyphen after the code means that more
+/// lines follow.
 async fn expect(server: &mut BufReader<TcpStream>) -> io::Result<()> {
     loop {
         let mut line = String::new();
@@ -164,7 +166,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn sends_mail_and_reports_refusal() {
+    async fn smtp_client_sends_mail_and_reports_a_server_refusal() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let serve = |refuses: bool| {
@@ -216,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn mail_describes_cluster_state_and_advice() {
+    fn outage_mail_contains_cluster_state_and_advice() {
         let qdevice = facts::corosync::Qdevice {
             votes: Some(0),
             votes_if_cast: Some(1),

@@ -8,11 +8,12 @@ use jiff::Timestamp;
 
 use crate::host::{Edit, Host};
 
-/// An older file is from a dead agent. Allows for small clock differences.
+/// How many seconds a vote file stays valid. An older file is from a dead agent. The value allows
+/// for small clock differences.
 const COUNTS_FOR_S: u64 = 90;
 
-/// Records that this node has lost the collector, and returns whether it should send the mail.
-/// Blocks.
+/// Records that this node cannot reach the collector, and returns whether this node should send the
+/// outage mail. Performs blocking I/O.
 pub(super) fn vote(host: &Host, corosync: &Corosync, has_sent: bool, now: Timestamp) -> bool {
     let Some(own) = own_id(corosync) else {
         return true;
@@ -29,7 +30,8 @@ pub(super) fn vote(host: &Host, corosync: &Corosync, has_sent: bool, now: Timest
         .edit(&path(own), move |_| (Edit::Write(text.into_bytes()), ()))
         .is_err()
     {
-        // No quorum or no Proxmox VE: fall back to the lowest id, which all nodes know.
+        // The vote cannot be written (no quorum, or no Proxmox VE), so the member with the lowest
+        // id sends the mail.
         return members.iter().min() == Some(&own);
     }
     let vote_of = |id: &u32| {
@@ -42,10 +44,10 @@ pub(super) fn vote(host: &Host, corosync: &Corosync, has_sent: bool, now: Timest
     votes.len() * 2 > members.len() && votes.iter().all(|(id, has_sent)| *id >= own && !has_sent)
 }
 
-/// Removes this node's vote once it reaches the collector again. Blocks.
+/// Removes this node's vote once it reaches the collector again. Performs blocking I/O.
 pub(super) fn withdraw(host: &Host, corosync: &Corosync) {
     if let Some(own) = own_id(corosync) {
-        // If this fails, the vote soon expires.
+        // Ignore errors: the vote soon expires anyway.
         let _ = host.edit(&path(own), |_| (Edit::Remove, ()));
     }
 }
@@ -67,7 +69,7 @@ mod tests {
     use crate::host::Timeouts;
 
     #[test]
-    fn lowest_id_of_a_majority_mails_once() {
+    fn lowest_voting_node_sends_one_mail_once_a_majority_agrees() {
         let root = tempfile::tempdir().unwrap();
         let host = Host::live_below(
             root.path(),

@@ -1,8 +1,8 @@
 //! One stream to one collector, as a state machine without I/O or a clock.
 //!
 //! The driver passes in events and the time, and takes the next message only when the transport has
-//! room for it. Meanwhile the session holds only each family's state and a position in the spool,
-//! so memory stays bounded.
+//! room for it. Meanwhile the session holds only the latest reading of each kind and a position in
+//! the on-disk event queue, so memory stays bounded.
 //!
 //! The protocol is defined in `fleet.proto`.
 
@@ -25,17 +25,17 @@ use crate::spool::SpoolItem;
 const HEARTBEAT: Duration = Duration::from_secs(2);
 const MIN_HEARTBEAT_MS: u64 = 200;
 const MAX_HEARTBEAT_MS: u64 = 60_000;
-/// Every nth heartbeat carries the ages of all families.
+/// Every nth heartbeat also carries the age of each reading.
 const AGES_EVERY: u64 = 5;
-/// By default, the stream ends once the collector has been silent for both this time and this many
-/// heartbeats.
+/// The default timeout for a silent collector. The stream ends once both this time and
+/// `TIMEOUT_HEARTBEATS` heartbeat intervals have passed.
 const TIMEOUT: Duration = Duration::from_secs(30);
 const TIMEOUT_HEARTBEATS: u32 = 15;
 /// The maximum number of unanswered heartbeats to remember.
 const MAX_UNANSWERED: usize = 64;
 /// The minimum time between full reports, however often the collector asks.
 const BETWEEN_REPORTS: Duration = Duration::from_secs(1);
-/// The maximum number of open probes from a collector.
+/// Maximum number of the collector's probe requests that can be in progress at once.
 pub const MAX_PROBES: usize = 8;
 
 /// An invalid message from the collector. It ends the stream, because both sides disagree about the
@@ -59,7 +59,7 @@ pub enum ProtocolError {
     AnswerUnsent { number: u64 },
 }
 
-/// An action for the session's driver.
+/// An action that the session asks its caller to perform, since it does no I/O itself.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
     /// The collector accepted the stream.
@@ -98,7 +98,8 @@ pub struct Session {
     trust_kept: Option<Vec<Vec<u8>>>,
     dropped_announcements: u64,
     last_received: Duration,
-    /// The silence timeout that the collector requested.
+    /// How long the collector may be silent before the stream ends, if the collector set such a
+    /// limit.
     silence: Option<Duration>,
 }
 
@@ -113,7 +114,8 @@ struct Heartbeats {
 }
 
 impl Session {
-    /// Creates the session for a new stream. `hello` describes the current spool.
+    /// Creates the session for a new stream. `hello` is the first message, and describes the
+    /// on-disk event queue.
     pub fn new(hello: v1::Hello, now: ClockReading) -> Self {
         let outbox = EventQueue::new(hello.spool_id.clone(), hello.spool_next);
         Self {
@@ -141,28 +143,29 @@ impl Session {
         }
     }
 
-    /// Accepts a new reading of a family, changed or not.
+    /// Records a new reading, whether or not its value changed.
     pub fn update_fact(&mut self, fact: Arc<ReadFact>) {
         self.encoder.update(fact);
     }
 
-    /// Updates the number of the spool's next record.
+    /// Records that the on-disk event queue has grown. `next` is the number of its next record.
     pub fn spool_grew(&mut self, next: u64) {
         self.outbox.next = self.outbox.next.max(next);
     }
 
-    /// Adds the number of events that were missing on earlier streams.
+    /// Adds `count` events lost on earlier streams to the total of lost events.
     pub fn missed_before(&mut self, count: u64) {
         self.outbox.missing += count;
     }
 
-    /// Sets the number of announcements lost since the process started.
+    /// Sets the number of kernel notifications lost since the process started.
     pub fn announcements_dropped(&mut self, count: u64) {
         self.dropped_announcements = count;
     }
 
-    /// Returns the number from which to read the spool, if a read is needed. Returns it only once,
-    /// then waits for [`Self::add_items`] or [`Self::not_found`].
+    /// Returns the event number at which the caller should read the on-disk queue, if a read is
+    /// needed. No further read is requested until [`Self::add_items`] or [`Self::not_found`] is
+    /// called.
     pub fn wants_events(&mut self, now: ClockReading) -> Option<u64> {
         if !self.is_welcome() {
             return None;
@@ -275,8 +278,8 @@ impl Session {
         Ok(Effect::Kept { up_to })
     }
 
-    /// With too many probes open, a new one fails at once. With too many answers queued as well, it
-    /// is dropped.
+    /// Accepts a probe request. If too many probes are in progress, it gets an error answer, or no
+    /// answer if the answer queue is full too.
     fn handle_probe(&mut self, probe: v1::Probe) -> Option<Effect> {
         if self.open_probes < MAX_PROBES {
             self.open_probes += 1;
@@ -350,7 +353,8 @@ impl Session {
         })
     }
 
-    /// Selects by priority: signs of life first, and events last, because there can be many.
+    /// Returns the most urgent pending message. Signs of life go first, and events last, because
+    /// there can be many.
     fn next_of_open_stream(&mut self, now: ClockReading) -> Option<Message> {
         if self.is_report_due(now) {
             return Some(Message::Report(self.report(now)));
@@ -375,7 +379,8 @@ impl Session {
                 }));
             }
         }
-        // The facts read for this answer have been sent by now.
+        // Probe answers come after pending readings, so that the collector already has the data
+        // read for the probe.
         if let Some(answer) = self.answers.pop_front() {
             return Some(Message::ProbeAnswer(answer));
         }
@@ -401,7 +406,7 @@ impl Session {
         let unanswered = now.monotonic.saturating_sub(self.last_received);
         let beats = &mut self.heartbeats;
         beats.number += 1;
-        // A late heartbeat does not cause a burst.
+        // Wait at least half an interval, so that a late heartbeat is not followed by a burst.
         beats.due = (beats.due + beats.every).max(now.monotonic + beats.every / 2);
         if beats.sent.len() >= MAX_UNANSWERED {
             beats.sent.pop_front();
@@ -427,7 +432,8 @@ impl Session {
         }
     }
 
-    /// Returns the counts of events and announcements that never reached this collector.
+    /// Returns how many events and kernel notifications were lost before they reached this
+    /// collector.
     pub fn dropped(&self) -> v1::Dropped {
         v1::Dropped {
             events: self.outbox.missing,

@@ -18,11 +18,12 @@ use crate::identity::membership::ClusterMembership;
 use crate::identity::renewal::Renewal;
 use crate::join::by_invitation;
 
-/// How often the enrolment is read.
+/// Interval between rereads of the enrolment files.
 const EVERY: Duration = Duration::from_secs(10);
 /// How often to check whether the node must join again.
 const RETURN_EVERY: Duration = Duration::from_secs(60);
-/// The delay after a failed join. A person might have to approve it first.
+/// The delay before retrying a failed join. It is long, because a person may have to approve the
+/// node first.
 const AFTER_REFUSAL: Duration = Duration::from_secs(180);
 
 pub(super) struct UplinkSupervisor {
@@ -32,7 +33,7 @@ pub(super) struct UplinkSupervisor {
 
 struct RunningUplink {
     enrolled: watch::Sender<Arc<NodeEnrolment>>,
-    /// Dropping it ends the link.
+    /// The task that runs the connection. Dropping the set aborts it.
     _task: JoinSet<()>,
 }
 
@@ -76,8 +77,9 @@ impl UplinkSupervisor {
         }
     }
 
-    /// Joins again with the invitation if the certificate is no longer valid: after months without
-    /// power, after a restore of the collector, or in another cluster. The task returns true on failure.
+    /// Starts a task that enrols this node again, using the invitation in `/etc/pve`, if its
+    /// certificate is no longer valid. That happens after months without power, a restore of the
+    /// collector, or a move to another cluster. The task returns `true` on failure.
     fn come_back(&self, known: NodeEnrolment, returning: &mut JoinSet<bool>) {
         let (state_dir, shared) = (self.state_dir.clone(), self.shared.clone());
         returning.spawn_blocking(move || {
@@ -115,7 +117,7 @@ impl UplinkSupervisor {
         });
     }
 
-    /// Starts the link, or hands it the current enrolment.
+    /// Starts the connection to the collector, or passes the current enrolment to the running one.
     fn follow(&self, enrolled: NodeEnrolment, running: &mut Option<RunningUplink>) {
         if let Some(link) = running {
             link.enrolled.send_if_modified(|known| {

@@ -154,7 +154,7 @@ impl Stream {
         self.answer.send(Ok(outbound)).await.unwrap();
     }
 
-    /// Waits for the first message for which `look` returns `Some`.
+    /// Waits for the first message for which `select` returns `Some`.
     async fn wait<T>(&mut self, mut select: impl FnMut(Message) -> Option<T>) -> T {
         loop {
             if let Some(found) = select(self.next().await) {
@@ -191,7 +191,7 @@ fn acknowledged(uplink: &Uplink) -> u64 {
 }
 
 #[tokio::test]
-async fn stream_delivers_everything_and_resumes() {
+async fn stream_delivers_all_data_and_resumes_after_a_disconnect() {
     let mut fixture = UplinkFixture::start().await;
     fixture.join().await;
     fixture.happen(10);
@@ -268,7 +268,7 @@ async fn protocol_error_ends_stream_and_is_reported() {
 }
 
 #[tokio::test]
-async fn renews_due_certificate_and_reconnects() {
+async fn agent_reconnects_after_renewing_its_certificate() {
     let mut fixture = UplinkFixture::start().await;
     let day = jiff::SignedDuration::from_hours(24);
     fixture
@@ -329,7 +329,7 @@ async fn rejoins_by_invitation_in_another_cluster() {
     {
         fixture.stream(0).await;
     }
-    // The node presents its former identity.
+    // The enrolment request includes proof of the node's previous certificate.
     let former = |asked: &Asked| asked.enrol.last().unwrap().former.is_some();
     assert!(fixture.collector.asked(former));
 }
@@ -341,7 +341,8 @@ async fn stalled_collector_does_not_block_the_agent() {
     fixture.happen(1);
     let _uplink = fixture.begin();
     let mut stream = fixture.stream(0).await;
-    // Nobody reads. Only the newest fact waits, plus one or two messages in flight.
+    // The collector reads nothing, so only the newest reading is kept, plus one or two messages in
+    // flight.
     for number in 0..2000 {
         fixture.post(&format!("switch-{number} {}", "x".repeat(10_000)));
         if number % 50 == 0 {
@@ -374,7 +375,7 @@ async fn damaged_enrolment_is_reported() {
 }
 
 #[tokio::test]
-async fn replaces_invitation_with_outdated_nodelist() {
+async fn invitation_is_renewed_when_its_nodelist_is_outdated() {
     let mut fixture = UplinkFixture::start().await;
     let enrolled = fixture.join().await;
     let root = fixture.root.path().to_owned();
@@ -470,7 +471,8 @@ async fn trust_updates_are_rate_limited() {
     assert!((1..=6).contains(&written), "{written} times in 2 s");
 }
 
-/// The agent opens no stream to another collector with its own CA at the configured address.
+/// A different collector, with a CA of its own, listens at the configured address. The agent must
+/// not open a stream to it.
 #[tokio::test]
 async fn rejects_collector_with_untrusted_ca() {
     let fixture = UplinkFixture::start().await;

@@ -16,7 +16,8 @@ use tokio::time::{Instant, sleep_until};
 use super::link::{BackgroundTasks, CollectorLink, CollectorStream};
 use crate::identity::enrolled::{EnrolledError, NodeEnrolment};
 
-/// The stored enrolment, and whether its certificate is from a CA other than the signing one.
+/// The updated enrolment, and whether the node's certificate was issued by a CA other than the
+/// collector's current signing CA.
 pub(super) type Stored = Result<(NodeEnrolment, bool), EnrolledError>;
 
 /// The delay between two stored updates on one stream. It doubles each time, so that a flood of
@@ -24,8 +25,8 @@ pub(super) type Stored = Result<(NodeEnrolment, bool), EnrolledError>;
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const MAX_PAUSE: Duration = Duration::from_mins(10);
 
-/// Stores one update at a time, and keeps only the newest waiting one. An older update is never
-/// stored after a newer one.
+/// Writes updates of the trusted CAs to disk, one at a time and in order. Of the waiting updates,
+/// only the newest is kept.
 #[derive(Default)]
 pub(super) struct TrustUpdates {
     storing: JoinSet<Stored>,

@@ -1,5 +1,5 @@
-//! Asks another collector member who the cluster's decider is, on behalf of a member that has lost
-//! its store.
+//! Asks one machine of a multi-machine collector which of them is responsible for this cluster. The
+//! agent does this on behalf of a collector machine that has lost its database.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,8 @@ use tokio::time::{sleep, timeout};
 use crate::identity::enrolled::NodeEnrolment;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// Only a few probes can be open, so this limits the rate of handshakes that a collector can cause.
+/// Delay before each query. Only a few probes can run at once, so this limits the rate of TLS
+/// handshakes that a collector can cause.
 const PAUSE: Duration = Duration::from_millis(250);
 
 pub(super) async fn answer(

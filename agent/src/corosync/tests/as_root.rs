@@ -19,9 +19,10 @@ use crate::host::{Host, Timeouts};
 use crate::source::corosync::{cmap, collect};
 use crate::testing::wait_until;
 
-/// Generous, because the machine may be busy with other tests.
+/// Time limit for each wait. It is generous, because other tests may keep the machine busy.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Allows one rack at a time, because a test counts the mappings of this process.
+/// Lets only one test cluster run at a time, because one test counts this process's memory
+/// mappings.
 static ALONE: Mutex<()> = Mutex::new(());
 
 /// Captures the output of the corosync tools on a node.
@@ -86,7 +87,7 @@ fn check_same(rack: &mut Rack, node: usize) {
 
 #[test]
 #[ignore = "needs root"]
-fn libraries_agree_with_tools() {
+fn corosync_libraries_and_cli_tools_report_the_same_state() {
     let _alone = ALONE.lock();
     let mut rack = Rack::start(3, "");
     check_same(&mut rack, 0);
@@ -137,7 +138,7 @@ fn libraries_agree_with_tools() {
     check_same(&mut rack, 0);
 }
 
-/// The facts that a watch has reported.
+/// A running corosync watcher and the updates that it has sent.
 struct Updates {
     supervisor: Supervisor,
     facts: Receiver<(Fact, Instant)>,
@@ -158,7 +159,7 @@ impl Updates {
         }
     }
 
-    /// Receives facts and checks for a stall, as the hub does, until `is_so` holds.
+    /// Receives updates and checks for stalls until `condition` holds. Returns the time taken.
     #[track_caller]
     fn wait_until(&mut self, condition: impl Fn(&Reading<Corosync>) -> bool) -> Duration {
         let began = Instant::now();
@@ -185,7 +186,7 @@ fn votes(reading: &Reading<Corosync>) -> Option<u32> {
 }
 
 fn failed_with(reading: &Reading<Corosync>, words: &str) -> bool {
-    // A failure of our own thread names the program, and does not count.
+    // Ignore errors that mention `quorate-agent`: they come from our own thread, not from corosync.
     matches!(reading, Reading::Failed(error) if error.detail.contains(words) && !error.detail.contains("quorate-agent"))
 }
 
@@ -198,7 +199,7 @@ fn shared_memory_mappings() -> usize {
 
 #[test]
 #[ignore = "needs root"]
-fn watch_reports_changes_hangs_and_exits() {
+fn watcher_reports_when_corosync_changes_or_hangs_or_exits() {
     let _alone = ALONE.lock();
     let mut rack = Rack::start(3, "");
     rack.on(0, |rack| {

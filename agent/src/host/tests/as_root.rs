@@ -17,10 +17,11 @@ use nix::sched::{CloneFlags, unshare};
 use super::{Host, HostError, HostService, Timeouts};
 
 const DEADLINE: Duration = Duration::from_millis(500);
-/// The limit for calls that must return at once, allowing for a busy machine.
+/// Time limit for calls that must return immediately. It allows for a busy machine.
 const AT_ONCE: Duration = Duration::from_secs(10);
 
-/// Mounts FUSE and returns the server's end. Every access blocks while that is open and not read.
+/// Mounts a FUSE file system that never answers, and returns the server's file descriptor. Every
+/// access to the mount blocks while that descriptor is open.
 fn mount_silent(on: &Path) -> File {
     unshare(CloneFlags::CLONE_NEWNS).expect("this test needs root");
     let private = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
@@ -51,7 +52,7 @@ fn hanging_mount_blocks_only_one_thread() {
         let timeouts = Timeouts::new(DEADLINE);
         let host = || Host::below(root, Some(timeouts.clone()));
 
-        // Eight sources read at the same time, several files each, as real sources do.
+        // Eight threads read several files each at the same time, as the running agent does.
         let began = Instant::now();
         let start = Barrier::new(8);
         thread::scope(|scope| {

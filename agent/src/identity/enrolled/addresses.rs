@@ -1,4 +1,4 @@
-//! Stores the addresses that a collector sends in its `Welcome`.
+//! Stores the addresses that a collector announces for itself in its `Welcome` message.
 
 use super::{EnrolledError, NodeEnrolment};
 

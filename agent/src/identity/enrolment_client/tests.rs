@@ -6,7 +6,7 @@ fn check(text: &str, expect: Option<&str>) {
 }
 
 #[test]
-fn missing_port_gets_the_default() {
+fn address_without_port_gets_the_default_port() {
     check("collector.example", Some("collector.example:7461"));
     check("10.0.0.9:7000", Some("10.0.0.9:7000"));
     check("fd00::9", Some("[fd00::9]:7461"));

@@ -12,7 +12,7 @@ use crate::host::{Host, Timeouts};
 use crate::identity::membership::NodeClaim;
 use crate::identity::testing::{COLLECTOR, FakeCollector, masked, node};
 
-/// A node of a cluster and a collector.
+/// A test node's root directory and a fake collector for it to join.
 struct JoinFixture {
     root: tempfile::TempDir,
     collector: FakeCollector,
@@ -95,7 +95,7 @@ fn invitation_of(collector: &FakeCollector) -> Invitation {
 }
 
 #[tokio::test]
-async fn join_keeps_the_key_private() {
+async fn join_does_not_expose_the_private_key() {
     let fixture = JoinFixture::start().await;
     let enrolled = fixture.enrolled().await;
     assert_eq!(enrolled.authority.collector, COLLECTOR);
@@ -139,7 +139,7 @@ async fn enrolled_node_rejoins_only_with_replace() {
 }
 
 #[tokio::test]
-async fn join_names_the_current_collector_until_the_node_leaves() {
+async fn join_request_names_the_current_collector_until_the_node_leaves() {
     let fixture = JoinFixture::start().await;
     let first = fixture.enrolled().await;
     let second = FakeCollector::start().await;
@@ -174,7 +174,7 @@ async fn highest_epoch_is_kept_until_the_node_joins_again() {
     let first = fixture.enrolled().await;
     let restored = first.store_epoch(7).unwrap();
     assert!(restored.needs_new_stream(&first));
-    // The old collector answers again.
+    // The outdated copy of the collector answers again, with lower epochs.
     restored.store_epoch(1).unwrap();
     first.store_epoch(2).unwrap();
     assert_eq!(fixture.stored().unwrap().authority.epoch, 7);
@@ -250,7 +250,7 @@ async fn retry_with_same_token_reuses_the_key() {
 }
 
 #[tokio::test]
-async fn unreachable_collector_error_has_hints() {
+async fn error_for_unreachable_collector_includes_hints() {
     let fixture = JoinFixture::start().await;
     let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = free.local_addr().unwrap().to_string();
@@ -331,7 +331,7 @@ async fn expired_enrolment_is_replaced() {
 }
 
 #[tokio::test]
-async fn expired_collector_certificate_points_to_clocks() {
+async fn expired_collector_certificate_error_suggests_checking_the_clocks() {
     let fixture = JoinFixture::start().await;
     let late = FakeCollector::start_until(2001).await;
     let invitation = Invitation {

@@ -54,7 +54,7 @@ fn corosync(quorate: Option<bool>, own: u32, members: &[u32]) -> Corosync {
 }
 
 #[tokio::test]
-async fn invitation_is_written_renewed_and_removed() {
+async fn join_file_can_be_written_renewed_and_removed() {
     let root = tempfile::tempdir().unwrap();
     let root = root.path();
     let collector = FakeCollector::start().await;
@@ -103,7 +103,7 @@ async fn invitation_is_written_renewed_and_removed() {
     let file = JoinFile::read(&host()).unwrap().unwrap();
     assert_ne!(file.invitation, made);
     assert_eq!(renew(&lowest, half).await, RenewalOutcome::NotYet);
-    // A node was added.
+    // Adding a node to the cluster causes a renewal.
     let mut nodes = member.nodelist.clone();
     nodes.push(NodeName::new("pve-09").unwrap());
     let renewed = renew_for(&nodes, &lowest, half).await;

@@ -42,7 +42,7 @@ fn ca(unit: Option<&str>) -> (String, Vec<u8>) {
 }
 
 #[test]
-fn cluster_id_is_the_lowercased_ca_unit() {
+fn cluster_id_is_the_lowercased_organisational_unit_of_the_ca() {
     let (ca, _) = ca(Some(UUID));
     let dir = tree(&[
         ("etc/pve/pve-root-ca.pem", &ca),
@@ -73,7 +73,7 @@ fn cluster_id_falls_back_to_key_digest() {
 }
 
 #[test]
-fn id_is_generated_once_without_proxmox() {
+fn cluster_id_is_generated_once_if_proxmox_is_not_installed() {
     let dir = tree(&[("proc/sys/kernel/hostname", "one.example.org\n")]);
     let first = read(dir.path(), &NodeClaim::default()).unwrap();
     assert_eq!(first, read(dir.path(), &NodeClaim::default()).unwrap());
@@ -95,7 +95,7 @@ fn id_is_generated_once_without_proxmox() {
 }
 
 #[test]
-fn unmounted_etc_pve_generates_no_id() {
+fn no_cluster_id_is_generated_while_etc_pve_is_unmounted() {
     let dir = tree(&[
         ("usr/bin/pvecm", ""),
         ("proc/sys/kernel/hostname", "pve-01\n"),
@@ -107,7 +107,7 @@ fn unmounted_etc_pve_generates_no_id() {
 }
 
 #[test]
-fn invalid_ca_generates_no_id() {
+fn no_cluster_id_is_generated_if_the_ca_is_invalid() {
     let dir = tree(&[
         ("etc/pve/pve-root-ca.pem", "-----BEGIN"),
         ("proc/sys/kernel/hostname", "pve-01\n"),

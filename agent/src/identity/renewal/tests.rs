@@ -84,11 +84,12 @@ async fn certificate_not_yet_valid_is_not_stored() {
 }
 
 #[tokio::test]
-async fn renewal_is_due_after_two_thirds_with_backoff() {
+async fn renewal_is_due_after_two_thirds_of_lifetime_and_retries_with_backoff() {
     let root = tempfile::tempdir().unwrap();
     let collector = FakeCollector::start().await;
     let enrolled = enrolled(root.path(), &collector).await;
-    // Valid from a day ago for 30 days. Jitter delays the renewal by up to 1.5 days.
+    // The certificate was issued a day ago and lasts 30 days. Jitter delays the renewal by up to
+    // 1.5 days.
     let begun = enrolled.not_after() - DAY * 30;
     let mut renewal = Renewal::default();
     assert!(!renewal.is_due(&enrolled, begun + DAY * 20 - SignedDuration::from_secs(1)));
@@ -104,7 +105,7 @@ async fn renewal_is_due_after_two_thirds_with_backoff() {
     assert!(renewal.is_due(&enrolled, now));
 }
 
-/// The remaining lifetime does not matter, and jitter spreads the nodes out.
+/// The renewal happens however much lifetime is left, after a delay that differs per node.
 #[tokio::test]
 async fn new_signing_ca_triggers_early_renewal() {
     let root = tempfile::tempdir().unwrap();

@@ -29,7 +29,7 @@ fn pass<'a>(from: ReadFrom, on_event: &'a mut dyn FnMut(&JournalEvent, Instant))
 }
 
 #[test]
-fn newest_entry_is_never_deferred() {
+fn entry_read_only_for_its_cursor_is_not_left_for_a_later_run() {
     let mut reader = reader(Start::Now);
     let line = entry(&reader, 7, 1_000_500);
     let mut reported = 0;
@@ -43,7 +43,7 @@ fn newest_entry_is_never_deferred() {
 }
 
 #[test]
-fn unreadable_lines_become_gap_at_next_entry() {
+fn unreadable_lines_are_recorded_as_a_gap_before_the_next_entry() {
     let mut reader = reader(Start::Boot);
     let lines = [
         entry(&reader, 1, 500),

@@ -70,7 +70,7 @@ fn learnt_addresses_are_counted_by_port() {
         run("ip link set vmbr0 up");
         run("ip link set eno1p up");
         run("ip link set eno1 master vmbr0 up");
-        // Only a port that forwards can learn.
+        // Wait until a bridge port is forwarding, because only then can it learn addresses.
         let is_forwarding = |link: &Link| link.bridge_port == Some(BridgePortState::Forwarding);
         wait_until(|| links().unwrap().value.iter().any(is_forwarding));
         let add = |mac: &str, how: &str| {
@@ -93,7 +93,7 @@ fn learnt_addresses_are_counted_by_port() {
                 format!("{} {} {count}", names[&place.bridge], names[&place.port])
             })
             .collect();
-        // The peer interface may also have sent a frame.
+        // Allow one extra address, because the peer interface may also have sent a frame.
         assert!(
             ["vmbr0 eno1 2", "vmbr0 eno1 3"].contains(&rows.join("; ").as_str()),
             "{rows:?}"
@@ -170,7 +170,7 @@ fn listening(work: impl FnOnce(&Mutex<Vec<KernelNotice>>)) -> Vec<KernelNotice> 
                 }
             })
         });
-        // The first notice shows that the listener is ready.
+        // Change the MTU until a notice arrives, which shows that the listener is ready.
         let mut mtu = 2000;
         wait_until(|| {
             mtu += 1;

@@ -6,32 +6,35 @@ use facts::text::is_unprintable;
 use model::gate::ReasonKind;
 use proto::v1;
 
-/// Maximum age of a usable verdict, even if it claims a longer validity.
+/// Maximum age of a collector's verdict that can still block a reboot, even if the verdict claims a
+/// longer validity.
 const VALID: Duration = Duration::from_secs(30);
 /// Maximum length of the reason, which `systemd-inhibit --list` and the shell show on one line.
 const MAX_WHY_CHARS: usize = 160;
 const OVERRIDE_HINT: &str = "to reboot anyway: systemctl reboot -i";
-/// With unknown votes, a reboot is not known to be harmful.
+/// The reasons that only say that the cluster's votes are unknown. They do not show that a reboot
+/// is harmful.
 const VOTES_UNKNOWN: [ReasonKind; 2] = [ReasonKind::VotesUnknown, ReasonKind::VotesUnconfirmed];
 
-/// The last verdict from the deciding collector.
+/// The collector's latest answer to whether this node is safe to reboot.
 #[derive(Debug, Clone)]
 pub(super) struct LastVerdict {
     pub(super) verdict: v1::Verdict,
-    /// Whether someone holds the lease for this node, which allows a reboot.
+    /// Whether someone has put this node into maintenance, which allows a reboot.
     pub(super) has_lease: bool,
     pub(super) at: Instant,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum GuardDecision {
-    /// Block reboots, with the message for whoever tries one.
+    /// Block reboots. Holds the message shown to whoever tries to reboot.
     Hold(String),
-    /// Allow reboots, with the reason.
+    /// Allow reboots. Holds the reason why they are allowed.
     LetGo(String),
 }
 
-/// Decides from `last`: the last verdict, or the reason why there is none.
+/// Decides whether to block reboots. `last` is the collector's latest verdict, or the reason why
+/// there is none.
 pub(super) fn decide(last: Result<&LastVerdict, &str>, now: Instant) -> GuardDecision {
     let release = |why: &str| GuardDecision::LetGo(why.to_owned());
     let last = match last {
@@ -128,7 +131,7 @@ mod tests {
     const DOWN: (&str, v1::Weight) = ("node-down", v1::Weight::Blocker);
 
     #[test]
-    fn blocks_on_fresh_no_go_with_reason() {
+    fn recent_no_go_verdict_blocks_reboot_and_shows_its_reason() {
         let note = ("guests-stop", v1::Weight::Note);
         let no_go = last_verdict(v1::Answer::NoGo, &[note, DOWN]);
         expect!["this is node-down; to reboot anyway: systemctl reboot -i"]
@@ -136,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn allows_reboot_when_in_doubt() {
+    fn reboot_is_allowed_when_the_verdict_is_uncertain() {
         let no_go = last_verdict(v1::Answer::NoGo, &[DOWN]);
         check_lets_go(&no_go, 30, &expect!["the last verdict is too old"]);
         let mut short = no_go.clone();

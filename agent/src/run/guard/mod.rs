@@ -28,7 +28,8 @@ use decision::{GuardDecision, LastVerdict, decide};
 
 /// Interval between checks. A change on the node triggers one sooner.
 const EVERY: Duration = Duration::from_secs(15);
-/// A shorter interval while blocking, so that someone who just took the lease does not wait long.
+/// Interval between checks while reboots are blocked. It is shorter, so that the block ends soon
+/// after someone starts maintenance.
 const EVERY_WHILE_HELD: Duration = Duration::from_secs(5);
 const MIN_INTERVAL: Duration = Duration::from_secs(3);
 /// The request timeout. Added to [`EVERY`], it is less than a verdict's validity, so a block never
@@ -61,7 +62,8 @@ impl RebootGuard {
         super::json_of(&*standing)
     }
 
-    /// Runs until the runtime stops. The lock is released when the process exits for any reason.
+    /// Keeps the shutdown inhibitor lock in line with the collector's verdict, until the runtime
+    /// stops. The lock is released when the process exits for any reason.
     pub(super) async fn keep(self, state_dir: PathBuf) {
         let (mut held, mut line) = (HeldBlock::default(), None);
         loop {
@@ -167,7 +169,8 @@ async fn ask(state_dir: &Path, line: &mut Line) -> Result<LastVerdict, String> {
         .map_err(|status| status.message().to_owned())?
         .into_inner();
     let mut has_lease = false;
-    // Leases matter only for NO-GO, since nothing else blocks.
+    // Look for a maintenance lease only after a NO-GO verdict, since no other verdict blocks a
+    // reboot.
     if verdict.answer() == v1::Answer::NoGo {
         let leases = gate
             .list_leases(as_root_request(v1::ListLeasesRequest::default()))
@@ -224,7 +227,7 @@ mod tests {
 
     #[tokio::test]
     #[ignore = "needs dbus-daemon"]
-    async fn lock_follows_decision() {
+    async fn inhibitor_lock_is_taken_replaced_and_released_as_decided() {
         let dir = tempfile::tempdir().unwrap();
         let bus = FakeBus::start(dir.path()).await;
         let logind = FakeLogind::start(&bus).await;
@@ -249,7 +252,7 @@ mod tests {
 
     #[tokio::test]
     #[ignore = "needs dbus-daemon"]
-    async fn lost_lock_is_retaken_while_bus_exists() {
+    async fn lost_inhibitor_lock_is_retaken_while_dbus_is_running() {
         let dir = tempfile::tempdir().unwrap();
         let bus = FakeBus::start(dir.path()).await;
         let logind = FakeLogind::start(&bus).await;

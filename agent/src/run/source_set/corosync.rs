@@ -35,8 +35,7 @@ pub(super) fn corosync(
         if disabled.contains(&fact.family()) {
             return;
         }
-        // Blocks if the hub lags; the hub never waits for corosync. Fails only when the agent
-        // stops.
+        // This blocks while the main loop is behind, and fails only when the agent stops.
         let _ = sender.blocking_send(fact_now(fact, Some(noticed)));
     })?;
     tokio::spawn(async move {
@@ -44,7 +43,8 @@ pub(super) fn corosync(
             tokio::select! {
                 () = sleep_until(supervisor.deadline().into()) => {}
                 _ = listening.woken() => {
-                    // Fails only if memory runs out, and the thread polls soon anyway.
+                    // Ignore errors: waking fails only if memory runs out, and the thread polls
+                    // soon anyway.
                     let _ = supervisor.wake();
                     continue;
                 }
@@ -55,8 +55,7 @@ pub(super) fn corosync(
                     return;
                 }
             }
-            // The deadline stays in the past until the thread resumes, and the stall is already
-            // reported.
+            // Sleep to avoid a busy loop: the deadline stays in the past until the thread resumes.
             sleep(AGAIN).await;
         }
     });

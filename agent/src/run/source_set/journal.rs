@@ -1,4 +1,5 @@
-//! Runs the journal follower on its own thread. Entries wake the sources that they concern.
+//! Runs the journal follower on its own thread. A journal entry triggers a new read of the related
+//! data sources.
 
 use std::io;
 use std::sync::Arc;
@@ -19,10 +20,11 @@ use crate::source::Wake;
 /// First interval for checking whether the first read has finished. It doubles each time.
 const FIRST_READ_POLL_INTERVAL: Duration = Duration::from_millis(5);
 const MAX_READ_POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Minimum interval between updates of the report's event list. A watchdog alarm skips the wait,
-/// because rules read it from the list.
+/// Minimum interval between updates of the journal events in the report. A watchdog alarm is
+/// published at once, because the collector checks the report for it.
 const BETWEEN_LISTS: Duration = Duration::from_secs(5);
-/// The list is also refreshed at this interval without a wake, so that a hanging read is noticed.
+/// Maximum interval between updates of the journal events in the report, so that a hanging read is
+/// noticed.
 const EVERY: Duration = Duration::from_secs(30);
 
 pub(super) fn journal(
@@ -48,12 +50,12 @@ pub(super) fn journal(
             noticed,
             at: Timestamp::now(),
         };
-        // Blocks if the hub lags. New entries wait in the journal meanwhile.
+        // This blocks while the main loop is behind. New entries wait in the journal meanwhile.
         let _ = events.blocking_send(event);
     })?;
     tokio::spawn(async move {
         list(view, wakes, &alarm, news).await;
-        // Stop following once the hub is gone.
+        // Stop the journal thread once the main loop has ended.
         drop(stopper);
     });
     Ok(())
@@ -90,7 +92,8 @@ fn longer(waited: Duration) -> Duration {
     (waited * 2).min(MAX_READ_POLL_INTERVAL)
 }
 
-/// Returns the wakes for the sources that this entry concerns.
+/// Returns the triggers that this journal entry fires, each of which makes some data sources read
+/// again.
 fn woken_by(event: &JournalEvent) -> impl Iterator<Item = Wake> {
     let program = event.identifier.as_deref();
     let by_program = match program {

@@ -1,5 +1,5 @@
-//! Polls pmxcfs's version counters, the only way to notice that another node wrote below
-//! `/etc/pve`.
+//! Polls the version counters of pmxcfs, the cluster file system at `/etc/pve`. This is the only
+//! way to notice that another node wrote a file there.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

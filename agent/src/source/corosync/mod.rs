@@ -1,4 +1,4 @@
-//! The running corosync, as one fact.
+//! Reads the state of the running corosync.
 //!
 //! A live node is queried through corosync's libraries. In a captured tree, the votes come from the
 //! quorum tool and the rest from corosync's map.
@@ -26,14 +26,14 @@ const STATISTICS: HostCommand = HostCommand {
     args: &["-m", "stats"],
     ..MAP
 };
-/// Prints the same as the quorum tool.
+/// `pvecm status`, which prints the same data as `corosync-quorumtool`.
 const PVECM: HostCommand = HostCommand {
     path: "/usr/bin/pvecm",
     args: &["status"],
     words: &["status"],
 };
 
-/// The commands that a capture records.
+/// The commands whose output `quorate-agent capture` records for corosync.
 pub(crate) const COMMANDS: &[HostCommand] = &[STATUS, MAP, STATISTICS, PVECM];
 
 pub(crate) fn collect(host: &Host) -> Reading<Corosync> {
@@ -53,8 +53,8 @@ pub(crate) fn collect(host: &Host) -> Reading<Corosync> {
     builder.finish(known)
 }
 
-/// The raw map: the relevant keys of a live node, or all captured keys. Absent if there is no
-/// corosync, or no map was captured.
+/// Reads corosync's raw key-value map: the relevant keys on a live node, or all keys in a capture.
+/// Returns `Absent` if there is no corosync or no captured map.
 pub(crate) fn cmap(host: &Host) -> Reading<Cmap> {
     if !host.is_captured() {
         return read_once(host).cmap;
@@ -64,15 +64,15 @@ pub(crate) fn cmap(host: &Host) -> Reading<Cmap> {
     builder.finish(map)
 }
 
-/// The output of `pvecm status`. Runs only on request: it costs half a second of Perl and 80 MB,
-/// and other sources have the same data. Absent if this is not a Proxmox VE node.
+/// Runs `pvecm status` and returns its output, or `Absent` if this is not a Proxmox VE node. It
+/// runs only on request, because it takes half a second and 80 MB.
 pub(crate) fn pvecm_status(host: &Host) -> Reading<String> {
     let mut builder = ReadingBuilder::default();
     let output = builder.answer(host, &PVECM, |text| Ok(Parsed::whole(text.to_owned())));
     builder.finish(output)
 }
 
-/// Merges both dumps. `MAP` matches every captured output of its program.
+/// Merges the captured dumps of corosync's main map and statistics map. `MAP` matches both files.
 fn map(builder: &mut ReadingBuilder, host: &Host) -> Option<Cmap> {
     let texts = builder.ask(host, &MAP);
     let parts = texts.iter();
@@ -83,7 +83,8 @@ fn map(builder: &mut ReadingBuilder, host: &Host) -> Option<Cmap> {
     })
 }
 
-/// Adds the map's details to the tool's output. Members and their votes come only from the tool.
+/// Adds details from corosync's map to the quorum tool's output. Members and their votes come only
+/// from the tool.
 fn with_map(output: Corosync, map: Corosync) -> Corosync {
     let in_map = map.members.unwrap_or_default();
     let complete = |member: Member| match in_map.iter().find(|it| it.node_id == member.node_id) {

@@ -73,7 +73,7 @@ fn peer(corosync: &Corosync, link: usize, node_id: u32) -> &LinkPeer {
 }
 
 #[test]
-fn merges_votes_and_map() {
+fn quorumtool_output_is_merged_with_the_corosync_map() {
     let files = [
         ("corosync-quorumtool_-siH", VOTES),
         ("corosync-cmapctl", MAP),
@@ -110,7 +110,7 @@ fn merges_votes_and_map() {
 }
 
 #[test]
-fn stopped_corosync_is_a_failure() {
+fn stopped_corosync_gives_a_failed_reading() {
     check_failed(
         &[("corosync-quorumtool_-s", NOT_RUNNING)],
         "Cannot initialize CMAP service",
@@ -145,7 +145,7 @@ fn map_alone_gives_members_and_links() {
 }
 
 #[test]
-fn reports_missing_member_row() {
+fn member_list_shorter_than_the_node_count_is_reported() {
     let cut = VOTES
         .trim_end()
         .strip_suffix("0x00000004          1 10.20.0.14")
@@ -156,7 +156,7 @@ fn reports_missing_member_row() {
 }
 
 #[test]
-fn raw_map_holds_both_dumps() {
+fn raw_map_contains_the_keys_of_both_cmapctl_outputs() {
     let dir = tree(&[
         ("corosync-cmapctl", MAP),
         ("corosync-cmapctl_-m_stats", STATS),

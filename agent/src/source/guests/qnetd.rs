@@ -35,8 +35,8 @@ pub(super) fn mark_qnetd(host: &Host, mut guests: Guests, builder: &mut ReadingB
     guests
 }
 
-/// Returns the server's address. Host names are not resolved: `pvecm qdevice setup` writes an
-/// address.
+/// Returns the address of the quorum device's server from corosync.conf. Host names are not
+/// resolved, because `pvecm qdevice setup` writes an IP address.
 fn qnetd(host: &Host) -> Option<IpAddr> {
     // The `corosync_conf` source reports problems with this file.
     let Reading::Known { value, .. } = corosync_conf::collect(host) else {

@@ -62,7 +62,7 @@ fn rereads_file_only_when_its_version_changes() {
     let renamed = names(root.path(), &mut remembered);
     assert_eq!(renamed[0], (100, Some("c".to_owned())));
     put(root.path(), "etc/pve/qemu-server/100.conf", "name: d\n");
-    // A restarted pmxcfs counts from the beginning.
+    // A restart of pmxcfs resets the file versions, so the cache must be discarded.
     put(root.path(), "etc/pve/.version", &VERSION.replace('7', "8"));
     assert_eq!(
         names(root.path(), &mut remembered)[0],
@@ -110,7 +110,7 @@ fn unreadable_file_does_not_affect_other_guests() {
 }
 
 #[test]
-fn unlistable_directory_is_a_failure() {
+fn unlistable_guest_directory_gives_a_failed_reading() {
     let root = tree();
     fs::remove_dir_all(root.path().join("etc/pve/lxc")).unwrap();
     put(root.path(), "etc/pve/lxc", "no directory");
@@ -122,7 +122,7 @@ fn unlistable_directory_is_a_failure() {
 }
 
 #[test]
-fn distinguishes_no_proxmox_from_no_guests() {
+fn missing_proxmox_is_distinguished_from_an_empty_guest_list() {
     let root = tempfile::tempdir().unwrap();
     let host = Host::captured(root.path()).unwrap();
     assert_eq!(collect(&host), Reading::Absent);

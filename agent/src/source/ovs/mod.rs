@@ -17,12 +17,13 @@ use crate::source::reading_builder::ReadingBuilder;
 pub(crate) use monitor::listen;
 
 const DATABASE_SOCKET: &str = "run/openvswitch/db.sock";
-/// The pid in this file is part of the control socket's name.
+/// The pid file of ovs-vswitchd. The pid is part of the name of its control socket.
 const VSWITCHD_PID: &str = "run/openvswitch/ovs-vswitchd.pid";
 pub(crate) const FILES: &[&str] = &[VSWITCHD_PID];
 const ASK_BONDS: &str = r#"{"method":"bond/show","params":[],"id":0}"#;
 
-/// Absent if Open vSwitch is not running. Failed if it runs but its database does not answer.
+/// Reads the state of Open vSwitch. Returns `Absent` if it is not running, and `Failed` if its
+/// database does not answer.
 pub(crate) fn collect(host: &Host) -> Reading<Ovs> {
     let mut builder = ReadingBuilder::default();
     let ovs = database(host, &mut builder);
@@ -71,7 +72,7 @@ fn bonds(host: &Host, builder: &mut ReadingBuilder, ovs: &Ovs) -> Option<Vec<Ovs
             return None;
         }
     }
-    // An empty answer means no bonds, unless the database has one.
+    // An empty answer means that there are no bonds, unless the database lists a bonded port.
     let mut ports = ovs.bridges.iter().flat_map(|bridge| &bridge.ports);
     if text.text.trim().is_empty() && !ports.any(|port| port.interfaces.len() > 1) {
         return Some(Vec::new());

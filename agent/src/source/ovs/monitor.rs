@@ -16,7 +16,7 @@ use crate::source::Wake;
 const SOCKET: &str = "/run/openvswitch/db.sock";
 /// The delay before reconnecting when Open vSwitch is not running or has gone.
 const RECONNECT_DELAY: Duration = Duration::from_secs(60);
-/// A longer message still causes a wake, but is not parsed.
+/// Maximum size of a message that is parsed. A longer one is only treated as a change notification.
 const MAX_MESSAGE_BYTES: usize = 64 << 10;
 const PIECE_BYTES: usize = 4 << 10;
 
@@ -35,8 +35,8 @@ pub(crate) async fn listen(mut woke: impl FnMut(Wake)) {
 pub(super) async fn listen_at(path: &Path, pause: Duration, woke: &mut impl FnMut(Wake)) {
     loop {
         if let Ok(stream) = UnixStream::connect(path).await {
-            // Wake to pick up changes missed while disconnected. The source reports why a
-            // connection ended.
+            // Signal a change, to pick up anything missed while disconnected. Connection errors are
+            // ignored here, because the next read of Open vSwitch reports them.
             woke(Wake::Network);
             let _ = read_updates(stream, woke).await;
             woke(Wake::Network);

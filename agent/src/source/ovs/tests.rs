@@ -19,7 +19,7 @@ use crate::testing::wait_until;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// The two daemons. They are killed on drop.
+/// A test instance of Open vSwitch's database and switch daemons. They are killed on drop.
 struct Switch {
     daemons: Vec<Child>,
     dir: tempfile::TempDir,
@@ -102,10 +102,10 @@ fn ran(process: &mut Process) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Needs openvswitch-switch.
+/// Needs the Debian package openvswitch-switch.
 #[test]
 #[ignore = "needs Open vSwitch"]
-fn reads_and_captures_real_switch() {
+fn real_open_vswitch_can_be_read_and_captured() {
     let nobody = tempfile::tempdir().unwrap();
     let nowhere = Host::live_below(nobody.path(), &Timeouts::new(MINUTE));
     assert_eq!(collect(&nowhere), Reading::Absent);
@@ -170,10 +170,10 @@ fn reads_and_captures_real_switch() {
     drop(switch);
 }
 
-/// Needs openvswitch-switch.
+/// Needs the Debian package openvswitch-switch.
 #[test]
 #[ignore = "needs Open vSwitch"]
-fn configuration_change_causes_a_wake() {
+fn configuration_change_triggers_a_notification() {
     let switch = Switch::begin();
     let path = switch.run("db.sock");
     let (woken, wakes) = mpsc::channel();
@@ -189,7 +189,7 @@ fn configuration_change_causes_a_wake() {
             let _ = tokio::time::timeout(3 * MINUTE, listening).await;
         });
     });
-    // One wake for the connection, one for the reply to `monitor`.
+    // Skip the two initial notifications: one for connecting, one for the reply to `monitor`.
     for _ in 0..2 {
         wakes.recv_timeout(MINUTE).unwrap();
     }

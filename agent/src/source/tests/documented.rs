@@ -12,7 +12,7 @@ fn rows() -> Vec<&'static str> {
 }
 
 #[test]
-fn page_lists_exactly_the_commands_and_files() {
+fn docs_list_exactly_the_commands_and_files_that_the_agent_reads() {
     let mut known: Vec<String> = FILES
         .iter()
         .copied()
@@ -28,7 +28,7 @@ fn page_lists_exactly_the_commands_and_files() {
 }
 
 #[test]
-fn documented_commands_match_their_arguments() {
+fn docs_show_each_command_with_its_actual_arguments() {
     for command in COMMANDS.iter().copied().flatten() {
         let first_args: Vec<&str> = command
             .args
@@ -43,7 +43,7 @@ fn documented_commands_match_their_arguments() {
 }
 
 #[test]
-fn capture_names_fit_file_name_limit() {
+fn captured_output_names_fit_the_file_name_length_limit() {
     for command in COMMANDS.iter().copied().flatten() {
         assert!(command.capture_name().len() <= 255);
     }

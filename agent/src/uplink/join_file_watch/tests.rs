@@ -61,7 +61,7 @@ pub(in crate::uplink) fn lowest_of_two(latest_facts: &LatestFacts) {
 }
 
 #[tokio::test]
-async fn due_on_nodelist_change_and_periodically() {
+async fn check_is_due_after_a_nodelist_change_and_periodically() {
     let (latest_facts, mut invited) = (LatestFacts::default(), JoinFileWatch::default());
     let now = Instant::now();
     let mut due = |latest_facts: &LatestFacts, at| {
@@ -84,7 +84,7 @@ async fn due_on_nodelist_change_and_periodically() {
 }
 
 #[tokio::test]
-async fn second_node_waits_for_the_head_start() {
+async fn node_with_second_lowest_id_checks_after_a_delay() {
     let (latest_facts, mut invited) = (LatestFacts::default(), JoinFileWatch::default());
     lowest_of_two(&latest_facts);
     corosync(&latest_facts, 2);

@@ -74,7 +74,7 @@ fn read(fact: Fact, now: ClockReading) -> Arc<ReadFact> {
     })
 }
 
-/// A fact with a number in it.
+/// Builds an LLDP reading with one neighbour whose port is `number`.
 fn neighbours(number: u32) -> Fact {
     let mut neighbour = Neighbour {
         port: Some(number.to_string()),
@@ -95,7 +95,7 @@ fn free_memory(gib: u32) -> Fact {
     }))
 }
 
-/// A session that was welcomed at second 0.
+/// Returns a session that the collector accepted at time 0.
 fn open(next: u64, up_to: u64) -> Session {
     let mut session = Session::new(hello(next), at(0.0));
     assert!(matches!(
@@ -172,7 +172,7 @@ fn port(delta: &v1::Delta) -> String {
 }
 
 #[test]
-fn sends_report_then_deltas() {
+fn sends_a_full_report_first_and_then_only_changes() {
     let mut session = open(1, 0);
     session.update_fact(read(neighbours(1), at(0.0)));
     let first = report(&mut session, 0.0);
@@ -185,7 +185,7 @@ fn sends_report_then_deltas() {
     let change = delta(&mut session, 1.5);
     assert_eq!((change.base, change.revision), (1, 2));
     assert_eq!((change.facts.len(), port(&change).as_str()), (1, "2"));
-    // A new family, and one that can no longer be read.
+    // Add a new kind of reading, and make an existing one fail.
     session.update_fact(read(Fact::Members(known(Members::default())), at(1.6)));
     let failed = facts::report::Family::Lldp.failed(ReadError::other("gone 1"));
     session.update_fact(read(failed, at(1.6)));
@@ -196,7 +196,7 @@ fn sends_report_then_deltas() {
 }
 
 #[test]
-fn coalesces_changes_while_blocked() {
+fn changes_are_coalesced_while_the_transport_is_blocked() {
     let mut session = open(1, 0);
     session.update_fact(read(neighbours(1), at(0.0)));
     report(&mut session, 0.0);
@@ -252,7 +252,7 @@ fn requested_reports_are_rate_limited() {
 }
 
 #[test]
-fn events_resume_after_acknowledged_within_a_window() {
+fn events_resume_after_the_last_acknowledged_with_limited_number_in_flight() {
     let mut session = open(5000, 10);
     report(&mut session, 0.0);
     let (mut sent, mut wanted) = (10, Vec::new());
@@ -276,7 +276,7 @@ fn events_resume_after_acknowledged_within_a_window() {
 }
 
 #[test]
-fn splits_large_events_and_reports_gaps() {
+fn event_batches_are_split_by_size_and_count_lost_events() {
     let mut session = open(100, 3);
     report(&mut session, 0.0);
     assert_eq!(session.wants_events(at(0.1)), Some(4));
@@ -303,7 +303,7 @@ fn splits_large_events_and_reports_gaps() {
 }
 
 #[test]
-fn heartbeats_are_regular_with_ages_and_round_trip() {
+fn regular_heartbeats_carry_reading_ages_and_round_trip_time() {
     let mut session = open(1, 0);
     session.update_fact(read(neighbours(1), at(0.0)));
     report(&mut session, 0.0);
@@ -338,7 +338,7 @@ fn heartbeats_are_regular_with_ages_and_round_trip() {
 }
 
 #[test]
-fn ages_are_rounded_up() {
+fn ages_of_readings_are_rounded_up() {
     let mut session = open(1, 0);
     session.update_fact(read(neighbours(1), at(0.0)));
     report(&mut session, 0.0);
@@ -387,7 +387,7 @@ fn invalid_messages_give_specific_errors() {
 }
 
 #[test]
-fn answers_probes_and_rejects_a_flood() {
+fn probes_are_answered_up_to_the_limit_and_rejected_beyond_it() {
     let mut session = open(1, 0);
     report(&mut session, 0.0);
     let probe = |id| v1::Probe {

@@ -20,7 +20,8 @@ static COUNT: AtomicU32 = AtomicU32::new(0);
 pub(super) struct Journald {
     namespace: String,
     child: Child,
-    /// Holds named links to the test binary, because programs are identified by process name.
+    /// A directory of links to the test binary. Running it through a link sets the process name, by
+    /// which journal entries are identified.
     programs: tempfile::TempDir,
 }
 
@@ -30,7 +31,7 @@ impl Journald {
         let namespace = format!("quorate-test-{}-{count}", std::process::id());
         let settings = conf_dir(&namespace);
         std::fs::create_dir_all(&settings).unwrap();
-        // With a retention limit to enforce, journald does not exit after 30 s without input.
+        // Set a retention limit, which keeps journald from exiting after 30 s without input.
         let text = "[Journal]\nStorage=volatile\nRateLimitIntervalSec=0\nRuntimeMaxFileSize=1M\n\
                     RuntimeMaxUse=400M\nRuntimeMaxFiles=1000\nForwardToSyslog=no\n\
                     MaxRetentionSec=1day\n";

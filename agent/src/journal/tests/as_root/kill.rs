@@ -77,7 +77,7 @@ impl Draw {
     }
 }
 
-/// Reads and acknowledges new spool records, as a collector would.
+/// A fake collector that reads and acknowledges new records in the agent's on-disk queue.
 struct Collector {
     dir: PathBuf,
     next: u64,
@@ -125,7 +125,7 @@ impl Collector {
 
 #[test]
 #[ignore = "needs root"]
-fn every_line_is_spooled_once_despite_kills() {
+fn every_line_is_stored_exactly_once_despite_kills() {
     let wanted = |variable, usual| {
         std::env::var(variable).map_or(usual, |number: String| number.parse().unwrap())
     };
@@ -155,7 +155,7 @@ fn every_line_is_spooled_once_despite_kills() {
     let (mut rotations, begun) = (0, Instant::now());
     for killed in 1..=kills {
         let mut follower = start();
-        // Usually kill during the first read, sometimes during the second, which a change triggers.
+        // Usually kill the process during its first journal read, and sometimes during a later one.
         let max_us = if killed % 20 == 0 { 4_000_000 } else { 60_000 };
         std::thread::sleep(Duration::from_micros(draw.below(max_us)));
         if draw.below(3) == 0 {
@@ -171,8 +171,8 @@ fn every_line_is_spooled_once_despite_kills() {
     }
     let written: BTreeMap<String, u64> = writers.into_iter().zip(WRITERS).map(end).collect();
     let ended = Instant::now();
-    // Each follower lives longer than the last, because on a busy machine a short run makes no
-    // progress.
+    // Let each process live longer than the previous one, because on a busy machine a short run
+    // makes no progress.
     let mut life = Duration::from_millis(300);
     while collector.lines != written {
         assert!(

@@ -17,7 +17,7 @@ use crate::spool::{MIN_MAX_BYTES, SpoolItem};
 use crate::testing::wait_for;
 use journald::{Journald, send};
 
-/// As in the default configuration.
+/// Size limit of the on-disk queue, the same as in the default configuration.
 const MAX_BYTES: u64 = 16 << 20;
 const LONG: Duration = Duration::from_secs(120);
 
@@ -117,7 +117,7 @@ fn as_kept(lines: &[String]) -> Vec<(RecordKind, String)> {
 
 #[test]
 #[ignore = "needs root"]
-fn resumes_exactly_after_restart_and_rotation() {
+fn resumes_without_loss_or_duplicates_after_restart_and_rotation() {
     let journald = Journald::start();
     let dir = tempfile::tempdir().unwrap();
     journald.log_lines("corosync", &lines(1, 20));
@@ -173,7 +173,7 @@ fn ignores_other_programs_and_classifies_known_lines() {
 
 #[test]
 #[ignore = "needs root"]
-fn starting_now_skips_history() {
+fn starting_at_the_end_skips_existing_entries() {
     let journald = Journald::start();
     journald.log_lines("corosync", &lines(1, 5));
     let following = follow(journald.settings(), Start::Now);
@@ -223,7 +223,7 @@ fn vacuumed_journal_is_reported_as_a_gap() {
 /// Needs root: a small file system is mounted in a mount namespace of the follower's threads.
 #[test]
 #[ignore = "needs root"]
-fn spool_catches_up_after_a_full_disk() {
+fn missed_entries_are_stored_once_the_disk_has_space_again() {
     use nix::mount::{MsFlags, mount};
     const NONE: Option<&str> = None;
     let journald = Journald::start();
@@ -260,7 +260,7 @@ fn spool_catches_up_after_a_full_disk() {
 
 #[test]
 #[ignore = "needs root"]
-fn missing_configured_journal_is_a_failure() {
+fn missing_configured_journal_is_reported_as_a_failure() {
     let settings = JournalSettings {
         directory: Some("/no/such/journal".into()),
         namespace: None,

@@ -1,5 +1,5 @@
-//! Measures the traffic of an idle node: one of eight, with three links to each peer, over an hour
-//! in which only measurements fluctuate.
+//! Measures the traffic from an idle node to the collector over one simulated hour. The node is one
+//! of eight, with three links to each peer, and only its measurements fluctuate.
 
 use facts::cmap::{Cmap, CmapValue};
 use facts::ha::Ha;
@@ -10,9 +10,10 @@ use serde_json::json;
 
 use super::*;
 
-/// gRPC's prefix, an HTTP/2 frame, a TLS record.
+/// Framing overhead per message: the gRPC prefix, an HTTP/2 frame header and a TLS record.
 const FRAME_BYTES: usize = 5 + 9 + 22;
-/// IPv4 and TCP headers with timestamps. An empty packet acknowledges each segment.
+/// Overhead per packet: IPv4 and TCP headers with timestamps. Each segment also causes one empty
+/// acknowledgement packet.
 const PACKET_BYTES: usize = 52;
 const SEGMENT_BYTES: usize = 1448;
 const HOUR_S: u64 = 3600;
@@ -35,7 +36,7 @@ fn cmap(second: u64) -> Fact {
     for (node, link) in (1..=7).flat_map(|node| (0..3).map(move |link| (node, link))) {
         let key = |field: &str| format!("stats.knet.node{node}.link{link}.{field}");
         let series = node * 3 + link;
-        // The mean over 2048 answers hardly moves; occasionally it strays by more than a tenth.
+        // The average latency is nearly constant, but occasionally jumps by more than a tenth.
         let strays = u64::from(wavering(second, series) == 0) * 60;
         set(
             key("latency_ave"),
@@ -151,7 +152,7 @@ fn idle_traffic_stays_within_budget() {
         while let Some(sent) = session.next(now) {
             let size = on_the_wire(&proto::codec::pack(sent.clone()));
             match sent.message {
-                // Sent only once per stream, so not counted.
+                // Do not count the full report, because it is sent only once per stream.
                 Some(Message::Report(_)) => continue,
                 Some(Message::Heartbeat(ref beat)) if beat.number % 5 == 0 => {
                     let number = beat.number;

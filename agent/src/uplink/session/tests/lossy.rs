@@ -67,7 +67,8 @@ impl Collector {
     fn take(&mut self, message: v1::AgentMessage, random: &mut Random) -> Option<FromCollector> {
         match message.message.unwrap() {
             Message::Hello(_) => {
-                // The previous collector could have been killed.
+                // A new stream may follow a collector crash, so forget everything that is not on
+                // disk.
                 self.fresh.clear();
                 self.facts.clear();
                 (self.revision, self.asked, self.is_open) = (0, false, true);
@@ -255,7 +256,7 @@ fn run(seed: u64) {
 }
 
 #[test]
-fn broken_streams_lose_and_duplicate_nothing() {
+fn no_data_is_lost_or_duplicated_when_streams_break() {
     for seed in 0..SEEDS {
         run(seed);
     }
