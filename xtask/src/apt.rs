@@ -11,7 +11,8 @@ use anyhow::{Context as _, Result, ensure};
 const LOCK_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 const LOCK_RETRY: Duration = Duration::from_secs(2);
 
-/// The PATH of maintainer scripts. See `shim.sh` in the first directory.
+/// The apt option that sets PATH for package maintainer scripts. See `shim.sh` in its first
+/// directory.
 const SCRIPT_PATH: &str = concat!(
     "DPkg::Path=",
     env!("CARGO_MANIFEST_DIR"),
@@ -30,7 +31,7 @@ pub(crate) fn install(packages: &[&str], as_root: impl Fn(&str) -> Command) -> R
         command.args(args);
         command
     };
-    // An unreachable source might not be needed. Only the installation has to succeed.
+    // Ignore errors from `update`: an unreachable package source might not be needed.
     let _ = run_when_unlocked(&mut apt_get(&["update"]));
     run_when_unlocked(apt_get(&["install", "--no-install-recommends"]).args(packages))
 }
@@ -66,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn retries_while_locked() {
+    fn apt_get_is_retried_while_another_process_holds_the_lock() {
         let dir = tempfile::tempdir().unwrap();
         let mut apt_get = Command::new("sh");
         apt_get.current_dir(&dir).args([
@@ -78,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn maintainer_scripts_neither_enable_nor_start() {
+    fn maintainer_scripts_do_not_enable_or_start_services() {
         let dir = tempfile::tempdir().unwrap();
         let script = "deb-systemd-helper enable a.service; update-rc.d a defaults; \
                       deb-systemd-invoke start a.service; invoke-rc.d a start; \

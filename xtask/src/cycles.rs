@@ -25,7 +25,7 @@ pub(crate) fn check(files: &[(&Path, impl AsRef<str>)]) -> Result<()> {
     Ok(())
 }
 
-/// Returns the modules named after `crate::`, alone or in a list.
+/// Returns the modules that `text` refers to with `crate::name` or `crate::{…}`.
 fn used(text: &str) -> BTreeSet<String> {
     let code = text
         .lines()
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reports_cycles_and_accepts_layers() {
+    fn only_cyclic_module_dependencies_are_rejected() {
         let down = [
             (Path::new("top.rs"), "use crate::{middle::X, low};"),
             (

@@ -16,9 +16,10 @@ use crate::shell;
 const COVERAGE: &str = "--cfg fuzzing -Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
     -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table \
     -Cllvm-args=-sanitizer-coverage-trace-compares";
-/// Enough for every fixture. The benchmark covers longer texts.
+/// Maximum size of a fuzzer input in bytes. It is enough for every fixture; the benchmark covers
+/// longer texts.
 const MAX_LEN: &str = "65536";
-/// Using more memory for a 64 KiB input counts as unbounded growth.
+/// Memory limit of a fuzzer in MB. Exceeding it on a 64 KiB input counts as unbounded growth.
 const MEMORY_MB: u32 = 512;
 
 /// Fuzz the fact parsers and the collector's message decoders
@@ -53,7 +54,7 @@ pub(crate) fn run(args: &Fuzz) -> Result<()> {
     let mut build = shell::cargo();
     build.args(["build", "--locked", "--profile", profile]);
     build.args(["--manifest-path", "tests/fuzz/Cargo.toml"]);
-    // With an explicit target, the flags do not apply to build scripts.
+    // Pass an explicit target, so that `RUSTFLAGS` does not apply to build scripts.
     build
         .args(["--target", host.trim()])
         .env("RUSTFLAGS", COVERAGE);

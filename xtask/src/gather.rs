@@ -1,4 +1,4 @@
-//! `cargo xtask gather`: runs checks that take hours in parts that take minutes.
+//! `cargo xtask gather`: splits checks that take hours into runs ("parts") of a few minutes each.
 //!
 //! Each part has its own seed and is recorded as one line in docs/measured. The next part continues
 //! after it.
@@ -25,9 +25,9 @@ pub struct Gather {
 
 struct Figure {
     name: &'static str,
-    /// The unit that is counted.
+    /// The name of what the check counts, such as "failures".
     unit: &'static str,
-    /// The number of units in a part, which takes a few minutes.
+    /// How many of those units one run covers. A run takes a few minutes.
     part: u64,
     /// The command, with placeholders `{many}` and `{seed}`. Output lines that begin with the count
     /// are the result.
@@ -151,7 +151,7 @@ pub(crate) fn run(args: &Gather) -> Result<()> {
     Ok(())
 }
 
-/// Runs one part, and returns its result or the reason for its failure.
+/// Runs the check once with `seed`, and returns its result or the reason for its failure.
 fn play(figure: &Figure, seed: u64) -> Result<Result<String, String>> {
     let many = figure.part.to_string();
     let words = figure
@@ -178,7 +178,7 @@ fn play(figure: &Figure, seed: u64) -> Result<Result<String, String>> {
     Ok(Ok(results.join("; ")))
 }
 
-/// The contents of a file in docs/measured: one line for each part.
+/// The contents of a results file in docs/measured: one line for each completed run.
 struct Gathered {
     parts: Vec<String>,
 }
@@ -206,7 +206,7 @@ impl Gathered {
         fs::write(path, text).with_context(|| format!("cannot write {}", path.display()))
     }
 
-    /// Returns the seed and count of each part.
+    /// Returns the seed and the number of units of each recorded run.
     fn numbers(&self) -> impl Iterator<Item = (u64, u64)> {
         self.parts.iter().filter_map(|part| {
             let (seed, rest) = part.strip_prefix("seed ")?.split_once(": ")?;
@@ -219,7 +219,8 @@ impl Gathered {
         self.numbers().map(|(_, many)| many).sum()
     }
 
-    /// Skips a whole part's count, because some checks use one seed for each unit.
+    /// Returns the first seed for the next run. It skips one seed per unit of the last run, because
+    /// some checks use a new seed for each unit.
     fn next_seed(&self) -> u64 {
         self.numbers().last().map_or(1, |(seed, many)| seed + many)
     }
@@ -230,7 +231,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn next_seed_continues_after_the_last_part() {
+    fn next_seed_follows_the_seeds_of_the_last_run() {
         let gathered = Gathered {
             parts: vec![
                 "seed 1: 300 seeds, 2026-11-22, commit 04614a8: 300 seeds: 4 events".to_owned(),

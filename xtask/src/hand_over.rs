@@ -1,5 +1,5 @@
-//! Runs commands that need the product: builds it with cargo's progress visible, then hands over to
-//! `quorate-lab`.
+//! Runs the xtask commands that need Quorate's binaries: builds them, then replaces this process
+//! with `quorate-lab`.
 
 use std::env::args_os;
 use std::os::unix::process::CommandExt as _;
@@ -29,7 +29,8 @@ pub(crate) fn to_lab(command: &Command) -> Result<()> {
         _ => true,
     };
     if real_demo {
-        // Install before the build, while sudo still remembers the password.
+        // Install the demo's Debian packages before the build, while sudo still remembers the
+        // password.
         shell::need(demo::PROGRAMS)?;
     }
     build(profile, needs_agent)?;

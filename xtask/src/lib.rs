@@ -26,7 +26,8 @@ mod tidy;
 use anyhow::Result;
 use command::Command;
 
-/// Runs one command. Those that need the product build it and hand over to `quorate-lab`.
+/// Runs one xtask command. Commands that need Quorate's binaries build them and then execute
+/// `quorate-lab`.
 pub fn run(command: &Command) -> Result<()> {
     match command {
         Command::Test(args) => test::run(args),

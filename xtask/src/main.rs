@@ -1,4 +1,4 @@
-//! `cargo xtask`.
+//! The entry point of `cargo xtask`.
 #![allow(clippy::print_stderr, reason = "this is a command-line tool")]
 
 use std::process::ExitCode;

@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result};
 
 use crate::shell::{self, LIBRARIES};
 
-/// The packages that the lab runs, besides the agent.
+/// The cargo packages whose binaries the `quorate-lab` tests run, besides the agent.
 const PROGRAMS: [&str; 4] = [
     "quorate",
     "quorate-collector",
@@ -12,7 +12,7 @@ const PROGRAMS: [&str; 4] = [
     "quorate-lab",
 ];
 
-/// The code generator. Nothing else needs it or its dependencies.
+/// The cargo package of the protobuf code generator. No other package needs it or its dependencies.
 pub(crate) const GENERATOR: &str = "quorate-generate";
 
 pub(crate) fn generate(args: &[&str]) -> Result<()> {
@@ -21,7 +21,7 @@ pub(crate) fn generate(args: &[&str]) -> Result<()> {
     shell::run(run.args(args))
 }
 
-/// Builds the programs for the lab.
+/// Builds the binaries that the `quorate-lab` tests run.
 pub(crate) fn build(profile: &str, with_agent: bool) -> Result<()> {
     let mut build = shell::cargo();
     build.args(["build", "--locked", "--bins", "--profile", profile]);

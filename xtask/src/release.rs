@@ -1,5 +1,5 @@
-//! Detects the Debian release. The tools installed here are Debian packages, and a build runs only
-//! on the release that it was built on and later ones.
+//! Detects this machine's Debian release. It matters because xtask installs Debian packages, and
+//! because binaries run only on the release that they were built on and later ones.
 
 use anyhow::{Result, bail};
 
@@ -35,7 +35,8 @@ impl Release {
         }
     }
 
-    /// Describes the releases that packages built here support, or fails if none can be built.
+    /// Returns a description of the Debian releases that packages built here support. Fails if this
+    /// system cannot build them.
     pub fn fits(&self) -> Result<String> {
         let name = &self.name;
         match self.number {
@@ -81,7 +82,7 @@ mod tests {
     const FEDORA: &str = "PRETTY_NAME=\"Fedora Linux 41\"\nID=fedora\nVERSION_ID=13\n";
 
     #[test]
-    fn requires_debian_12_or_later() {
+    fn building_packages_requires_debian_12_or_later() {
         let fits = Release::read(TWELVE).fits().unwrap();
         assert!(fits.contains("for Debian 12 and 13"), "{fits}");
         let thirteen = TWELVE.replace("12", "13");

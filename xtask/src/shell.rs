@@ -138,19 +138,19 @@ fn have_python_module(name: &str) -> bool {
     loaded.is_ok_and(|output| output.status.success())
 }
 
-/// Ensures that each (program or path, Debian package) is present. Installs the missing packages,
-/// through sudo if necessary.
+/// Installs the Debian packages of the missing programs, through sudo if necessary. Each pair is
+/// (program name or path, Debian package).
 pub fn need(programs: &[(&str, &str)]) -> Result<()> {
     install_missing(programs, have)
 }
 
-/// Like `need`, for (pkg-config name, Debian package).
+/// Installs missing C libraries. Each pair is (pkg-config name, Debian package).
 pub fn need_libraries(libraries: &[(&str, &str)]) -> Result<()> {
     let wanted = [&[("pkg-config", "pkg-config")], libraries].concat();
     install_missing(&wanted, |name| have(name) || have_library(name))
 }
 
-/// Like `need`, for (Python module, Debian package).
+/// Installs missing Python modules. Each pair is (module name, Debian package).
 pub fn need_python_modules(modules: &[(&str, &str)]) -> Result<()> {
     install_missing(modules, have_python_module)
 }
@@ -189,7 +189,7 @@ fn install(missing: &[&str]) -> Result<()> {
     })
 }
 
-/// Returns the directory outside the tree that caches slow builds.
+/// Returns the cache directory for slow builds, which is outside the repository.
 pub fn cache_dir() -> Result<PathBuf> {
     if let Some(dir) = std::env::var_os("QUORATE_CACHE") {
         return Ok(PathBuf::from(dir));

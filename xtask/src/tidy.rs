@@ -1,5 +1,5 @@
-//! Checks that no lint covers: the direction of dependencies, the purity of the decision crates,
-//! and cycles between modules.
+//! Project-specific static checks: the direction of crate dependencies, the absence of I/O in the
+//! pure-logic crates, and cycles between modules.
 
 use std::path::{Path, PathBuf};
 
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::{cycles, shell};
 
-/// A crate can depend only on crates in earlier lines.
+/// The workspace's crates in layers. A crate may depend only on crates in earlier layers.
 const LAYERS: &[&[&str]] = &[
     &["quorate-quorum"],
     &["quorate-facts"],
@@ -23,11 +23,12 @@ const LAYERS: &[&[&str]] = &[
     &["quorate-manpages", "quorate-tests"],
     &["quorate-lab"],
 ];
-/// These crates do not depend on the product, so that they build in seconds.
+/// The development tools. They must not depend on Quorate's other crates, so that they build in
+/// seconds.
 const TOOLS: &[&str] = &["xtask", "quorate-generate"];
-/// The decision crates. They must do no I/O.
+/// The crates that contain only logic and must do no I/O.
 const PURE: &[&str] = &["quorate-quorum", "quorate-facts", "quorate-model"];
-/// The only dependencies allowed for the decision crates, besides each other.
+/// The only dependencies allowed for the I/O-free crates (`PURE`), besides each other.
 const PURE_DEPENDENCIES: &[&str] = &[
     "glob",
     "ipnet",
@@ -47,7 +48,8 @@ const FORBIDDEN_IN_PURE: &[&str] = &[
     "std::thread",
     "tokio",
 ];
-/// The profiles to check. A per-crate setting is silently lost when the crate is split or renamed.
+/// The Cargo.toml sections whose per-crate settings are checked. Such a setting is silently lost
+/// when its crate is split or renamed.
 const PROFILES: &[&str] = &["[profile.release.package]", "[profile.agent.package]"];
 
 pub(crate) fn check() -> Result<()> {
@@ -103,7 +105,8 @@ fn check_dependency(name: &str, used: &str, is_for_tests: bool) -> Result<()> {
         "{name} is new: add it to LAYERS in xtask/src/tidy.rs"
     );
     let is_pure = |name: &str| PURE.contains(&name);
-    // The quorum crate's tests describe clusters as a corosync.conf, which the facts crate parses.
+    // Allow dev-dependencies of the I/O-free crates: for example, the quorum crate's tests use the
+    // facts crate to parse corosync.conf.
     if is_for_tests && is_pure(name) {
         return Ok(());
     }
@@ -176,7 +179,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dependencies_flow_one_way() {
+    fn crate_may_depend_only_on_lower_layers() {
         let check = |name, used| check_dependency(name, used, false).is_ok();
         assert!(check("quorate-agent", "quorate-proto"));
         assert!(check("quorate-model", "quorate-quorum"));

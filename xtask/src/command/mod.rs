@@ -1,4 +1,5 @@
-//! The definition of all commands. `quorate-lab` uses it to parse the same arguments.
+//! Defines the command line of `cargo xtask`. The `quorate-lab` binary uses it to parse the same
+//! arguments.
 
 pub mod bench;
 pub mod demo;

@@ -15,8 +15,8 @@ use crate::shell;
 const RECIPE: &str = "tests/packages/build-base.sh";
 const STEPS: &str = "tests/packages/installed.sh";
 
-/// Tests the packages in `this`, with those in `next` as the upgrade. Returns a summary that names
-/// the releases.
+/// Tests the packages in the directory `this`, and the upgrade to those in `next`. Returns a
+/// summary that names the Debian releases tested.
 pub(super) fn check(this: &Path, next: &Path) -> Result<String> {
     ensure!(
         shell::is_root(),
@@ -58,8 +58,8 @@ fn remove(root: &Path) -> Result<()> {
     )
 }
 
-/// Builds the command that runs the steps in `root`, with its own /proc. Processes and mounts end
-/// with it.
+/// Builds the command that runs the test script inside `root`, in new namespaces. Its processes and
+/// mounts disappear when it exits.
 fn inside(root: &Path) -> Command {
     let mut inside = Command::new("unshare");
     inside.args(["--mount", "--pid", "--ipc", "--uts", "--net", "--fork"]);
@@ -79,7 +79,8 @@ fn put(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Returns the base image, which is built once for each version of the recipe.
+/// Returns the path of a minimal Debian image for `suite`. It is rebuilt only when the file
+/// `RECIPE` changes.
 fn base(suite: &str) -> Result<PathBuf> {
     let mut hasher = DefaultHasher::new();
     hasher.write(&fs::read(RECIPE).with_context(|| format!("cannot read {RECIPE}"))?);

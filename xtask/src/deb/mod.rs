@@ -20,7 +20,7 @@ use packed::Packed;
 use programs::Programs;
 
 const OUT: &str = "target/deb";
-/// A version that sorts after the current one.
+/// A package version that sorts after the current one, for testing upgrades.
 pub const NEXT: &str = concat!(env!("CARGO_PKG_VERSION"), "+next");
 /// The directories that go into a package, besides the programs.
 const SOURCES: [&str; 2] = ["packaging", "systemd"];
@@ -96,7 +96,7 @@ pub fn run(args: &Deb) -> Result<()> {
     Ok(())
 }
 
-/// Packs the debug build twice: as this version and as the next one.
+/// Packages the debug build twice, with the current and a higher version, for upgrade tests.
 pub fn debug_and_next(out: &Path) -> Result<[Vec<PathBuf>; 2]> {
     Release::of_this_machine().fits()?;
     shell::need(TOOLS)?;
@@ -116,8 +116,8 @@ fn pack(built: &Programs, version: Option<&str>, out: &Path) -> Result<Vec<Packe
         rename_version(&source.join("debian/changelog"), version)?;
     }
     let mut pack = Command::new("dpkg-buildpackage");
-    // Rust does not come from Debian, so it cannot be checked as a build dependency. Linking checks
-    // the libraries.
+    // Skip the build dependency check, because Rust is not installed from Debian. Missing libraries
+    // already cause a link error.
     pack.args(["--build=binary", "--no-sign", "--no-check-builddeps", "-tc"])
         .current_dir(&source)
         .env("DEB_BUILD_OPTIONS", "noautodbgsym")
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn packages_have_the_version_of_the_programs() {
+    fn debian_changelog_version_matches_the_crate_version() {
         let changelog = include_str!("../../../packaging/debian/changelog");
         let expected = format!("quorate ({}) ", env!("CARGO_PKG_VERSION"));
         assert!(changelog.starts_with(&expected), "{changelog}");

@@ -1,4 +1,4 @@
-//! The finished packages.
+//! Collects and checks the built `.deb` files.
 
 use std::fmt;
 use std::fs;

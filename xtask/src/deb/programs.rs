@@ -16,7 +16,8 @@ const SHIPPED: [(&str, &str); 3] = [
     ("quorate", "release"),
 ];
 
-/// The directory of the programs, and that of their manual pages, completions and crate lists.
+/// The built programs: the directory of the binaries, and that of their manual pages, completions
+/// and dependency lists.
 #[derive(Debug)]
 pub(super) struct Programs {
     pub(super) is_debug: bool,

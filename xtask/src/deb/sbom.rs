@@ -27,8 +27,8 @@ pub(super) fn write<'a>(dir: &Path, programs: impl Iterator<Item = &'a str>) -> 
     Ok(())
 }
 
-/// Builds the bill from lines such as `prost v0.14.4|Apache-2.0`. Workspace crates have their
-/// directory after the version.
+/// Builds the bill of materials from `cargo tree` lines such as `prost v0.14.4|Apache-2.0`.
+/// Workspace crates have their directory after the version.
 fn bill(program: &str, tree: &str) -> Result<Value> {
     let crates: BTreeSet<&str> = tree.lines().collect();
     let components = crates.into_iter().map(|line| {

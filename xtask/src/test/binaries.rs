@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::runner::{Job, Kind};
 use crate::{programs, shell};
 
-/// The test binary that has only ignored tests and takes long to compile.
+/// The name of the cluster test binary, which has only ignored tests and is slow to compile.
 const CLUSTERS: &str = "clusters";
 
 /// The tests to build.
@@ -114,8 +114,9 @@ fn test_binary(message: &Value) -> Option<TestBinary> {
     })
 }
 
-/// Extracts the name from an id like `path+file:///home/anna/quorate/cli#quorate@0.1.0`. The id
-/// omits the name if it equals the directory's.
+/// Extracts the package name from a cargo package id like
+/// `path+file:///home/anna/quorate/cli#quorate@0.1.0`. The id omits the name if it equals the
+/// directory's.
 fn package_name(id: &str, dir: &Path) -> Option<String> {
     let (_, suffix) = id.rsplit_once('#')?;
     match suffix.split_once('@') {
@@ -140,8 +141,8 @@ impl TestBinary {
         }
     }
 
-    /// Returns a job for each ignored test. Most of them change their process's namespaces or
-    /// privileges, so they cannot share one.
+    /// Returns a separate job for each ignored test. Most of them change their process's namespaces
+    /// or privileges, so they cannot share a process.
     pub(super) fn ignored_tests(&self) -> Result<Vec<Job>> {
         let mut list = self.command();
         let listed = shell::output(list.args(["--list", "--ignored", "--format", "terse"]))?;

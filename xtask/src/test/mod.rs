@@ -28,10 +28,10 @@ pub struct Test {
 
 /// The directory for the tests' output, one file per job.
 const LOGS: &str = "target/test";
-/// Makes randomised tests run a third of their cases, because a person is waiting.
+/// The environment variable that makes randomised tests run only a third of their cases.
 const QUICK: &str = "QUORATE_QUICK";
 
-/// The directory of the plain Debian, which is kept for inspection.
+/// The directory of the minimal Debian installation that `--plain` uses. It is kept for inspection.
 const PLAIN: &str = "target/plain";
 
 pub(crate) fn run(args: &Test) -> Result<()> {
@@ -84,7 +84,7 @@ fn all(tests: &[TestBinary]) -> Result<Vec<Job>> {
     let mut jobs = vec![
         lab("emulated machine", Kind::CpuBound, "lab agent"),
         lints(),
-        // Runs cargo, which waits for the lints.
+        // This job runs cargo, so it has to wait for the lint job's build lock.
         lab("packages", Kind::CpuBound, "deb --debug --install"),
         lab("power cuts", Kind::CpuBound, "lab power --cuts 2"),
         lab("fuzzers", Kind::CpuBound, "fuzz --debug --seconds 3"),
@@ -119,7 +119,7 @@ fn lab(name: &str, kind: Kind, args: &str) -> Job {
 /// Creates the lint job. It runs beside the tests, because clippy and rustdoc leave a processor
 /// free most of the time.
 fn lints() -> Job {
-    // Use the path, because the build has replaced the running executable.
+    // Run xtask by its path in `target`, because the build has replaced the running executable.
     let mut command = Command::new("target/debug/xtask");
     command.arg("lint");
     Job {

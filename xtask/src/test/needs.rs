@@ -5,7 +5,7 @@ use anyhow::Result;
 
 use crate::shell;
 
-/// The real counterparts of the product.
+/// The external programs that the tests run, as (program, Debian package).
 const PROGRAMS: &[(&str, &str)] = &[
     ("age", "age"),
     ("dbus-daemon", "dbus-daemon"),

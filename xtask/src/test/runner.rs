@@ -1,7 +1,7 @@
 //! Runs many commands in parallel.
 //!
-//! Most of them mainly wait for a real cluster. CPU-bound ones run at a lower priority, so that
-//! they cannot make a cluster fall apart.
+//! Most of them spend their time waiting for a test cluster. CPU-bound ones run at a lower
+//! priority, so that they cannot cause timeouts in such a cluster.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -26,9 +26,9 @@ pub(super) struct Job {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// CPU-bound, and tolerates delays.
+    /// A job that is CPU-bound and tolerates delays.
     CpuBound,
-    /// Mostly idle, but has running timeouts and needs the processor promptly.
+    /// A job that mostly waits, but has timeouts and so needs the CPU promptly.
     Idle,
 }
 
@@ -97,8 +97,8 @@ fn next(waiting: &mut Vec<Job>, running: &[Running]) -> Option<Job> {
     Some(waiting.remove(index))
 }
 
-/// Wraps a command in `nice`. It must still make progress, because the emulated machine has
-/// timeouts.
+/// Wraps a command in `nice`. The priority is lowered only moderately, because jobs with an
+/// emulated machine have timeouts.
 fn low_priority(command: &Command) -> Command {
     let mut nice = Command::new("nice");
     nice.args(["-n", "10"]);
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn waiting_job_overtakes_blocked_cpu_job() {
+    fn idle_job_starts_while_cpu_bound_jobs_wait_for_a_slot() {
         let cpu_bound = |name| job(name, Kind::CpuBound, "true");
         let mut waiting = vec![job("cluster", Kind::Idle, "true"), cpu_bound("late")];
         let start = |_| Running::start(cpu_bound("first"), &logs()).unwrap();
