@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result};
 use clap::Command;
 use clap_complete::{Shell, generate_to};
 
-/// Shells and their folders.
+/// The supported shells, each with the name of its output directory.
 const SHELLS: [(Shell, &str); 3] = [
     (Shell::Bash, "bash"),
     (Shell::Zsh, "zsh"),
@@ -21,7 +21,7 @@ pub(crate) fn write(command: &Command, dir: &Path) -> Result<()> {
         fs::create_dir_all(&folder).with_context(|| format!("cannot make {}", folder.display()))?;
         let written = generate_to(shell, &mut command.clone(), name, &folder)?;
         if shell == Shell::Bash {
-            // bash-completion looks for the command's name alone.
+            // bash-completion expects the file to be named after the command, without an extension.
             fs::rename(&written, folder.join(name))?;
         }
     }

@@ -1,5 +1,5 @@
-//! Manual pages of the configuration files. Each is the documented example, which a test of its
-//! program compares with the table of keys.
+//! Generates the manual pages of the configuration files from the documented example files. Each
+//! program has a test that compares its example with the keys it accepts.
 
 use std::fs;
 use std::path::Path;

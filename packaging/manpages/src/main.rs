@@ -22,7 +22,7 @@ struct Args {
 struct ManualProgram {
     command: Command,
     section: &'static str,
-    /// Other pages and folders that belong to it.
+    /// The entries of the page's FILES section: a path and its description.
     files: &'static [(&'static str, &'static str)],
     see_also: &'static str,
 }

@@ -1,4 +1,4 @@
-//! A manual page for a program and for each of its commands.
+//! Generates a manual page for a program and for each of its subcommands.
 
 use std::fs;
 use std::path::Path;
@@ -51,7 +51,8 @@ fn write(program: &ManualProgram, command: &Command, dir: &Path) -> Result<()> {
     fs::write(&path, page).with_context(|| format!("cannot write {}", path.display()))
 }
 
-/// The closing text of the help and, for the top-level command, its files.
+/// Renders the last sections of a page: the help's closing text and, for the top-level command,
+/// FILES.
 fn ending(program: &ManualProgram, command: &Command) -> Roff {
     let mut roff = Roff::new();
     let help = command.get_after_long_help().or(command.get_after_help());
