@@ -14,7 +14,7 @@ const MAX_FILE_BYTES: u64 = 1 << 20;
 pub enum SettingsError {
     #[error("cannot read the configuration {}", path.display())]
     Read { path: PathBuf, source: io::Error },
-    /// One line per error, with file name and line number.
+    /// The file has errors. Each string describes one, with file name and line number.
     #[error("{}", lines.join("\n"))]
     Wrong { lines: Vec<String> },
 }
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn conflict_reports_the_line_of_its_key() {
+    fn conflict_error_names_the_line_of_its_key() {
         check("[deep]\nb = '/b'\n", &expect![""]);
         let text = "# deep.b, and b\na = '/a'\n[deep] # b\nb = '/b'\n";
         check(text, &expect!["x.toml:4: `deep.b` does not go with `a`"]);
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn nested_tables_report_errors_by_line() {
+    fn errors_in_nested_tables_name_their_line() {
         let read = |text: &str| parse::<site::Config>(Path::new("x.toml"), text);
         let good = read(
             "[inner]\npath = '/i'\n[[row]]\npath = '/a'\n[[row]]\npath = '/b'\n[[deep.row]]\npath = '/d'\n",
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn rejects_oversized_binary_and_irregular_files() {
+    fn oversized_or_binary_or_non_regular_file_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let why = |path: &Path| match read::<Config>("/nowhere", Some(path)) {
             Err(SettingsError::Read { source, .. }) => source.to_string(),

@@ -8,16 +8,17 @@ use crate::value::{Taken, Value};
 
 /// A program's configuration, or one table of it. [`keys!`](crate::keys) implements this trait.
 pub trait Settings: Default {
-    /// The key names, with a dot between table and key.
+    /// The names of all keys. A key inside a table is written `table.key`.
     const KEYS: &'static [&'static str];
 
-    /// Tables with settings of their own: `[name]`, or `[[name]]` for each row of a list.
+    /// The nested tables that have their own settings type, written `[name]` or, if repeatable,
+    /// `[[name]]`.
     const TABLES: &'static [TableKeys] = &[];
 
     /// Sets a key. Returns `None` if the key is unknown, and an error if the value is invalid.
     fn take(&mut self, key: &str, value: &Value<'_>) -> Option<Taken<()>>;
 
-    /// Reads one of [`Self::TABLES`], or one row of it.
+    /// Reads one of the nested tables in [`Self::TABLES`], or one `[[name]]` entry of it.
     fn take_table(&mut self, _name: &str, _inner: Inner<'_, '_>) {}
 
     /// Returns the conflicts between keys that are each valid on their own.
@@ -26,7 +27,7 @@ pub trait Settings: Default {
     }
 }
 
-/// A table with settings of its own.
+/// Describes a nested TOML table that has its own settings type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TableKeys {
     pub name: &'static str,
@@ -38,9 +39,10 @@ pub struct TableKeys {
 /// A key that conflicts with another one, or is missing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyConflict {
-    /// The error points to this key's line, or to its table's line if the key is missing.
+    /// The key at fault. The error points to its line, or to its table's line if the key is
+    /// missing.
     pub key: &'static str,
-    /// The zero-based row, if the key is in a list.
+    /// The zero-based index of the `[[table]]` entry, if the key is in an array of tables.
     pub row: Option<usize>,
     pub why: String,
 }
@@ -85,7 +87,7 @@ impl Inner<'_, '_> {
     }
 }
 
-/// Maps a key and its list row to the key's byte offset in the file.
+/// Maps a key, and its index in an array of tables if any, to the key's byte offset in the file.
 type Places = BTreeMap<(String, Option<usize>), usize>;
 /// The byte offset and message of an error.
 type Wrong = (usize, String);
@@ -292,8 +294,9 @@ pub(crate) fn is_table<S: Settings>(key: &str) -> bool {
     })
 }
 
-/// Returns the error for an unknown key, with a suggestion. The key may be misspelt, or be in the
-/// wrong table, in which case its last segment is known. `above` is its table, with a trailing dot.
+/// Returns the error message for an unknown key, suggesting the most similar known one. This covers
+/// both misspelt keys and keys in the wrong table. `above` is the name of the key's table, with a
+/// trailing dot.
 pub(crate) fn unknown<S: Settings>(above: &str, key: &str) -> String {
     let last = |key: &str| key.rsplit('.').next().unwrap_or_default().to_owned();
     let distance = |known: &str| {

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 /// The value of a key.
 pub use toml::de::DeValue as Value;
 
-/// A parsed value, or an error message to append to the key's name.
+/// A parsed value, or an error message that is printed after the key's name.
 pub type Taken<T> = Result<T, String>;
 
 pub fn text<'a>(value: &'a Value<'_>, allowed: &str) -> Taken<&'a str> {
