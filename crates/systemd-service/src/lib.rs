@@ -24,7 +24,7 @@ const SOCKET: &str = "NOTIFY_SOCKET";
 const WATCHDOG: &str = "WATCHDOG_USEC";
 const WATCHDOG_OF: &str = "WATCHDOG_PID";
 const JOURNAL: &str = "JOURNAL_STREAM";
-/// Watchdog pings per timeout, so that two may be late.
+/// Number of watchdog pings sent per watchdog timeout. With three, two may be late.
 const SIGNS: u32 = 3;
 
 /// Sends notifications to systemd. Does nothing if systemd did not start the program.
@@ -48,7 +48,7 @@ impl Systemd {
         }
     }
 
-    /// Whether there is a socket to notify.
+    /// Returns whether systemd provided a notification socket.
     #[must_use]
     pub fn is_there(&self) -> bool {
         self.way.is_some()
@@ -70,7 +70,8 @@ impl Systemd {
         self.send(&status_line(status));
     }
 
-    /// Pings the watchdog. Call this only from the task that does the actual work.
+    /// Pings the watchdog. Call this only from the main work loop, so that the pings stop if it
+    /// stalls.
     pub fn alive(&self) {
         self.send("WATCHDOG=1\n");
     }
@@ -181,7 +182,7 @@ mod tests {
             watchdog: None,
         };
         systemd.status("the first\nof many");
-        // More than any socket queue holds.
+        // Send more messages than any socket queue holds.
         for _ in 0..10_000 {
             systemd.alive();
         }
@@ -191,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn every_line_has_its_level() {
+    fn every_line_is_prefixed_with_the_log_level() {
         assert_eq!(with_level(Level::Warning, "a\nb"), "<4>a\n<4>b");
         assert_eq!(with_level(Level::Error, "a"), "<3>a");
     }
