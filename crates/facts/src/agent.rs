@@ -10,20 +10,23 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Agent {
     pub version: String,
-    /// Complete sentences on what the agent cannot see because of how it was started, and why.
+    /// What the agent cannot observe because of how it was started, each as a sentence with the
+    /// reason.
     pub blind_spots: Vec<String>,
     /// How often each named limit was hit since the agent started.
     pub limits_hit: BTreeMap<String, u64>,
     pub cost: AgentCost,
-    /// `None` if nothing is stored on disk, as in `watch` and `snapshot`.
+    /// The state of the on-disk event queue. `None` if the agent stores nothing on disk, as in the
+    /// `watch` and `snapshot` commands.
     pub spool: Option<SpoolState>,
 }
 
 /// The resource usage of the agent and its tools so far. `None` means unreadable.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct AgentCost {
-    /// Covers only the agent, because tools run for just milliseconds.
+    /// The agent's memory use (PSS) in KiB. The tools that it runs are not counted, because they
+    /// exit within milliseconds.
     pub proportional_memory_kib: Option<u64>,
-    /// Includes the tools that have exited.
+    /// The CPU time in milliseconds of the agent and of the tools that it ran to completion.
     pub cpu_ms: Option<u64>,
 }

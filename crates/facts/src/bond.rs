@@ -16,10 +16,10 @@ pub struct Bond {
     /// "None".
     pub active_slave: Option<IfaceName>,
     pub mii_status: Option<MiiStatus>,
-    /// Zero means that the carrier is not monitored (ARP monitoring, or none at all).
+    /// The interval of the MII carrier check. Zero means that the bond uses ARP monitoring or none.
     pub mii_polling_ms: Option<u32>,
     pub arp_polling_ms: Option<u32>,
-    /// Only in mode 802.3ad.
+    /// The bond's LACP state. Present only in mode 802.3ad.
     pub lacp: Option<Lacp>,
     /// The LACP partner of the active aggregator; all zero if no partner answers. `None` without
     /// LACP, without an active aggregator, or if read without CAP_NET_ADMIN.
@@ -41,14 +41,15 @@ pub struct Lacp {
 pub struct BondPort {
     pub name: IfaceName,
     pub mii_status: Option<MiiStatus>,
-    /// A port that is down can still show its last speed, so check `mii_status` first.
+    /// The link speed. A port that is down can still show its last speed, so check `mii_status`
+    /// first.
     pub speed_mbps: Option<u32>,
     /// The kernel printed `Speed: Unknown`, which is not the same as printing nothing.
     pub speed_unknown: bool,
     pub duplex: Option<Duplex>,
     /// How often the link was lost since the port joined the bond.
     pub failures: Option<u64>,
-    /// Also `None` if the kernel prints `N/A`.
+    /// The id of the port's LACP aggregator. `None` if the line is missing or says `N/A`.
     pub aggregator_id: Option<u32>,
     /// This port's LACP partner; all zero if the port receives no LACP.
     pub partner_mac: Option<HardwareAddress>,
@@ -93,9 +94,9 @@ words! {
     pub enum MiiStatus {
         Up = "up",
         Down = "down",
-        /// Down delay is running.
+        /// The carrier is lost, and the bond waits for `downdelay` before it disables the port.
         GoingDown = "going down",
-        /// Up delay is running.
+        /// The carrier is back, and the bond waits for `updelay` before it enables the port.
         GoingBack = "going back",
     }
 }

@@ -7,7 +7,8 @@ pub struct Boot {
     /// Whether `/etc/network/interfaces.new` exists. Proxmox VE applies it at the next boot. `None`
     /// if that could not be checked.
     pub network_pending: Option<bool>,
-    /// `None` in a captured tree without `/proc/mounts`.
+    /// The file systems needed to boot and log. `None` when reading a saved copy of a node's files
+    /// that lacks `/proc/mounts`.
     pub file_systems: Option<Vec<FileSystem>>,
 }
 
@@ -16,10 +17,11 @@ pub struct Boot {
 pub struct FileSystem {
     pub mount_point: String,
     pub device: String,
-    /// `ext4`, `zfs`, `vfat`.
+    /// The file system type, such as `ext4`, `zfs` or `vfat`.
     pub kind: String,
     /// Mounted read-only on purpose, or remounted by the kernel after an error.
     pub read_only: bool,
-    /// As `df` counts it, rounded up. `None` in a captured tree.
+    /// The used space as `df` counts it, rounded up. `None` when reading a saved copy of a node's
+    /// files.
     pub used_percent: Option<u8>,
 }

@@ -6,14 +6,14 @@ use serde::{Deserialize, Serialize};
 use crate::link::{BridgePortState, OperState};
 use crate::name::{IfaceName, VlanId};
 
-/// One bridge. `bridge vlan show` does not say which bridge a port belongs to; only the links do.
+/// A Linux bridge with its ports and VLANs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bridge {
-    /// `None` for the entry that collects ports with VLANs but no known bridge (such a port may
-    /// itself be a bridge). There is at most one such entry, and it comes last.
+    /// The bridge's name. `None` marks a placeholder that collects ports with VLANs but no known
+    /// bridge (such a port may itself be a bridge). There is at most one, and it comes last.
     pub name: Option<IfaceName>,
     pub operstate: Option<OperState>,
-    /// If false, VLAN tags are ignored and the VLANs below have no effect.
+    /// Whether the bridge is VLAN-aware. If false, it ignores VLAN tags and its VLAN table.
     pub vlan_filtering: Option<bool>,
     /// The VLANs that the host itself is in (`bridge vlan add … self`). `None` if not reported.
     pub vlans: Option<Vec<VlanRange>>,
@@ -27,7 +27,7 @@ pub struct Bridge {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LearntAddresses {
     pub port: IfaceName,
-    /// `None` if the bridge is not VLAN-aware.
+    /// The VLAN in which the addresses were learnt. `None` if the bridge is not VLAN-aware.
     pub vlan: Option<VlanId>,
     pub addresses: u32,
 }
@@ -37,8 +37,8 @@ pub struct LearntAddresses {
 pub struct BridgePort {
     pub name: IfaceName,
     pub state: Option<BridgePortState>,
-    /// Sorted and disjoint. `None` if the VLAN table was not read or does not list this port.
-    /// iproute2 omits ports without any VLAN.
+    /// The port's VLANs as sorted, disjoint ranges. `None` if the VLAN table was not read or does
+    /// not list this port. iproute2 omits ports without any VLAN.
     pub vlans: Option<Vec<VlanRange>>,
 }
 
@@ -49,7 +49,7 @@ pub struct VlanRange {
     pub last: VlanId,
     /// Frames that arrive untagged belong to this VLAN.
     pub pvid: bool,
-    /// Frames leave untagged.
+    /// Whether frames of these VLANs leave the port without a VLAN tag.
     pub untagged: bool,
 }
 
@@ -73,6 +73,6 @@ impl VlanRange {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PortVlans {
     pub name: IfaceName,
-    /// Sorted and disjoint.
+    /// The VLANs as sorted, disjoint ranges.
     pub vlans: Vec<VlanRange>,
 }

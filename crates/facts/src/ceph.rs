@@ -24,12 +24,12 @@ pub struct Ceph {
     pub mgrmap: Option<MgrMap>,
     /// All daemons of the cluster with their hosts; `None` where no answer lists them.
     pub daemons: Option<Vec<Daemon>>,
-    /// `None` where no ceph.conf was read.
+    /// The networks configured in ceph.conf. `None` if that file was not read.
     pub networks: Option<CephNetworks>,
 }
 
 impl Ceph {
-    /// Fills the parts that this answer lacks from another one.
+    /// Fills each field that is `None` with the value from `other`.
     #[must_use]
     pub fn or(self, other: Self) -> Self {
         Self {
@@ -48,7 +48,7 @@ impl Ceph {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MonMap {
-    /// `None` in `ceph status`, which only counts them.
+    /// The configured monitors. `None` in the output of `ceph status`, which only counts them.
     pub mons: Option<Vec<Mon>>,
 }
 
@@ -60,7 +60,7 @@ pub struct Mon {
 /// `ceph health detail`: the overall status and the checks behind it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CephHealth {
-    /// `None` must never be treated as `HEALTH_OK`.
+    /// The overall health. `None` means unknown and must never be treated as `HEALTH_OK`.
     pub status: Option<HealthStatus>,
     /// The failing checks, such as `MON_DOWN` or `OSD_NEARFULL`.
     #[serde(default)]
@@ -87,7 +87,7 @@ pub struct OsdMap {
     pub num_up_osds: Option<u64>,
 }
 
-/// The placement groups.
+/// The number of Ceph placement groups, in total and by state.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PgMap {
     pub num_pgs: Option<u64>,
@@ -97,7 +97,7 @@ pub struct PgMap {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PgState {
-    /// `active+clean`, `active+undersized+degraded`
+    /// The state of the placement groups, such as `active+clean` or `active+undersized+degraded`.
     pub state_name: String,
     pub count: u64,
 }
@@ -107,7 +107,7 @@ pub struct PgState {
 pub struct FsMap {
     /// The MDS that serve a file system, or follow one that does. Empty without CephFS.
     pub by_rank: Option<Vec<RankedMds>>,
-    /// Old releases omit it when it is zero.
+    /// The number of standby metadata servers. Old Ceph releases omit the key when it is zero.
     #[serde(default, rename = "up:standby")]
     pub standbys: u64,
 }
@@ -136,7 +136,7 @@ pub struct MgrMap {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Daemon {
     pub kind: DaemonKind,
-    /// `3` of osd.3, `pve-01` of mon.pve-01.
+    /// The daemon's id without its kind: `3` for osd.3, `pve-01` for mon.pve-01.
     pub id: String,
     /// The kernel host name where the daemon last ran. On Proxmox VE this is the node name.
     pub host: String,
@@ -158,8 +158,8 @@ pub struct OkToStop {
     pub what: DaemonKind,
     /// The daemons that the answer names.
     pub ids: Vec<String>,
-    /// `None` if Ceph could not decide or contradicted itself. Ceph says yes even for unknown
-    /// monitors.
+    /// Whether the daemons are safe to stop. `None` if Ceph could not decide or contradicted
+    /// itself. Ceph says yes even for monitors that do not exist.
     pub ok: Option<bool>,
     /// Ceph's message.
     pub text: String,

@@ -6,11 +6,12 @@ use serde::{Deserialize, Serialize};
 pub struct Clock {
     /// Whether the kernel considers the clock synchronised. The time daemon sets this flag.
     pub synchronised: Option<bool>,
-    /// `None` if chrony is not installed, or if its daemon does not answer (reported as a problem).
+    /// The state of chrony. `None` if it is not installed, or if its daemon does not answer (which
+    /// is reported as a read problem).
     pub chrony: Option<Chrony>,
 }
 
-/// `chronyc tracking`.
+/// The relevant part of the output of `chronyc tracking`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chrony {
     /// The address of the selected server, if any.

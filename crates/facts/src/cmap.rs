@@ -14,14 +14,14 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 #[serde(from = "BTreeMap<Box<str>, CmapValue>")]
 pub struct Cmap {
     keys: CmapKeys,
-    /// One for each key.
+    /// The values, in the same order as `keys`.
     values: Box<[CmapValue]>,
 }
 
-/// The sorted keys. Most nodes share the same list with many others.
+/// The sorted keys of a map, in an `Arc` because most nodes have the same list.
 type CmapKeys = Arc<[Box<str>]>;
 
-/// The longest string that is shared. Names and addresses are shorter.
+/// The maximum length of a string that is interned. Names and addresses are shorter.
 const MAX_SHARED_BYTES: usize = 128;
 
 /// Interns the keys and strings that maps have in common. Unused entries are dropped, so that an
@@ -136,12 +136,12 @@ pub enum CmapValue {
     U16(u16),
     U32(u32),
     U64(u64),
-    /// Wider than in corosync, so that it displays as it was printed. Always finite.
+    /// A float, stored as `f64` so that it displays as the tool printed it. Always finite.
     Flt(f64),
     Dbl(f64),
     Str(Arc<String>),
-    /// `None` unless the tool was asked to show binary values. Escaped as the tool does:
-    /// `\x00\x1F`.
+    /// A binary value, escaped as the tool prints it: `\x00\x1F`. `None` unless the tool was asked
+    /// to show binary values.
     Bin(Option<Arc<String>>),
     /// A value of a type from a newer corosync, as printed.
     Other(Arc<String>),
@@ -222,7 +222,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn map_is_a_plain_json_object() {
+    fn cmap_serializes_as_a_plain_json_object() {
         let keys = [
             ("a.count", CmapValue::U64(u64::MAX)),
             ("a.delta", CmapValue::I64(-1)),
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn pool_shares_texts_and_drops_unused_ones() {
+    fn pool_interns_strings_and_drops_unused_ones() {
         let mut pool = CmapPool::default();
         let mut shared = |text: String| {
             let mut map = Cmap::from_iter([(text.clone(), CmapValue::Str(text.into()))]);

@@ -12,15 +12,16 @@ pub struct Corosync {
     pub config_version: Option<u64>,
     pub quorate: Option<bool>,
     pub node_id: Option<u32>,
-    /// As printed: `1.19` (node id and sequence in hex), `1/8272` before corosync 3, a plain number
-    /// before 2.4.
+    /// The id of the current membership, as printed: `1.19` (node id and sequence in hex), `1/8272`
+    /// before corosync 3, a plain number before 2.4.
     pub ring_id: Option<String>,
     pub expected_votes: Option<u32>,
     pub highest_expected: Option<u32>,
     pub total_votes: Option<u32>,
     /// The votes needed for quorum.
     pub quorum: Option<u32>,
-    /// Empty if the tool printed an empty list, as it does without quorum.
+    /// The quorum flags, such as `Quorate`. Empty if the tool printed none, as it does without
+    /// quorum.
     pub flags: Option<Vec<String>>,
     pub members: Option<Vec<Member>>,
     /// The nodes that corosync's map lists as having left.
@@ -29,25 +30,25 @@ pub struct Corosync {
     pub links: Option<Vec<LinkStatus>>,
 }
 
-/// A row of the membership.
+/// One node in corosync's membership table.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     pub node_id: u32,
     pub votes: Option<u32>,
-    /// A name or an address, whichever the tool was asked for.
+    /// The node's name or address, depending on the options that the tool ran with.
     pub name: Option<String>,
     /// The node's addresses, if the output lists any.
     pub addresses: Option<Vec<String>>,
-    /// `None` if the output does not identify the local node.
+    /// Whether this member is the local node. `None` if the output does not say.
     pub local: Option<bool>,
-    /// As printed: `A,V,NMW` = alive, voting, not master-wins; `NR` = not registered; `NA` = not
-    /// alive.
+    /// The qdevice's state for this member, as printed: `A,V,NMW` = alive, voting, not master-wins;
+    /// `NR` = not registered; `NA` = not alive.
     pub qdevice_flags: Option<String>,
     /// The version of corosync.conf that this member runs with (corosync's map).
     pub config_version: Option<u64>,
 }
 
-/// The row of node id 0.
+/// The quorum device, which the membership table lists as node id 0.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Qdevice {
     /// The votes currently cast for this node, possibly 0.
@@ -65,15 +66,17 @@ pub struct LinkStatus {
     pub link: LinkNumber,
     /// This node's address on the link.
     pub address: Option<String>,
-    /// `None` if the output has no per-node data, as for the rings of corosync 2.
+    /// The state of each other node on this link. `None` if the output has no per-node data, as for
+    /// the rings of corosync 2.
     pub peers: Option<Vec<LinkPeer>>,
 }
 
-/// One peer on one link.
+/// The state of the connection to one node over one corosync link.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkPeer {
     pub node_id: u32,
-    /// `None` for this node itself (`localhost`) and where the tool does not say.
+    /// Whether the peer is connected. `None` for this node itself (`localhost`) and if the tool
+    /// does not say.
     pub connected: Option<bool>,
     pub address: Option<String>,
     /// The path MTU that knet measured, minus its overhead. This is not the interface's MTU.

@@ -8,11 +8,11 @@ pub use quorum::conf::{
 
 use crate::name::NodeName;
 
-/// The two copies on a Proxmox VE node: pmxcfs writes the second from the first when the cluster is
-/// quorate.
+/// The two copies of corosync.conf on a Proxmox VE node. pmxcfs writes the local copy from the
+/// cluster-wide one while the cluster is quorate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CorosyncConfFiles {
-    /// `/etc/pve/corosync.conf`
+    /// The cluster-wide copy, `/etc/pve/corosync.conf`.
     pub cluster: Option<CorosyncConf>,
     /// `/etc/corosync/corosync.conf`, the one that corosync reads.
     pub local: Option<CorosyncConf>,
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn nameless_node_makes_the_list_unknown() {
+    fn node_names_are_unknown_if_one_node_has_no_valid_name() {
         check(vec![node(Some("pve-01"), None), node(None, None)], None);
         check(vec![node(Some("two words"), Some("pve-01"))], None);
     }

@@ -15,7 +15,7 @@ use crate::word::words;
 pub struct Guests {
     /// The guests of this node, in the order of their ids.
     pub here: Vec<Guest>,
-    /// The number of this node's guests that were skipped because of the limit.
+    /// The number of this node's guests that were omitted to limit the size of the report.
     pub left_out: usize,
     /// The guest of this node that runs the qnetd from corosync.conf. It is found when the
     /// neighbour table maps qnetd's address to one of the guest's network cards. `None` means not
@@ -27,9 +27,9 @@ pub struct Guests {
 pub struct Guest {
     pub id: u32,
     pub kind: GuestKind,
-    /// `None` if unknown, as in a captured tree.
+    /// Whether the guest runs. `None` if unknown, as when reading a saved copy of a node's files.
     pub running: Option<bool>,
-    /// `None` if the guest's file could not be read.
+    /// The guest's configuration. `None` if its file could not be read.
     pub config: Option<GuestConfig>,
 }
 
@@ -45,7 +45,7 @@ impl Guest {
 /// for the next start.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GuestConfig {
-    /// A machine's `name`, a container's `hostname`.
+    /// The `name` of a VM, or the `hostname` of a container.
     pub name: Option<String>,
     pub memory_mib: Option<u64>,
     /// The operation in progress, which blocks all others.
@@ -58,7 +58,8 @@ pub struct GuestConfig {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GuestDisk {
-    /// `scsi0`, `rootfs`, `mp1`, `efidisk0`, `unused0`.
+    /// The disk's key in the configuration, such as `scsi0`, `rootfs`, `mp1`, `efidisk0` or
+    /// `unused0`.
     pub slot: String,
     /// The disk's storage. `None` for a device or directory of the node, and for an empty drive.
     pub storage: Option<String>,
@@ -69,10 +70,10 @@ pub struct GuestDisk {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GuestNet {
-    /// `net0`
+    /// The network card's key in the configuration, such as `net0`.
     pub slot: String,
     pub hardware_address: Option<HardwareAddress>,
-    /// `None` for QEMU's user-mode network.
+    /// The bridge that the card is attached to. `None` for QEMU's user-mode network.
     pub bridge: Option<String>,
     pub vlan: Option<VlanId>,
 }
@@ -80,7 +81,7 @@ pub struct GuestNet {
 /// A host device passed through to a guest.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Passthrough {
-    /// `hostpci0`, `usb1`, `serial0`, `dev0`.
+    /// The device's key in the configuration, such as `hostpci0`, `usb1`, `serial0` or `dev0`.
     pub slot: String,
     /// The name of a cluster-wide mapping, which can name a device on each node.
     pub mapping: Option<String>,
@@ -128,6 +129,7 @@ pub struct GuestList {
 pub struct ListedGuest {
     pub node: NodeName,
     pub kind: GuestKind,
-    /// Changes with each write to the guest's file, and never repeats while pmxcfs runs.
+    /// A counter that changes with each write to the guest's file, and never repeats while pmxcfs
+    /// runs.
     pub version: Option<u64>,
 }

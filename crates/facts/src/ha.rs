@@ -13,7 +13,7 @@ use crate::ha_config::HaConfig;
 use crate::name::NodeName;
 use crate::word::words;
 
-/// Proxmox VE considers a manager dead if it has not written for this long.
+/// The age in seconds of its status file at which Proxmox VE considers an HA manager dead.
 const DEAD_AFTER_S: i64 = 30;
 
 /// Whether a manager's status was stale when it was read. The timestamp itself is sent with a
@@ -24,8 +24,8 @@ pub fn is_old(written: Option<Timestamp>, read_at: Timestamp) -> Option<bool> {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ha {
-    /// Each node's `lrm_status`. A node that is missing here could not be read or never had one:
-    /// its watchdog is [`Armed::Unknown`].
+    /// The `lrm_status` of each node's local resource manager (LRM). A node is missing if its file
+    /// is absent or unreadable; its watchdog state is then [`Armed::Unknown`].
     pub lrm: BTreeMap<NodeName, LrmStatus>,
     /// `/etc/pve/ha/manager_status`; `None` where HA was never used.
     pub manager: Option<ManagerStatus>,
@@ -38,7 +38,8 @@ pub struct Ha {
 }
 
 impl Ha {
-    /// Whether the node's LRM holds a watchdog, according to its last status.
+    /// Whether the node's local resource manager (LRM) holds a watchdog, which resets the node when
+    /// it loses quorum. Based on the LRM's last status.
     pub fn armed(&self, node: &NodeName) -> Armed {
         let services = self
             .manager
@@ -48,8 +49,8 @@ impl Ha {
             return Armed::Unknown;
         };
         match lrm.armed(services) {
-            // The LRM wrote this while releasing its watchdog. The manager reports `disarmed` only
-            // after all LRMs have.
+            // The LRM wrote its status while releasing its watchdog. The cluster's manager reports
+            // `disarmed` only after all LRMs have released theirs.
             Armed::Unknown if lrm.mode == Some(LrmMode::Disarm) && self.is_disarmed() => Armed::No,
             armed => armed,
         }
@@ -106,7 +107,8 @@ pub struct LrmStatus {
     pub state: Option<LrmState>,
     /// The time of writing. Updated about every 10 s while the node is quorate.
     pub timestamp: Option<Timestamp>,
-    /// See [`is_old`]. `None` in a captured tree, where the time of reading is unknown.
+    /// Whether the status was stale when it was read; see [`is_old`]. `None` if the time of reading
+    /// is unknown, as for a saved copy of a node's files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub is_old: Option<bool>,
 }
@@ -137,18 +139,20 @@ impl LrmStatus {
     }
 }
 
-/// The cluster's manager as the master wrote it: `/etc/pve/ha/manager_status`.
+/// The cluster-wide HA status that the master writes to `/etc/pve/ha/manager_status`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ManagerStatus {
     pub master_node: Option<NodeName>,
     pub timestamp: Option<Timestamp>,
-    /// Same as in [`LrmStatus`].
+    /// Whether the status was stale when it was read; see [`is_old`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub is_old: Option<bool>,
     pub node_status: BTreeMap<NodeName, HaNodeState>,
-    /// By `vm:100`, `ct:101`. `None` if the file has none, or none that can be read.
+    /// The HA services by id, such as `vm:100`. `None` if the file has none, or none that can be
+    /// read.
     pub service_status: Option<BTreeMap<String, HaService>>,
-    /// Since HA manager 5.2: HA is being disarmed or is disarmed in the whole cluster.
+    /// Set while HA fencing is being turned off, or is off, in the whole cluster. Exists since HA
+    /// manager 5.2.
     pub disarm: Option<Disarm>,
 }
 
@@ -170,7 +174,7 @@ impl ManagerStatus {
     }
 }
 
-/// `disarm`: `{"mode": "freeze", "state": "disarmed"}`
+/// The state of turning off HA fencing cluster-wide: `{"mode": "freeze", "state": "disarmed"}`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Disarm {
     /// How services are treated while disarmed: `freeze` or `ignore`.
@@ -202,7 +206,8 @@ words! {
         Active = "active",
         WaitForAgentLock = "wait_for_agent_lock",
         LostAgentLock = "lost_agent_lock",
-        /// Holds lock and watchdog until the last active service has left the node.
+        /// The node is in maintenance. Its LRM holds lock and watchdog until the last active
+        /// service has left.
         Maintenance = "maintenance",
     }
 }
@@ -218,7 +223,7 @@ words! {
 }
 
 words! {
-    /// A node's state in the CRM.
+    /// A node's state according to the HA cluster resource manager (CRM).
     pub enum HaNodeState {
         Online = "online",
         Maintenance = "maintenance",
@@ -230,7 +235,7 @@ words! {
 }
 
 words! {
-    /// The state of a service, from the CRM's `manager_status` or from the tool.
+    /// The state of an HA service, as the cluster resource manager (CRM) reports it.
     pub enum ServiceState {
         Started = "started",
         Stopped = "stopped",

@@ -8,19 +8,19 @@ use crate::word::words;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HaConfig {
-    /// `resources.cfg`; `None` where it is not there or could not be read.
+    /// The HA resources from `resources.cfg`. `None` if the file is missing or unreadable.
     pub resources: Option<Vec<HaResource>>,
-    /// `groups.cfg`. Proxmox VE 9 replaced groups with rules.
+    /// The HA groups from `groups.cfg`. Proxmox VE 9 replaced groups with rules.
     pub groups: Option<Vec<HaGroup>>,
-    /// `rules.cfg`, since Proxmox VE 9.
+    /// The HA rules from `rules.cfg`, which exists since Proxmox VE 9.
     pub rules: Option<Vec<HaRule>>,
-    /// `None` if there is no `datacenter.cfg`, so all defaults apply.
+    /// The settings from `datacenter.cfg`. `None` if there is no such file, so all defaults apply.
     pub datacenter: Option<Datacenter>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HaResource {
-    /// `vm:100`, `ct:101`.
+    /// The resource's id, such as `vm:100` or `ct:101`.
     pub id: String,
     pub group: Option<String>,
     /// The requested state. `None` means started.
@@ -40,7 +40,7 @@ pub struct HaGroup {
 pub struct HaRule {
     pub id: String,
     pub kind: HaRuleKind,
-    /// `vm:100`, `ct:101`.
+    /// The ids of the resources that the rule applies to, such as `vm:100` or `ct:101`.
     pub resources: Vec<String>,
     pub disabled: bool,
     /// For node affinity: the nodes with their priorities.
@@ -58,7 +58,8 @@ pub struct Datacenter {
     pub shutdown_policy: Option<ShutdownPolicy>,
     /// The migration network as a CIDR. `None` means the network that the node's name resolves to.
     pub migration_network: Option<String>,
-    /// `watchdog`, or one of the two modes that Proxmox VE never completed.
+    /// The fencing mode: `watchdog`, or one of two other modes that Proxmox VE never finished
+    /// implementing.
     pub fencing: Option<String>,
 }
 
@@ -80,9 +81,9 @@ words! {
 
 words! {
     pub enum Affinity {
-        /// Together on one node.
+        /// The resources must run on the same node.
         Positive = "positive",
-        /// Each on a node of its own.
+        /// The resources must run on different nodes.
         Negative = "negative",
     }
 }
@@ -93,7 +94,7 @@ words! {
         Freeze = "freeze",
         /// Services stop and other nodes take them over.
         Failover = "failover",
-        /// Frozen for a reboot, taken over after a shutdown.
+        /// Acts like `Freeze` for a reboot, and like `Failover` for a power-off.
         Conditional = "conditional",
         /// Services migrate first. One that cannot migrate blocks the shutdown forever.
         Migrate = "migrate",

@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ethernet_and_infiniband_print_in_lower_case() {
+    fn addresses_are_displayed_in_lower_case() {
         let infiniband = "80:00:02:08:fe:80:00:00:00:00:00:00:e4:1d:2d:03:00:1d:67:f1";
         for (text, written) in [
             ("08:00:27:A2:8d:f5", "08:00:27:a2:8d:f5"),

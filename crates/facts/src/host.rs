@@ -1,4 +1,4 @@
-//! The node's load. These measures change all the time, and no cluster fact depends on them.
+//! The node's uptime, load and memory use. These values change all the time.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,7 +7,7 @@ pub struct HostLoad {
     pub uptime_s: u64,
     pub load: LoadAverage,
     pub memory: Option<Memory>,
-    /// `None` if the kernel does not track pressure.
+    /// The kernel's pressure stall information (PSI). `None` if the kernel does not track it.
     pub pressure: Option<Pressure>,
 }
 

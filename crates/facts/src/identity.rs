@@ -104,7 +104,7 @@ fn is_small_hex(byte: u8) -> bool {
     byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte)
 }
 
-/// The kind of certificate.
+/// The role of a certificate's holder, which determines its permissions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
@@ -141,7 +141,8 @@ impl fmt::Display for Role {
     }
 }
 
-/// `anna` for `quorate://all/operator/anna`. Any other name stays as it is.
+/// Returns the name part of an identity: `anna` for `quorate://all/operator/anna`. Other text is
+/// returned unchanged.
 pub fn short_name(identity: &str) -> &str {
     let path = identity.strip_prefix(SCHEME);
     path.and_then(|path| path.splitn(3, '/').nth(2))
@@ -212,7 +213,8 @@ impl fmt::Display for IdentityName {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Identity {
-    /// `None` means every cluster of the collector. A node always has a cluster.
+    /// The cluster that the identity is valid for; `None` means all clusters. A node always has
+    /// one.
     cluster: Option<ClusterId>,
     role: Role,
     name: IdentityName,
@@ -381,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn upper_case_or_truncated_id_is_rejected() {
+    fn upper_case_or_truncated_cluster_id_is_rejected() {
         assert!(ClusterId::new(UUID.to_uppercase()).is_err());
         assert!(ClusterId::new(&UUID[1..]).is_err());
         assert!(ClusterId::new("sha256-00").is_err());

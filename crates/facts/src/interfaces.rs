@@ -25,7 +25,7 @@ pub struct Interfaces {
 pub struct Configuration {
     /// The file paths, relative to the root, in reading order.
     pub files: Vec<String>,
-    /// One for each name, in the order in which the names are first mentioned.
+    /// The interfaces, in the order in which their names first appear.
     pub interfaces: Vec<Interface>,
     pub sources: Vec<IncludeLine>,
 }
@@ -36,14 +36,14 @@ impl Configuration {
     }
 }
 
-/// `source PATTERN` or `source-directory DIR`, as it is written.
+/// A `source PATTERN` or `source-directory DIR` line, which includes other files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IncludeLine {
     /// The file that contains the line, relative to the root.
     pub file: String,
-    /// Counted from 1.
+    /// The line's number in the file, counted from 1.
     pub line_number: usize,
-    /// `source-directory`, which ifupdown knows and ifupdown2 does not.
+    /// Whether the line is a `source-directory`, which ifupdown supports and ifupdown2 does not.
     pub directory: bool,
     pub pattern: String,
 }
@@ -72,7 +72,7 @@ pub struct Interface {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfBond {
-    /// Also empty for `bond-slaves none`, which ifenslave uses.
+    /// The names of the bond's ports. Empty for `bond-slaves none`, which ifenslave uses.
     pub slaves: Vec<String>,
     /// Whether ports are given as a pattern (`bond-slaves regex eno.*`), which only the machine can
     /// resolve.
@@ -85,7 +85,7 @@ pub struct ConfBridge {
     pub ports: Vec<String>,
 }
 
-/// `first <= last`
+/// An inclusive range of VLAN ids, with `first <= last`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VlanSpan {
     pub first: VlanId,

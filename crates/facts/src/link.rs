@@ -1,4 +1,4 @@
-//! The current state of a network interface, from rtnetlink (or `ip addr` in a captured tree) and
+//! The current state of a network interface, from rtnetlink (or saved `ip addr` output) and
 //! `/sys/class/net`. Values that the source does not report are `None`.
 
 use core::net::IpAddr;
@@ -10,7 +10,7 @@ use crate::hardware_address::HardwareAddress;
 use crate::name::{IfaceName, VlanId};
 use crate::word::words;
 
-/// One interface.
+/// The current state of one network interface.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Link {
     pub name: IfaceName,
@@ -27,29 +27,31 @@ pub struct Link {
     pub mtu_bytes: Option<u32>,
     /// The bond, bridge, VRF or Open vSwitch datapath that it is a port of.
     pub master: Option<IfaceName>,
-    /// `ether`, `loopback`, `infiniband`, `none`, …
+    /// The link-layer type, such as `ether`, `loopback`, `infiniband` or `none`.
     pub link_type: Option<String>,
-    /// `None` also for tunnels, whose "hardware address" is an IP address.
+    /// The hardware address. `None` if unknown, and for tunnels, which have an IP address in its
+    /// place.
     pub mac: Option<HardwareAddress>,
     pub altnames: Vec<String>,
-    /// From `/sys/class/net`, for NICs and bonds only. `None` if the kernel does not know it, as on
-    /// a port without a link. Some drivers keep reporting the last speed, so check `carrier` first.
+    /// The link speed from `/sys/class/net`, for NICs and bonds only. `None` if the kernel does not
+    /// know it, as on a port without a link. Some drivers keep reporting the last speed, so check
+    /// `carrier` first.
     pub speed_mbps: Option<u32>,
-    /// Has the same source and caveats as `speed_mbps`.
+    /// The duplex mode. Like `speed_mbps`, it can be missing or stale without a carrier.
     pub duplex: Option<Duplex>,
     /// The device driver, for NICs only.
     pub driver: Option<String>,
-    /// `bond`, `bridge`, `vlan`, `veth`, `tun`, `openvswitch`, …; `None` for a NIC.
+    /// The kind of virtual device, such as `bond`, `bridge`, `vlan` or `veth`. `None` for a NIC.
     pub kind: Option<String>,
     /// The VLAN of a VLAN interface.
     pub vlan: Option<VlanId>,
     pub bond: Option<BondDetails>,
     pub bond_port: Option<BondPortDetails>,
-    /// For a bridge. If false, it ignores VLAN tags and its VLAN table has no effect.
+    /// Whether a bridge is VLAN-aware. If false, it ignores VLAN tags and its VLAN table.
     pub vlan_filtering: Option<bool>,
     /// The port state, if the interface is a bridge port.
     pub bridge_port: Option<BridgePortState>,
-    /// `None` if the addresses could not be read, empty if there are none.
+    /// The IP addresses. `None` if they could not be read, empty if there are none.
     pub addresses: Option<Vec<Address>>,
     /// Counters since the interface was created or its driver was loaded.
     pub statistics: Option<Statistics>,
@@ -113,7 +115,7 @@ pub struct Address {
     pub prefix_len: Option<u8>,
     /// The other end of a point-to-point address; the prefix is then the peer's.
     pub peer: Option<IpAddr>,
-    /// `global`, `link`, `host`, `site`, or a number.
+    /// The address's scope: `global`, `link`, `host`, `site`, or a number.
     pub scope: Option<String>,
 }
 

@@ -22,12 +22,12 @@ pub struct Neighbour {
     pub vlans: Vec<VlanId>,
 }
 
-/// The system on the other side.
+/// The device at the other end of the cable, as it describes itself over LLDP.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chassis {
-    /// Usually a hardware address.
+    /// The LLDP chassis id, usually a hardware address.
     pub id: Option<String>,
-    /// Its system name, if it sent one.
+    /// The device's system name, if it announced one.
     pub name: Option<String>,
     /// True if the system announces the bridge capability, or no capabilities at all.
     pub is_switch: bool,

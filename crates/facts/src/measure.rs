@@ -23,9 +23,9 @@ type Row = (
     &'static [&'static str],
 );
 
-/// The measures of each family. The first list has those that are evaluated: they wait a minute if
-/// they differ by the given step. The second list has all others. Keys of corosync's map are
-/// matched by their last segment.
+/// The fields of each kind of fact that fluctuate by themselves. The first list has the fields that
+/// rules evaluate: they are sent within a minute once they differ by the given amount. The second
+/// list has all others. Keys of corosync's map are matched by their last segment.
 const MEASURES: &[Row] = &[
     (Family::Agent, &[], &["cost", "bytes", "first", "last"]),
     (Family::Boot, &[("used_percent", 1.0)], &[]),
@@ -75,7 +75,8 @@ const MEASURES: &[Row] = &[
     (Family::Storage, &[], &["at"]),
 ];
 
-/// If the field is a measure, returns its delay and the minimum difference for that delay to apply.
+/// For a fluctuating field, returns its send delay and the minimum difference at which that delay
+/// applies. Returns `None` for other fields.
 fn measure(family: Family, field: &str) -> Option<(SendDelay, f64)> {
     let (_, judged, others) = MEASURES.iter().find(|(of, ..)| *of == family)?;
     let name = field.rsplit('.').next()?;
@@ -87,7 +88,7 @@ fn measure(family: Family, field: &str) -> Option<(SendDelay, f64)> {
         .then_some((SendDelay::QuarterHour, 0.0))
 }
 
-/// Returns the value with the family's measures removed.
+/// Returns the JSON value without the fields that fluctuate by themselves, such as counters.
 pub fn without(family: Family, value: &Value) -> Value {
     match value {
         Value::Object(fields) => {
@@ -131,7 +132,8 @@ fn difference(family: Family, was: &Value, is: &Value) -> Option<SendDelay> {
             let of_field = |(key, is): (&String, &Value)| match (was.get(key), measure(family, key))
             {
                 (None, _) => Some(SendDelay::AtOnce),
-                // A measure that becomes known or unknown does not match here, and is sent at once.
+                // A fluctuating value that becomes known or unknown does not match this arm, and is
+                // sent at once.
                 (Some(was), Some((due, step))) if was.is_null() == is.is_null() => (was != is)
                     .then(|| {
                         if is_near(was, is, step) {
@@ -165,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn facts_go_at_once_and_measures_wait() {
+    fn only_fluctuating_values_are_sent_with_a_delay() {
         let cmap = |latency: u64, packets: u64, retransmits: u64| {
             json!({
                 "stats.knet.node2.link0.latency_ave": latency,
@@ -182,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn measure_becoming_unknown_is_sent_at_once() {
+    fn fluctuating_value_that_becomes_unknown_is_sent_at_once() {
         let (known, unknown) = (json!({"uptime_s": 5}), json!({"uptime_s": null}));
         let delay = |was, is| difference(Family::Host, was, is);
         assert_eq!(delay(&known, &unknown), Some(SendDelay::AtOnce));
@@ -190,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn without_removes_only_measures() {
+    fn only_fluctuating_fields_are_removed() {
         let bridges = json!([{"name": "vmbr0", "seen": 7}]);
         let state = json!([{"name": "vmbr0"}]);
         assert_eq!(without(Family::Bridges, &bridges), state);

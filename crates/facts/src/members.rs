@@ -6,17 +6,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::name::{NodeId, NodeName};
 
-/// The cluster state in this node's pmxcfs. It is served from memory, so it is as fresh as the
-/// reading.
+/// The cluster membership according to pmxcfs, Proxmox VE's cluster file system. pmxcfs serves it
+/// from memory, so it is current at the time of reading.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Members {
     /// The local node.
     pub node_name: Option<NodeName>,
     /// Counts the changes of this list since pmxcfs started.
     pub version: Option<u64>,
-    /// `None` on a standalone node, and until pmxcfs has connected to corosync.
+    /// The cluster-wide state. `None` on a standalone node, and until pmxcfs has connected to
+    /// corosync.
     pub cluster: Option<MembersCluster>,
-    /// In the order of their ids.
+    /// The cluster's nodes, sorted by id.
     pub nodes: Vec<MemberNode>,
 }
 
@@ -34,8 +35,8 @@ pub struct MembersCluster {
 pub struct MemberNode {
     pub name: NodeName,
     pub id: Option<NodeId>,
-    /// Member of the pmxcfs process group, as seen from here.
+    /// Whether the local node sees this node in the pmxcfs process group.
     pub online: Option<bool>,
-    /// `None` where the name of the node does not resolve, or where it has never been online.
+    /// The node's address. `None` if its name does not resolve, or if it has never been online.
     pub ip: Option<IpAddr>,
 }

@@ -1,5 +1,5 @@
-//! Names of things in a cluster, validated on construction, so that nothing else has to check them
-//! again.
+//! Validated types for node names, interface names and VLAN ids. They are checked on construction,
+//! so that nothing else has to check them again.
 
 use std::fmt;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ pub enum BadName {
 pub struct NodeName(Arc<str>);
 
 impl NodeName {
-    /// Accepts what corosync accepts as a host name, dots included.
+    /// Validates a node name. Accepts what corosync accepts as a host name, dots included.
     pub fn new(name: impl Into<String>) -> Result<Self, BadName> {
         let name = name.into();
         let fits = (1..=63).contains(&name.len())
@@ -143,7 +143,7 @@ impl From<VlanId> for u64 {
     }
 }
 
-/// `pve-03`, `pve-03 and pve-04`, `pve-03, pve-04 and pve-05`
+/// Joins names as in an English sentence: `pve-03, pve-04 and pve-05`.
 pub fn enumerated(names: impl IntoIterator<Item = impl fmt::Display>) -> String {
     let names: Vec<String> = names.into_iter().map(|name| name.to_string()).collect();
     match names.as_slice() {
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn vlan_ids_end_at_4094() {
+    fn vlan_id_must_be_between_1_and_4094() {
         assert!(VlanId::new(0).is_err());
         assert!(VlanId::new(4095).is_err());
         assert!(VlanId::new(4094).is_ok());

@@ -16,8 +16,8 @@ pub fn listed<T: ToString>(things: impl IntoIterator<Item = T>) -> String {
     listed.join(", ")
 }
 
-/// Groups lines with the same text, with each group's nodes [`listed`]. `parts` returns a line's
-/// node and text.
+/// Groups lines with the same text, and abbreviates each group's nodes with [`listed`]. `parts`
+/// returns a line's node and text.
 pub fn group_by_words<'a, T>(
     lines: &'a [T],
     parts: impl Fn(&'a T) -> (&'a str, &'a str),

@@ -11,7 +11,7 @@ use crate::word::words;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ovs {
     pub bridges: Vec<OvsBridge>,
-    /// From ovs-vswitchd. `None` if it was not queried or did not answer.
+    /// The run-time state of the bonds. `None` if ovs-vswitchd was not queried or did not answer.
     #[serde(default)]
     pub bonds: Option<Vec<OvsBond>>,
 }
@@ -35,9 +35,10 @@ pub struct OvsPort {
 /// An interface of a port.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OvsInterface {
-    /// Not always a network device of the kernel: patch ports have names of any length.
+    /// The interface's name. It need not be a kernel device name: patch ports have names of any
+    /// length.
     pub name: Option<String>,
-    /// `None` means a system device.
+    /// The interface's type. `None` means an ordinary system device.
     pub kind: Option<OvsInterfaceKind>,
 }
 

@@ -8,7 +8,7 @@ use crate::word::words;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Packages {
-    /// The installed pve-manager.
+    /// The installed version of pve-manager.
     pub manager_version: Option<String>,
     /// The versions of the packages that `parse::dpkg_status` lists.
     pub versions: BTreeMap<String, String>,
@@ -16,7 +16,7 @@ pub struct Packages {
     /// packages, not only the relevant ones. `None` if dpkg's list was not read.
     #[serde(default)]
     pub unsettled: Option<Vec<UnsettledPackage>>,
-    /// The number of unsettled packages omitted because of the limit.
+    /// The number of half-installed packages that were omitted from `unsettled` to limit its size.
     #[serde(default)]
     pub unsettled_not_kept: u32,
     /// The relevant packages that are held back from upgrades.
@@ -24,7 +24,7 @@ pub struct Packages {
     pub on_hold: BTreeSet<String>,
 }
 
-/// A package between two states.
+/// A package whose installation or removal dpkg has not finished.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnsettledPackage {
     pub package: String,
@@ -35,7 +35,7 @@ pub struct UnsettledPackage {
 }
 
 words! {
-    /// dpkg(1), "Package states".
+    /// A package's installation state; see "Package states" in dpkg(1).
     pub enum DpkgState {
         NotInstalled = "not-installed",
         ConfigFiles = "config-files",

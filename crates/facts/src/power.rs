@@ -9,16 +9,19 @@ use crate::word::words;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Power {
-    /// Derived from the fields below; see [`PowerState::combine`].
+    /// The overall state, derived from the other fields; see [`PowerState::combine`].
     pub state: PowerState,
     /// A random id that the kernel generates at each boot. A new id means that the node restarted.
     pub boot_id: Option<String>,
-    /// Computed from the node's current clock, so it shifts when the clock is set.
+    /// The time of boot. It is computed from the node's current clock, so it shifts when the clock
+    /// is set.
     pub booted_at: Option<Timestamp>,
-    /// `None` if no shutdown is scheduled, or if the file was unreadable. In that case a problem is
-    /// reported, and the state is unknown unless the node is already shutting down.
+    /// The scheduled shutdown. `None` if there is none, or if its file was unreadable. An
+    /// unreadable file is reported as a problem, and makes `state` unknown unless the node is
+    /// already shutting down.
     pub scheduled: Option<ScheduledShutdown>,
-    /// `None` if systemd is not the init, or did not answer (reported as a problem).
+    /// The state of systemd. `None` if it is not the init, or did not answer (reported as a
+    /// problem).
     pub systemd: Option<SystemdState>,
     /// The shutdown that systemd-logind announced to the running agent. `None` if there is none or
     /// the agent is not listening.
@@ -82,7 +85,7 @@ impl ShutdownKind {
     }
 }
 
-/// The state of a node between two boots.
+/// Whether a node is booting, running or shutting down.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PowerState {
@@ -146,8 +149,8 @@ impl PowerState {
     }
 }
 
-/// `/run/systemd/shutdown/scheduled`: it is there from `shutdown -r +10` until the shutdown begins
-/// or is cancelled.
+/// A shutdown planned in `/run/systemd/shutdown/scheduled`. The file exists from a command like
+/// `shutdown -r +10` until the shutdown begins or is cancelled.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScheduledShutdown {
     pub at: Option<Timestamp>,
@@ -158,13 +161,13 @@ pub struct ScheduledShutdown {
     pub message: Option<String>,
 }
 
-/// PrepareForShutdown of org.freedesktop.login1(5). The shutdown begins once all delay inhibitors
-/// are released.
+/// A shutdown that logind announced with its `PrepareForShutdown` signal
+/// (org.freedesktop.login1(5)). It begins once all delay inhibitors are released.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AnnouncedShutdown {
-    /// By the node's own clock.
+    /// The time of the announcement, by the node's own clock.
     pub at: Timestamp,
-    /// `None`: systemd before 255 does not say.
+    /// The kind of shutdown. `None` before systemd 255, which does not report it.
     pub mode: Option<ShutdownMode>,
 }
 
@@ -203,14 +206,14 @@ words! {
     }
 }
 
-/// The manager of the node's services.
+/// The version, state and jobs of systemd on the node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SystemdState {
     pub version: Option<String>,
     pub state: Option<SystemState>,
     pub failed_units: Option<u32>,
     pub queued_jobs: Option<u32>,
-    /// `None` where they could not be listed.
+    /// The running and queued jobs. `None` if they could not be listed.
     pub jobs: Option<Jobs>,
 }
 
@@ -218,7 +221,7 @@ pub struct SystemdState {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Jobs {
     pub listed: Vec<SystemdJob>,
-    /// The number of jobs omitted because of the limit.
+    /// The number of jobs omitted from `listed` to limit its size.
     #[serde(default)]
     pub not_kept: u32,
 }
@@ -318,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn later_shutdown_stage_wins() {
+    fn later_shutdown_stage_overrides_an_earlier_one() {
         check(None, "running", &[], PowerState::Running);
         check(
             None,
@@ -359,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn announcement_overrides_state_until_cancelled() {
+    fn announced_shutdown_overrides_the_state_until_cancelled() {
         let running = SystemdState {
             state: Some(SystemState::Running),
             ..SystemdState::default()

@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 pub struct PveVersion {
     /// The start time of pmxcfs in seconds since 1970, by the clock at that time.
     pub start_time: Option<i64>,
-    /// `clinfo` (who is a member, who is online, corosync.conf's version), `vmlist` (which guests
-    /// are where, and every write to a guest's file), and one for each file that pmxcfs watches:
-    /// `storage.cfg`, `ha/resources.cfg`.
+    /// The change counters by name: `clinfo` (members, who is online, corosync.conf's version),
+    /// `vmlist` (which guests are where, and every write to a guest's file), and one for each file
+    /// that pmxcfs watches, such as `storage.cfg`.
     pub counters: BTreeMap<String, u64>,
 }
 

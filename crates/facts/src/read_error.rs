@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn different_kind_is_not_a_repetition() {
+    fn error_of_a_different_kind_is_not_a_repetition() {
         let earlier = ReadError::other("pid 17 failed");
         assert!(ReadError::other("pid 4711 failed").repeats(&earlier));
         assert!(!ReadError::timeout("pid 17 failed").repeats(&earlier));

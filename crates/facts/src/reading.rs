@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::read_error::ReadError;
 use crate::text::BadLine;
 
-/// One fact family of one node, as last read.
+/// The result of the last attempt to read one kind of fact, such as the bonds, on one node.
 ///
 /// In JSON: `{"known": …, "at": …}`, `{"failed": {"kind": …, "detail": …}}`, `"absent"`,
 /// `"never_heard"`.
@@ -30,12 +30,13 @@ pub enum Reading<T> {
     NeverHeard,
 }
 
-/// An unreadable part of a known reading: one line, or one of several files or outputs.
+/// A part of a fact that could not be read although the rest could: one line, or one of several
+/// files or outputs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
     /// The path relative to the root: `proc/net/bonding/bond0`, `commands/corosync-quorumtool_-s`.
     pub source: String,
-    /// Counted from 1; `None` where the text as a whole could not be read.
+    /// The number of the bad line, counted from 1. `None` if the whole text could not be read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub line_number: Option<usize>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -236,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn all_four_states_round_trip_in_json() {
+    fn every_reading_variant_round_trips_through_json() {
         let at = Timestamp::UNIX_EPOCH;
         check(
             &Reading::Known {
@@ -255,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn only_known_has_a_value() {
+    fn only_a_known_reading_has_a_value() {
         assert_eq!(Reading::<u32>::Absent.known(), None);
         assert_eq!(Reading::<u32>::NeverHeard.known(), None);
         assert_eq!(Reading::<u32>::Failed(ReadError::other("")).known(), None);

@@ -1,4 +1,5 @@
-//! A node's report of all fact families, and the single facts that update it.
+//! A node's report, which holds one fact of each kind (`Family`), and the single facts that update
+//! it.
 
 use std::borrow::Cow;
 
@@ -34,18 +35,19 @@ use crate::reading::{Problem, Reading, ReadingState};
 use crate::storage::Storage;
 use crate::tasks::Tasks;
 
-/// `[3].mtu_bytes: invalid type: string "big", expected u32`
+/// A JSON error with the path of the bad value, such as
+/// `[3].mtu_bytes: invalid type: string "big", expected u32`.
 pub type BadValue = serde_path_to_error::Error<serde_json::Error>;
 
 /// The interval for retrying an absent or unreadable source, unless the family's own interval is
 /// longer.
 pub const MISSING_EVERY_S: u64 = 60;
 
-/// Generates `NodeReport`, `Fact` and `Family` from a table of fact families.
+/// Generates `NodeReport`, `Fact` and `Family` from a table with one row per kind of fact.
 macro_rules! families {
     ($($key:ident: $family:ident($value:ty) every $seconds:literal s,)+) => {
-        /// The readings of all fact families of one node. The field names are a contract: they are
-        /// the keys of `quorate-agent snapshot --json`.
+        /// The latest reading of every kind of fact on one node. The field names are a contract:
+        /// they are the keys of `quorate-agent snapshot --json`.
         #[derive(Debug, Clone, PartialEq, Deserialize)]
         pub struct NodeReport {
             $(pub $key: Reading<$value>,)+
@@ -61,14 +63,14 @@ macro_rules! families {
             }
         }
 
-        /// A new reading of one family. Large variants are boxed to keep the enum small.
+        /// A new reading of one kind of fact. Large variants are boxed to keep the enum small.
         #[derive(Debug, Clone, PartialEq)]
 
         pub enum Fact {
             $($family(Reading<$value>),)+
         }
 
-        /// The name of a family.
+        /// A kind of fact, such as bonds, corosync or HA.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Family {
             $($family,)+
@@ -77,29 +79,29 @@ macro_rules! families {
         impl Family {
             pub const ALL: &[Self] = &[$(Self::$family,)+];
 
-            /// Its key in `quorate-agent snapshot --json`.
+            /// Returns the key of this kind of fact in `quorate-agent snapshot --json`.
             pub fn key(self) -> &'static str {
                 match self {
                     $(Self::$family => stringify!($key),)+
                 }
             }
 
-            /// The interval in seconds at which an agent rereads the family without a trigger. The
-            /// maximum age of a reading is derived from it.
+            /// The interval in seconds at which an agent rereads this kind of fact without a
+            /// trigger. The maximum age of a reading is derived from it.
             pub const fn read_every_s(self) -> u64 {
                 match self {
                     $(Self::$family => $seconds,)+
                 }
             }
 
-            /// Returns the fact for a family that was never reported.
+            /// Returns a fact of this kind in the state "never reported".
             pub fn never_heard(self) -> Fact {
                 match self {
                     $(Self::$family => Fact::$family(Reading::NeverHeard),)+
                 }
             }
 
-            /// Returns the fact for a family that is absent.
+            /// Returns a fact of this kind whose source does not exist on the node.
             pub fn absent(self) -> Fact {
                 match self {
                     $(Self::$family => Fact::$family(Reading::Absent),)+
@@ -122,7 +124,7 @@ macro_rules! families {
                 }
             }
 
-            /// Returns the fact for a family that could not be read at all.
+            /// Returns a fact of this kind that could not be read at all.
             pub fn failed(self, error: ReadError) -> Fact {
                 match self {
                     $(Self::$family => Fact::$family(Reading::Failed(error)),)+
@@ -151,9 +153,9 @@ macro_rules! families {
             }
         }
 
-        /// Typed access to known fact values, with one method per family.
+        /// Typed access to known fact values, with one method per kind of fact.
         pub trait Facts {
-            /// Returns the fact of a family, if the implementor considers it valid.
+            /// Returns the fact of this kind, if the implementor considers it valid.
             fn fact(&self, family: Family) -> Option<&Fact>;
 
             $(fn $key(&self) -> Option<&$value> {
@@ -179,14 +181,14 @@ macro_rules! families {
                 }
             }
 
-            /// Returns a copy of one family's fact.
+            /// Returns a copy of the fact of this kind.
             pub fn fact(&self, family: Family) -> Fact {
                 match family {
                     $(Family::$family => Fact::$family(self.$key.clone()),)+
                 }
             }
 
-            /// Returns the state of every family, in table order.
+            /// Returns the read state of every kind of fact, in declaration order.
             pub fn standings(&self) -> Vec<(Family, ReadingState<'_>)> {
                 vec![$((Family::$family, ReadingState::from_reading(&self.$key)),)+]
             }
@@ -194,7 +196,7 @@ macro_rules! families {
     };
 }
 
-/// A family is written as its key.
+/// Serializes as the string that `key` returns.
 impl Serialize for Family {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(self.key())
@@ -217,7 +219,8 @@ fn as_json<T: Serialize>(reading: &Reading<T>) -> Reading<Value> {
 }
 
 families! {
-    // The kernel sends notifications for a bond's ports, but not for the LACP partner's state.
+    // Bonds are polled often: the kernel sends notifications for their ports, but not for the LACP
+    // partner's state.
     bonds: Bonds(Vec<Bond>) every 2 s,
     links: Links(Vec<Link>) every 30 s,
     bridges: Bridges(Vec<Bridge>) every 60 s,
@@ -227,7 +230,7 @@ families! {
     cmap: Cmap(Cmap) every 30 s,
     quorumtool: Quorumtool(Corosync) every 60 s,
     members: Members(Members) every 30 s,
-    // An HA manager that stops writing has a minute until its node resets itself.
+    // HA is polled often: a node resets itself a minute after its HA manager stops writing.
     ha: Ha(Ha) every 10 s,
     guests: Guests(Guests) every 300 s,
     tasks: Tasks(Tasks) every 300 s,
@@ -246,9 +249,9 @@ families! {
 }
 
 impl Fact {
-    /// Returns the part of the fact that is sent to the collector. The journal keeps only its
-    /// standing events, for the rules; other events are sent individually. Rule tests use this too,
-    /// so that no rule depends on data that never arrives.
+    /// Returns the part of the fact that is sent to the collector. The journal keeps only the
+    /// events still in effect, such as a watchdog alarm; other events are sent individually. Rule
+    /// tests use this too, so that no rule depends on data that never arrives.
     #[must_use]
     pub fn to_send(self) -> Self {
         match self {

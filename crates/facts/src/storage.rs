@@ -9,8 +9,8 @@ use crate::word::words;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Storage {
-    /// `storage.cfg`; `None` where it is not there or could not be read. Without the file Proxmox
-    /// VE has the one storage `local`.
+    /// The storages in `storage.cfg`. `None` if the file is missing or unreadable. Without the
+    /// file, Proxmox VE has only the storage `local`.
     pub configured: Option<Vec<StorageConfig>>,
     /// The storages that nodes reported in the last minutes. `None` if pmxcfs could not be queried.
     pub seen: Option<Vec<StorageSeen>>,
@@ -22,10 +22,10 @@ pub struct Storage {
 pub struct StorageConfig {
     pub id: String,
     pub kind: StorageKind,
-    /// The nodes that have it; `None`: all.
+    /// The nodes on which the storage is available. `None` means all nodes.
     pub nodes: Option<Vec<NodeName>>,
     pub disabled: bool,
-    /// As written; see [`Self::is_shared`].
+    /// The `shared` option as written in the file. [`Self::is_shared`] gives the effective value.
     pub shared: Option<bool>,
     /// The server of a remote storage, which can become unreachable.
     pub server: Option<String>,
@@ -55,13 +55,13 @@ impl StorageConfig {
 pub struct StorageSeen {
     pub node: NodeName,
     pub storage: String,
-    /// By the clock of that node.
+    /// When the node reported the storage, by that node's clock.
     pub at: Option<Timestamp>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicationJob {
-    /// `100-0`
+    /// The replication job's id, such as `100-0`.
     pub id: String,
     pub guest: Option<u32>,
     pub target: Option<NodeName>,

@@ -18,9 +18,9 @@ pub struct Tasks {
     pub running: Vec<RunningTask>,
     /// The most recently ended tasks, newest first.
     pub ended: Vec<EndedTask>,
-    /// The number of tasks omitted because of the limit.
+    /// The number of tasks omitted to limit the size of the report.
     pub left_out: usize,
-    /// `None` if the list of ended tasks could not be read.
+    /// A summary of past backups. `None` if the list of ended tasks could not be read.
     pub backups: Option<Backups>,
 }
 
@@ -29,7 +29,7 @@ pub struct RunningTask {
     #[serde(flatten)]
     pub task: Task,
     /// Whether the task's process exists with the listed start time. A killed task stays listed as
-    /// running. `None` if unknown, as in a captured tree.
+    /// running. `None` if unknown, as when reading a saved copy of a node's files.
     pub alive: Option<bool>,
     /// The target of a migration, from the task's log. `None` if unknown or not a migration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -41,7 +41,7 @@ pub struct EndedTask {
     #[serde(flatten)]
     pub task: Task,
     pub ended: Option<Timestamp>,
-    /// `None` if the list has no status for the task.
+    /// How the task ended. `None` if the list has no status for it.
     pub outcome: Option<TaskOutcome>,
 }
 
@@ -81,7 +81,7 @@ impl Task {
     }
 }
 
-/// The end of a task.
+/// The result of a finished task.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TaskOutcome {
@@ -107,7 +107,7 @@ pub struct Backups {
 }
 
 impl Backups {
-    /// Merges the data from an older or newer list.
+    /// Merges in the backups found in another task list, which can be older or newer.
     pub fn merge(&mut self, other: Self) {
         self.seen_since = match (self.seen_since, other.seen_since) {
             (Some(one), Some(other)) => Some(one.min(other)),

@@ -70,7 +70,7 @@ pub fn escape_unprintable(text: &str) -> String {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("line {line_number}: cannot read {line:?}: {why}")]
 pub struct BadLine {
-    /// Counted from 1.
+    /// The line's number in the text, counted from 1.
     pub line_number: usize,
     /// The original line, truncated to [`MAX_BAD_LINE_CHARS`].
     pub line: String,
@@ -111,7 +111,7 @@ pub enum Unreadable {
 }
 
 impl Unreadable {
-    /// `Empty` or `Foreign`, whichever the text is.
+    /// Creates the error for text in an unexpected format: `Empty` if it is blank, else `Foreign`.
     pub fn foreign(text: &str) -> Self {
         match text.lines().map(str::trim).find(|line| !line.is_empty()) {
             None => Self::Empty,
@@ -128,8 +128,8 @@ impl Unreadable {
         }
     }
 
-    /// Returns `ToolFailed` with the first line that matches `is_complaint`, or else treats the
-    /// text as foreign.
+    /// Returns `ToolFailed` with the first line that matches `is_complaint`. Without such a line,
+    /// reports an unexpected format.
     pub fn complaint_in(text: &str, is_complaint: impl Fn(&str) -> bool) -> Self {
         let complaint = text.lines().map(str::trim).find(|line| is_complaint(line));
         complaint.map_or_else(|| Self::foreign(text), Self::tool_failed)
@@ -174,7 +174,7 @@ impl Unreadable {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Parsed<T> {
     pub value: T,
-    /// At most [`MAX_BAD_LINES`], in the order of the text.
+    /// The lines that could not be parsed, in text order and at most [`MAX_BAD_LINES`].
     pub bad_lines: Vec<BadLine>,
 }
 
@@ -251,7 +251,7 @@ impl<'a> Line<'a> {
             .map(|(key, value)| (key.trim(), value.trim()))
     }
 
-    /// Reads a number, or says that `what` is not one.
+    /// Parses `value` as a number. The error says that `what` is not a number.
     pub fn number<N: std::str::FromStr>(self, value: &str, what: &str) -> Result<N, BadLine> {
         value
             .trim()
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn garbage_cannot_grow_a_report() {
+    fn number_of_stored_bad_lines_is_limited() {
         let mut bad_lines = BadLines::default();
         for number in 1..=1000 {
             bad_lines.push(BadLine::new(

@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_word_is_preserved() {
+    fn unknown_keyword_is_preserved() {
         assert_eq!(Light::from_word("RED"), Light::Red);
         assert_eq!(Light::from_word("verde"), Light::Green);
         assert_eq!(

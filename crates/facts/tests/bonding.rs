@@ -1,6 +1,6 @@
 //! Checks that every captured `/proc/net/bonding` file parses without bad lines and matches its
-//! description in crates/facts/fixtures/bonding/README.md. `cargo xtask lab captures` makes the captures,
-//! and `UPDATE_EXPECT=1` updates the expectations.
+//! description in crates/facts/fixtures/bonding/README.md. `cargo xtask lab captures` makes the
+//! captures, and `UPDATE_EXPECT=1` updates the expectations.
 #![allow(
     clippy::disallowed_methods,
     clippy::expect_used,
@@ -23,7 +23,7 @@ fn dir() -> PathBuf {
     PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/bonding"))
 }
 
-/// The kernel's text; bytes that are not UTF-8 are replaced, as the agent does it.
+/// Loads a captured bonding file. Invalid UTF-8 is replaced, as in the agent.
 fn text(name: &str) -> String {
     let path = dir().join(format!("lab-6.12-{name}.txt"));
     let bytes = std::fs::read(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
@@ -125,7 +125,7 @@ fn or_none(value: &Option<impl ToString>) -> String {
 }
 
 #[test]
-fn balance_rr_loses_its_ports_and_gets_them_back() {
+fn parses_port_loss_and_recovery_in_balance_rr_mode() {
     check(
         "balance-rr-healthy",
         &expect![[r#"
@@ -161,7 +161,7 @@ fn balance_rr_loses_its_ports_and_gets_them_back() {
 }
 
 #[test]
-fn active_backup_loses_its_ports_and_gets_them_back() {
+fn parses_port_loss_and_recovery_in_active_backup_mode() {
     check(
         "active-backup-healthy",
         &expect![[r#"
@@ -197,7 +197,7 @@ fn active_backup_loses_its_ports_and_gets_them_back() {
 }
 
 #[test]
-fn balance_xor_loses_its_ports_and_gets_them_back() {
+fn parses_port_loss_and_recovery_in_balance_xor_mode() {
     check(
         "balance-xor-healthy",
         &expect![[r#"
@@ -233,7 +233,7 @@ fn balance_xor_loses_its_ports_and_gets_them_back() {
 }
 
 #[test]
-fn broadcast_loses_its_ports_and_gets_them_back() {
+fn parses_port_loss_and_recovery_in_broadcast_mode() {
     check(
         "broadcast-healthy",
         &expect![[r#"
@@ -269,7 +269,7 @@ fn broadcast_loses_its_ports_and_gets_them_back() {
 }
 
 #[test]
-fn lacp_loses_its_ports_and_gets_them_back() {
+fn parses_port_loss_and_recovery_in_lacp_mode() {
     check(
         "802.3ad-healthy",
         &expect![[r#"
@@ -305,7 +305,7 @@ fn lacp_loses_its_ports_and_gets_them_back() {
 }
 
 #[test]
-fn balance_tlb_loses_its_ports_and_gets_them_back() {
+fn parses_port_loss_and_recovery_in_balance_tlb_mode() {
     check(
         "balance-tlb-healthy",
         &expect![[r#"
@@ -341,7 +341,7 @@ fn balance_tlb_loses_its_ports_and_gets_them_back() {
 }
 
 #[test]
-fn balance_alb_loses_its_ports_and_gets_them_back() {
+fn parses_port_loss_and_recovery_in_balance_alb_mode() {
     check(
         "balance-alb-healthy",
         &expect![[r#"
@@ -377,7 +377,7 @@ fn balance_alb_loses_its_ports_and_gets_them_back() {
 }
 
 #[test]
-fn monitoring_by_arp_and_neighbour_discovery() {
+fn parses_bonds_monitored_by_arp_or_neighbour_discovery() {
     check(
         "active-backup-arp",
         &expect![[r#"
@@ -433,7 +433,7 @@ fn ports_in_a_delay_are_neither_up_nor_down() {
 }
 
 #[test]
-fn primary_port_and_active_port() {
+fn parses_the_active_port_of_bonds_with_a_primary() {
     check(
         "active-backup-primary-always-fom-active",
         &expect![[r#"
@@ -467,7 +467,7 @@ fn primary_port_and_active_port() {
 }
 
 #[test]
-fn odd_names_speeds_and_queues() {
+fn parses_unusual_port_names_speeds_and_queues() {
     check(
         "802.3ad-four-ports-long-names",
         &expect![[r#"
@@ -531,7 +531,7 @@ fn odd_names_speeds_and_queues() {
 }
 
 #[test]
-fn bonds_that_carry_no_traffic() {
+fn parses_bonds_that_carry_no_traffic() {
     check(
         "802.3ad-never-set-up",
         &expect![[r#"
@@ -585,7 +585,7 @@ fn bonds_that_carry_no_traffic() {
 }
 
 #[test]
-fn lacp_in_all_its_states() {
+fn parses_every_lacp_state() {
     check(
         "802.3ad-lacp-active-off-both",
         &expect![[r#"
@@ -652,7 +652,7 @@ fn lacp_in_all_its_states() {
 }
 
 #[test]
-fn lacp_with_two_partners_or_no_privileges() {
+fn parses_lacp_with_two_partners_or_without_privileges() {
     check(
         "802.3ad-two-aggregators",
         &expect![[r#"
@@ -692,7 +692,7 @@ fn partners_are_unknown_without_cap_net_admin() {
 }
 
 #[test]
-fn missing_partner_shows_zero_address_then_churn() {
+fn missing_lacp_partner_shows_zero_address_then_churn() {
     for name in ["802.3ad-no-partner", "802.3ad-no-partner-churned"] {
         let bond = read(name);
         assert!(bond.partner_mac.unwrap().is_zero(), "{name}");

@@ -109,10 +109,10 @@ fn ids(ranges: &[VlanRange]) -> BTreeSet<u16> {
         .collect()
 }
 
-/// The maximum number of ranges listed in a sentence.
+/// The maximum number of VLAN ranges listed in the description of a change.
 const MAX_RANGES: usize = 6;
 
-/// `VLAN 30`, `VLANs 2-4, 7`
+/// Formats VLAN ids as text with ranges, such as `VLAN 30` or `VLANs 2-4, 7`.
 fn ranges(ids: &[u16]) -> String {
     let mut runs: Vec<(u16, u16)> = Vec::new();
     for &id in ids {

@@ -9,7 +9,7 @@ use crate::change::{Change, differences};
 use crate::corosync::{Corosync, LinkStatus, Member};
 use crate::report::Family;
 
-/// Fields to ignore, because they fluctuate or repeat another field.
+/// Fields that the comparison ignores, because they fluctuate or repeat another field.
 const LEFT_OUT: &[&str] = &["not_members"];
 
 pub(super) fn changes(before: &Corosync, after: &Corosync) -> Vec<Change> {

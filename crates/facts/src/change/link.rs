@@ -1,4 +1,4 @@
-//! Describes changes of network interfaces. The `bonds` family covers the bonding driver's state.
+//! Describes changes of network interfaces. Bonding state is covered by the `bond` module.
 
 use crate::change::pair::{ItemChange, pairs};
 use crate::change::sentence::{became, sentence};
@@ -7,7 +7,7 @@ use crate::link::{Address, Link, Statistics};
 use crate::report::Family;
 use crate::text::counted;
 
-/// Fields to ignore, because the `bonds` family reports them.
+/// Fields that the comparison ignores, because they are reported as changes of the bond.
 const LEFT_OUT: &[&str] = &["bond", "bond_port"];
 
 pub(super) fn changes(before: &[Link], after: &[Link]) -> Vec<Change> {

@@ -1,7 +1,8 @@
-//! Computes the changes between two readings of one family: a sentence for people, and the
-//! differing values for programs. `watch`, the page and alerts share these sentences.
+//! Computes the changes between two readings of the same kind of fact (a `Family`, such as bonds).
+//! Each change has a sentence for people and the differing values for programs. The `watch`
+//! command, the web page and alerts share these sentences.
 //!
-//! Measures that grow or fluctuate all the time (counters, loads, latencies) are ignored.
+//! Values that grow or fluctuate all the time (counters, loads, latencies) are ignored.
 
 mod bond;
 mod bridge;
@@ -31,10 +32,10 @@ pub const MAX_CHANGES: usize = 200;
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Change {
     pub family: Family,
-    /// The thing that changed: `eno1`, `bond0`, `node 3`, or the family's name if it affects the
-    /// whole family.
+    /// What changed: `eno1`, `bond0`, `node 3`, or the name of the kind of fact if all of it is
+    /// affected.
     pub subject: String,
-    /// `eno1 lost its carrier`
+    /// The change in words, such as `eno1 lost its carrier`.
     pub sentence: String,
     /// Every value that differs. Empty for a journal entry.
     pub changes: Vec<Difference>,
@@ -55,7 +56,7 @@ impl Change {
         Self::new(Family::Agent, Family::Agent.key(), sentence)
     }
 
-    /// Reports a part of a family that could not be read.
+    /// Creates the change which reports that a part of a fact could not be read.
     pub fn problem(family: Family, problem: &Problem) -> Self {
         let Problem { source, why, .. } = problem;
         let line = problem.line_number.map(|number| format!(", line {number}"));
@@ -63,7 +64,7 @@ impl Change {
         Self::new(family, family.key(), sentence)
     }
 
-    /// Reports a family that cannot be read.
+    /// Creates the change which reports that a whole fact could not be read.
     pub fn failed(family: Family, error: &ReadError) -> Self {
         let sentence = format!("{} cannot be read: {error}", family.key());
         Self::new(family, family.key(), sentence)
@@ -75,7 +76,8 @@ impl Change {
     }
 }
 
-/// Returns all changes between two readings of a family. The first reading is not a change.
+/// Returns all changes between two readings of the same kind of fact. The very first reading is not
+/// a change.
 pub fn changes(before: &Fact, after: &Fact) -> Vec<Change> {
     let family = after.family();
     let mut changes = match (before, after) {
@@ -99,7 +101,8 @@ pub fn changes(before: &Fact, after: &Fact) -> Vec<Change> {
         }
         (Fact::Tasks(before), Fact::Tasks(after)) => compare(family, before, after, task::changes),
         (Fact::Power(before), Fact::Power(after)) => compare(family, before, after, power::changes),
-        // Journal entries are reported one by one. Cmap and quorumtool repeat the corosync fact.
+        // These facts produce no changes of value: journal entries are reported one by one, and
+        // cmap and quorumtool repeat the corosync fact.
         (Fact::Journal(before), Fact::Journal(after)) => {
             compare(family, before, after, |_, _| Vec::new())
         }
@@ -148,10 +151,12 @@ fn compare<T: PartialEq>(
     }
 }
 
-/// Compares a family that has no sentences of its own, using the generic one from `news`.
+/// Compares facts that have no dedicated module, and describes any change with the generic sentence
+/// from `news`.
 fn plainly(before: &Fact, after: &Fact) -> Vec<Change> {
     let family = after.family();
-    // Remove measures first, so that they cannot affect a list that is compared as one value.
+    // Remove fluctuating values first, so that they cannot affect a list that is compared as one
+    // value.
     let facts = |fact: &Fact| fact.to_json().map(|value| measure::without(family, &value));
     compare(family, &facts(before), &facts(after), |before, after| {
         let found = value::differences(before, after);
@@ -161,8 +166,8 @@ fn plainly(before: &Fact, after: &Fact) -> Vec<Change> {
     })
 }
 
-/// Returns the generic sentence for a changed family. For the other families, corosync, tasks and
-/// the journal describe changes better.
+/// Returns the generic sentence for a change in this kind of fact. Returns `None` for kinds whose
+/// changes are better described by corosync, the tasks or the journal.
 fn news(family: Family) -> Option<&'static str> {
     Some(match family {
         Family::Interfaces => "/etc/network/interfaces was changed",

@@ -25,7 +25,7 @@ pub(super) fn pairs<'a, T, K: Eq + Hash>(
             None => ItemChange::Went(was),
         })
         .collect();
-    // The remaining items are new. Keep their order.
+    // Append the items that exist only in `after`, in their original order.
     let came = after.iter().filter(|thing| there.contains_key(&key(thing)));
     pairs.extend(came.map(ItemChange::Came));
     pairs

@@ -1,4 +1,4 @@
-//! Clauses shared by several families.
+//! Helpers that build the sentences which describe changes.
 
 use std::fmt::Display;
 

@@ -1,4 +1,4 @@
-//! Describes the Proxmox VE tasks that start and end. The list of ended tasks only grows.
+//! Describes the Proxmox VE tasks that started or ended between two readings.
 
 use crate::change::Change;
 use crate::change::pair::{ItemChange, pairs};

@@ -48,7 +48,7 @@ fn link(addresses: &[&str]) -> Fact {
 }
 
 #[test]
-fn a_pulled_cable_is_one_line() {
+fn pulled_cable_is_reported_in_one_line() {
     let down = interface("eth0", false, 1500, &[]);
     check(&link(&[]), &down, &expect!["eth0: lost its carrier"]);
     check(&down, &link(&[]), &expect!["eth0: has carrier"]);
@@ -62,7 +62,7 @@ fn a_pulled_cable_is_one_line() {
 }
 
 #[test]
-fn addresses_mtu_and_interfaces_come_and_go() {
+fn address_mtu_and_interface_changes_are_described() {
     let one = ["10.20.0.11"];
     let two = ["10.20.0.11", "10.30.0.11"];
     check(
@@ -91,7 +91,7 @@ fn addresses_mtu_and_interfaces_come_and_go() {
 }
 
 #[test]
-fn flap_between_readings_is_reported() {
+fn carrier_flap_between_readings_is_reported() {
     let with = |count: u64| {
         let Fact::Links(Reading::Known { mut value, .. }) = link(&[]) else {
             panic!()
@@ -120,7 +120,7 @@ fn bond(port: &str) -> Fact {
 }
 
 #[test]
-fn port_change_shows_remaining_ports() {
+fn bond_port_change_mentions_the_remaining_ports() {
     let up = bond("MII Status: up\nSpeed: 10000 Mbps\n");
     check(
         &up,
@@ -135,7 +135,7 @@ fn port_change_shows_remaining_ports() {
 }
 
 #[test]
-fn lost_vlan_is_named() {
+fn vlan_removed_from_a_bridge_is_reported() {
     let bridges = |vlans: &str| {
         let json = format!(
             r#"[{{"name":"vmbr0","operstate":"UP","vlan_filtering":true,"vlan_protocol":null,"default_pvid":1,
@@ -154,7 +154,7 @@ fn lost_vlan_is_named() {
 }
 
 #[test]
-fn departure_shows_members_votes_and_links() {
+fn leaving_node_is_reported_with_members_votes_and_links() {
     let corosync = |json: serde_json::Value| {
         let mut whole = serde_json::to_value(Corosync::default()).unwrap();
         for (key, value) in json.as_object().unwrap() {
@@ -258,7 +258,7 @@ fn unreadable_addresses_are_unknown_not_lost() {
 }
 
 #[test]
-fn a_carrier_comes_back_with_its_speed() {
+fn restored_carrier_is_reported_with_its_speed() {
     let at = |speed: Option<u32>| {
         link_with(|link| {
             link.carrier = Some(speed.is_some());

@@ -13,7 +13,7 @@ const MAX_VALUE_CHARS: usize = 80;
 /// One value that differs. `null` means unknown or absent.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Difference {
-    /// `eno1.mtu_bytes`, `members[3].votes`
+    /// The location of the value in the JSON, such as `eno1.mtu_bytes` or `members[3].votes`.
     pub path: String,
     pub before: Value,
     pub after: Value,
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn is_below_matches_whole_segments() {
+    fn is_below_matches_only_whole_path_segments() {
         let difference = difference("statistics.rx_bytes", &json!(1), &json!(2));
         assert!(difference.is_below("statistics") && !difference.is_below("stat"));
     }

@@ -1,9 +1,9 @@
-//! The meanings that rules look for in journal entries.
+//! The kinds of journal entries that the monitoring rules look for.
 
 use crate::word::words;
 
 words! {
-    /// The meaning of a journal entry for the rules, worst first. Details are in the entry's text.
+    /// The classification of a journal entry, worst first. Details are in the entry's text.
     pub enum Meaning {
         /// The watchdog expired, and the node is about to reset.
         WatchdogRanOut = "watchdog_ran_out",
@@ -14,7 +14,7 @@ words! {
         QuorumLost = "quorum_lost",
         /// A bond has no active port.
         NoActivePort = "no_active_port",
-        /// A kernel started.
+        /// The kernel started, so the node has booted.
         Started = "started",
         WatchdogNear = "watchdog_near",
         HaLockLost = "ha_lock_lost",

@@ -16,8 +16,8 @@ pub const MAX_EVENTS: usize = 5_000;
 /// How many characters of a message are kept as evidence.
 pub const MAX_MESSAGE_CHARS: usize = 500;
 
-/// The relevant part of one node's journal. The absence of an event is meaningful only between
-/// `first` and `last`, and only if nothing was dropped.
+/// The relevant part of one node's systemd journal. A missing event proves something only between
+/// the times `first` and `last`, and only if no events were dropped.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Journal {
     /// The number of entries from all programs.
@@ -33,7 +33,7 @@ pub struct Journal {
     /// The times of the oldest and newest entry from any program.
     pub first: Option<Timestamp>,
     pub last: Option<Timestamp>,
-    /// Oldest first.
+    /// The relevant entries, oldest first.
     pub events: Vec<JournalEvent>,
 }
 
@@ -51,7 +51,7 @@ impl Journal {
     }
 }
 
-/// One entry of a relevant program.
+/// One journal entry from a program that affects quorum.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct JournalEvent {
     pub time: Option<Timestamp>,
@@ -65,9 +65,9 @@ pub struct JournalEvent {
     /// syslog's level: 0 emergency … 7 debug.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<u8>,
-    /// The evidence, cut at [`MAX_MESSAGE_CHARS`].
+    /// The entry's text, truncated to [`MAX_MESSAGE_CHARS`].
     pub message: String,
-    /// `None` if no rule uses the entry.
+    /// The entry's classification. `None` if no monitoring rule looks for such an entry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub meaning: Option<Meaning>,
     /// The network card that the entry refers to.

@@ -1,12 +1,13 @@
-//! Standing events, which describe the current state until another event cancels them. Rules read
-//! them from the report. All events are also sent to the collector individually.
+//! Selects the "standing" journal events: those that stay in effect until another event cancels
+//! them, such as a watchdog alarm. The monitoring rules read them from the node's report. All
+//! events are also sent to the collector individually.
 
 use std::collections::BTreeSet;
 
 use super::{Journal, JournalEvent, Meaning};
 use crate::name::IfaceName;
 
-/// The maximum number of standing events per node. The newest are kept.
+/// The maximum number of events still in effect that are kept per node. The newest are kept.
 const MAX_EVENTS: usize = 100;
 
 impl Journal {
@@ -41,7 +42,7 @@ impl Journal {
 }
 
 impl JournalEvent {
-    /// Whether the node is resetting itself, or is about to.
+    /// Whether the event says that the watchdog is resetting the node, or is about to.
     pub fn is_alarm(&self) -> bool {
         let meaning = self.meaning.as_ref();
         matches!(
@@ -50,7 +51,7 @@ impl JournalEvent {
         )
     }
 
-    /// Returns the card if this event is a hang or a recovery.
+    /// Returns the network card if this event says that it hung or recovered.
     pub fn of_hanging_card(&self) -> Option<&IfaceName> {
         let is_it = matches!(self.meaning, Some(Meaning::CardHung | Meaning::CardIsBack));
         self.card.as_ref().filter(|_| is_it)
@@ -80,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn alarm_stands_until_the_next_watchdog_event() {
+    fn watchdog_alarm_is_kept_until_the_next_watchdog_event() {
         let (late, ok) = (
             r#""meaning": "watchdog_near""#,
             r#""meaning": "watchdog_is_fed""#,
@@ -92,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn only_events_of_hung_cards_stand() {
+    fn card_events_are_kept_only_for_cards_that_hung() {
         let hang = r#""meaning": "card_hung", "card": "eno1""#;
         let up = r#""meaning": "card_is_back", "card": "eno1""#;
         let other = r#""meaning": "card_is_back", "card": "eno2""#;

@@ -8,7 +8,7 @@ use crate::text::{Line, lines};
 pub(super) struct Assignment<'a> {
     pub(super) line: Line<'a>,
     pub(super) key: &'a str,
-    /// Without the quotes around it.
+    /// The value, without its surrounding quotes.
     pub(super) value: &'a str,
 }
 

@@ -43,7 +43,8 @@ struct BondParser<'a> {
     part: BondSection,
     known_lines: usize,
     last_known: Option<Line<'a>>,
-    /// The key of the first port's last line, once another port follows.
+    /// The key of the last line in the first port's block, set once a second port follows. Used to
+    /// detect a truncated last block.
     end_of_first_port: Option<&'a str>,
 }
 
@@ -97,7 +98,7 @@ impl<'a> BondParser<'a> {
         let (key, value) = last.key_value().unwrap_or((last.text.trim(), ""));
         let no_ports = self.bond.slaves.is_empty();
         let is_whole = match self.end_of_first_port {
-            // A single line is an excerpt, not the start of a file.
+            // No port was read yet. A single line counts as an excerpt, not as a truncated file.
             None if no_ports => {
                 let is_end = HEAD_ENDS.iter().any(|end| key.starts_with(end));
                 is_end || self.known_lines < 2 || key.ends_with("has no active aggregator")
@@ -179,8 +180,8 @@ impl<'a> BondParser<'a> {
         let bond = &mut self.bond;
         match key {
             "Bonding Mode" => {
-                // `fault-tolerance (active-backup) (fail_over_mac active)`: the second bracket is
-                // an option.
+                // Strip the option that can follow the mode:
+                // `fault-tolerance (active-backup) (fail_over_mac active)`.
                 let mode = value.split(" (fail_over_mac ").next().unwrap_or(value);
                 bond.mode = Some(BondMode::from_word(&word(line, mode)?));
             }
@@ -286,7 +287,7 @@ impl<'a> BondParser<'a> {
     }
 }
 
-/// More ports than any real machine has.
+/// The maximum number of ports parsed per bond, more than any real machine has.
 const MAX_PORTS: usize = 256;
 const ORPHAN: &str = "it belongs to a port, but no `Slave Interface:` line comes before it";
 
@@ -388,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_line_loses_only_its_value() {
+    fn bad_line_does_not_affect_other_values() {
         let text = "Bonding Mode: fault-tolerance (active-backup)\nSlave Interface: eno1\n\
                     MII Status: up\nLink Failure Count: many\nSlave Interface: eno2\nMII Status: down\n";
         let parsed = parse(name(), text).unwrap();
@@ -425,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn minus_one_in_any_width_is_unknown_speed() {
+    fn signed_or_unsigned_minus_one_means_unknown_speed() {
         check_speed("Unknown", None, true, 0);
         check_speed("-1 Mbps", None, true, 0);
         check_speed("65535 Mbps", None, true, 0);
@@ -437,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn partial_address_is_rejected() {
+    fn truncated_mac_address_is_rejected() {
         let text = "802.3ad info\nActive Aggregator Info:\nPartner Mac Address: 0a:1b:2c:3d:4e\n";
         let parsed = parse(name(), text).unwrap();
         assert_eq!(parsed.value.partner_mac, None);
@@ -498,7 +499,7 @@ mod tests {
     }
 
     #[test]
-    fn orphan_port_status_is_not_the_bonds() {
+    fn port_status_without_a_header_is_not_used_for_the_bond() {
         let parsed = parse(name(), "MII Status: up\nSpeed: 1000 Mbps\n").unwrap();
         assert_eq!(parsed.value.mii_status, None);
         assert_eq!(parsed.bad_lines.len(), 1);

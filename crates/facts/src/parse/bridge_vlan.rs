@@ -1,5 +1,5 @@
-//! `bridge -j vlan show`, as a capture holds it: `[{"ifname": "bond0", "vlans": [{"vlan": 2,
-//! "vlanEnd": 4094, "flags": ["PVID"]}]}]`. iproute2's bridge/vlan.c, versions 4.20 to 6.15.
+//! Parses saved output of `bridge -j vlan show`: `[{"ifname": "bond0", "vlans": [{"vlan": 2,
+//! "vlanEnd": 4094, "flags": ["PVID"]}]}]`. See iproute2's bridge/vlan.c, versions 4.20 to 6.15.
 
 use serde::Deserialize;
 
@@ -43,7 +43,7 @@ pub fn parse(text: &str) -> Result<Parsed<Vec<PortVlans>>, Unreadable> {
     let (mut value, mut bad_lines) = (Vec::new(), BadLines::default());
     for port in ports.into_iter().take(MAX_PORTS) {
         let mut vlans = Vec::new();
-        // By default, iproute2 prints each of the 4094 VLANs separately.
+        // Merge consecutive VLANs into ranges: by default, iproute2 prints each one separately.
         for entry in &port.vlans {
             entry.range().join(&mut vlans);
         }
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn compressed_and_plain_output_are_equal() {
+    fn vlan_ranges_and_single_vlans_parse_to_the_same_result() {
         let describe = |text: &str| -> Vec<String> {
             let ports = parse(text).unwrap().value.into_iter();
             let range = |it: &VlanRange| {

@@ -12,7 +12,7 @@ const LEAP: usize = 13;
 pub fn tracking(text: &str) -> Result<Parsed<Clock>, Unreadable> {
     let Some(line) = lines(text).find(is_tracking) else {
         return Err(Unreadable::complaint_in(text, |line| {
-            // `506 Cannot talk to daemon`, `501 Not authorised`
+            // Match chronyc's errors, such as `506 Cannot talk to daemon` or `501 Not authorised`.
             line.starts_with("50") || line.starts_with("Could not")
         }));
     };

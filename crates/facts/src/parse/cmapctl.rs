@@ -1,6 +1,6 @@
-//! `corosync-cmapctl` and `corosync-cmapctl -m stats`: one `key (type) = value` a line
-//! (tools/corosync-cmapctl.c). A binary value stands there as `key (bin)` alone unless the tool was
-//! given `-b`.
+//! Parses the output of `corosync-cmapctl` and `corosync-cmapctl -m stats`: one
+//! `key (type) = value` per line (tools/corosync-cmapctl.c). A binary value appears only as
+//! `key (bin)` unless the tool was given `-b`.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::text::{BadLine, BadLines, Line, Parsed, SECRET, Unreadable, lines};
 
 /// The maximum number of keys; the rest are only counted. 32 nodes with 8 links have about 10,000.
 pub const MAX_KEYS: usize = 100_000;
-/// corosync refuses longer key names (CMAP_KEYNAME_MAXLEN).
+/// The maximum length of a key name that corosync accepts (`CMAP_KEYNAME_MAXLEN`).
 const MAX_KEY_BYTES: usize = 255;
 
 /// Parses one dump. Fails if it has no keys.
@@ -99,7 +99,7 @@ fn read(line: Line<'_>, entry: &CmapLine<'_>) -> Result<(String, CmapValue), Bad
     Ok((entry.key.to_owned(), value))
 }
 
-/// JSON has neither `nan` nor `inf`.
+/// Parses a float. Rejects `nan` and `inf`, which JSON cannot represent.
 fn finite(line: Line<'_>, number: &str) -> Result<f64, BadLine> {
     let number: f64 = line.number(number, "the value")?;
     if number.is_finite() {
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn every_type_is_kept() {
+    fn every_value_type_is_parsed() {
         check("k (i8) = -128", "k", &CmapValue::I8(-128));
         check("k (i16) = -129", "k", &CmapValue::I16(-129));
         check("k (i32) = -1", "k", &CmapValue::I32(-1));
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_line_loses_only_its_key() {
+    fn bad_line_does_not_affect_other_keys() {
         let parsed =
             parse("a.b (u64)17\na.c (u32) = 4\nCan't get value of a.d. Error CS_ERR_ACCESS\n");
         let parsed = parsed.unwrap();
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn too_many_keys_are_counted() {
+    fn keys_beyond_the_limit_are_only_counted() {
         let text: String = (0..MAX_KEYS + 3)
             .map(|number| format!("k.{number} (u8) = 1\n"))
             .collect();
@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn rejects_empty_or_foreign_text() {
+    fn rejects_empty_or_unrelated_text() {
         assert_eq!(parse("\r\n"), Err(Unreadable::Empty));
         let foreign = parse("hello (world) = 1 2");
         assert!(foreign.is_ok(), "a key of a type that nobody knows yet");

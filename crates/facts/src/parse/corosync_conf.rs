@@ -44,8 +44,8 @@ pub fn parse(text: &str) -> Result<Parsed<CorosyncConf>, Unreadable> {
     let unended = unended_line(text);
     for line in lines(text) {
         last = line;
-        // An unterminated last value in an open section may be truncated. The unclosed section is
-        // reported below.
+        // Skip a last value that has no newline and is inside an open section: it may be truncated.
+        // The unclosed section is reported below.
         let is_cut = unended == Some(line.number) && !reader.path.is_empty();
         if is_cut && line.key_value().is_some() {
             continue;
@@ -236,7 +236,7 @@ fn node_setting(
     Ok(true)
 }
 
-/// `ring0_addr` is link 0.
+/// Extracts the link number from a key: 0 for `ring0_addr`.
 fn ring_number(key: &str) -> Option<LinkNumber> {
     LinkNumber::from_str(key.strip_prefix("ring")?.strip_suffix("_addr")?).ok()
 }
@@ -292,7 +292,7 @@ fn device(
     Ok(true)
 }
 
-/// Settings of the device's model: `quorum.device.net.host`.
+/// Applies a setting of the quorum device's model, such as `quorum.device.net.host`.
 fn device_model(device: &mut DeviceSection, path: &str, key: &str, value: &str) -> bool {
     let value = value.to_owned();
     match (path, key) {
@@ -310,7 +310,7 @@ fn device_model(device: &mut DeviceSection, path: &str, key: &str, value: &str) 
 #[cfg(test)]
 mod tests {
     #[test]
-    fn deep_nesting_is_bounded() {
+    fn sections_beyond_the_depth_limit_are_skipped() {
         let text = format!("totem {{\n{}version: 2\n", "a {\n".repeat(200_000));
         let parsed = super::parse(&text).unwrap();
         assert_eq!(parsed.value.totem.version, None);
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn text_without_known_sections_is_foreign() {
+    fn text_without_known_sections_is_rejected() {
         for text in ["a: b\n", "{\"a\": 1}\n", "other {\n  a: b\n}\n"] {
             assert!(super::parse(text).is_err(), "{text}");
         }
@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_lines_are_reported_with_numbers() {
+    fn invalid_lines_are_reported_with_line_numbers() {
         check_bad(
             "quorum {\n two_node: yes\n}\n",
             2,
@@ -422,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn rejects_empty_or_foreign_text() {
+    fn rejects_empty_or_unrelated_text() {
         assert_eq!(parse(" \n"), Err(Unreadable::Empty));
         assert!(matches!(parse("hello"), Err(Unreadable::Foreign { .. })));
     }

@@ -7,7 +7,7 @@ use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable};
 
 /// The longest line that is read into memory. All needed fields are shorter.
 pub const MAX_LINE_BYTES: usize = 4 << 10;
-/// How many unsettled packages are kept: in the middle of an upgrade there can be hundreds.
+/// The maximum number of half-installed packages to list. During an upgrade there can be hundreds.
 const MAX_UNSETTLED: usize = 100;
 /// The maximum number of relevant packages.
 const MAX_VERSIONS: usize = 1000;
@@ -205,8 +205,8 @@ impl DpkgParser {
     }
 }
 
-/// Detects other fields and continuation lines by their first two bytes. This covers nine of ten
-/// lines.
+/// Whether the line is an unneeded field or a continuation line, judged by its first two bytes.
+/// This shortcut skips nine of ten lines.
 fn is_of_no_interest(line: &str) -> bool {
     match line.as_bytes() {
         [b' ' | b'\t', second, ..] => !second.is_ascii_whitespace(),
@@ -224,7 +224,7 @@ fn matters(package: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    //! `dpkg-1.21-every-state` was written by dpkg itself, from packages made to fail.
+    //! The fixture `dpkg-1.21-every-state` was written by dpkg itself, from packages made to fail.
 
     use super::*;
 
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn excess_packages_are_counted() {
+    fn packages_beyond_the_limit_are_only_counted() {
         let text: String = (0..MAX_UNSETTLED + 7)
             .map(|number| format!("Package: p{number}\nStatus: install ok unpacked\n\n"))
             .collect();

@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn resources_are_read() {
+    fn parses_ha_resources() {
         let resources = whole(parse_resources(RESOURCES));
         assert_eq!(
             (resources[0].id.as_str(), resources[0].group.as_deref()),
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_and_rules_are_read() {
+    fn parses_ha_groups_and_rules() {
         let groups = whole(parse_groups(GROUPS));
         assert_eq!(
             groups[0].nodes,

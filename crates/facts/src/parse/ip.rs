@@ -1,5 +1,5 @@
-//! `ip -j -d -s addr`, as a capture holds it: iproute2's ip/ipaddress.c and ip/iplink_*.c, versions
-//! 5 to 6.15.
+//! Parses saved output of `ip -j -d -s addr`. See iproute2's ip/ipaddress.c and ip/iplink_*.c,
+//! versions 5 to 6.15.
 
 use core::net::IpAddr;
 
@@ -22,7 +22,8 @@ pub const MAX_PER_LINK: usize = 1024;
 struct ListedLink {
     ifname: IfaceName,
     ifindex: Option<u32>,
-    /// A parent in another network namespace is given as a number, under another key.
+    /// The parent interface. Missing if the parent is in another network namespace, because `ip`
+    /// then prints its index under another key.
     link: Option<IfaceName>,
     #[serde(default)]
     flags: Vec<String>,
@@ -187,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn parses_bond_port_and_upper_devices() {
+    fn parses_a_bond_and_the_interfaces_related_to_it() {
         let bond = link("bond0");
         assert_eq!(bond.kind.as_deref(), Some("bond"));
         assert_eq!(bond.master.unwrap().as_str(), "vmbr0");

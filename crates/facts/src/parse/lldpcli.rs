@@ -12,7 +12,7 @@ struct LldpAnswer {
     lldp: Vec<LldpInterfaces>,
 }
 
-/// `interface` is missing if lldpd runs but has no neighbours.
+/// The interfaces that have LLDP neighbours. The `interface` key is missing if there are none.
 #[derive(Deserialize)]
 struct LldpInterfaces {
     #[serde(default)]
@@ -30,7 +30,7 @@ struct LldpInterface {
     vlan: Vec<Vlan>,
 }
 
-/// A chassis, or a port.
+/// The id and name of a neighbour's chassis or port.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct System {
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_switch_port_is_read_with_its_vlans() {
+    fn parses_a_switch_port_with_its_vlans() {
         let neighbours = parse(fixture!("three-neighbours.json0")).unwrap();
         assert_eq!(neighbours.len(), 3);
         let first = &neighbours[0];

@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn rejects_broken_or_foreign_text() {
+    fn rejects_broken_or_unrelated_text() {
         assert_eq!(parse(""), Err(Unreadable::Empty));
         let half: String = FOUR.chars().take(120).collect();
         assert!(matches!(parse(&half), Err(Unreadable::BadLine(_))));

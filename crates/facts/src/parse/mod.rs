@@ -1,5 +1,6 @@
 //! Parsers from text to facts, one module per format. They take a `&str` and open no files. They
-//! are based on the programs' sources and manual pages, and on the captures in `crates/facts/fixtures/`.
+//! are based on the programs' sources and manual pages, and on the captured output in
+//! `crates/facts/fixtures/`.
 
 mod assignments;
 pub mod bonding;

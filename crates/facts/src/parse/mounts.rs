@@ -16,7 +16,7 @@ pub fn parse(text: &str, mount_points: &[&str]) -> Result<Parsed<Vec<FileSystem>
         };
         has_root |= place == "/";
         let wanted = mount_points.iter().position(|wanted| *wanted == place);
-        // These are placeholders. The real file system has its own line once it is mounted.
+        // Skip placeholder mounts. The real file system has its own line once it is mounted.
         if kind == "autofs" || kind == "rootfs" {
             continue;
         }

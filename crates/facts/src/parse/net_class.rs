@@ -10,7 +10,7 @@ use crate::text::{BadLine, Line, Parsed, Unreadable};
 /// Speeds from this value up are negative in the kernel, which uses -1 for SPEED_UNKNOWN.
 const UNKNOWN_FROM: u32 = 0x8000_0000;
 
-/// `speed`, in Mb/s.
+/// Parses the `speed` file, in Mb/s.
 pub fn speed(text: &str) -> Result<Parsed<Option<u32>>, Unreadable> {
     let word = only_word(text)?;
     let mbps = match word.parse::<i64>() {
@@ -24,7 +24,7 @@ pub fn speed(text: &str) -> Result<Parsed<Option<u32>>, Unreadable> {
     Ok(Parsed::whole(value))
 }
 
-/// `duplex`: `full`, `half`, or `unknown`, which is not kept.
+/// Parses the `duplex` file: `full` or `half`. `unknown` becomes `None`.
 pub fn duplex(text: &str) -> Result<Parsed<Option<Duplex>>, Unreadable> {
     let duplex = Duplex::from_word(only_word(text)?);
     Ok(Parsed::whole((duplex != Duplex::Unknown).then_some(duplex)))

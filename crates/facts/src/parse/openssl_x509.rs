@@ -46,7 +46,7 @@ fn unit(subject: &str) -> Option<String> {
     units.next().map(str::to_owned)
 }
 
-/// `Nov  8 09:33:52 2036 GMT`; openssl prints nothing but GMT.
+/// Parses a date such as `Nov  8 09:33:52 2036 GMT`. openssl always prints GMT.
 fn moment(text: &str) -> Option<Timestamp> {
     let words: Vec<&str> = text.split_ascii_whitespace().collect();
     let clock = words.join(" ");

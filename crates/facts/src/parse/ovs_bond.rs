@@ -8,7 +8,7 @@
 use crate::ovs::{OvsBond, OvsBondMember, OvsBondMode, OvsLacpStatus};
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 
-/// Limits above any real setup. Further entries become bad lines.
+/// The maximum number of bonds to parse, above any real setup. Further ones become bad lines.
 const MAX_BONDS: usize = 256;
 const MAX_MEMBERS: usize = 256;
 
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn accepts_slave_as_member() {
+    fn accepts_the_old_term_slave_for_member() {
         let old = NEGOTIATED.replace("member", "slave");
         assert_eq!(bond(&old, "bond0"), bond(NEGOTIATED, "bond0"));
     }

@@ -133,7 +133,7 @@ mod tests {
 
     const ANSWER: &str = include_str!("../../fixtures/ovsdb/ovs-3.1.0-bonds-tags-tunnels.json");
     #[test]
-    fn bridges_ports_and_their_vlans_are_read() {
+    fn parses_bridges_ports_and_vlans() {
         let bridges = parse(ANSWER).unwrap().bridges;
         assert_eq!(bridges.len(), 2);
         let ports: Vec<&OvsPort> = bridges.iter().flat_map(|bridge| &bridge.ports).collect();

@@ -2,7 +2,7 @@
 
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 
-/// `/proc/uptime`: `12954.63 15377.91`, the first in seconds since the boot.
+/// Parses the seconds since boot, the first number in `/proc/uptime`: `12954.63 15377.91`.
 pub fn uptime(text: &str) -> Result<Parsed<f64>, Unreadable> {
     let line = first_line(text)?;
     let word = line.text.split_ascii_whitespace().next();
@@ -16,7 +16,7 @@ pub fn started_s(text: &str) -> Result<Parsed<f64>, Unreadable> {
     /// Clock ticks per second on every Linux (`USER_HZ`).
     const TICKS: f64 = 100.0;
     let line = first_line(text)?;
-    // The name may hold anything, brackets too.
+    // The process name can contain parentheses, so split at the last one.
     let after_name = line.text.rsplit_once(')').map(|(_, rest)| rest);
     let ticks = after_name.and_then(|rest| rest.split_ascii_whitespace().nth(19));
     let ticks = share(line, ticks.unwrap_or_default(), "the time of its start")?;
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn uptime_is_read() {
+    fn parses_uptime_and_rejects_invalid_numbers() {
         assert_eq!(uptime("12954.63 15377.91\n").unwrap().value, 12954.63);
         for bad in ["", "x", "NaN 0", "-1 0", "inf 0"] {
             assert!(uptime(bad).is_err(), "{bad}");

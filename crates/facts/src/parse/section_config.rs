@@ -13,14 +13,14 @@ const MAX_SECTIONS: usize = 4096;
 const MAX_OPTIONS: usize = 100;
 
 pub(super) struct Section<'a> {
-    /// `dir`, `vm`, `node-affinity`.
+    /// The section's type, such as `dir`, `vm` or `node-affinity`.
     pub(super) kind: &'a str,
     pub(super) id: &'a str,
     options: Vec<(&'a str, &'a str, Line<'a>)>,
 }
 
 /// Parses the sections of a file. An empty file is valid, as in Proxmox VE. A text with other
-/// content before its first section is foreign.
+/// content before its first section is rejected.
 pub(super) fn sections<'a>(
     text: &'a str,
     bad_lines: &mut BadLines,
@@ -93,7 +93,7 @@ impl<'a> Section<'a> {
         (!value.is_empty()).then(|| value.to_owned())
     }
 
-    /// Written as `1` or `0`, `yes` or `no`, or as the word alone.
+    /// Parses a boolean option, written as `1` or `0`, `yes` or `no`, or as the key alone.
     pub(super) fn flag(&self, key: &str, bad_lines: &mut BadLines) -> Option<bool> {
         let (value, line) = self.find(key)?;
         let read = flag(value);
@@ -165,7 +165,7 @@ pub(super) fn properties(value: &str) -> impl Iterator<Item = (&str, &str)> {
         .map(|part| part.split_once('=').unwrap_or(("", part)))
 }
 
-/// One property of a property string.
+/// Returns the value of `key` in a comma-separated `key=value` string.
 pub(super) fn property<'a>(value: &'a str, key: &str) -> Option<&'a str> {
     let found = properties(value).find(|(known, _)| *known == key);
     found.map(|(_, value)| value)
@@ -176,7 +176,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sections_and_their_options_are_read() {
+    fn parses_sections_and_their_options() {
         let text = "# c\ndir: local\n\tpath /var/lib/vz\n\tcontent iso,backup\n\tshared\n\nnfs: nas\n\tnodes a:2,b\n";
         let mut bad_lines = BadLines::default();
         let sections = sections(text, &mut bad_lines).unwrap();
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn accepts_empty_file_and_rejects_foreign_text() {
+    fn accepts_empty_file_and_rejects_unrelated_text() {
         let mut bad_lines = BadLines::default();
         assert!(sections("\n# x\n", &mut bad_lines).unwrap().is_empty());
         assert!(sections("cat: no such file\n", &mut bad_lines).is_err());

@@ -7,7 +7,7 @@ use super::assignments::assignments;
 use crate::power::{ScheduledShutdown, ShutdownMode};
 use crate::text::{BadLine, BadLines, Parsed, Unreadable};
 
-/// How much of the message is kept.
+/// The maximum length of the message that announces the shutdown.
 const MAX_MESSAGE_CHARS: usize = 200;
 
 /// Parses the file. Fails if it has neither a time nor a mode.
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_time_loses_only_the_time() {
+    fn invalid_time_does_not_affect_other_fields() {
         for time in ["soon", "99999999999999999999", "9223372036854775807"] {
             let parsed = parse(&format!("USEC={time}\nMODE=halt\n")).unwrap();
             assert_eq!(
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_can_hold_anything() {
+    fn message_is_unescaped_safely_and_truncated() {
         assert_eq!(unescaped(r"a\x20b\x1b[2J\x"), r"a b\x1b[2J\x");
         assert_eq!(unescaped("ä\\xä"), "ä\\xä");
         assert_eq!(unescaped(&"x".repeat(9999)).len(), MAX_MESSAGE_CHARS);

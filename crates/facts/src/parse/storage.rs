@@ -10,10 +10,10 @@ use crate::parse::section_config::sections;
 use crate::storage::{ReplicationJob, StorageConfig, StorageKind, StorageSeen};
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 
-/// How many lines of storages are kept.
+/// The maximum number of storage entries to parse.
 const MAX_ENTRIES: usize = 4096;
 
-/// The options of `storage.cfg` that are read; others can hold a name or a key.
+/// The options of `storage.cfg` that are read. Others can hold credentials.
 pub const READ_OPTIONS: &[&str] = &[
     "nodes", "disable", "shared", "server", "monhost", "portal", "path",
 ];
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn parses_active_storages_of_both_versions() {
+    fn parses_active_storages_of_proxmox_8_and_9() {
         for text in [RRD_8, RRD_9] {
             let seen = whole(parse_rrd(text));
             let actual: Vec<_> = seen
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_rrd_line_loses_only_itself() {
+    fn bad_rrd_line_does_not_affect_other_lines() {
         let text = format!("pve2-storage/local:1:2:3\npve2-storage/a/b:x:1:2\n{RRD_8}");
         let parsed = parse_rrd(&text).unwrap();
         assert_eq!((parsed.bad_lines.len(), parsed.value.len()), (2, 3));

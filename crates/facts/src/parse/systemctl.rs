@@ -5,7 +5,7 @@ use super::assignments::assignments;
 use crate::power::{JobState, JobVerb, Jobs, SystemState, SystemdJob, SystemdState};
 use crate::text::{BadLine, BadLines, Parsed, Unreadable, lines};
 
-/// How many jobs are kept: at boot a big node queues some hundred.
+/// The maximum number of systemd jobs to list. At boot, a big node queues a few hundred.
 const MAX_JOBS: usize = 500;
 /// The output of `systemctl` under another init system. This is not an error.
 const NOT_HERE: &str = "System has not been booted with systemd as init system";
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn starting_system_is_booting() {
+    fn systemd_state_starting_means_booting() {
         let systemd = read(STARTING, JOBS_STARTING);
         assert_eq!(
             PowerState::combine(None, Some(&systemd)),
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn other_init_is_not_an_error() {
+    fn system_without_systemd_is_not_an_error() {
         assert_eq!(show(NO_SYSTEMD).unwrap().value, None);
         assert_eq!(list_jobs(NO_SYSTEMD).unwrap().value, None);
     }

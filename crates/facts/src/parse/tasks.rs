@@ -17,7 +17,7 @@ use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 /// How many running and how many ended tasks are kept; Proxmox VE itself keeps the running ones and
 /// fills up to 25.
 pub const MAX_TASKS: usize = 100;
-/// How many guests' newest backups are kept.
+/// The maximum number of guests whose newest backup is recorded.
 const MAX_GUESTS: usize = 10_000;
 /// The maximum length of a failed task's status message.
 const MAX_STATUS_CHARS: usize = 200;
@@ -164,7 +164,7 @@ fn outcome(status: &str) -> Option<TaskOutcome> {
     })
 }
 
-/// `UPID:pve-01:00001A2B:0003C4D5:655B1C80:vzdump:100:root@pam:`
+/// Parses a Proxmox VE task id: `UPID:pve-01:00001A2B:0003C4D5:655B1C80:vzdump:100:root@pam:`.
 fn upid_of(line: Line<'_>, upid: &str) -> Result<Task, BadLine> {
     let parts: Vec<&str> = upid.splitn(9, ':').collect();
     let ["UPID", node, pid, pid_start, started, kind, id, user, ""] = parts.as_slice() else {
@@ -185,7 +185,7 @@ fn upid_of(line: Line<'_>, upid: &str) -> Result<Task, BadLine> {
 }
 
 fn hex(line: Line<'_>, digits: &str, what: &str) -> Result<u64, BadLine> {
-    // `from_str_radix` also accepts a sign.
+    // Check the digits explicitly, because `from_str_radix` also accepts a sign.
     let all_digits = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
     let read = u64::from_str_radix(digits, 16).ok().filter(|_| all_digits);
     read.ok_or_else(|| BadLine::new(line, format!("{what} is not a hexadecimal number")))

@@ -5,7 +5,7 @@ use super::assignments::assignments;
 use crate::clock::Clock;
 use crate::text::{BadLine, BadLines, Parsed, Unreadable};
 
-/// Returns `None` if systemd is not this node's init.
+/// Parses the output. The value is `None` if systemd is not this node's init.
 pub fn parse(text: &str) -> Result<Parsed<Option<Clock>>, Unreadable> {
     if text.lines().any(is_no_systemd) {
         return Ok(BadLines::default().with(None));
@@ -41,7 +41,7 @@ mod tests {
     }
 
     #[test]
-    fn accepts_other_init_but_not_a_dead_bus() {
+    fn accepts_missing_systemd_but_not_an_unreachable_bus() {
         let text = include_str!("../../fixtures/timedatectl/systemd-252-not-the-init");
         assert_eq!(parse(text).unwrap().value, None);
         assert!(parse("Failed to query server: Connection timed out\n").is_err());

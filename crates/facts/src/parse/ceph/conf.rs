@@ -1,4 +1,5 @@
-//! Parses the networks in ceph.conf. Everything else is ignored, because it can contain keys.
+//! Parses the networks in ceph.conf. Everything else is ignored, because it can contain secret
+//! keys.
 
 use ipnet::IpNet;
 

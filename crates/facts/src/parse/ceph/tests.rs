@@ -52,7 +52,7 @@ fn parses_osds_and_placement_groups() {
 }
 
 #[test]
-fn an_empty_health_is_never_ok() {
+fn empty_health_object_has_unknown_status() {
     let ceph = parse(r#"{"health":{},"osdmap":{"num_osds":3}}"#).unwrap();
     assert_eq!(ceph.health.unwrap().status, None);
 }
@@ -96,7 +96,7 @@ fn node_ls_has_no_mds_key_without_cephfs() {
 }
 
 #[test]
-fn status_counts_the_mds() {
+fn metadata_servers_are_counted_from_ceph_status() {
     let count = |text: &str| parse(text).unwrap().fsmap.unwrap().num_daemons();
     assert_eq!(count(reef!("rbd-only-status.json")), Some(0));
     assert_eq!(count(reef!("cephfs-recovering-status.json")), Some(2));
@@ -105,7 +105,7 @@ fn status_counts_the_mds() {
 }
 
 #[test]
-fn ok_to_stop_omits_empty_lists() {
+fn ok_to_stop_answer_parses_without_its_empty_lists() {
     let no = reef!("osd-ok-to-stop-no.txt");
     let no = check_stop(DaemonKind::Osd, no, &["1"], Some(false));
     assert_eq!(no.inactive_pgs, ["4.0"]);
@@ -114,7 +114,7 @@ fn ok_to_stop_omits_empty_lists() {
 }
 
 #[test]
-fn rejects_errors_foreign_and_truncated_text() {
+fn rejects_error_messages_and_unrelated_or_truncated_text() {
     let stderr = "[errno 110] RADOS timed out (error connecting to the cluster)";
     assert_eq!(parse(stderr), Err(Unreadable::tool_failed(stderr)));
     assert_eq!(parse(" \r\n"), Err(Unreadable::Empty));
@@ -134,7 +134,8 @@ fn check_stop(what: DaemonKind, text: &str, ids: &[&str], ok: Option<bool>) -> O
     answer
 }
 
-/// One monitor, three OSDs, an MDS with a standby, pools of two copies.
+/// The captured cluster has one monitor, three OSDs, an MDS with a standby, and pools of two
+/// copies.
 #[test]
 fn parses_captured_ok_to_stop_answers() {
     use DaemonKind::{Mds, Mon, Osd};
@@ -146,12 +147,12 @@ fn parses_captured_ok_to_stop_answers() {
     assert!(no.text.contains("unsafe to stop osd(s)"), "{}", no.text);
     let no = captured!("mon-ok-to-stop-no.txt");
     check_stop(Mon, no, &[], Some(false));
-    // The typo is Ceph's.
+    // The misspelling "insufficent" is in Ceph's own message.
     let no = check_stop(Mds, captured!("mds-ok-to-stop-no.txt"), &[], Some(false));
     assert!(no.text.contains("insufficent standby"), "{}", no.text);
     let yes = captured!("mds-ok-to-stop-yes.txt");
     check_stop(Mds, yes, &["pve-01"], Some(true));
-    // Neither daemon exists.
+    // Ceph answers yes for an OSD and a monitor that do not exist.
     let unknown = captured!("osd-ok-to-stop-unknown.json");
     check_stop(Osd, unknown, &["99"], Some(true));
     let unknown = captured!("mon-ok-to-stop-unknown.txt");
@@ -161,7 +162,7 @@ fn parses_captured_ok_to_stop_answers() {
 }
 
 #[test]
-fn contradicted_yes_is_a_no() {
+fn contradictory_ok_to_stop_answer_counts_as_no() {
     for text in [
         r#"{"ok_to_stop":true,"osds":[3],"num_not_ok_pgs":2}"#,
         r#"{"ok_to_stop":true,"osds":[3],"unknown_pgs":["1.0"]}"#,
@@ -172,7 +173,7 @@ fn contradicted_yes_is_a_no() {
 }
 
 #[test]
-fn unreadable_answer_is_never_a_yes() {
+fn unreadable_ok_to_stop_answer_is_never_a_yes() {
     for text in [
         "ok",
         "",

@@ -10,7 +10,7 @@ use crate::name::VlanId;
 use crate::parse::section_config::{flag, properties, property};
 use crate::text::{BadLine, BadLines, Line, Parsed, lines};
 
-/// The limit for each of disks, network cards and devices.
+/// The maximum number of disks, of network cards and of host devices parsed per guest.
 const MAX_DEVICES: usize = 300;
 
 /// The keys with simple values.
@@ -20,7 +20,7 @@ const DISKS: &[&str] = &[
 ];
 const DEVICES: &[&str] = &["hostpci", "usb", "serial", "parallel", "dev"];
 
-/// Whether this key is read. The rest of a guest's file is private.
+/// Whether the parser reads this configuration key. All other keys are treated as private.
 pub fn is_read(key: &str) -> bool {
     PLAIN.contains(&key) || key == "rootfs" || numbered(key).is_some()
 }
@@ -61,7 +61,7 @@ fn take(
     let kept = || (!value.is_empty()).then(|| value.to_owned());
     match key {
         "name" | "hostname" => config.name = kept(),
-        // Either a plain number or `current=2048`.
+        // The memory is either a plain number or `current=2048`.
         "memory" => {
             let plain = property(value, "current").unwrap_or(value);
             config.memory_mib = bad_lines.keep(line.number(plain, "the memory"));
@@ -108,7 +108,8 @@ fn set(value: &str, key: &str) -> Option<bool> {
     property(value, key).and_then(flag)
 }
 
-/// `local-zfs:vm-100-disk-0,size=32G`, `none,media=cdrom`, `/dev/disk/by-id/x,backup=0`
+/// Parses a disk, such as `local-zfs:vm-100-disk-0,size=32G`, `none,media=cdrom` or
+/// `/dev/disk/by-id/x,backup=0`.
 fn disk(slot: &str, value: &str, kind: &GuestKind) -> GuestDisk {
     let named = property(value, "file").or(property(value, "volume"));
     let place = named.or(property(value, "")).unwrap_or_default();
@@ -122,7 +123,8 @@ fn disk(slot: &str, value: &str, kind: &GuestKind) -> GuestDisk {
     }
 }
 
-/// `virtio=02:00:00:00:00:01,bridge=vmbr0,tag=10`, `name=eth0,bridge=vmbr0,tag=10`
+/// Parses a network card, such as `virtio=02:00:00:00:00:01,bridge=vmbr0,tag=10` or
+/// `name=eth0,bridge=vmbr0,tag=10`.
 fn net(slot: &str, value: &str, line: Line<'_>, bad_lines: &mut BadLines) -> GuestNet {
     let vlan = property(value, "tag").and_then(|tag| {
         let read = tag.parse().ok().and_then(|id| VlanId::new(id).ok());

@@ -29,7 +29,7 @@ fn places(config: &GuestConfig) -> Vec<(&str, Option<&str>)> {
 }
 
 #[test]
-fn parses_vm_up_to_first_section() {
+fn parses_vm_config_up_to_the_first_section() {
     let config = machine(MACHINE);
     assert_eq!(config.name.as_deref(), Some("web-01"));
     assert_eq!((config.memory_mib, config.template), (Some(8192), false));
@@ -83,7 +83,7 @@ fn parses_networks_and_host_devices() {
 }
 
 #[test]
-fn a_container_is_read() {
+fn parses_a_container_config() {
     let config = read(&GuestKind::Container, CONTAINER);
     assert_eq!(config.name.as_deref(), Some("dns-01"));
     assert_eq!(config.memory_mib, Some(512));

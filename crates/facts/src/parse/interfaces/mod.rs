@@ -19,7 +19,7 @@ use crate::interfaces::{ConfVlan, Configuration, IncludeLine, Interface};
 use crate::name::VlanId;
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 
-/// Reads one file by itself.
+/// Parses one interfaces file, without the files that it includes.
 pub fn parse(file: &str, text: &str) -> Result<Parsed<Configuration>, Unreadable> {
     let mut configuration = Configuration::default();
     let parsed = parse_onto(&mut configuration, file, text)?;
@@ -134,7 +134,7 @@ impl InterfacesParser<'_> {
             return;
         }
         if text.starts_with('%') {
-            // The output of the template is unknown here.
+            // Report a template line as unreadable, because its expansion is unknown.
             bad_lines.push(BadLine::new(
                 line,
                 "it is for a template engine, which only ifupdown2 runs",
@@ -185,7 +185,7 @@ impl InterfacesParser<'_> {
         Ok(())
     }
 
-    /// `iface NAME [FAMILY METHOD] [inherits OTHER]`
+    /// Parses the start of a stanza: `iface NAME [FAMILY METHOD] [inherits OTHER]`.
     fn iface(&mut self, line: Line<'_>, rest: &str) -> Result<(), BadLine> {
         let (name, _) = split_word(rest);
         if name.contains('/') {

@@ -15,7 +15,7 @@ pub(super) fn read(
     value: &str,
     bad_lines: &mut BadLines,
 ) {
-    // These are shell commands, in which comments are valid.
+    // The keys of options whose values are shell commands, which may contain `#` comments.
     const COMMANDS: [&str; 6] = ["pre-up", "up", "post-up", "pre-down", "down", "post-down"];
     if COMMANDS.contains(&key) {
         return;
@@ -117,7 +117,8 @@ fn vlan_id(line: Line<'_>, value: &str) -> Result<VlanId, BadLine> {
     id.ok_or_else(|| BadLine::new(line, "it is not a VLAN id: 1 to 4094"))
 }
 
-/// `2-4094`, `2 4 10-20` or `2,4,10-20`; one bad part does not lose the others.
+/// Parses a VLAN list such as `2-4094`, `2 4 10-20` or `2,4,10-20`. An invalid part is reported,
+/// and the others are kept.
 fn vlan_ranges(ranges: &mut Vec<VlanSpan>, line: Line<'_>, value: &str, bad_lines: &mut BadLines) {
     let parts = value.split(|sign: char| sign == ',' || sign == ';' || sign.is_whitespace());
     for part in parts.filter(|part| !part.is_empty()) {

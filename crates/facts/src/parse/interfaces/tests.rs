@@ -68,7 +68,7 @@ fn parses_a_proxmox_file() {
 }
 
 #[test]
-fn a_bond_is_read() {
+fn parses_bond_ports_and_mtu() {
     let interface = interface(PVE, "bond0");
     assert_eq!(interface.bond.unwrap().slaves, ["eno1", "eno2"]);
     assert_eq!(interface.mtu_bytes, Some(9000));
@@ -94,7 +94,8 @@ fn detects_vlans_by_name_or_option() {
     assert_eq!(vlan(stacked, "eno1.100.20"), Some(20));
     let by_option = "iface storage\n vlan-raw-device bond1\n vlan-id 77\n";
     assert_eq!(vlan(by_option, "storage"), Some(77));
-    // The bridge that Proxmox VE creates on eno1.5, two aliases, and a name with a dot.
+    // These names are not VLANs: the bridge that Proxmox VE creates on eno1.5, two aliases, and a
+    // name with a dot.
     for name in ["vmbr0v5", "eno1:1", "eno1.5:1", "uplink.a"] {
         let text = format!("iface {name} inet manual");
         assert_eq!(vlan(&text, name), None, "{name}");
@@ -108,13 +109,13 @@ fn backslash_in_comment_swallows_next_line() {
 }
 
 #[test]
-fn parses_portless_bridge_and_underscores() {
+fn parses_a_bridge_without_ports() {
     let bridge = interface(PVE, "vmbr1").bridge.unwrap();
     assert_eq!(bridge.ports, Vec::<String>::new());
 }
 
 #[test]
-fn port_patterns_are_not_names() {
+fn port_patterns_are_not_listed_as_port_names() {
     let ports = |list: &str| {
         let text = format!("iface bond0\n bond-slaves {list}\n");
         let bond = interface(&text, "bond0").bond.unwrap();
@@ -216,7 +217,7 @@ fn accepts_long_alternative_names() {
 }
 
 #[test]
-fn bad_value_loses_only_itself() {
+fn bad_value_does_not_affect_other_options() {
     let text = "iface vmbr0 inet static\n mtu big\n bridge-ports eno1\n";
     let configuration = check_bad(text, 2, &expect!["the MTU is not a number"]);
     let vmbr0 = configuration.interface("vmbr0").unwrap();
@@ -299,7 +300,7 @@ fn truncated_file_keeps_earlier_stanzas() {
 }
 
 #[test]
-fn accepts_comments_but_not_empty_or_foreign_text() {
+fn accepts_comments_but_not_empty_or_unrelated_text() {
     assert_eq!(names(&read("#version:3\n")), Vec::<&str>::new());
     assert_eq!(parse(FILE, " \r\n"), Err(Unreadable::Empty));
     assert!(matches!(

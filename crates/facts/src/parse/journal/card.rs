@@ -47,7 +47,8 @@ impl<'a> Card<'a> {
             .or_else(|| Self::after_watchdog_prefix(message))
     }
 
-    /// `igb 0000:01:00.0 eno1: igb: eno1 NIC Link is Up …`, `tg3 0000:02:00.0 eno3: Link is down`.
+    /// Parses a message with a bus id, such as `tg3 0000:02:00.0 eno3: Link is down` or
+    /// `igb 0000:01:00.0 eno1: igb: eno1 NIC Link is Up …`.
     fn with_bus_id(message: &'a str) -> Option<Self> {
         let (head, what) = message.split_once(": ")?;
         let mut words = head.split(' ');
@@ -74,7 +75,8 @@ impl<'a> Card<'a> {
         Some(Self { iface, what })
     }
 
-    /// `e1000e: eno1 NIC Link is Up …`, `mlx4_en: ens1: Link Up`, `tg3: eth0: Link is down`.
+    /// Parses a message that starts with only the driver's name, such as
+    /// `e1000e: eno1 NIC Link is Up …` or `mlx4_en: ens1: Link Up`.
     fn after_driver_prefix(message: &'a str) -> Option<Self> {
         let (driver, rest) = message.split_once(": ")?;
         let (iface, what) = rest.split_once(' ')?;
@@ -84,14 +86,15 @@ impl<'a> Card<'a> {
             .then_some(Self { iface, what })
     }
 
-    /// qede: `[qede_link_update:2451(eno1)]Link is up`.
+    /// Parses the format of the qede driver: `[qede_link_update:2451(eno1)]Link is up`.
     fn in_brackets(message: &'a str) -> Option<Self> {
         let (_, after_location) = message.strip_prefix('[')?.split_once('(')?;
         let (iface, what) = after_location.split_once(")]")?;
         Some(Self { iface, what })
     }
 
-    /// Before kernel 6.5: `NETDEV WATCHDOG: eno1 (e1000e): transmit queue 0 timed out`.
+    /// Parses the transmit timeout message of kernels before 6.5:
+    /// `NETDEV WATCHDOG: eno1 (e1000e): transmit queue 0 timed out`.
     fn after_watchdog_prefix(message: &'a str) -> Option<Self> {
         let rest = message.strip_prefix("NETDEV WATCHDOG: ")?;
         let (iface, _) = rest.split_once(" (")?;

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use super::{card, meaning};
 use crate::journal::{JournalEvent, MAX_MESSAGE_CHARS};
 
-/// The fields that matter.
+/// The fields of a systemd journal entry that the parser uses.
 #[derive(Debug, Default)]
 pub(super) struct JournalFields {
     pub(super) time: Option<Timestamp>,
@@ -17,11 +17,11 @@ pub(super) struct JournalFields {
     pub(super) comm: Option<String>,
     pub(super) pid: Option<String>,
     pub(super) priority: Option<String>,
-    /// `None` if the journal omitted the text because it is too large.
+    /// The entry's text. `None` if the journal omitted it because it is too large.
     pub(super) message: Option<String>,
 }
 
-/// A program whose entries matter.
+/// A program whose journal entries are relevant to quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum LogProgram {
     Kernel,
@@ -61,7 +61,7 @@ impl LogProgram {
 }
 
 impl JournalFields {
-    /// Returns `None` if the entry is from another program or is not worth keeping.
+    /// Converts the entry to an event. Returns `None` if its sender or its message is irrelevant.
     pub(super) fn into_event(self) -> Option<JournalEvent> {
         let program = self.program()?;
         let message = self.message.as_deref().unwrap_or_default();
@@ -97,7 +97,7 @@ impl JournalFields {
         let name = self.identifier.as_deref().or(self.comm.as_deref())?;
         let program = LogProgram::named(name)?;
         let is_it = match program {
-            // Without a transport, a process id shows that the sender is not the kernel.
+            // If the entry has no transport field, only the kernel's entries lack a process id.
             LogProgram::Kernel => match self.transport.as_deref() {
                 Some(transport) => transport == "kernel",
                 None => self.pid.is_none(),

@@ -45,13 +45,14 @@ fn text_of(value: Value) -> Option<String> {
     }
 }
 
-/// Microseconds since 1970 as text.
+/// Parses a time given in microseconds since 1970.
 fn exact(microseconds: &str) -> Option<Timestamp> {
     let microseconds = microseconds.trim().parse().ok()?;
     Timestamp::from_microsecond(microseconds).ok()
 }
 
-/// A cursor holds the time too, in hexadecimal: `s=…;i=…;b=…;m=…;t=643f8b3e6c1a0;x=…`.
+/// Extracts the time from the hexadecimal `t=` field of a journal cursor:
+/// `s=…;i=…;b=…;m=…;t=643f8b3e6c1a0;x=…`.
 fn in_cursor(cursor: &str) -> Option<Timestamp> {
     let stamp = cursor.split(';').find_map(|part| part.strip_prefix("t="))?;
     let microseconds = i64::from_str_radix(stamp, 16).ok()?;

@@ -45,7 +45,7 @@ const WATCHDOG: &[Row] = &[
 ];
 const HA: &[Row] = &[
     ("lost lock ", Meaning::HaLockLost),
-    // "need" before ha-manager 4.
+    // ha-manager before version 4 writes "need" instead of "needs".
     ("node need to be fenced", Meaning::FencesItself),
     ("node needs to be fenced", Meaning::FencesItself),
     ("Try to fence node", Meaning::Fencing),
@@ -58,7 +58,7 @@ const KERNEL: &[Row] = &[
         Meaning::NoActivePort,
     ),
     ("link status definitely down", Meaning::PortLost),
-    // A bond with ARP monitoring.
+    // A bond with ARP monitoring logs this phrase when it loses a port.
     ("interface is now down", Meaning::PortLost),
 ];
 
@@ -115,7 +115,7 @@ pub(super) fn classify(program: LogProgram, message: &str) -> Option<Meaning> {
     row.map(|(_, meaning)| meaning.clone())
 }
 
-/// Whether to keep a message that has no meaning for the rules.
+/// Whether to keep an unclassified message, which no monitoring rule looks for.
 pub(super) fn is_kept(program: LogProgram, message: &str) -> bool {
     let kept = match program {
         LogProgram::Kernel => KEPT_OF_KERNEL,

@@ -27,7 +27,7 @@ pub struct OneOrMany {
     /// The journal's unique id and position of the entry.
     pub cursor: Option<String>,
     pub time: Option<Timestamp>,
-    /// `None` if the entry is from another program or is not worth keeping.
+    /// The entry as an event. `None` if its sender or its message is irrelevant.
     pub event: Option<JournalEvent>,
 }
 

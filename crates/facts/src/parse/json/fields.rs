@@ -95,7 +95,7 @@ impl<'a> Fields<'a> {
         })
     }
 
-    /// Seconds since 1970.
+    /// Removes a value and parses it as seconds since 1970.
     pub(in crate::parse) fn timestamp(&mut self, key: &str) -> Option<Timestamp> {
         self.read(key, "it is not a time in seconds since 1970", |value| {
             Timestamp::from_second(number_of(value)?).ok()

@@ -66,7 +66,7 @@ fn stopped_and_frozen_services_are_not_active() {
 }
 
 #[test]
-fn unreadable_service_counts_on_every_node() {
+fn unreadable_service_counts_as_active_on_every_node() {
     let text = r#"{"service_status":{"vm:1":7,"vm:2":{"node":"pve 1","state":"started"},"vm:3":{"node":"pve2","state":"stopped"}}}"#;
     let parsed = parse_manager_status(text).unwrap();
     assert_eq!(parsed.bad_lines.len(), 2);
@@ -76,7 +76,7 @@ fn unreadable_service_counts_on_every_node() {
 }
 
 #[test]
-fn disarming_is_read() {
+fn parses_the_disarm_state() {
     let status =
         manager(r#"{"timestamp":1,"disarm":{"mode":"freeze","state":"disarmed","nodes":2}}"#);
     let disarm = status.disarm.unwrap();
@@ -95,7 +95,7 @@ fn check_armed(mode: &str, state: &str, active_services: Option<usize>, expected
 }
 
 #[test]
-fn lock_holder_is_armed_in_other_modes() {
+fn lrm_with_lock_holds_the_watchdog_unless_disarming() {
     for mode in ["active", "restart", "shutdown", "maintenance", "hyperdrive"] {
         for services in [None, Some(0), Some(3)] {
             check_armed(mode, "active", services, Armed::Yes);
@@ -105,20 +105,20 @@ fn lock_holder_is_armed_in_other_modes() {
 }
 
 #[test]
-fn active_lrm_in_disarm_mode_is_unknown() {
+fn watchdog_of_active_lrm_in_disarm_mode_is_unknown() {
     check_armed("disarm", "active", Some(3), Armed::Unknown);
     check_armed("disarm", "lost_agent_lock", Some(3), Armed::Yes);
 }
 
 #[test]
-fn lrm_waiting_for_lock_is_not_armed() {
+fn lrm_waiting_for_its_lock_holds_no_watchdog() {
     for mode in ["active", "restart", "shutdown", "disarm"] {
         check_armed(mode, "wait_for_agent_lock", None, Armed::No);
     }
 }
 
 #[test]
-fn remaining_services_decide_in_maintenance() {
+fn watchdog_in_maintenance_is_held_while_services_remain() {
     for (services, expected) in [
         (Some(0), Armed::No),
         (Some(1), Armed::Yes),
@@ -131,7 +131,7 @@ fn remaining_services_decide_in_maintenance() {
 }
 
 #[test]
-fn unknown_state_is_never_disarmed() {
+fn unknown_lrm_state_gives_unknown_watchdog_state() {
     check_armed("active", "wait_for_enlightenment", Some(0), Armed::Unknown);
     assert_eq!(lrm(r#"{"mode":"disarm"}"#).armed(Some(0)), Armed::Unknown);
     let parsed = parse(r#"{"state":["active"],"mode":"active"}"#).unwrap();
@@ -141,7 +141,7 @@ fn unknown_state_is_never_disarmed() {
 }
 
 #[test]
-fn maintenance_uses_the_managers_service_list() {
+fn watchdog_in_maintenance_depends_on_the_managers_service_list() {
     let maintenance = lrm(r#"{"mode":"maintenance","state":"maintenance"}"#);
     let mut ha = Ha {
         lrm: BTreeMap::from([
@@ -182,13 +182,13 @@ fn accepts_perl_number_formats() {
 }
 
 #[test]
-fn keeps_unknown_words_and_ignores_unknown_keys() {
+fn keeps_unknown_values_and_ignores_unknown_keys() {
     let status = lrm(r#"{"mode":"dreaming","state":"active","colour":{"a":[1]}}"#);
     assert_eq!(status.mode, Some(LrmMode::Other("dreaming".into())));
 }
 
 #[test]
-fn malformed_node_loses_only_itself() {
+fn malformed_node_does_not_affect_other_nodes() {
     let text =
         r#"{"node_status":{"pve1":"online","not a node":"online","pve2":3},"service_status":[]}"#;
     let parsed = parse_manager_status(text).unwrap();
@@ -205,7 +205,7 @@ fn whitespace_does_not_matter() {
 }
 
 #[test]
-fn rejects_broken_or_foreign_text() {
+fn rejects_broken_or_unrelated_text() {
     assert_eq!(parse("\r\n"), Err(Unreadable::Empty));
     assert!(matches!(parse(&LRM[..90]), Err(Unreadable::BadLine(_))));
     assert!(matches!(

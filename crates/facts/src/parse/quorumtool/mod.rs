@@ -49,15 +49,16 @@ struct QuorumtoolParser {
     corosync: Corosync,
     table: MemberTable,
     known_lines: usize,
-    /// The tool's `Nodes:` line, and how many it counts in the membership.
+    /// The tool's `Nodes:` line and the node count in it. The line is reported as bad if the table
+    /// has a different number of rows.
     node_count: Option<(BadLine, usize)>,
     /// The number of the last line, if it may be truncated.
     unended: Option<usize>,
-    /// The node on that line, if its `(local)` mark may have been cut off.
+    /// The id of the node on a possibly truncated last line, whose `(local)` mark may be missing.
     unmarked: Option<u32>,
 }
 
-/// The reason for discarding a value at the very end of a text.
+/// The error text for a value on a last line that has no newline.
 const CUT: &str = "the text ends within this line, which might be cut off";
 
 impl QuorumtoolParser {
@@ -76,7 +77,8 @@ impl QuorumtoolParser {
         };
         let before = is_unended.then(|| self.corosync.clone());
         let mut known = self.setting(line, key, value);
-        // `Yes` is always complete, but a number may lack digits and a list its last flags.
+        // Discard a value on an unterminated last line: a number may lack digits and a list its
+        // last flags. Only `Quorate: Yes` or `No` is always complete.
         if let (Some(before), Ok(true)) = (before, &known)
             && key != "Quorate"
         {
@@ -110,7 +112,7 @@ impl QuorumtoolParser {
                 corosync.highest_expected = Some(line.number(value, "the vote count")?);
             }
             "Total votes" => corosync.total_votes = Some(line.number(value, "the vote count")?),
-            // `5` or `5 Activity blocked`.
+            // The value is `5` or `5 Activity blocked`.
             "Quorum" => {
                 let (votes, _) = table::split_word(value);
                 corosync.quorum = Some(line.number(votes, "the vote count")?);
@@ -159,7 +161,7 @@ impl QuorumtoolParser {
     fn finish(self, bad_lines: &mut BadLines) -> Corosync {
         let mut corosync = self.corosync;
         let members = corosync.members.as_deref_mut().unwrap_or_default();
-        // `(local)` and `Node ID:` are one fact printed twice.
+        // `(local)` and `Node ID:` both identify the local node, so fill in one from the other.
         match corosync.node_id {
             None => {
                 let local = members.iter().find(|member| member.local == Some(true));

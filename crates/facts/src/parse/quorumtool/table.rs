@@ -28,7 +28,7 @@ enum MemberColumn {
 enum TableState {
     #[default]
     Outside,
-    /// After the title.
+    /// After the table's title, before its header.
     Titled,
     /// After a header, with the columns between node id and name.
     Headed(Vec<MemberColumn>),
@@ -40,7 +40,7 @@ pub(super) struct MemberTable {
 }
 
 impl MemberTable {
-    /// `None` if the line does not belong to a table.
+    /// Parses one line of the table. Returns `None` if the line does not belong to a table.
     pub(super) fn line(
         &mut self,
         line: Line<'_>,
@@ -85,7 +85,7 @@ impl MemberTable {
             && !is_address_cut
     }
 
-    /// A line of another section ends the table.
+    /// Ends the table. Called when a line of another section follows.
     pub(super) fn end(&mut self) {
         self.place = TableState::Outside;
     }
@@ -158,7 +158,8 @@ fn member_row(line: Line<'_>, node_id: u32, columns: &[MemberColumn], rest: &str
     MemberRow::Member(member, bad)
 }
 
-/// `-a` prints a name and then the addresses of the other links: `pve-01, 10.21.0.11`.
+/// Splits a cell into the node's name and the addresses that `-a` prints after it:
+/// `pve-01, 10.21.0.11`.
 fn names(cell: &str) -> (Option<String>, Option<Vec<String>>) {
     let mut parts = cell
         .split(", ")
@@ -195,8 +196,8 @@ fn without_stray_zone(name: &str) -> &str {
     }
 }
 
-/// `0          1            Qdevice`, `0          0            Qdevice (votes 1)`, or with flags
-/// before the name.
+/// Parses the qdevice's row: `0 1 Qdevice`, `0 0 Qdevice (votes 1)`, or the same with flags before
+/// the name.
 fn qdevice_row(line: Line<'_>, rest: &str) -> MemberRow {
     let (rest, _) = without_local(rest);
     let (votes, rest) = split_word(rest);
@@ -222,7 +223,7 @@ fn qdevice_row(line: Line<'_>, rest: &str) -> MemberRow {
     MemberRow::Qdevice(qdevice, bad)
 }
 
-/// Decimal, or hexadecimal with `0x`.
+/// Parses a non-zero node id, in decimal or in hexadecimal with `0x`.
 pub(super) fn node_id(line: Line<'_>, text: &str) -> Result<u32, BadLine> {
     match node_id_or_zero(line, text)? {
         0 => Err(BadLine::new(line, "a node id is never zero")),

@@ -74,7 +74,7 @@ fn parses_a_healthy_cluster() {
     let local: Vec<_> = members.iter().map(|member| member.local).collect();
     assert_eq!(local, [Some(true), Some(false), Some(false), Some(false)]);
     assert!(members.iter().all(|member| member.votes == Some(1)));
-    // This tool does not report these fields.
+    // `corosync-quorumtool` reports neither the cluster name nor the links.
     assert_eq!(corosync.cluster_name, None);
     assert_eq!(corosync.links, None);
 }
@@ -99,7 +99,7 @@ fn ignores_line_endings_and_indentation() {
 }
 
 #[test]
-fn a_garbled_section_title_loses_nothing() {
+fn garbled_section_title_does_not_affect_the_result() {
     let text = HEALTHY.replace("Votequorum information", "XXXX invalid information");
     assert_eq!(read(&text), read(HEALTHY));
     let text = HEALTHY.replace("Membership information", "\u{fffd}\u{fffd}bership");
@@ -208,7 +208,7 @@ fn qdevice_flag_without_row_has_unknown_votes() {
 }
 
 #[test]
-fn the_header_decides_which_word_is_the_name() {
+fn table_header_determines_the_name_column() {
     let with = "    Nodeid      Votes    Qdevice Name";
     let without = "    Nodeid      Votes Name";
     check_row(with, "1 1 NR NR", Some("NR"), Some("NR"));
@@ -246,7 +246,7 @@ fn the_header_decides_which_word_is_the_name() {
 }
 
 #[test]
-fn guesses_flags_without_a_header() {
+fn guesses_qdevice_flags_without_a_table_header() {
     for title in ["Membership information", "no title at all"] {
         check_row(
             title,
@@ -273,7 +273,7 @@ fn accepts_table_without_votes_column() {
 }
 
 #[test]
-fn bad_cell_loses_only_its_value() {
+fn bad_cell_does_not_affect_other_values() {
     let corosync = check_bad(
         "Nodeid Votes Qdevice Name\n5 10000000000000000000000 NW hana01\n6 1 NR hana02\n",
         2,
@@ -344,7 +344,7 @@ fn unreadable_values_become_bad_lines() {
 }
 
 #[test]
-fn pvecm_status_begins_with_the_configuration() {
+fn parses_the_configuration_header_of_pvecm_status() {
     let text = format!(
         "Cluster information\n-------------------\nName:             rack\nConfig Version:   12\n\
          Transport:        knet\nSecure auth:      on\n\n{HEALTHY}"
@@ -356,7 +356,7 @@ fn pvecm_status_begins_with_the_configuration() {
 }
 
 #[test]
-fn last_of_several_answers_wins() {
+fn last_of_several_concatenated_outputs_wins() {
     let corosync = read(&format!("{HEALTHY}\n{BLOCKED}"));
     assert_eq!(corosync, read(BLOCKED));
 }
@@ -416,7 +416,7 @@ fn truncated_text_keeps_earlier_values() {
 }
 
 #[test]
-fn too_many_rows_are_not_kept() {
+fn rows_beyond_the_limit_are_dropped() {
     let rows: String = (1..=MAX_MEMBERS + 2)
         .map(|id| format!("{id} 1 node\n"))
         .collect();
@@ -426,7 +426,7 @@ fn too_many_rows_are_not_kept() {
 }
 
 #[test]
-fn rejects_empty_or_foreign_text() {
+fn rejects_empty_or_unrelated_text() {
     assert_eq!(parse("\n \r\n"), Err(Unreadable::Empty));
     assert!(parse("hello\n12 monkeys\n").is_err());
     assert!(parse("{\"json\": 1}").is_err());
@@ -441,7 +441,7 @@ fn truncation_never_changes_a_value() {
         Flags:            WaitForAll Qdevice \n\n    Nodeid      Votes    Qdevice Name\n\
         0x0000000c         10   A,NV,NMW 10.44.0.12 (local)\n0x0000000d         11         NR 10.44.0.13\n\
         0x00000000         10            Qdevice (votes 10)\n";
-    // A row is missing on purpose, because the last row may be truncated.
+    // The text lacks one member row on purpose, because the last row may be truncated.
     let whole = parse(whole_text).unwrap().value;
     for end in 0..whole_text.len() {
         let text = &whole_text[..end];
@@ -485,7 +485,7 @@ fn complete_output_needs_no_final_newline() {
 }
 
 #[test]
-fn unterminated_last_row_may_be_local() {
+fn local_mark_of_an_unterminated_last_row_is_unknown() {
     let members = read("    Nodeid      Votes Name\n         4          1 pve-d").members;
     assert_eq!(members.unwrap()[0].local, None);
 }

@@ -78,7 +78,7 @@ fn finds_newest_backups_in_any_order() {
 }
 
 #[test]
-fn merged_lists_equal_the_full_list() {
+fn merging_partial_task_lists_equals_parsing_the_full_list() {
     let all: Vec<&str> = INDEX.lines().collect();
     let (older, newer) = all.split_at(4);
     for (one, other) in [(older, newer), (newer, older)] {
@@ -114,7 +114,7 @@ fn one_bad_line_does_not_lose_the_others() {
 }
 
 #[test]
-fn accepts_empty_list_and_rejects_foreign_text() {
+fn accepts_empty_list_and_rejects_unrelated_text() {
     assert_eq!(active(""), Tasks::default());
     assert_eq!(index("\n"), Backups::default());
     assert!(parse_active("cat: no such file\n").is_err());

@@ -7,7 +7,7 @@ use crate::journal::{JournalEvent, Meaning};
 const NOTHING: &str = "";
 const NOT_KEPT: &str = "-";
 
-/// `corosync[1234]`, or a program without a process id.
+/// Builds a journal entry. `sender` is `corosync[1234]`, or a program name without a process id.
 fn entry(sender: &str, message: &str) -> String {
     let (identifier, pid) = sender.split_once('[').unwrap_or((sender, ""));
     let pid = Some(pid.trim_end_matches(']')).filter(|pid| !pid.is_empty());
@@ -119,7 +119,7 @@ fn drops_other_kernel_messages() {
 }
 
 #[test]
-fn corosync_and_its_qdevice() {
+fn classifies_corosync_and_qdevice_messages() {
     check("corosync[1234]", &[
         ("  [KNET  ] host: host: 2 has no active links", "peer_unreachable"),
         ("  [TOTEM ] A processor failed, forming new configuration: token timed out (1000ms), waiting 1200ms for consensus.", "token_lost"),
@@ -139,7 +139,7 @@ fn corosync_and_its_qdevice() {
 }
 
 #[test]
-fn services_of_proxmox() {
+fn classifies_messages_of_proxmox_services() {
     check("pmxcfs[1500]", &[
         ("[status] notice: node lost quorum", "quorum_lost"),
         ("[status] notice: node has quorum", NOTHING),
@@ -170,7 +170,7 @@ fn services_of_proxmox() {
 }
 
 #[test]
-fn systemd() {
+fn classifies_systemd_messages() {
     check("systemd-shutdown[1]", &[("Rebooting.", NOTHING)]);
     check("systemd-logind[700]", &[("The system will power off now!", NOTHING)]);
     check("systemd[1]", &[

@@ -1,6 +1,6 @@
 //! Tests for the journal parser.
 
-// The catalogue is a table with one message per line.
+// `catalogue` is a table with one message per line, so rustfmt must not wrap it.
 #[rustfmt::skip]
 mod catalogue;
 
@@ -69,7 +69,7 @@ fn keeps_multiline_and_non_utf8_messages() {
 }
 
 #[test]
-fn odd_json_field_loses_only_itself() {
+fn malformed_json_field_does_not_affect_the_entry() {
     let message = r#""MESSAGE":"  [KNET  ] host: host: 2 has no active links""#;
     for rest in [
         r#""_PID":null"#,
