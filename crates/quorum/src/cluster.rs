@@ -50,7 +50,7 @@ pub struct Voters {
     /// The groups of connected nodes. Every running node is in exactly one.
     partitions: Vec<BTreeSet<NodeId>>,
     qdevice: QdeviceState,
-    /// The message order of the step being simulated.
+    /// The order in which nodes send their messages during the event being simulated.
     order: Order,
 }
 
@@ -125,7 +125,8 @@ impl Voters {
         self.branches_in(event, orders.into_iter().skip(1))
     }
 
-    /// Whether [`Self::outcomes`] tries every first sender that could change the result.
+    /// Whether [`Self::outcomes`] is exhaustive: it tries every node that could change the result
+    /// by sending its message first.
     pub(crate) fn tries_every_beginning(&self, event: &Event) -> bool {
         self.voices(event).len() <= MAX_FIRST_SPEAKERS
     }
@@ -144,8 +145,8 @@ impl Voters {
         Ok([vec![likeliest], others].concat())
     }
 
-    /// Returns the nodes that could change the result by sending first: the first of each run of
-    /// nodes with identical messages, and the nodes that start now.
+    /// Returns the nodes that could change the result by sending their message first: one from each
+    /// sequence of nodes with identical messages, and the nodes that the event starts.
     fn voices(&self, event: &Event) -> Vec<NodeId> {
         let mut voices = Vec::new();
         let mut before = None;
@@ -208,8 +209,8 @@ impl Voters {
         Ok(next)
     }
 
-    /// Replaces the partition of `node` with its state in another outcome of the same event.
-    /// Partitions exchange no messages, so each has its own order.
+    /// Copies the state of the partition that contains `node` from `other`, another outcome of the
+    /// same event. This is valid because partitions exchange no messages.
     #[must_use]
     pub fn with_partition_of(mut self, other: &Self, node: NodeId) -> Self {
         let members = other
@@ -224,7 +225,7 @@ impl Voters {
         self
     }
 
-    /// Whether a last man standing window is running on any node.
+    /// Whether corosync's `last_man_standing_window` timer is running on any node.
     pub fn window_runs(&self) -> bool {
         self.voters.values().any(Voter::window_runs)
     }
@@ -402,8 +403,9 @@ impl Voters {
         }
     }
 
-    /// Forms one membership: each node learns the members, sends its state, polls the qdevice and
-    /// counts. `first_words` are delivered before any node sends its state.
+    /// Forms the membership of one partition: each node learns the members, sends its state, polls
+    /// the qdevice and counts the votes. The messages in `first_words` are delivered before any
+    /// node sends its state.
     fn form(&mut self, index: usize, first_words: &[NodeInfo]) {
         let Some(members) = self.partitions.get(index).cloned() else {
             return;

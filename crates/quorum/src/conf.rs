@@ -36,7 +36,7 @@ pub struct Totem {
 /// An `interface { }` of the totem section.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TotemInterface {
-    /// `linknumber`, or `ringnumber` before corosync 3.
+    /// The link that the section configures: `linknumber`, or `ringnumber` before corosync 3.
     pub link: Option<LinkNumber>,
     pub bind_address: Option<String>,
     pub priority: Option<u32>,
@@ -49,9 +49,9 @@ pub struct TotemInterface {
 pub struct ConfNode {
     pub name: Option<String>,
     pub node_id: Option<u32>,
-    /// Corosync defaults to 1.
+    /// The node's `quorum_votes`. Corosync defaults to 1.
     pub votes: Option<u32>,
-    /// `ring0_addr` to `ring7_addr`.
+    /// The node's address on each link, from `ring0_addr` to `ring7_addr`.
     pub addresses: BTreeMap<LinkNumber, String>,
 }
 
@@ -67,14 +67,14 @@ pub struct QuorumSection {
     pub last_man_standing: Option<bool>,
     pub last_man_standing_window_ms: Option<u32>,
     pub auto_tie_breaker: Option<bool>,
-    /// `lowest`, `highest`, or a list of node ids.
+    /// The node that wins a tie: `lowest`, `highest`, or a list of node ids.
     pub auto_tie_breaker_node: Option<String>,
     pub allow_downscale: Option<bool>,
     pub expected_votes_tracking: Option<bool>,
     pub device: Option<DeviceSection>,
 }
 
-/// `quorum { device { } }`: the qdevice.
+/// The `quorum { device { } }` section, which configures the external quorum device (qdevice).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeviceSection {
     pub model: Option<String>,
@@ -83,9 +83,9 @@ pub struct DeviceSection {
     pub sync_timeout_ms: Option<u32>,
     /// `net { host }`: the host that runs qnetd.
     pub host: Option<String>,
-    /// `net { algorithm }`: `ffsplit`, `lms`, `test`.
+    /// The voting algorithm from `net { algorithm }`: `ffsplit`, `lms` or `test`.
     pub algorithm: Option<String>,
-    /// `net { tie_breaker }`: `lowest`, `highest`, or a node id.
+    /// The node that wins a tie, from `net { tie_breaker }`: `lowest`, `highest`, or a node id.
     pub tie_breaker: Option<String>,
     pub other: BTreeMap<String, String>,
 }

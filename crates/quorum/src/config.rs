@@ -56,7 +56,7 @@ pub struct QuorumConfig {
 pub enum AutoTieBreaker {
     Lowest,
     Highest,
-    /// The half with the first listed node that was in the previous membership.
+    /// The half wins that contains the first of these nodes that was in the previous membership.
     List(Vec<u32>),
 }
 
@@ -243,7 +243,8 @@ impl QuorumConfig {
             }
         };
         if expected_votes_tracking && configured.is_some() {
-            // The tracked value replaces the configured one and starts at zero.
+            // With `expected_votes_tracking`, corosync ignores the configured `expected_votes`. It
+            // uses the tracked value instead, which starts at zero.
             expected_votes = nodes_votes;
             notes.push(Note::ExpectedVotesIgnored);
         }

@@ -45,16 +45,16 @@ pub enum Event {
     CancelWaitForAll {
         node: NodeId,
     },
-    /// The last man standing window passes without another loss.
+    /// Corosync's `last_man_standing_window` timer expires without another node being lost.
     WindowPasses,
 }
 
 /// The behaviour of the qdevice.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum QdeviceState {
-    /// Missing, or unreachable from every node.
+    /// The qdevice is missing, or unreachable from every node.
     Away,
-    /// Votes according to its algorithm.
+    /// The qdevice votes according to its algorithm.
     Votes,
     /// Votes for exactly these nodes. Models an observed state, or another kind of device.
     VotesFor(BTreeSet<NodeId>),

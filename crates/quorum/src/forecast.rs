@@ -8,7 +8,7 @@ use crate::event::{Event, ImpossibleEvent};
 use crate::node_id::NodeId;
 use crate::partition::PartitionVerdict;
 
-/// The maximum number of alternative clusters to track. Beyond that, no result is certain.
+/// The maximum number of possible cluster states to track. Beyond that, no result is certain.
 const MAX_CLUSTERS: usize = 64;
 
 /// All possible clusters after the events so far.
@@ -42,13 +42,13 @@ pub struct Forecast {
     overflowed: bool,
 }
 
-/// The verdict for one partition, and whether it is certain.
+/// The predicted quorum result for one partition, and whether it is certain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outlook {
     pub partition: PartitionVerdict,
-    /// True if enough orders were tried, `quorate` is the same in all of them, and all nodes of the
-    /// partition agree. If false, `partition.quorate` is false too. The other numbers come from the
-    /// likeliest order.
+    /// True if enough message orders were tried, `quorate` is the same in all of them, and all
+    /// nodes of the partition agree. If false, `partition.quorate` is false too. The other numbers
+    /// come from the likeliest order.
     pub certain: bool,
 }
 
@@ -96,7 +96,8 @@ impl Forecast {
         for cluster in &self.others {
             overflowed |= !cluster.tries_every_beginning(event);
             let Ok(outcomes) = cluster.outcomes(event) else {
-                // The event is possible in the likeliest cluster, but not in this one.
+                // The event is possible in the likeliest cluster state but not in this alternative,
+                // so the forecast becomes uncertain.
                 overflowed = true;
                 continue;
             };
@@ -118,7 +119,7 @@ impl Forecast {
         })
     }
 
-    /// Lets the last man standing window expire, if one is running.
+    /// Lets corosync's `last_man_standing_window` timer expire, if it is running.
     pub fn let_window_pass(&self) -> Result<Self, ImpossibleEvent> {
         if self.all().any(Voters::window_runs) {
             self.step(&Event::WindowPasses)
@@ -127,8 +128,8 @@ impl Forecast {
         }
     }
 
-    /// Returns the partitions, ordered by their lowest node. Their members are certain; their
-    /// decisions may not be.
+    /// Returns the predicted partitions, ordered by their lowest node. Their members are certain,
+    /// but whether they are quorate may not be.
     pub fn partitions(&self) -> Vec<Outlook> {
         let others: Vec<Vec<PartitionVerdict>> =
             self.others.iter().map(Voters::partitions).collect();

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// A number or a word that is not a node id.
+/// The error for a number or text that is not a valid node id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{id:?} is not a node id: a whole number from 1 to 4294967295; of several, each is written out, as in 1,2,3"

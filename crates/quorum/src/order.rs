@@ -14,31 +14,32 @@ pub(crate) const MAX_FIRST_SPEAKERS: usize = 16;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Order {
-    /// The first sender, or the next member if this node is not one. `None` is the lowest node.
+    /// The node that sends first, or the next member if that node is not in the partition. `None`
+    /// means the lowest node.
     first: Option<NodeId>,
     descending: bool,
     pub(crate) words: Words,
     pub(crate) counted: CountMoment,
 }
 
-/// The state that a node sends on its turn.
+/// Which version of its state a node sends when it gets the token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Words {
-    /// Its state before it received any message.
+    /// The node sends the state that it had before it received any message.
     Together,
-    /// Its state after it received the earlier senders' messages.
+    /// The node sends the state that it has after receiving the earlier senders' messages.
     InTurn,
 }
 
-/// The moment of a node's final count.
+/// When a node counts the votes for the last time while a membership forms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CountMoment {
     /// After a barrier, when all nodes have received all messages. Corosync does this.
     AtTheEnd,
     /// Right after the node has sent. corosync-vqsim does this, because it has no barrier.
     AtOnce,
-    /// Also when the node loses the qdevice's vote, before it receives its own message about that.
-    /// This happens in corosync-vqsim, whose qdevice leaves while the membership forms.
+    /// The node also counts when it loses the qdevice's vote, before it receives its own message
+    /// about that. This happens in corosync-vqsim, whose qdevice leaves while the membership forms.
     WithoutQdevice,
 }
 
@@ -50,8 +51,8 @@ impl Order {
         counted: CountMoment::AtTheEnd,
     };
 
-    /// Returns every order that starts with one of `first_speakers`. The first order is the
-    /// likeliest one if the first speaker is the lowest node.
+    /// Returns every sending order that starts with one of `first_speakers`. The first order
+    /// returned is the likeliest one if `first_speakers` starts with the lowest node.
     pub(crate) fn all(first_speakers: &[NodeId], counted: CountMoment) -> Vec<Self> {
         let tried = first_speakers.len().min(MAX_FIRST_SPEAKERS);
         let spread = |index: usize| first_speakers.get(index * first_speakers.len() / tried);
@@ -59,7 +60,8 @@ impl Order {
         for first in (0..tried).filter_map(spread) {
             for words in [Words::InTurn, Words::Together] {
                 for descending in [false, true] {
-                    // With a single candidate, the direction makes no difference.
+                    // With a single first sender, ascending and descending order give the same
+                    // result.
                     if !descending || tried > 1 {
                         orders.push(Self {
                             first: Some(*first),
@@ -100,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn members_rotate_from_the_first_speaker() {
+    fn sending_order_starts_at_the_first_sender_and_wraps_around() {
         let members = ids(&[1, 3, 5]).into_iter().collect();
         let orders = Order::all(&ids(&[2, 9]), CountMoment::AtTheEnd);
         let sequences: Vec<_> = orders.iter().map(|order| order.sort(&members)).collect();
@@ -115,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn number_of_orders_is_bounded() {
+    fn number_of_message_orders_is_bounded() {
         assert_eq!(Order::all(&ids(&[4]), CountMoment::AtTheEnd).len(), 2);
         assert_eq!(Order::all(&[], CountMoment::AtTheEnd).len(), 0);
         let many: Vec<u32> = (1..=32).collect();

@@ -1,5 +1,5 @@
-//! The verdict for one partition. Its reason is a complete sentence, shared by the terminal, the
-//! page and alerts.
+//! The quorum result for one partition. Its reason is a complete sentence, shared by the terminal,
+//! the web page and alerts.
 
 use std::fmt;
 
@@ -23,13 +23,14 @@ pub enum QuorumReason {
         votes: u32,
         of: u32,
     },
-    /// `wait_for_all` is latched. The votes may also be too few.
+    /// `wait_for_all` withholds quorum until all nodes have been seen. The votes may also be too
+    /// few.
     WaitsForAll {
         votes: u32,
         of: u32,
         needed: u32,
     },
-    /// Exactly half of the votes.
+    /// The partition has exactly half of the votes, so the tie-breaker decides.
     Tie {
         votes: u32,
         of: u32,
@@ -102,15 +103,15 @@ impl fmt::Display for QuorumReason {
     }
 }
 
-/// One partition after a step.
+/// The votes and the quorum result of one partition after a simulated event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionVerdict {
     /// The members, sorted.
     pub nodes: Vec<NodeId>,
-    /// Includes the qdevice's votes if it votes for this partition.
+    /// The partition's votes, including the qdevice's if it votes for this partition.
     pub votes: u32,
     pub expected: u32,
-    /// The needed votes.
+    /// The votes needed for quorum.
     pub quorum: u32,
     /// True only if every node of the partition is quorate.
     pub quorate: bool,

@@ -8,11 +8,13 @@ use crate::node_id::NodeId;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Algorithm {
-    /// One vote, for at most one partition of at least half of the configured nodes.
+    /// The qdevice gives one vote to at most one partition, which must have at least half of the
+    /// configured nodes.
     Ffsplit,
-    /// The largest partition, however small.
+    /// The qdevice votes for the largest partition, however small it is.
     Lms,
-    /// Every partition. Meant for qnetd's own tests, and disabled in corosync-qdevice by default.
+    /// The qdevice votes for every partition. Meant for qnetd's own tests, and disabled in
+    /// corosync-qdevice by default.
     Test,
     /// An invalid name. corosync-qdevice does not start, so no partition gets the vote.
     Unknown,
@@ -32,7 +34,7 @@ impl Algorithm {
             // corosync-qdevice's own default (its man page, and QDEVICE_NET_DEFAULT_ALGORITHM in
             // qnet-config.h).
             Some("ffsplit") | None => Self::Ffsplit,
-            // 2nodelms is an old name of the same decision for two nodes.
+            // `2nodelms` is an older, two-node variant that decides like `lms`.
             Some("lms" | "2nodelms") => Self::Lms,
             Some("test") => Self::Test,
             Some(_) => Self::Unknown,
@@ -190,14 +192,14 @@ mod tests {
     }
 
     #[test]
-    fn default_is_ffsplit_and_unknown_never_votes() {
+    fn algorithm_defaults_to_ffsplit_and_an_unknown_one_never_votes() {
         assert_eq!(Algorithm::from_conf(None), Algorithm::Ffsplit);
         let word = Algorithm::from_conf(Some("majority"));
         check(word, TieBreaker::Lowest, &[&[1, 2, 3]], 3, &[]);
     }
 
     #[test]
-    fn lms_votes_for_the_largest_however_small() {
+    fn lms_votes_for_the_largest_partition_however_small() {
         use TieBreaker::{Highest, Lowest, Node};
         check(Algorithm::Lms, Lowest, &[&[4]], 4, &[4]);
         check(Algorithm::Lms, Lowest, &[&[1], &[2, 3]], 5, &[2, 3]);

@@ -1,4 +1,5 @@
-//! The text form of events, used in user input, scenario files and the oracle's output.
+//! The text form of events, used in user input, scenario files and the output of
+//! `cargo xtask oracle`.
 //!
 //! `down 1,3` · `leave 2` · `up 1` · `split 1,2/3,4` · `join` · `reform 1` · `qdevice on|off|1,2` ·
 //! `expected 1 3` · `cancel-wait-for-all 1` · `window`

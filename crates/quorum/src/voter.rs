@@ -29,14 +29,14 @@ struct PeerState {
     flags: Flags,
 }
 
-/// Whether a count may lower the needed votes (`allow_decrease`).
+/// Whether a recount may lower the votes needed for quorum (corosync's `allow_decrease`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum VotesNeeded {
     MayFall,
     NeverFall,
 }
 
-/// The expected votes to use in a count (`by_current_nodes`).
+/// Which expected votes a recount uses (corosync's `by_current_nodes`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ExpectedVotes {
     AsBefore,
@@ -44,28 +44,29 @@ enum ExpectedVotes {
     Members,
 }
 
-/// One node's votequorum.
+/// The simulated state of corosync's votequorum service on one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Voter {
     id: NodeId,
     config: Arc<QuorumConfig>,
     /// The members whose message this node has received, including itself.
     known: BTreeMap<NodeId, PeerState>,
-    /// The needed votes. Votequorum stores them in eight bits.
+    /// The votes needed for quorum. Corosync stores them in eight bits.
     quorum: u8,
     quorate: bool,
     /// `wait_for_all_status`: no quorum until all nodes have been seen.
     waits_for_all: bool,
-    /// Disabled at run time if any node has more than one vote.
+    /// Whether `last_man_standing` is in effect. It is disabled at run time if any node has more
+    /// than one vote.
     last_man_standing: bool,
-    /// The last man standing window is running.
+    /// Whether the `last_man_standing_window` timer is running.
     window_runs: bool,
     /// The lowest and highest member when quorum was last reached by votes.
     lowest: Option<NodeId>,
     highest: Option<NodeId>,
     members: BTreeSet<NodeId>,
     previous_members: BTreeSet<NodeId>,
-    /// Downscaling never goes below this.
+    /// The lower limit to which `allow_downscale` can reduce the expected votes.
     expected_barrier: u32,
     tracked_expected: u32,
     reason: QuorumReason,
@@ -137,7 +138,7 @@ impl Voter {
         self.window_runs
     }
 
-    /// A new membership has formed (`votequorum_sync_init`).
+    /// Handles the start of a new membership (corosync's `votequorum_sync_init`).
     pub(crate) fn sync_init(&mut self, members: &BTreeSet<NodeId>) {
         if members.len() > 1 {
             self.us_mut().flags.first = false;
@@ -177,7 +178,7 @@ impl Voter {
         }
     }
 
-    /// The membership is complete (`votequorum_sync_activate`).
+    /// Recounts the votes once the membership is complete (corosync's `votequorum_sync_activate`).
     pub(crate) fn sync_activate(&mut self) {
         self.count(VotesNeeded::NeverFall, ExpectedVotes::AsBefore);
     }
@@ -219,8 +220,8 @@ impl Voter {
         if old != Some(new) || info.sender == self.id || info.flags.first {
             self.count(needed, expect);
         }
-        // Use the stored flags, not the message's: this node's own message may be older than the
-        // decision it just made.
+        // Use the stored flags, not the message's: this node's own message may be older than its
+        // latest quorum result.
         let held = self
             .known
             .get(&info.sender)
@@ -230,7 +231,8 @@ impl Voter {
         }
     }
 
-    /// The window after a loss has passed (`votequorum_last_man_standing_timer_fn`).
+    /// Handles the expiry of the last-man-standing timer, which starts when a node is lost
+    /// (corosync's `votequorum_last_man_standing_timer_fn`).
     pub(crate) fn window_passes(&mut self) {
         if std::mem::take(&mut self.window_runs) && self.quorate {
             self.count(VotesNeeded::MayFall, ExpectedVotes::Members);
@@ -342,7 +344,8 @@ impl Voter {
         }
     }
 
-    /// Counts the votes and decides (`recalculate_quorum`).
+    /// Recounts the votes and updates whether the node is quorate (corosync's
+    /// `recalculate_quorum`).
     fn count(&mut self, needed: VotesNeeded, expect: ExpectedVotes) {
         let device = self.qdevice_votes();
         let possible = self
@@ -405,7 +408,8 @@ impl Voter {
         let needed = u32::from(self.quorum);
         if self.config.wait_for_all && self.waits_for_all {
             if total != expected {
-                // The node was inquorate when `wait_for_all` latched, and stays so.
+                // The node was inquorate when it began to wait for all nodes, and stays so while it
+                // waits.
                 self.quorate = false;
                 self.reason = QuorumReason::WaitsForAll {
                     votes: total,

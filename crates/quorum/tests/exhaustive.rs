@@ -35,11 +35,12 @@ struct Tally {
     refused: usize,
     /// Events after which every partition was compared.
     cases: usize,
-    /// Cases in which the message order decides, and the naive answer is one of several.
+    /// The number of cases whose result depends on the message order, so that the naive answer is
+    /// one of several.
     decided_by_order: usize,
 }
 
-/// The same cluster in both implementations.
+/// The same cluster in the real model and in the naive implementation.
 #[derive(Clone)]
 struct Twins {
     model: Voters,
@@ -116,7 +117,7 @@ impl Explorer<'_> {
         }
     }
 
-    /// Applies the event, then lets the window expire if `windows_pass` is set.
+    /// Applies the event, then lets the last-man-standing timer expire if `windows_pass` is set.
     fn play_on(&mut self, twins: &Twins, event: Event) -> Option<Twins> {
         let next = self.play(twins, event.clone())?;
         if !self.windows_pass {
@@ -138,7 +139,7 @@ impl Explorer<'_> {
         self.story.truncate(before);
     }
 
-    /// Every set of nodes is lost at once; then each of them comes back alone, or all do.
+    /// Fails every subset of the nodes at once, then restarts each of them alone, or all together.
     fn lost_together(&mut self, start: &Twins, nodes: u32) {
         for lost in subsets(nodes) {
             let down = Event::Down(lost.clone());
@@ -398,8 +399,9 @@ fn expected_lines(sum: u32) -> Vec<String> {
     ]
 }
 
-/// Omits auto_tie_breaker with fewer expected votes than configured votes. A node then mistakes a
-/// tie among the messages received so far for a real one. The oracle covers such clusters.
+/// Returns configuration lines for tie-breakers and expected votes. Omits `auto_tie_breaker` with
+/// fewer expected votes than configured votes: a node then mistakes a tie among the messages
+/// received so far for a real one. `cargo xtask oracle` covers such clusters.
 fn ties_and_expected_lines(sum: u32) -> Vec<String> {
     let mut lines = expected_lines(sum);
     for breaker in ["lowest", "highest", "4 2"] {
@@ -425,7 +427,7 @@ fn tally(configs: usize, refused: usize, cases: usize, decided_by_order: usize) 
 }
 
 #[test]
-fn majorities_two_node_and_wait_for_all() {
+fn models_agree_on_majorities_two_node_and_wait_for_all() {
     let done = exhaust(1..=5, |sum| {
         vec![
             choice(&["", "two_node: 1"]),
@@ -437,7 +439,7 @@ fn majorities_two_node_and_wait_for_all() {
 }
 
 #[test]
-fn last_man_standing_and_auto_tie_breaker() {
+fn models_agree_on_last_man_standing_and_auto_tie_breaker() {
     let done = exhaust(1..=5, |_| {
         vec![
             choice(&["", "last_man_standing: 1"]),
@@ -454,7 +456,7 @@ fn last_man_standing_and_auto_tie_breaker() {
 }
 
 #[test]
-fn clean_leaves_with_allow_downscale() {
+fn models_agree_on_clean_leaves_with_allow_downscale() {
     let done = exhaust(1..=4, |sum| {
         vec![
             choice(&["allow_downscale: 1"]),
@@ -469,7 +471,7 @@ fn clean_leaves_with_allow_downscale() {
 }
 
 #[test]
-fn qdevice_present_and_absent() {
+fn models_agree_with_qdevice_present_and_absent() {
     let done = exhaust(1..=5, |sum| {
         vec![
             choice(&["", "wait_for_all: 1"]),
@@ -481,7 +483,7 @@ fn qdevice_present_and_absent() {
 }
 
 #[test]
-fn all_options_on_three_and_four_nodes() {
+fn models_agree_on_all_options_with_three_and_four_nodes() {
     let done = exhaust(3..=4, |sum| {
         vec![
             choice(&["", "two_node: 1"]),

@@ -193,7 +193,7 @@ fn quorate(partitions: &[PartitionVerdict]) -> Vec<&PartitionVerdict> {
 }
 
 #[test]
-fn renaming_nodes_changes_nothing() {
+fn node_names_do_not_affect_the_result() {
     for number in 0..CASES {
         let case = Case::draw(number);
         let renamed = accepted(&case.conf.replace("name: a", "name: pve-")).unwrap();
@@ -236,7 +236,7 @@ fn redundant_events_change_nothing() {
 }
 
 #[test]
-fn partitions_cover_nodes_without_extra_votes() {
+fn partitions_cover_all_running_nodes_and_add_no_votes() {
     always(|_, cluster| {
         let partitions = cluster.partitions();
         let mut seen: Vec<NodeId> = partitions
@@ -275,7 +275,7 @@ fn losing_the_qdevice_never_grants_quorum() {
 }
 
 #[test]
-fn rejoin_restores_state_without_wait_for_all() {
+fn rejoining_restores_the_state_unless_wait_for_all_is_set() {
     let mut checked = 0;
     for number in 0..CASES {
         let case = Case::draw(number);
@@ -303,7 +303,7 @@ fn rejoin_restores_state_without_wait_for_all() {
 fn may_split_its_brain(case: &Case) -> bool {
     let config = case.start().config();
     let nodes: u32 = config.votes.values().sum();
-    // `split 1/2`: this is the purpose of two_node.
+    // `two_node` deliberately keeps both halves quorate after `split 1/2`.
     let two_node = config.two_node;
     // The test algorithm votes for every partition.
     let test_device = config
@@ -315,7 +315,7 @@ fn may_split_its_brain(case: &Case) -> bool {
     // set explicitly. A starting node does not expect those until it has seen all nodes.
     let majority = |votes: u32| votes / 2 + 1;
     let fewer_expected = majority(config.expected_votes) < majority(config.all_votes().max(nodes));
-    // `pvecm expected` on both sides.
+    // Running `pvecm expected` on both sides of a split makes both quorate.
     let by_hand = case
         .events()
         .any(|event| matches!(event, Event::Expected { .. }));
@@ -329,7 +329,8 @@ fn may_split_its_brain(case: &Case) -> bool {
     // vote each: `split 1,2/3`, `split 1/2,3`, if node 3's message arrives before node 2 has
     // counted.
     let odd = config.auto_tie_breaker.is_some() && config.expected_votes.max(nodes) % 2 == 1;
-    // Four nodes, 1 before 3: `split 1,2/3,4`, `reform 3`.
+    // A tie-breaker list allows it too. Example with four nodes and 1 listed before 3:
+    // `split 1,2/3,4`, `reform 3`.
     let listed =
         matches!(config.auto_tie_breaker, Some(AutoTieBreaker::List(_))) && !config.wait_for_all;
     two_node || test_device || fewer_expected || by_hand || lowered || odd || listed

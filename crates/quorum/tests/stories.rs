@@ -38,7 +38,7 @@ use quorum::event::{Event, QdeviceState};
 use quorum::node_id::NodeId;
 use quorum::partition::PartitionVerdict;
 
-/// One block of a file.
+/// One block of a scenario file: a comment, a command and its expected output.
 #[derive(Debug)]
 struct Block {
     comment: String,
@@ -280,7 +280,7 @@ fn ids(nodes: &[NodeId]) -> String {
         .join(",")
 }
 
-/// A corosync.conf from its short form.
+/// Expands the scenario files' short form into a complete corosync.conf.
 fn long_form(lines: &str) -> String {
     let (nodes, options) = lines.split_once('\n').unwrap_or((lines, ""));
     let mut text = String::from("nodelist {\n");
@@ -319,7 +319,7 @@ fn long_form(lines: &str) -> String {
     text
 }
 
-/// `1..8` · `5` · `1:2` with two votes.
+/// Parses `1..8`, `5` or `1:2` (node 1 with two votes) into pairs of node id and votes.
 fn nodes_of(word: &str) -> Vec<(u32, u32)> {
     if let Some((first, last)) = word.split_once("..") {
         let (first, last): (u32, u32) = (first.parse().unwrap(), last.parse().unwrap());

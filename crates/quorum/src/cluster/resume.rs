@@ -23,8 +23,8 @@ impl Voters {
         }
     }
 
-    /// Whether re-forming with the same members reproduces the observed decision. If not, the
-    /// decision depends on hidden state and no prediction is possible.
+    /// Whether the simulation reproduces the observed quorum result when the same members form a
+    /// membership again. If not, the result depends on hidden state and no prediction is possible.
     pub fn is_understood(&self) -> bool {
         let Some(node) = self.voters.keys().next() else {
             return false;
@@ -79,8 +79,8 @@ mod tests {
         }
     }
 
-    /// The verdicts without their reasons. If two reasons apply, the reported one depends on how
-    /// often the votes were counted.
+    /// Returns each partition's quorum result without its reason. If two reasons apply, the
+    /// reported one depends on how often the votes were counted.
     fn decisions(cluster: &Voters) -> Vec<(Vec<NodeId>, u32, u32, u32, bool)> {
         let partitions = cluster.partitions().into_iter();
         let decided =
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn resumed_cluster_behaves_like_simulated_one() {
+    fn cluster_built_from_observed_state_behaves_like_a_simulated_one() {
         let options: [fn(&mut CorosyncConf); 4] = [
             |_| (),
             |conf| conf.quorum.wait_for_all = Some(true),
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn unexplained_decision_is_not_understood() {
+    fn irreproducible_quorum_state_is_detected() {
         let config = config(5, |_| ());
         let mut seen = observed(&Voters::healthy(config.clone()), 1);
         seen.expected = 3;

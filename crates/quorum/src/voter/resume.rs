@@ -11,8 +11,9 @@ use crate::observed::ObservedMembership;
 use crate::partition::QuorumReason;
 
 impl Voter {
-    /// Infers the hidden state: `wait_for_all` is latched exactly while the node is inquorate, and
-    /// no last man standing window is running.
+    /// Creates a node's votequorum state from an observed membership. The hidden state is inferred:
+    /// `wait_for_all` blocks exactly while the node is inquorate, and no last-man-standing timer
+    /// runs.
     pub(crate) fn resume(
         id: NodeId,
         config: &Arc<QuorumConfig>,
@@ -40,7 +41,7 @@ impl Voter {
                 .iter()
                 .map(|(node, votes)| (*node, known(node, *votes)))
                 .collect(),
-            // Votequorum stores this in eight bits.
+            // Corosync stores the votes needed for quorum in eight bits.
             quorum: u8::try_from(seen.needed).unwrap_or(u8::MAX),
             quorate: seen.quorate,
             waits_for_all,

@@ -22,8 +22,8 @@ use rules::Question;
 
 type Nodes = BTreeSet<NodeId>;
 
-/// The compared result: the numbers of a partition's lowest node, and whether all its nodes are
-/// quorate.
+/// The result that both implementations must agree on: the vote counts of a partition's lowest
+/// node, and whether all its nodes are quorate.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Answer {
     pub(crate) nodes: Vec<NodeId>,
@@ -52,7 +52,7 @@ impl fmt::Debug for Answer {
     }
 }
 
-/// One decision in a node's history.
+/// One vote count in a node's history, with its membership and its quorum result.
 #[derive(Debug, Clone)]
 struct Chapter {
     members: Nodes,
@@ -178,9 +178,9 @@ impl Dumb {
         self.arrange(&left);
     }
 
-    /// allow_downscale: "expected votes and quorum are recalculated when a node leaves the cluster
-    /// in a clean state down to configured expected_votes", which is the value that every node
-    /// starts with.
+    /// Stops a node cleanly. With `allow_downscale`, votequorum(5) says: "expected votes and quorum
+    /// are recalculated when a node leaves the cluster in a clean state down to configured
+    /// expected_votes", which is the value that every node starts with.
     fn leave(&mut self, node: NodeId) {
         let partition = self
             .partitions
@@ -369,8 +369,8 @@ impl Dumb {
             let received = |other: &&NodeId| {
                 *other != node && (believed.contains(other) || self.config.expected_votes_tracking)
             };
-            // The node remembers its old expected votes while former partition mates, which shared
-            // them, are present.
+            // A node keeps its old expected votes while nodes from its previous partition, which
+            // had the same value, are still present.
             let companions = (life.now().members.intersection(members))
                 .any(|other| other != node && !believed.contains(other));
             let remembered = if companions && !is_believed {
@@ -447,7 +447,8 @@ impl Dumb {
         }
     }
 
-    /// "expected_votes and quorum are recalculated" from the current members.
+    /// Lets the last-man-standing timer expire: "expected_votes and quorum are recalculated" from
+    /// the current members.
     fn window_passes(&mut self) {
         for node in self.lives.keys().copied().collect::<Vec<_>>() {
             let life = self.lives.get_mut(&node).unwrap();
@@ -456,7 +457,8 @@ impl Dumb {
             let met_uneven = now.members.iter().any(|node| self.config.votes[node] > 1);
             if ran && now.quorate && !met_uneven {
                 let count = u32::try_from(now.members.len()).unwrap();
-                // "down to configured expected_votes" applies to every kind of decrease.
+                // With `allow_downscale`, the configured `expected_votes` is the lower limit of
+                // every decrease.
                 let least = if self.config.allow_downscale {
                     self.config.expected_votes
                 } else {

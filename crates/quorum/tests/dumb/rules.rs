@@ -1,4 +1,5 @@
-//! The rules by which one node decides, from its history and the current members.
+//! The rules by which one node decides whether it is quorate, from its history and the current
+//! members.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +9,7 @@ use quorum::qnetd::{Algorithm, TieBreaker};
 
 use super::{Chapter, Dumb, Life, Nodes};
 
-/// The input of one decision.
+/// The inputs from which one node decides whether it is quorate.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Question<'a> {
     pub(super) members: &'a Nodes,
@@ -22,7 +23,7 @@ pub(super) struct Question<'a> {
     pub(super) others_expect: u32,
     /// The previous needed votes, if they must not decrease.
     pub(super) floor: u32,
-    /// Whether `wait_for_all` is latched.
+    /// Whether `wait_for_all` currently withholds quorum.
     pub(super) waits: bool,
     pub(super) device_votes: bool,
 }
@@ -58,7 +59,7 @@ impl Dumb {
         let waits = question.waits && votes != expected;
         let by_votes = !waits && votes >= quorum;
         let half = votes == expected / 2;
-        // The others might have quorum among themselves.
+        // A tie counts only if the departed nodes are too few to have quorum among themselves.
         let others_too_few = before.len() < question.there.len() + quorum as usize;
         let by_tie = !waits && half && others_too_few && self.wins_tie(life, question);
         Chapter {
@@ -94,7 +95,8 @@ impl Dumb {
                     .find(|id| there.contains(id) || before.contains(id))
             }
         };
-        // The list uses all members. The other modes use only those whose message has arrived.
+        // A tie-breaker list considers all members. `lowest` and `highest` consider only those
+        // whose message has arrived.
         let listed = matches!(self.config.auto_tie_breaker, Some(AutoTieBreaker::List(_)));
         let here = if listed { there } else { members };
         preferred.is_some_and(|node| here.contains(&node))
