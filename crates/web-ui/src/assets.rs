@@ -2,10 +2,10 @@
 
 use std::sync::LazyLock;
 
-/// A file below [`crate::links::Links::asset`].
+/// A static file, served at the URL that [`crate::links::Links::asset`] builds.
 #[derive(Debug)]
 pub struct Asset {
-    /// `page-1f0c9a5e.css`
+    /// The file name with its content hash, such as `page-1f0c9a5e.css`.
     pub name: String,
     pub content_type: &'static str,
     pub bytes: &'static [u8],
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn own_script_stays_small() {
+    fn page_script_is_smaller_than_10_kb() {
         assert!(SCRIPT.bytes.len() < 10_000, "{}", SCRIPT.bytes.len());
     }
 }

@@ -1,4 +1,5 @@
-//! One verdict as an image for embedding, for example in a node's notes in Proxmox VE.
+//! An SVG badge that shows whether a node is safe to reboot. It can be embedded, for example in the
+//! node's notes in Proxmox VE.
 
 use askama::Template;
 use jiff::Timestamp;
@@ -6,7 +7,7 @@ use proto::v1::Answer;
 
 use crate::parts;
 
-/// The age at which the badge turns grey and says that it is old. A stale GO is not a GO.
+/// The age in seconds at which the badge turns grey and says that it is outdated.
 const TRUE_FOR_S: u32 = 60;
 
 #[derive(Template)]

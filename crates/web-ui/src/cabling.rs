@@ -11,9 +11,9 @@ use crate::parts;
 /// drawn.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Cabling {
-    /// Sorted by name.
+    /// All switches, sorted by name.
     pub switches: Vec<CablingSwitch>,
-    /// Sorted by name. Silent nodes are included, without ports.
+    /// All nodes, sorted by name. Nodes that do not report are included, without ports.
     pub nodes: Vec<CablingNode>,
 }
 
@@ -46,7 +46,8 @@ pub struct CablingPort {
 }
 
 impl Cabling {
-    /// `nodes` lists all known nodes, including silent ones.
+    /// Builds the cabling from the topology. `nodes` lists all known nodes, including those that do
+    /// not report.
     pub fn of(topology: &Topology, nodes: &[String]) -> Self {
         let switches = topology.switches.iter().map(|(id, switch)| CablingSwitch {
             id: id.0.clone(),
@@ -75,8 +76,8 @@ impl Cabling {
         switch.map_or("unknown", |switch| &switch.name)
     }
 
-    /// Single points of failure, grouped by text: `pve-01..08`,
-    /// `all corosync links go through sw-a`.
+    /// Returns the single points of failure as pairs of nodes and description, such as `pve-01..08`
+    /// and `all corosync links go through sw-a`.
     pub(crate) fn weak_places(&self) -> Vec<(String, String)> {
         let mut places: Vec<(String, Vec<&str>)> = Vec::new();
         for node in &self.nodes {
@@ -94,7 +95,8 @@ impl Cabling {
             .collect()
     }
 
-    /// Returns `None` if one of the switches is unknown.
+    /// Describes the node's single point of failure, if it has one. Returns `None` if one of its
+    /// switches is unknown.
     fn weak_place(&self, node: &CablingNode) -> Option<String> {
         let mut switches: BTreeMap<u32, Vec<&str>> = BTreeMap::new();
         for port in node.ports.iter().filter(|port| port.is_up != Some(false)) {

@@ -10,9 +10,9 @@ use proto::v1::{ClusterStatus, Incident, Severity};
 pub(crate) struct CauseList<'a> {
     /// The causes to list, worst first.
     pub(crate) found: Vec<&'a Incident>,
-    /// The causes that are not found now: they are ending, or their data is missing.
+    /// The causes that current data does not confirm: they are ending, or their data is missing.
     pub(crate) not_found: Vec<&'a Incident>,
-    /// Weaknesses of the setup, as opposed to events.
+    /// The causes that are lasting weaknesses of the setup, as opposed to failures that happened.
     pub(crate) weak_points: Vec<&'a Incident>,
 }
 
@@ -38,7 +38,7 @@ pub(crate) fn open(status: &ClusterStatus) -> impl Iterator<Item = &Incident> {
     incidents.filter(|one| one.closed_unix_ms.is_none())
 }
 
-/// The effects of an incident. Closed effects are included only if the incident itself is closed.
+/// Returns the incidents caused by `of`. Closed ones are included only if `of` is closed too.
 pub(crate) fn effects<'a>(
     status: &'a ClusterStatus,
     of: &'a Incident,

@@ -1,4 +1,4 @@
-//! The failures of a what-if, as URL values, display names and command-line options.
+//! Formats simulated failures as URL values, display names and command-line options.
 
 use facts::name::enumerated;
 use proto::v1::failure::Part;
@@ -8,10 +8,11 @@ use crate::text::quoted;
 
 const QDEVICE: &str = "device:qdevice";
 const UNKNOWN_SWITCHES: &str = "switches:unknown";
-/// The prefix for a part that keeps its carrier but passes no traffic.
+/// The URL prefix for a failure in which a component keeps its carrier but passes no traffic.
 const MUTE: &str = "mute:";
 
-/// `pve-01`, `switch:sw-a`, `lacp:02:00:00:00:00:01`, `port:pve-01/eno1`, `link:1`, `vlan:20`
+/// Encodes a failure for a URL: `pve-01`, `switch:sw-a`, `lacp:02:00:00:00:00:01`,
+/// `port:pve-01/eno1`, `link:1` or `vlan:20`.
 pub fn word(failure: &Failure) -> Option<String> {
     let word = match failure.part.as_ref()? {
         Part::Node(name) => name.clone(),
@@ -61,7 +62,7 @@ fn part(word: &str) -> Part {
     part.unwrap_or_else(|| Part::Node(word.to_owned()))
 }
 
-/// `pve-01`, `switch sw-a`
+/// Returns the display name of the failed component, such as `pve-01` or `switch sw-a`.
 pub(crate) fn name(failure: &Failure) -> String {
     let name = match &failure.part {
         Some(Part::Node(name)) => name.clone(),
@@ -84,7 +85,7 @@ pub(crate) fn names(failures: &[Failure]) -> String {
     enumerated(failures.iter().map(name))
 }
 
-/// The command that asks the same question in a terminal.
+/// Returns the `quorate what-if` command that simulates these failures.
 pub(crate) fn command(failures: &[Failure]) -> String {
     let parts = failures.iter().filter_map(|failure| failure.part.as_ref());
     let mut options: Vec<(&str, Vec<String>)> = Vec::new();
@@ -126,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn failures_round_trip_through_words() {
+    fn failures_round_trip_through_their_url_encoding() {
         let words = [
             "pve-01",
             "switch:sw a",

@@ -7,7 +7,8 @@ use serde::Deserialize;
 
 const SWITCH_PREFIX: &str = "switch:";
 
-/// The target of a maintenance. In a form field it is encoded as `pve-01` or `switch:sw-a`; no node's name has a colon.
+/// The node or switch that a maintenance is for. A form field encodes it as `pve-01` or
+/// `switch:sw-a`, which is unambiguous because node names have no colon.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
 #[serde(from = "String")]
 pub enum FormTarget {
@@ -17,7 +18,7 @@ pub enum FormTarget {
 }
 
 impl FormTarget {
-    /// Returns a target that identifies the lease.
+    /// Returns the node or switch that identifies this maintenance lease.
     pub(crate) fn of_lease(lease: &Lease) -> Self {
         match &lease.switch {
             Some(switch) => Self::Switch(switch.clone()),

@@ -11,7 +11,7 @@ use crate::{live, parts};
 /// The reload interval in seconds for browsers without scripts.
 const RELOAD_S: u32 = 4;
 
-/// The frame for one user.
+/// The data for the title and navigation around a page, for one user.
 #[derive(Debug, Clone, Copy)]
 pub struct Frame<'a> {
     pub context: PageContext<'a>,
@@ -21,7 +21,7 @@ pub struct Frame<'a> {
     pub cluster: Option<&'a Cluster>,
     /// The logged-in user.
     pub operator: Option<&'a str>,
-    /// The value that every form submits as `token`.
+    /// The CSRF token, which every form submits as `token`.
     pub token: &'a str,
     /// The URL of the page's event stream ([`live`]). Empty for a static page.
     pub live: &'a str,

@@ -13,10 +13,10 @@ use crate::time_axis::{self, AxisMoment, delta};
 #[template(path = "incident.html", blocks = ["incident", "axis", "lines", "act"])]
 pub struct IncidentPage<'a> {
     pub context: PageContext<'a>,
-    /// Includes closed incidents.
+    /// The cluster's status, including its closed incidents.
     pub status: &'a ClusterStatus,
     pub incident: &'a Incident,
-    /// Node events and incident steps from 30 s before the incident opened, oldest first
+    /// The node events and incident updates, starting 30 s before the incident opened, oldest first
     /// (`Query.ListHistory`).
     pub history: &'a [HistoryEntry],
 }
@@ -47,7 +47,7 @@ impl Page for IncidentPage<'_> {
     }
 }
 
-/// The limit of history lines shown.
+/// The maximum number of history lines shown.
 const MAX_LINES: usize = 400;
 
 impl IncidentPage<'_> {
@@ -83,12 +83,14 @@ impl IncidentPage<'_> {
         receivers
     }
 
-    /// Whether no alert was sent. Always `false` for an effect, whose cause is reported instead.
+    /// Whether no alert was sent. Always `false` for an incident caused by another one, because the
+    /// cause is alerted instead.
     fn is_unreported(&self) -> bool {
         self.incident.deliveries.is_empty() && self.incident.cause.is_none()
     }
 
-    /// The timeline. Omits the steps of other incidents, except for this one's effects.
+    /// Returns the timeline. Omits updates of other incidents, except of those that this one
+    /// caused.
     fn moments(&self) -> Vec<AxisMoment<'_>> {
         let effects = causes::effects(self.status, self.incident);
         let mut own: Vec<u64> = effects.map(|effect| effect.number).collect();

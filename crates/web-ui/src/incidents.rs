@@ -13,7 +13,7 @@ use crate::text::count;
 #[template(path = "incidents.html", blocks = ["open", "over"])]
 pub struct IncidentsPage<'a> {
     pub context: PageContext<'a>,
-    /// Includes closed incidents.
+    /// The cluster's status, including its closed incidents.
     pub status: &'a ClusterStatus,
 }
 
@@ -35,14 +35,14 @@ impl Page for IncidentsPage<'_> {
 }
 
 impl IncidentsPage<'_> {
-    /// The open causes, with weak points last.
+    /// The open root-cause incidents, with weaknesses of the setup last.
     fn causes(&self) -> Vec<&Incident> {
         let causes = CauseList::of(self.status);
         let all = causes.found.into_iter().chain(causes.not_found);
         all.chain(causes.weak_points).collect()
     }
 
-    /// The closed causes, newest first.
+    /// The closed root-cause incidents, newest first.
     fn past(&self) -> Vec<&Incident> {
         let all = self.status.incidents.iter();
         let mut past: Vec<&Incident> = all
@@ -59,7 +59,8 @@ impl IncidentsPage<'_> {
         }
     }
 
-    /// `2 effects, came back 3 times, acknowledged by anna`
+    /// Returns short notes on an incident, such as
+    /// `2 effects, came back 3 times, acknowledged by anna`.
     fn remarks(&self, one: &Incident) -> String {
         let mut remarks = Vec::new();
         let effects = causes::effects(self.status, one).count();

@@ -1,9 +1,9 @@
-//! Describes a lease in words.
+//! Describes a maintenance lease in words.
 
 use facts::identity::short_name;
 use proto::v1::Lease;
 
-/// `anna works on pve-03: new kernel`
+/// Describes who holds a maintenance lease and why: `anna works on pve-03: new kernel`.
 pub(crate) fn work(lease: &Lease) -> String {
     format!(
         "{} works on {}: {}",

@@ -37,7 +37,7 @@ impl Links {
         self.address("/", &[])
     }
 
-    /// The matrix of corosync's links.
+    /// The URL of the page with corosync's link matrix.
     pub fn matrix(&self) -> String {
         self.address("/links", &[])
     }
@@ -46,7 +46,7 @@ impl Links {
         self.address("/map", &[])
     }
 
-    /// `/what-if?down=pve-01&down=switch:sw-a`
+    /// The URL of the page that simulates these failures: `/what-if?down=pve-01&down=switch:sw-a`.
     pub fn what_if(&self, failures: &[Failure]) -> String {
         let words: Vec<String> = failures.iter().filter_map(failure::word).collect();
         let words: Vec<(&str, &str)> = words.iter().map(|word| ("down", word.as_str())).collect();
@@ -117,7 +117,7 @@ impl Links {
         self.address(&below("/wall", key), &[])
     }
 
-    /// One node's verdict as an image.
+    /// The URL of the image that shows whether a node is safe to reboot.
     pub fn badge(&self, key: &str, node: &str) -> String {
         let folder = below("/badge", key);
         self.address(&format!("{}.svg", below(&folder, node)), &[])
@@ -128,7 +128,7 @@ impl Links {
         self.address(&below("/login", token), &[])
     }
 
-    /// Redirects to the identity provider.
+    /// The URL that redirects to the OpenID Connect identity provider.
     pub fn provider(&self) -> String {
         self.address("/oidc", &[])
     }
@@ -166,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn foreign_names_are_percent_encoded() {
+    fn untrusted_names_are_percent_encoded() {
         let links = Links {
             base: "/quorate".to_owned(),
             cluster: String::new(),

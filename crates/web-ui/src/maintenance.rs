@@ -53,7 +53,8 @@ impl Page for MaintenancePage<'_> {
     }
 
     fn forms(&self) -> &'static [&'static str] {
-        // Both need the token: a live update replaces one form with the other.
+        // List both forms, so that both get the CSRF token: a live update can replace one with the
+        // other.
         match self.context.can_act {
             true => &["begin-form", "end-form"],
             false => &[],
@@ -102,7 +103,7 @@ impl MaintenancePage<'_> {
         of_verdict.chain(of_outcome).collect()
     }
 
-    /// Only a verdict can be overridden.
+    /// Whether to offer an override: only if the request was refused because of a safety verdict.
     fn can_override(&self) -> bool {
         self.verdict().is_some() && self.outcome().is_some_and(|outcome| !outcome.is_done())
     }

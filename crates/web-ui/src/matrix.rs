@@ -7,12 +7,12 @@ use proto::v1::{LinkMatrix, LinkRows};
 use crate::parts::{self, Symbol};
 use crate::text::{count, cut};
 
-/// The limit of characters in a row label.
+/// The maximum number of characters in a row label.
 const MAX_NAME: usize = 16;
-/// The limit of problem lines. The rest are only counted.
+/// The maximum number of problems listed as text. The rest are only counted.
 const MAX_LINES: usize = 8;
 
-/// One link between all nodes.
+/// The connectivity of one corosync link between all pairs of nodes.
 #[derive(Debug)]
 pub(crate) struct LinkPicture<'a> {
     matrix: &'a LinkMatrix,
@@ -87,7 +87,7 @@ impl<'a> LinkPicture<'a> {
         }
     }
 
-    /// `all 28 pairs connected`, `27 of 28 pairs connected`
+    /// Returns a summary such as `all 28 pairs connected` or `27 of 28 pairs connected`.
     pub(crate) fn summary(&self) -> String {
         let all = self.pairs().count();
         let connected = self
@@ -222,7 +222,7 @@ fn one_way(from: &str, to: &str) -> String {
 struct Paths {
     connected: String,
     disconnected: String,
-    /// The filled half of a disc, on the side that works.
+    /// The SVG path of the half-filled discs that mark one-way connections.
     half: String,
     ring: String,
     same: String,

@@ -40,7 +40,7 @@ impl Page for LoginPage<'_> {
 #[template(path = "error.html", blocks = ["error"])]
 pub struct ErrorPage<'a> {
     pub context: PageContext<'a>,
-    /// `There is no node pve-33`
+    /// The headline of the error, such as `There is no node pve-33`.
     pub what: &'a str,
     pub why: &'a str,
     pub to_do: &'a str,

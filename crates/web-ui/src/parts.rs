@@ -12,7 +12,8 @@ use crate::text;
 /// HTML that a template inserts without escaping.
 pub(crate) type Html = Safe<String>;
 
-/// A state. It is always shown as a shape, a colour and a word together.
+/// The status indicator of an item, such as good or unknown. It is always shown as a shape, a
+/// colour and a word together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Symbol {
     Good,
@@ -127,7 +128,7 @@ pub(crate) fn words(sentence: &str) -> Html {
     Safe(html)
 }
 
-/// The steps of a remedy, a line each.
+/// Renders the steps that fix a problem, one per line.
 pub(crate) fn remedy(steps: &[String]) -> Html {
     words(&model::text::numbered(steps).join(
         "
@@ -135,7 +136,7 @@ pub(crate) fn remedy(steps: &[String]) -> Html {
     ))
 }
 
-/// A verdict. The script replaces it with UNKNOWN when the page is no longer live.
+/// Renders a verdict such as GO. The page's script replaces it with UNKNOWN when live updates stop.
 pub(crate) fn verdict(answer: Answer) -> Html {
     let shape = Symbol::of_answer(answer);
     Safe(format!(
@@ -146,12 +147,13 @@ pub(crate) fn verdict(answer: Answer) -> Html {
     ))
 }
 
-/// `14:02`, or `21 Dec 14:02` on another day. The script converts it to the reader's local time.
+/// Renders a time as `14:02`, or `21 Dec 14:02` on another day. The page's script converts it to
+/// the reader's local time.
 pub(crate) fn moment(unix_ms: i64, now: Timestamp) -> Html {
     on_day(unix_ms, now, "moment", "%H:%M UTC")
 }
 
-/// `14:02:11`, or `21 Dec 14:02:11` on another day.
+/// Renders a time as `14:02:11`, or `21 Dec 14:02:11` on another day.
 pub(crate) fn second(unix_ms: i64, now: Timestamp) -> Html {
     on_day(unix_ms, now, "second", "%H:%M:%S UTC")
 }
@@ -168,17 +170,17 @@ fn on_day(unix_ms: i64, now: Timestamp, form: &str, clock: &str) -> Html {
     time(at, form, &words)
 }
 
-/// `14:02:11 UTC`
+/// Renders a time of day as `14:02:11 UTC`.
 pub(crate) fn clock(at: Timestamp) -> Html {
     time(at, "clock", &at.strftime("%H:%M:%S UTC").to_string())
 }
 
-/// `14:00`
+/// Renders a time of day as `14:00`.
 pub(crate) fn hour(at: Timestamp) -> Html {
     time(at, "hour", &at.strftime("%H:%M").to_string())
 }
 
-/// `14:02:11.482`
+/// Renders a time of day with milliseconds: `14:02:11.482`.
 pub(crate) fn exact(unix_ms: i64) -> Html {
     match Timestamp::from_millisecond(unix_ms) {
         Ok(at) => time(at, "exact", &at.strftime("%H:%M:%S%.3f").to_string()),
@@ -207,7 +209,7 @@ fn time(at: Timestamp, form: &str, words: &str) -> Html {
     ))
 }
 
-/// `pve-01..08`
+/// Abbreviates a list of names with ranges: `pve-01..08`.
 pub(crate) fn names<S: AsRef<str>>(names: &[S]) -> String {
     facts::name_list::listed(names.iter().map(S::as_ref))
 }

@@ -49,11 +49,11 @@ pub enum Tab {
 /// The kind of frame around the regions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Layout {
-    /// With navigation, and the tab to highlight.
+    /// A frame with navigation, and the tab to highlight in it.
     Full(Option<Tab>),
-    /// For an unattended display.
+    /// The frame for an unattended wall display.
     Wall,
-    /// For users who are not logged in.
+    /// The frame for users who are not logged in.
     Plain,
 }
 
@@ -63,11 +63,12 @@ pub trait Page {
 
     fn layout(&self) -> Layout;
 
-    /// The regions, always the same ones in the same order, even if empty.
+    /// Returns the page's separately updated parts: always the same ones in the same order, even if
+    /// empty.
     fn regions(&self) -> Vec<Region>;
 
-    /// The ids of the forms in the regions. The frame adds the user's token to each, because a
-    /// shared region cannot contain it.
+    /// The ids of the page's forms. The frame adds the user's CSRF token to each, because HTML that
+    /// is shared between users cannot contain it.
     fn forms(&self) -> &'static [&'static str] {
         &[]
     }

@@ -32,7 +32,7 @@ impl Page for RisksPage<'_> {
     }
 }
 
-/// Risks of the same rank.
+/// A group of simulated failures with the same severity rank.
 struct RiskGroup<'a> {
     rank: Rank,
     worst: Rank,
@@ -59,7 +59,7 @@ impl RisksPage<'_> {
             .collect()
     }
 
-    /// `node pve-01, switch sw-a`
+    /// Joins the names of the failed components: `node pve-01, switch sw-a`.
     fn names(failures: &[Failure]) -> String {
         let names: Vec<String> = failures.iter().map(Failure::to_string).collect();
         names.join(", ")

@@ -49,7 +49,7 @@ pub(crate) fn age(ms: u64) -> String {
     }
 }
 
-/// `just now`, `9 s ago`
+/// Formats an age as `just now` or `9 s ago`.
 pub(crate) fn ago(ms: u64) -> String {
     match ms {
         0..2_000 => "just now".to_owned(),

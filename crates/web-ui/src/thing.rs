@@ -20,7 +20,8 @@ use crate::text;
 pub struct ThingPage<'a> {
     pub context: PageContext<'a>,
     pub status: &'a ClusterStatus,
-    /// The verdict. A person requested this page, so Ceph was asked.
+    /// Whether the node or switch is safe to take down. This includes Ceph's answer, which is
+    /// fetched only when a person opens this page.
     pub take_down: &'a TakeDown,
     pub cabling: &'a Cabling,
     /// The node's recent history, oldest first (`Query.ListHistory`). Empty for a switch.
@@ -46,7 +47,7 @@ impl Page for ThingPage<'_> {
     }
 }
 
-/// The limit of history lines. The newest are shown.
+/// The maximum number of history lines. The newest are shown.
 const MAX_LINES: usize = 60;
 
 impl ThingPage<'_> {
@@ -91,7 +92,8 @@ impl ThingPage<'_> {
         }
     }
 
-    /// The causes that are about the target or affect it, and the effects that are about it.
+    /// The incidents to list: root causes that concern or affect this node or switch, and follow-on
+    /// incidents that concern it.
     fn incidents(&self) -> Vec<&Incident> {
         let name = self.name();
         let is_own = |subject: &Subject| match &self.take_down.target {

@@ -107,7 +107,7 @@ struct Scale {
 }
 
 impl Scale {
-    /// The scale spans at least one second.
+    /// Creates a scale that ends at `last_ms`, but spans at least one second.
     fn new(left: u32, last_ms: u32) -> Self {
         Self {
             left: f64::from(left),
@@ -139,7 +139,7 @@ impl Scale {
     }
 }
 
-/// `+40 ms`, `+1.2 s`
+/// Formats a time offset, such as `+40 ms` or `+1.2 s`.
 pub(crate) fn delta(ms: u32) -> String {
     match ms {
         0..1_000 => format!("+{ms} ms"),

@@ -7,7 +7,7 @@ use crate::region::{Layout, Page, Region};
 #[derive(Debug)]
 pub struct WallPage<'a>(pub NowPage<'a>);
 
-/// The regions that fit without scrolling.
+/// The ids of the start page's parts that fit on a wall display without scrolling.
 const SHOWN: &[&str] = &["news", "votes", "next", "take-downs"];
 
 impl Page for WallPage<'_> {

@@ -31,7 +31,7 @@ pub struct WhatIfPage<'a> {
 pub struct OneMore {
     pub failure: Failure,
     pub worst: Rank,
-    /// `quorum is lost everywhere: 1 of 8 votes, 5 needed`
+    /// The effect of the failure, such as `quorum is lost everywhere: 1 of 8 votes, 5 needed`.
     pub consequence: String,
 }
 
@@ -113,7 +113,7 @@ fn fate_of_resets(resets: &[Fencing]) -> Option<Fate> {
 }
 
 impl WhatIfPage<'_> {
-    /// `Quorum lost everywhere`
+    /// Returns the headline of the simulation's result, such as `Quorum lost everywhere`.
     fn news(response: &WhatIfResponse) -> String {
         match response.worst() {
             Rank::Nothing => "Nothing is lost".to_owned(),
@@ -140,7 +140,8 @@ impl WhatIfPage<'_> {
         self.context.links.what_if(&failures)
     }
 
-    /// The parts that are not on the map, as (name, toggle URL, whether it is taken down).
+    /// The components that are not on the map, as (name, toggle URL, whether its failure is
+    /// simulated).
     fn others(&self) -> Vec<(String, String, bool)> {
         let links = self
             .status
@@ -163,7 +164,7 @@ impl WhatIfPage<'_> {
         parts.map(other).collect()
     }
 
-    /// Partitions with the same result share a line.
+    /// Returns the simulated results as lines. Partitions with the same result share a line.
     fn fates(&self) -> Vec<Fate> {
         let Ok(outcome) = self.played else {
             return Vec::new();

@@ -53,7 +53,8 @@ impl CorosyncPage<'_> {
         matrix::of_links(self.status.link_matrix.as_ref())
     }
 
-    /// `0.4 ms; slowest 3.1 ms, pve-03 to pve-05`
+    /// Describes a link's median latency, and its slowest pair if notable:
+    /// `0.4 ms; slowest 3.1 ms, pve-03 to pve-05`.
     fn latency(&self, wanted: u32) -> Option<String> {
         let latency = |setting: &'_ NodeSetting| match setting {
             NodeSetting::Latency { link, us, .. } if *link == wanted => Some(*us),
@@ -78,7 +79,8 @@ impl CorosyncPage<'_> {
         Some(format!("{}{slowest}", ms(median)))
     }
 
-    /// `pve-03 to pve-05 went down 4 times in the last 24 hours, 2 other pairs less often`
+    /// Describes how often a link went down: `pve-03 to pve-05 went down 4 times in the last 24
+    /// hours, 2 other pairs less often`.
     fn losses(&self, wanted: u32) -> Option<String> {
         let mut pairs: BTreeMap<[&str; 2], usize> = BTreeMap::new();
         for setting in self.settings {
@@ -161,11 +163,11 @@ impl CorosyncPage<'_> {
     }
 }
 
-/// The limit of node pairs that are named.
+/// The maximum number of node pairs that the text about a link names.
 const MAX_PAIRS: usize = 3;
 /// The history remembers at most this many losses of one link.
 const MAX_COUNTED: usize = 16;
-/// The slowest pair is named only from this latency up.
+/// The minimum latency, in microseconds, at which the slowest pair of nodes is named.
 const NOTABLE_LATENCY_US: u64 = 1_000;
 
 fn ms(us: u64) -> String {

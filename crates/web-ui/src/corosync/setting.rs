@@ -12,7 +12,7 @@ use model::cluster::{Cluster, FreshNode, Now, TransitionTimes};
 /// One setting or measurement of one node. [`NodeSetting::of`] collects them all.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NodeSetting {
-    /// `bond0 mode`, `802.3ad`
+    /// A named setting and its value, such as `bond0 mode` and `802.3ad`.
     Value {
         node: String,
         what: String,
@@ -93,7 +93,7 @@ fn values(node: &FreshNode<'_>) -> Vec<NodeSetting> {
     settings
 }
 
-/// Excludes guest interfaces and the loopback.
+/// Whether the interface belongs to the node itself, and is not a guest's or the loopback.
 fn is_of_node(link: &Link) -> bool {
     let kind = link.kind.as_deref();
     let is_wanted = matches!(kind, None | Some("bond" | "bridge" | "vlan"));
@@ -101,7 +101,7 @@ fn is_of_node(link: &Link) -> bool {
     is_wanted && !is_firewall && link.name.as_str() != "lo"
 }
 
-/// `1, 20-30`
+/// Formats VLAN ranges as text, such as `1, 20-30`.
 fn ranges(vlans: &[VlanRange]) -> String {
     let range = |range: &VlanRange| match range.first == range.last {
         true => range.first.to_string(),
@@ -135,7 +135,8 @@ fn losses(node: &FreshNode<'_>, cluster: &Cluster, now: Now) -> Vec<NodeSetting>
         let (peer, link) = peer_and_link(key, cluster, now)?;
         let boots = cluster.nodes.get(&peer)?.past.boots.within(DAY_MS, now);
         let boots = boots + past.boots.within(DAY_MS, now);
-        // A loss is two changes, down and up. The latest loss can still be down.
+        // Each outage is two state changes, down and up; the latest may lack its up. Subtract the
+        // changes that reboots caused.
         let changes = changes.within(DAY_MS, now).saturating_sub(2 * boots);
         (changes > 0).then(|| NodeSetting::Losses {
             node: node.name().to_string(),

@@ -8,7 +8,7 @@ use super::MapMarks;
 use crate::cabling::{Cabling, CablingNode, CablingPort};
 use crate::text::cut;
 
-/// The side length of a port.
+/// The side length of a port's square on the map, in SVG units.
 pub(super) const PORT: u32 = 18;
 
 /// A clickable element of the map.
@@ -18,7 +18,7 @@ pub(super) struct Spot {
     pub(super) y: u32,
     pub(super) width: u32,
     pub(super) height: u32,
-    /// The CSS classes for its colour and for being taken down.
+    /// The CSS classes that set the element's colour and mark a simulated failure.
     pub(super) kind: String,
     pub(super) title: String,
     /// The label, in one or two lines.
@@ -26,7 +26,7 @@ pub(super) struct Spot {
 }
 
 impl Spot {
-    /// Centres each line in the box.
+    /// Returns each line of the label with the x and y position that centres it in the box.
     fn texts(&self) -> Vec<(u32, u32, &str)> {
         let (x, middle) = (self.x + self.width / 2, self.y + self.height / 2 + 4);
         match self.lines.as_slice() {

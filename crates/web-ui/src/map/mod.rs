@@ -16,7 +16,8 @@ use crate::text;
 
 use artist::Artist;
 
-/// With more nodes than this, lines would cross too often and the map is a grid.
+/// The maximum number of nodes for which cables are drawn as lines. Larger clusters get a grid,
+/// because the lines would cross too often.
 const MAX_NODES_WITH_LINES: usize = 12;
 #[derive(Debug, Template)]
 #[template(path = "map.html", blocks = ["picture", "list"])]
@@ -63,7 +64,7 @@ impl MapPage<'_> {
     }
 }
 
-/// Annotations on top of the current state.
+/// The simulated failures and their results, drawn over the map.
 #[derive(Default)]
 pub(crate) struct MapMarks<'a> {
     /// The simulated failures.

@@ -12,7 +12,7 @@ use crate::parts::{self, Html, Symbol};
 const MAX_ROWS: usize = 8;
 /// The length of the axis: one unit per minute.
 const MINUTES: i64 = 24 * 60;
-/// The minimum length of a span. Shorter ones would be invisible.
+/// The minimum length of a bar on the timeline, in minutes. Shorter ones would be invisible.
 const SHORTEST: i64 = 8;
 
 pub(super) struct DayRow {
@@ -39,7 +39,8 @@ impl NowPage<'_> {
         for one in causes {
             for span in self.spans(one) {
                 let address = self.context.links.incident(one.number);
-                // Many different problems have the whole cluster as their subject.
+                // Label cluster-wide incidents by their headline, because many different problems
+                // have the cluster as their subject.
                 let name = match &one.subject {
                     None
                     | Some(Subject {
@@ -84,7 +85,7 @@ impl NowPage<'_> {
         all.filter_map(span).collect()
     }
 
-    /// Returns `None` if the span ended before the axis begins.
+    /// Places a time span on the axis. Returns `None` if it ended before the axis begins.
     fn part(&self, from_ms: i64, to_ms: i64, symbol: Symbol, words: String) -> Option<DaySpan> {
         let now = self.context.now.as_millisecond();
         let minute = |ms: i64| (MINUTES - (now - ms) / 60_000).clamp(0, MINUTES);

@@ -23,14 +23,14 @@ pub use take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
 )]
 pub struct NowPage<'a> {
     pub context: PageContext<'a>,
-    /// Includes closed incidents, for the timeline of the last day.
+    /// The cluster's status, including closed incidents for the timeline of the last day.
     pub status: &'a ClusterStatus,
-    /// All nodes and then all switches, in a stable order.
+    /// Whether each node and then each switch is safe to take down, in a stable order.
     pub take_downs: &'a [TakeDown],
-    /// All single failures. `None` if the current state is unknown.
+    /// The simulated effect of every single failure. `None` if the current state is unknown.
     pub risks: Option<&'a ListRisksResponse>,
     pub leases: &'a [Lease],
-    /// `false` on a wall display.
+    /// Whether to show the names of people. `false` on a wall display.
     pub shows_people: bool,
 }
 
@@ -56,7 +56,7 @@ impl Page for NowPage<'_> {
     }
 }
 
-/// With more votes than this, no squares are drawn.
+/// The maximum number of votes that are drawn as squares. With more, none are drawn.
 const MAX_VOTES: u32 = 64;
 
 /// One vote as a square.

@@ -8,7 +8,7 @@ use crate::leases;
 use crate::parts::{self, Symbol};
 use crate::text::{self, count};
 
-/// The first line of a cluster without an open incident.
+/// The headline shown for a cluster without an open incident.
 pub(super) struct Calm {
     pub(super) symbol: Symbol,
     pub(super) news: String,
@@ -20,7 +20,8 @@ impl NowPage<'_> {
         CauseList::of(self.status)
     }
 
-    /// `3 more are unconfirmed: they have just ended, or their nodes do not report`
+    /// Returns a note on unconfirmed incidents, such as `3 more are unconfirmed: they have just
+    /// ended, or their nodes do not report`.
     pub(super) fn not_found(&self) -> Option<String> {
         match self.causes().not_found.len() {
             0 => None,
@@ -33,7 +34,7 @@ impl NowPage<'_> {
         }
     }
 
-    /// `and 9 effects of it`
+    /// Returns a note on how many other incidents this one caused: `and 9 effects of it`.
     pub(super) fn hides(&self, one: &Incident) -> Option<String> {
         let mut rules: Vec<(&str, usize)> = Vec::new();
         for effect in causes::effects(self.status, one) {
@@ -128,7 +129,8 @@ impl NowPage<'_> {
         })
     }
 
-    /// Notices about the collector's authority and the fleet's own problems.
+    /// Returns notices about the monitoring itself, such as nodes without an agent or a second
+    /// collector that claims the cluster.
     pub(super) fn notices(&self) -> Vec<String> {
         let status = self.status;
         let mut notices = Vec::new();

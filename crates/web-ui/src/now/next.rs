@@ -11,12 +11,12 @@ const MAX_ROWS: usize = 4;
 
 pub(super) struct NextRow {
     pub(super) symbol: Symbol,
-    /// `sw-a`, `pve-01..08`
+    /// The components that fail in this row, such as `sw-a` or `pve-01..08`.
     pub(super) what: String,
     /// The what-if URL of the row's first failure.
     pub(super) address: String,
     pub(super) rank: String,
-    /// `quorum is kept: 7 of 8 votes, 5 needed`
+    /// The effect of the failure, such as `quorum is kept: 7 of 8 votes, 5 needed`.
     pub(super) words: String,
 }
 
@@ -40,7 +40,7 @@ impl NowPage<'_> {
             if matches!(&failure.part, Some(Part::Switch(id)) if self.is_switch_down(id)) {
                 continue;
             }
-            // The part's worse failure mode is already listed.
+            // Skip a component that is already listed with a worse kind of failure.
             if groups.iter().any(|group| has(group, failure)) {
                 continue;
             }
@@ -95,7 +95,8 @@ impl NowPage<'_> {
     }
 }
 
-/// Whether the part fails as a whole device. The other kinds are only listed on the risks page.
+/// Whether the failure is shown on the start page. Failures of single interfaces, networks and
+/// VLANs are listed only on the risks page.
 fn is_shown(failure: &Failure) -> bool {
     match failure.part {
         Some(Part::Interface(_) | Part::Network(_) | Part::Vlan(_)) => false,

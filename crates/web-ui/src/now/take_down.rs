@@ -7,7 +7,7 @@ use crate::causes;
 use crate::form_target::FormTarget;
 use crate::parts::{self, Html, Symbol};
 
-/// The limit of listed reasons. The rest are only counted.
+/// The maximum number of reasons listed. The rest are only counted.
 const MAX_REASONS: usize = 6;
 
 /// A node or switch that can be taken down.
@@ -22,7 +22,7 @@ pub enum TakeDownTarget {
     },
 }
 
-/// The current answer for one target.
+/// A node or switch, and whether it is currently safe to take down.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TakeDown {
     pub target: TakeDownTarget,
@@ -43,7 +43,7 @@ pub(crate) struct TakeDownCell {
     pub(crate) name: String,
     pub(crate) address: String,
     pub(crate) word: Html,
-    /// Determines the order on a narrow screen.
+    /// The verdict's severity, by which the cells are ordered on a narrow screen.
     pub(crate) symbol: Symbol,
 }
 
@@ -105,7 +105,7 @@ impl NowPage<'_> {
         }
     }
 
-    /// A switch that is already down needs no verdict.
+    /// Whether the target is a switch that is already down, and so needs no verdict.
     fn is_down(&self, target: &TakeDownTarget) -> bool {
         matches!(target, TakeDownTarget::Switch { id, .. } if self.is_switch_down(id))
     }

@@ -29,7 +29,7 @@ pub(crate) fn all() -> Vec<Sample> {
     ["healthy", "after-a-power-cut-of-all"].map(captured).into()
 }
 
-/// A state of `crates/model/testdata/verdicts`.
+/// Loads a captured cluster state from `crates/model/testdata/verdicts`.
 fn captured(state: &'static str) -> Sample {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../model/testdata/verdicts");
     let text = std::fs::read_to_string(folder.join(format!("{state}.json"))).unwrap();

@@ -52,7 +52,7 @@ pub(crate) fn check(name: &str, html: &str, base: &str) {
     );
 }
 
-/// All values are quoted, and `>` is never in one.
+/// Parses a tag's attributes. Assumes that all values are quoted and contain no `>`.
 fn attributes(tag: &str) -> Vec<(&str, &str)> {
     let parts: Vec<&str> = tag.split('"').collect();
     let mut all = Vec::new();
@@ -63,7 +63,7 @@ fn attributes(tag: &str) -> Vec<(&str, &str)> {
     all
 }
 
-/// The text of a page, a line for each piece that stands alone.
+/// Extracts the visible text of a page's `<main>` element, one line per separate piece of text.
 pub(crate) fn words(html: &str) -> String {
     let (_, main) = html.split_once("<main").unwrap();
     let mut text = String::new();

@@ -37,7 +37,7 @@ use web_ui::{Page, PageContext, assets, badge, failure};
 
 use sample::Sample;
 
-/// Renders a page at an address below the sample's folder.
+/// Collects the rendered pages of one sample cluster, each with its URL path.
 struct Gallery<'a> {
     sample: &'a Sample,
     context: PageContext<'a>,
@@ -65,7 +65,7 @@ impl Gallery<'_> {
     }
 }
 
-/// The first one is the first page.
+/// Renders all pages of a sample as pairs of URL path and HTML. The start page comes first.
 fn pages(sample: &Sample, links: &Links) -> Vec<(String, String)> {
     let context = PageContext {
         links,
@@ -269,7 +269,7 @@ fn first_page(name: &str) -> String {
 }
 
 #[test]
-fn the_first_page_of_32_nodes_is_small() {
+fn compressed_start_page_for_32_nodes_is_small() {
     let mut packed = GzEncoder::new(Vec::new(), Compression::default());
     packed
         .write_all(first_page("thirty-two").as_bytes())
@@ -302,16 +302,16 @@ fn node_page_lists_incidents_that_affect_the_node() {
     assert!(!shows_it("/node/pve-01"));
 }
 
-/// Snapshots the visible text in page order.
+/// Compares the start page's visible text with a snapshot file.
 #[test]
-fn a_dead_switch_is_one_cause_and_no_node_is_a_go() {
+fn start_page_shows_a_dead_switch_as_a_single_cause() {
     let text = checks::words(&first_page("dead-switch"));
     expect_file!["dead-switch.txt"].assert_eq(&text);
 }
 
 /// Without LLDP, the worst risk of an MLAG pair is that both halves fail.
 #[test]
-fn first_screen_shows_the_risk_of_an_lacp_system() {
+fn start_page_shows_the_risk_of_losing_an_lacp_partner() {
     let consequence = "quorum is lost everywhere";
     let risk = Risk {
         failures: vec![Failure::dark(Part::System("02:00:00:00:00:01".to_owned()))],
@@ -332,7 +332,7 @@ fn first_screen_shows_the_risk_of_an_lacp_system() {
     assert!(html.contains(consequence), "{html}");
 }
 
-/// Rewording a subject or a risk changes no row and no link.
+/// Rewording the text of an incident's subject or of a risk must not change any row or link.
 #[test]
 fn links_do_not_depend_on_wording() {
     let links_of = |sample: &Sample| -> Vec<String> {
@@ -374,7 +374,7 @@ fn map_positions_are_stable() {
     expect_file!["map.html"].assert_eq(&map);
 }
 
-/// A region that changed by itself would be resent to every viewer.
+/// HTML that changed only because time passed would be resent to every viewer.
 #[test]
 fn idle_cluster_sends_no_updates() {
     let links = Links::default();

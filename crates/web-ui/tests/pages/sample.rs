@@ -133,7 +133,7 @@ fn verdict(answer: v1::Answer, headline: &str, reasons: Vec<v1::Reason>) -> Take
     })
 }
 
-/// The samples write a headline and its detail as `headline: detail`.
+/// Splits a sample text of the form `headline: detail` into its two parts.
 fn parts(sample: &str) -> (String, String) {
     let (headline, detail) = sample.split_once(": ").unwrap_or((sample, ""));
     (headline.to_owned(), detail.to_owned())
@@ -298,7 +298,7 @@ fn take_downs(nodes: &[String], switches: &[&str]) -> Vec<TakeDown> {
     nodes.chain(switches).collect()
 }
 
-/// The worst first.
+/// Builds sample risks for these nodes and switches, worst first.
 fn risks(nodes: &[String], switches: &[&str]) -> v1::ListRisksResponse {
     let count = nodes.len();
     let needed = count / 2 + 1;
@@ -338,7 +338,7 @@ fn risks(nodes: &[String], switches: &[&str]) -> v1::ListRisksResponse {
     }
 }
 
-/// The last node has another MTU.
+/// Builds sample network settings in which the last node has a different MTU.
 fn settings(nodes: &[String]) -> Vec<NodeSetting> {
     let mut settings = Vec::new();
     for (node, place) in nodes.iter().zip(1..) {
@@ -454,7 +454,8 @@ fn incident(
     }
 }
 
-/// The switch of corosync's second link has died six minutes ago; one node is silent, and one would not come back.
+/// A cluster in which the switch of corosync's second link died six minutes ago. One node does not
+/// report, and one would not come back from a reboot.
 fn dead_switch() -> Sample {
     let nodes = numbered(8);
     let mut sample = healthy("dead-switch", &nodes);
@@ -507,7 +508,8 @@ fn dead_switch() -> Sample {
     sample
 }
 
-/// Link 1 is gone, pve-07 is silent, and one way of link 0 does not work.
+/// Changes the status so that link 1 is down, pve-07 does not report, and link 0 fails in one
+/// direction between two nodes.
 fn lose_link(status: &mut v1::ClusterStatus) {
     for from in 0..8 {
         for to in (0..8).filter(|to| *to != from) {
@@ -610,7 +612,8 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
     incidents
 }
 
-/// While one of two switches is down.
+/// Returns the sample verdict for the node or switch at index `place`, while one of two switches is
+/// down.
 fn doubtful(place: usize, name: &str) -> TakeDownAnswer {
     let one_path = reason(v1::Weight::Warning, SWITCH_DOWN, "");
     let note = reason(v1::Weight::Note, "7 of 8 votes remain, 5 needed", "");
@@ -708,7 +711,7 @@ fn story(nodes: &[String]) -> Vec<v1::HistoryEntry> {
     story
 }
 
-/// A homelab without redundancy, one of its nodes down.
+/// A three-node homelab without redundancy, with one node down.
 fn troubled_three() -> Sample {
     let nodes: Vec<String> = ["nuc-left", "nuc-right", "storage"]
         .map(str::to_owned)
@@ -812,7 +815,7 @@ fn empty() -> Sample {
 
 pub(crate) const MARKUP: &str = "<img src=x onerror=alert(1)>\"'&\u{202e}\u{7}";
 
-/// Long names and hostile text from outside.
+/// A cluster with long names and hostile text, to test layout and escaping.
 fn foreign() -> Sample {
     let names = [
         "production-hv-eu-01a",
