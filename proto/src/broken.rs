@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_connection_hides_http_details() {
+    fn lost_connection_message_omits_http_details() {
         let reset = io::Error::from_raw_os_error(104);
         let broken = |cause| status_message(&Status::from_error(Box::new(Http(cause)))).unwrap();
         expect!["the connection was lost: Connection reset by peer (os error 104)"]

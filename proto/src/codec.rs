@@ -21,13 +21,14 @@ use crate::v1::agent_message::Message::Packed;
 
 /// The size limit of an agent's message, both before and after decompression.
 pub const MAX_MESSAGE_BYTES: usize = 5 << 20;
-/// Shorter messages are not worth compressing.
+/// The minimum size at which a message is compressed.
 const PACK_FROM_BYTES: usize = 200;
 /// The initial size of a stream's two buffers. They grow as needed.
 const BUFFER_BYTES: usize = 256;
 const YIELD_BYTES: usize = 32 << 10;
 
-/// The field limit of a message, including nested messages. 4,096 events have 20,000 fields.
+/// The maximum number of protobuf fields in a message, including nested messages. For scale, 4,096
+/// events have 20,000 fields.
 pub const MAX_FIELDS: usize = 100_000;
 /// The nesting depth up to which fields are counted. Real messages are shallower.
 const MAX_DEPTH: u32 = 8;
@@ -69,7 +70,8 @@ impl<U: Message + Default + 'static> Decoder for BoundedDecoder<U> {
     type Error = Status;
 
     fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<U>, Status> {
-        // Other requests are short, and a collector's responses are trusted.
+        // Only agent messages need the field limit: other requests are short, and a collector's
+        // responses are trusted.
         if TypeId::of::<U>() == TypeId::of::<AgentMessage>() {
             check_fields(buffer.chunk())?;
         }
@@ -88,7 +90,7 @@ impl<U: Message + Default + 'static> Decoder for BoundedDecoder<U> {
     }
 }
 
-/// Compresses a message if that is worth it.
+/// Compresses a message, unless it is too short to benefit.
 pub fn pack(message: AgentMessage) -> AgentMessage {
     if message.encoded_len() < PACK_FROM_BYTES {
         return message;
@@ -170,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn rejects_message_with_many_empty_parts() {
+    fn rejects_message_with_too_many_fields() {
         let facts = vec![v1::Fact::default(); 200_000];
         let report = v1::Report { revision: 1, facts };
         check(Said::Report(report), false);
@@ -204,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_apply_to_packed_messages() {
+    fn limits_also_apply_to_compressed_messages() {
         use crate::v1::{Fact, Report, agent_message};
         let through = |inner| {
             let message = AgentMessage {

@@ -1,5 +1,5 @@
-//! Facts on the wire: a family, its state, and its value in the JSON format of
-//! `quorate-agent snapshot --json`.
+//! Converts facts to and from protobuf messages. A message has the fact's kind, its read state, and
+//! its value in the JSON format of `quorate-agent snapshot --json`.
 
 use std::sync::Arc;
 
@@ -14,7 +14,8 @@ use crate::v1::read_error::Kind;
 /// A fact that cannot be decoded.
 #[derive(Debug, thiserror::Error)]
 pub enum BadFact {
-    /// Sent by a newer agent. Ignore the fact instead of rejecting the message.
+    /// A kind of fact that only a newer agent knows. Ignore the fact instead of rejecting the
+    /// message.
     #[error("the family {number} of facts is not known here")]
     UnknownFamily { number: i32 },
     #[error("{}: neither known nor failed nor absent", family.key())]
@@ -28,9 +29,9 @@ pub enum BadFact {
 /// A fact, and when it was read on its node.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ReadFact {
-    /// Shared because a report can hold megabytes.
+    /// The fact, in an `Arc` because it can hold megabytes.
     pub fact: Arc<Fact>,
-    /// CLOCK_BOOTTIME of the node.
+    /// When the fact was read, in milliseconds of the node's `CLOCK_BOOTTIME`.
     pub read_at_boottime_ms: u64,
 }
 
@@ -58,7 +59,7 @@ impl TryFrom<v1::Fact> for ReadFact {
 }
 
 impl ReadFact {
-    /// Converts the fact to a message. Returns `None` for a family that was never read.
+    /// Converts the fact to a message. Returns `None` if the fact was never read.
     pub fn to_wire(&self) -> Option<v1::Fact> {
         let state = match self.fact.to_json() {
             Reading::Known {
@@ -139,7 +140,7 @@ pub fn problem_to_wire(problem: Problem) -> v1::Problem {
     }
 }
 
-/// A family's name on the wire is this prefix plus its key in upper case.
+/// The prefix of the protobuf enum values for kinds of facts. The kind's key follows in upper case.
 const PREFIX: &str = "FAMILY_";
 
 pub fn family(number: i32) -> Result<Family, BadFact> {
@@ -152,7 +153,7 @@ pub fn family(number: i32) -> Result<Family, BadFact> {
 
 pub fn family_to_wire(family: Family) -> v1::Family {
     let name = format!("{PREFIX}{}", family.key().to_uppercase());
-    // A test checks that every family has a wire name.
+    // The default is never used: a test checks that every kind of fact has a protobuf name.
     v1::Family::from_str_name(&name).unwrap_or_default()
 }
 
@@ -182,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn every_family_and_state_round_trips() {
+    fn every_kind_of_fact_round_trips_in_every_state() {
         for family in Family::ALL.iter().copied() {
             for fact in [family.absent(), family.failed(ReadError::other("gone"))] {
                 let read = ReadFact {
@@ -204,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_of_a_newer_version_are_ignored() {
+    fn json_keys_from_a_newer_version_are_ignored() {
         let mut json = serde_json::to_value(Neighbour::default()).unwrap();
         json["mood"] = "good".into();
         let known = wire(v1::Family::Lldp.into(), &format!("[{json}]"));

@@ -7,7 +7,7 @@ use model::whatif::{Failure, FailureMode, Part};
 
 use crate::v1::{self, Absent, NodeInterface, failure};
 
-/// A failure message that names no valid part.
+/// The error for a `Failure` message that names no valid component.
 #[derive(Debug, thiserror::Error)]
 pub enum BadFailure {
     #[error("a failure names no part")]
@@ -45,7 +45,7 @@ impl From<&Part> for failure::Part {
     }
 }
 
-/// The part fails and loses its carrier.
+/// Creates a failure in which the component also loses its carrier.
 impl From<failure::Part> for v1::Failure {
     fn from(part: failure::Part) -> Self {
         Self {
@@ -89,7 +89,7 @@ impl TryFrom<&failure::Part> for Part {
     }
 }
 
-/// `node pve-01`, `switch sw-a, mute`
+/// Formats as `node pve-01`, or as `switch sw-a, mute` if the component keeps its carrier.
 impl fmt::Display for v1::Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match Failure::try_from(self) {
@@ -111,7 +111,7 @@ impl NodeInterface {
     }
 }
 
-/// `pve-03/eno1`
+/// Formats as `NODE/INTERFACE`, such as `pve-03/eno1`.
 impl fmt::Display for NodeInterface {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.node, self.name)
@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_part_round_trips() {
+    fn every_kind_of_failed_component_round_trips() {
         let node = NodeName::new("pve-01").unwrap();
         for part in [
             Part::Node(node.clone()),

@@ -42,7 +42,8 @@ impl LinkRows {
 }
 
 impl LinkMatrix {
-    /// The ends of the node names as column heads, or `None` if the columns must be numbered.
+    /// Returns the distinct suffixes of the node names as column labels, or `None` if they are
+    /// unsuitable and the columns must be numbered.
     pub fn column_labels(&self) -> Option<Vec<&str>> {
         let ends = name_ends(&self.nodes);
         let is_label = |end: &&str| (1..=MAX_LABEL).contains(&end.len()) && end.is_ascii();

@@ -1,5 +1,5 @@
-//! Redirects to another member: the status UNAVAILABLE with that member's addresses in its
-//! metadata.
+//! Redirects a client to another machine of a replicated collector. A redirect is the gRPC status
+//! UNAVAILABLE with that machine's addresses in its metadata.
 
 use std::collections::VecDeque;
 

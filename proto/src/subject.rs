@@ -1,4 +1,5 @@
-//! The subject of an incident or a reason as a message.
+//! Conversions and accessors for `Subject`, the node, switch or other component that an incident or
+//! a reason is about.
 
 use model::finding::Thing;
 
@@ -40,7 +41,7 @@ impl From<&Thing> for Subject {
 }
 
 impl Incident {
-    /// The name of the subject, for people.
+    /// Returns the display name of the subject, or an empty string if there is none.
     pub fn subject_label(&self) -> &str {
         self.subject.as_ref().map_or("", |subject| &subject.label)
     }

@@ -16,7 +16,7 @@ impl v1::Reason {
     }
 }
 
-/// The people of a text as messages.
+/// Converts the people that a text mentions, and their actions, to protobuf messages.
 pub fn people(text: &Text) -> Vec<v1::Attribution> {
     let message = |one: &Attribution| {
         let action = match one.action {
@@ -33,7 +33,7 @@ pub fn people(text: &Text) -> Vec<v1::Attribution> {
     text.people.iter().map(message).collect()
 }
 
-/// Leaves out a person whose action this version does not know.
+/// Builds a `Text` from message fields. Omits any person whose action this version does not know.
 fn text(headline: &str, detail: &str, people: &[v1::Attribution]) -> Text {
     let person = |one: &v1::Attribution| {
         let action = match one.action() {

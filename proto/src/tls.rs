@@ -14,7 +14,7 @@ use crate::token::{Fingerprint, fingerprint};
 
 /// The DNS name in every collector's certificate, wherever it runs.
 pub const SERVER_NAME: &str = "collector.quorate.internal";
-/// gRPC runs only over HTTP/2.
+/// The ALPN protocol id for HTTP/2, which gRPC requires.
 pub const ALPN: &[u8] = b"h2";
 
 #[derive(Debug, thiserror::Error)]
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn signer_is_known_after_the_certificate_expires() {
+    fn signing_ca_is_still_identified_after_the_certificate_expires() {
         let (signer, other) = (ca(), ca());
         let mut params = CertificateParams::new(vec![SERVER_NAME.to_owned()]).unwrap();
         params.not_before = date_time_ymd(2020, 1, 1);

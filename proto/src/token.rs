@@ -12,7 +12,8 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::digest::{SHA256, digest};
 use ring::rand::{SecureRandom as _, SystemRandom};
 
-/// The prefix contains the format version, to distinguish other versions from corrupt tokens.
+/// The start of a token's text. It contains the format version, to distinguish other versions from
+/// corrupt tokens.
 const PREFIX: &str = "quorate1_";
 pub const FINGERPRINT_BYTES: usize = 32;
 const SECRET_BYTES: usize = 20;
@@ -34,7 +35,7 @@ pub enum BadToken {
     NoRandom,
 }
 
-/// An invitation to join.
+/// The token with which a node enrols at a collector: the CA's fingerprint and a secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct JoinToken {
     ca: Fingerprint,
@@ -111,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn truncated_token_differs_from_wrong_prefix() {
+    fn truncated_token_and_wrong_prefix_give_different_errors() {
         let text = JoinToken::mint([7; FINGERPRINT_BYTES]).unwrap().to_text();
         let cut = &text[..text.len() - 1];
         assert_eq!(cut.parse::<JoinToken>(), Err(BadToken::Broken));

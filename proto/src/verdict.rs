@@ -30,7 +30,7 @@ fn targets(request: &Request) -> Vec<v1::Subject> {
     let others = request.things.iter().filter_map(|part| match part {
         Part::Switch(id) => Some(Thing::Switch(id.clone())),
         Part::Network(link) => Some(Thing::Network(*link)),
-        // A CheckRequest cannot name other parts.
+        // A `CheckRequest` can name only nodes, switches and networks.
         _ => None,
     });
     nodes.chain(others).map(|thing| (&thing).into()).collect()

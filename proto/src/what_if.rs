@@ -25,7 +25,7 @@ impl From<Outcome> for v1::WhatIfResponse {
     }
 }
 
-/// Converts the risks of one answer, and numbers their effects.
+/// Converts risks to protobuf messages. Risks with the same effect get the same group number.
 pub fn risks(risks: &[Risk]) -> Vec<v1::Risk> {
     let mut effects = Vec::new();
     let message = |risk| {
@@ -82,7 +82,7 @@ impl From<Rank> for v1::Rank {
 }
 
 impl v1::Rank {
-    /// The rank in words for people.
+    /// Returns the rank as text for display.
     pub fn label(self) -> &'static str {
         match self {
             Self::Unspecified => "unknown",
@@ -95,7 +95,8 @@ impl v1::Rank {
         }
     }
 
-    /// `quorum holds, no vote to spare; at worst, HA fences nodes`
+    /// Returns this rank's label, followed by the worst case if that differs:
+    /// `quorum holds, no vote to spare; at worst, HA fences nodes`.
     pub fn label_with_worst(self, worst: Self) -> String {
         match self == worst {
             true => self.label().to_owned(),

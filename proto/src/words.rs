@@ -1,4 +1,4 @@
-//! Words for messages that the terminal and the page both show.
+//! Display texts for protobuf messages, shared by the terminal and the web page.
 
 use std::fmt;
 
@@ -16,7 +16,7 @@ impl OutcomeStatus {
     }
 }
 
-/// `DONE - the maintenance of pve-03 is over`
+/// Formats as the status and the summary: `DONE - the maintenance of pve-03 is over`.
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} - {}", self.status().word(), self.summary)
@@ -24,12 +24,12 @@ impl fmt::Display for Outcome {
 }
 
 impl Lease {
-    /// Whether it still blocks other maintenance.
+    /// Whether the lease is still in force and so blocks other maintenance.
     pub fn is_held(&self) -> bool {
         !matches!(self.state(), LeaseState::Ended | LeaseState::Broken)
     }
 
-    /// `pve-01, pve-02`, `switch sw-a`
+    /// Names what the lease is for, such as `pve-01, pve-02` or `switch sw-a`.
     pub fn target(&self) -> String {
         match &self.switch {
             None => listed(&self.nodes),
@@ -37,7 +37,7 @@ impl Lease {
         }
     }
 
-    /// The state in words, with the owner's last note or the cause of its end.
+    /// Describes the lease's state, with the owner's last note or the reason why it ended.
     pub fn progress(&self) -> String {
         let state = match self.state() {
             LeaseState::Granted => "It is still up",
@@ -67,7 +67,8 @@ impl Incident {
         self.recovery.is_some()
     }
 
-    /// Why it is open although its rule does not find it now.
+    /// Explains why the incident is still open although its fault is not detected now. `None` if it
+    /// is closed or the fault is detected.
     pub fn why_not_found(&self) -> Option<&'static str> {
         let words = if self.is_recovering() {
             "The fault is no longer seen. Wait: the incident closes once that is stable, usually after 30 s."

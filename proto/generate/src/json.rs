@@ -1,4 +1,4 @@
-//! Chooses the serde and schemars attributes that give answers their JSON form.
+//! Chooses the serde and schemars attributes that give response messages their JSON form.
 //!
 //! The mapping is documented in `proto/src/json/mod.rs`. It follows from the types and names in the
 //! .proto files, so a new message or field needs no change here.
@@ -10,14 +10,14 @@ use protox::prost_reflect::{
 };
 use tonic_prost_build::Builder;
 
-/// Every message in these files is an answer or part of one, except for the requests.
+/// The .proto files whose messages get a JSON form, except for the requests in them.
 const ANSWER_FILES: &[&str] = &[
     "quorate/v1/alerts.proto",
     "quorate/v1/gate.proto",
     "quorate/v1/query.proto",
     "quorate/v1/subject.proto",
 ];
-/// The gate's answer is spelled as the terminal prints it: `NO-GO`.
+/// The enum whose JSON values are upper case, as the terminal prints them: `NO-GO`.
 const UPPER_CASE_ENUM: &str = "quorate.v1.Answer";
 const DERIVE: &str = "#[derive(serde::Serialize, schemars::JsonSchema)]";
 
@@ -40,7 +40,7 @@ pub(crate) fn derive(mut builder: Builder, pool: &DescriptorPool) -> Builder {
     builder
 }
 
-/// The full names of the answers and of all messages and enums that they refer to.
+/// The full names of the response messages and of all messages and enums that they refer to.
 fn answer_types(pool: &DescriptorPool) -> BTreeSet<String> {
     let is_answer = |message: &MessageDescriptor| {
         ANSWER_FILES.contains(&message.parent_file().name()) && !message.name().ends_with("Request")
@@ -136,7 +136,8 @@ fn derive_enum(mut builder: Builder, enumeration: &EnumDescriptor) -> Builder {
         if name == "UNSPECIFIED" {
             name = "UNKNOWN";
             if has_unknown.is_some() {
-                // A word that is listed twice in `oneOf` is invalid.
+                // Omit `UNSPECIFIED` from the schema: it serializes like `UNKNOWN`, and a duplicate
+                // in `oneOf` is invalid.
                 builder = builder.field_attribute(&path, "#[schemars(skip)]");
             }
         }

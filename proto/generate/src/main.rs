@@ -1,7 +1,8 @@
 //! `cargo xtask gen`: generates `proto/src/generated` from the .proto files, without `protoc`. With
 //! `--check` it only compares.
 //!
-//! The code is checked in, so that building needs none of this; the test command makes it again and compares.
+//! The generated code is checked in, so a normal build does not need this program. The test command
+//! regenerates the code and compares it.
 
 mod json;
 
@@ -13,7 +14,7 @@ use protox::prost_reflect::DescriptorPool;
 
 const SOURCES: &str = "proto/proto";
 const GENERATED: &str = "proto/src/generated";
-/// The messages and services, described for reflection.
+/// The name of the file with the protobuf descriptors, for gRPC reflection.
 const DESCRIPTORS: &str = "quorate.v1.bin";
 
 fn main() -> Result<()> {

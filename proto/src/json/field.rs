@@ -45,7 +45,8 @@ impl<T> ProtoField<T> for Vec<T> {
     }
 }
 
-/// Writes an enum's number as its word. A number from a newer version counts as unspecified.
+/// Serializes an enum's number as the name of its value. A number from a newer version counts as
+/// unspecified.
 pub(crate) fn word<E: TryFrom<i32> + Default + Serialize, S: Serializer>(
     field: &impl ProtoField<i32>,
     serializer: S,

@@ -37,7 +37,7 @@ pub fn error_line(error: &str) -> String {
     })
 }
 
-/// The word for a value of one of the generated enums, such as `critical`.
+/// Returns the JSON string for a value of one of the generated enums, such as `critical`.
 pub fn word(value: impl Serialize) -> String {
     match serde_json::to_value(value) {
         Ok(serde_json::Value::String(word)) => word,

@@ -18,7 +18,7 @@ fn schema<T: schemars::JsonSchema>() -> Value {
 }
 
 #[test]
-fn enums_are_words() {
+fn enums_serialize_as_strings() {
     let rank = |rank: i32| {
         let risk = v1::Risk {
             rank,
@@ -32,7 +32,7 @@ fn enums_are_words() {
 }
 
 #[test]
-fn gate_answers_are_upper_case() {
+fn verdict_answers_serialize_in_upper_case() {
     use v1::Answer::{Go, NoGo, Unknown, Unspecified, Warn};
     assert_eq!(
         value(&[Go, Warn, NoGo, Unknown, Unspecified]),
@@ -43,7 +43,7 @@ fn gate_answers_are_upper_case() {
 }
 
 #[test]
-fn times_are_rfc_3339() {
+fn times_serialize_as_rfc_3339() {
     let incident = |opened_unix_ms| {
         value(&v1::Incident {
             opened_unix_ms,
@@ -62,7 +62,7 @@ fn times_are_rfc_3339() {
 }
 
 #[test]
-fn oneofs_are_flat_and_payloads_embedded() {
+fn oneofs_are_flattened_and_json_payloads_are_embedded() {
     let event = v1::Event {
         number: 7,
         event: Some(v1::event::Event::ChangeJson(r#"{"up":false}"#.to_owned())),
@@ -74,7 +74,7 @@ fn oneofs_are_flat_and_payloads_embedded() {
 }
 
 #[test]
-fn schemas_follow_the_mapping() {
+fn json_schemas_match_the_serialized_form() {
     let schema = schema::<v1::Incident>();
     let closed = &schema["properties"]["closed"];
     assert_eq!(closed["type"], json!(["string", "null"]));
