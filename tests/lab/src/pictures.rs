@@ -66,7 +66,7 @@ fn take(browser: &Browser, page: &str, args: &Pictures) -> Result<()> {
     Ok(())
 }
 
-/// Every folder with a page in it.
+/// Collects every folder under `folder` that contains a page.
 fn find_pages(folder: &Path, found: &mut Vec<PathBuf>) -> Result<()> {
     let inside = fs::read_dir(folder).with_context(|| format!("no {}", folder.display()))?;
     for entry in inside {

@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, ensure};
 use xtask::command::bench::Bench;
 use xtask::{record, shell};
 
-/// A command to time, and its limit.
+/// A command to benchmark, with its time and memory limits.
 struct Subject {
     what: &'static str,
     command: Vec<String>,

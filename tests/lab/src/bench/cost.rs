@@ -82,7 +82,8 @@ impl Meter {
     }
 }
 
-/// utime, stime, cutime, cstime: fields 14 to 17, where the name in parentheses is the second.
+/// Sums the CPU ticks in `/proc/PID/stat`: utime, stime, cutime and cstime. These are fields 14 to
+/// 17, where the name in parentheses is field 2.
 fn cpu_ticks(stat: &str) -> Option<u64> {
     let rest = stat.rsplit(')').next()?;
     let times = rest.split_whitespace().skip(11).take(4);

@@ -43,7 +43,7 @@ const STOCK: PrometheusPace = PrometheusPace {
     group_wait_s: 30,
 };
 
-/// The fastest settings in whole seconds.
+/// The fastest Prometheus settings that use whole seconds.
 const TUNED: PrometheusPace = PrometheusPace {
     what: "Prometheus and Alertmanager, 1 s scrape, 1 s evaluation, no group wait",
     scrape_s: 1,
@@ -93,7 +93,7 @@ fn pull_each_switch(what: &str, rack: &Rack, hook: &Hook, scrape_s: u64) -> Resu
             .nodes()
             .map(|node| rack.cable(node, switch))
             .collect::<Result<_>>()?;
-        // Fail at a random point between two scrapes.
+        // Take the switch down at a random time between two scrapes.
         thread::sleep(Duration::from_millis(
             1_500 + fastrand::u64(..scrape_s * 1_000),
         ));
@@ -119,7 +119,7 @@ fn pull_each_switch(what: &str, rack: &Rack, hook: &Hook, scrape_s: u64) -> Resu
 }
 
 impl PrometheusPace {
-    /// Starts all programs and waits until every card is seen with a carrier.
+    /// Starts Prometheus and its helpers, and waits until it sees a carrier on every network card.
     fn start(&self, rack: &Rack, hook: &Hook) -> Result<Vec<Program>> {
         let mut running = Vec::new();
         let mut targets = Vec::new();

@@ -14,9 +14,10 @@ use super::cost::Meter;
 use super::plot::{self, PlotPoint};
 use super::simulated::{PER_CLUSTER, SimulatedFleet, count};
 
-/// The collector limits handshakes per address.
+/// The maximum number of simulated agents per machine. The collector limits handshakes per address.
 const PER_MACHINE: usize = 2_200;
-/// By then, new clusters have opened their incidents and agents send measurements.
+/// The wait before measuring, so that new clusters have opened their incidents and agents send
+/// measurements.
 const SETTLE: Duration = Duration::from_secs(90);
 const MEASURE: Duration = Duration::from_secs(30);
 

@@ -34,7 +34,7 @@ const OTHERS: [OtherAgent; 4] = [
         program: "prometheus-node-exporter",
         package: "prometheus-node-exporter",
         start: "exec prometheus-node-exporter",
-        // Prometheus asks for gzip, too.
+        // Request gzip, as Prometheus does.
         ask: "curl -sSf --compressed 127.0.0.1:9100/metrics",
     },
     OtherAgent {

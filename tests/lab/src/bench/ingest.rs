@@ -14,7 +14,8 @@ const AGENTS: usize = 32;
 const PULLS: usize = 200;
 
 pub(super) fn run() -> Result<Vec<String>> {
-    // Use a disk, because a rack keeps its files in memory.
+    // Keep the collector's state on a real disk, because the test cluster's own files are in
+    // memory.
     let state = tempfile::tempdir()?;
     let mut cluster = TestCluster::with_config(
         Plan::new(3, 2),
@@ -69,7 +70,7 @@ pub(super) fn run() -> Result<Vec<String>> {
     Ok(lines)
 }
 
-/// Acknowledged events per second.
+/// Runs `work`, and returns the events acknowledged per second meanwhile, with its result.
 fn rate_during<T>(fleet: &SimulatedFleet, work: impl FnOnce() -> Result<T>) -> Result<(f64, T)> {
     let (before, done, after) = (fleet.state()?, work()?, fleet.state()?);
     let events = count(&after.text, "events_kept")? - count(&before.text, "events_kept")?;
@@ -79,8 +80,8 @@ fn rate_during<T>(fleet: &SimulatedFleet, work: impl FnOnce() -> Result<T>) -> R
     ))
 }
 
-/// Times from pulling a cable until an operator sees the finding, shortest first. The first pull
-/// opens the incident and does not count.
+/// Measures the times from pulling a cable until an operator sees the problem, shortest first. The
+/// first pull opens the incident and does not count.
 fn verdict_times(cluster: &TestCluster) -> Result<Vec<Duration>> {
     let cable = cluster.rack.cable("pve-03", 1)?;
     let wait_until_found = |is_found: bool| {

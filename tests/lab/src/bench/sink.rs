@@ -17,12 +17,13 @@ use tonic::codegen::tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 type Answers = mpsc::UnboundedSender<Result<v1::CollectorMessage, Status>>;
-/// Messages that share a commit.
+/// The maximum number of messages stored in one SQLite commit.
 const TOGETHER: usize = 256;
 
 struct EventSink(Option<mpsc::Sender<(v1::Events, Answers)>>);
 
-/// Replaces the collector of this state directory until the runtime is dropped.
+/// Starts a sink that stands in for the collector, with the certificates in `state_dir`. It runs
+/// until the returned runtime is dropped.
 pub(super) fn start(state_dir: &Path, syncs: bool) -> Result<tokio::runtime::Runtime> {
     let runtime = tokio::runtime::Runtime::new()?;
     let _inside = runtime.enter();

@@ -11,10 +11,10 @@ use xtask::shell;
 
 const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 const SOCKET: &str = "/run/quorate/agent.sock";
-/// The Ethernet header, which interface counters include.
+/// The size of the Ethernet header, which interface counters include.
 const ETHERNET_HEADER_BYTES: u64 = 14;
 
-/// A collector on a rack whose only traffic is agent streams.
+/// A collector on a test network whose only traffic is agent streams.
 #[derive(Debug)]
 pub(super) struct BenchUplink {
     collector: Collector,

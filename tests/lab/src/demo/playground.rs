@@ -21,7 +21,7 @@ pub(super) struct Toggle {
     pub(super) is_away: bool,
 }
 
-/// A scene in which things can be broken.
+/// A demo cluster in which the user can fail and restore components.
 pub(super) trait Breakable: DemoCluster {
     fn toggles(&self) -> &[Toggle];
     /// Fails or restores the component with this key.
@@ -80,7 +80,7 @@ fn choices(toggles: &[Toggle]) -> String {
     all.join("   ")
 }
 
-/// A shell in which `quorate` answers for this cluster.
+/// Runs an interactive shell in which the `quorate` command talks to the demo cluster.
 fn shell(scene: &dyn DemoCluster) -> Result<()> {
     println!(
         "`quorate` answers for this cluster here: quorate risks, quorate events -f … `exit` leads back."
@@ -99,7 +99,7 @@ fn shell(scene: &dyn DemoCluster) -> Result<()> {
 /// Reclaims the terminal. A shell in its own container cannot restore the previous foreground
 /// group.
 fn take_terminal() -> Result<()> {
-    // Otherwise SIGTTOU stops a background process that calls `tcsetpgrp`.
+    // Block SIGTTOU, which would stop a background process that calls `tcsetpgrp`.
     SigSet::from(Signal::SIGTTOU).thread_block()?;
     tcsetpgrp(std::io::stdin(), getpgrp())?;
     SigSet::from(Signal::SIGTTOU).thread_unblock()?;

@@ -1,4 +1,5 @@
-//! Eight nodes in namespaces with a real corosync and a real agent each; two networks with a switch each. Needs root.
+//! The demo's real cluster: eight nodes in namespaces, each with a real corosync and a real agent,
+//! and two networks with a switch each. Needs root.
 
 use std::fs;
 use std::process::Command;
@@ -21,17 +22,18 @@ const NODES: usize = 8;
 const LINKS: usize = 2;
 const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 const CONFIG: &str = "/etc/quorate/collector.toml";
-/// The switch that fails. The agents reach the collector over the other network.
+/// The index of the switch that fails. The agents reach the collector over the other network.
 const DYING: usize = 1;
 const NO_GO: i32 = 2;
-/// The components that the user can fail after the demo, with their keys.
+/// The keys that the user types after the demo to fail a switch, a cable or a node.
 const SWITCH: &str = "1";
 const CABLE: &str = "2";
 const NODE: &str = "3";
 const CUT: &str = "pve-03";
 const STOPPED: &str = "pve-05";
 const ALL_NOTICE: Duration = Duration::from_secs(3);
-/// Configuration that the collector cannot discover on a rack.
+/// Collector configuration which declares that it runs outside the cluster. It cannot discover that
+/// in the demo.
 const DECLARED: &str = "[[dependency]]\nservice = \"collector\"\non = \"external\"\n";
 
 struct RealCluster {
@@ -40,7 +42,7 @@ struct RealCluster {
     hook: Hook,
     agents: Vec<Agent>,
     toggles: Vec<Toggle>,
-    /// The page's address for a local browser.
+    /// The port on which a local browser reaches the collector's web page.
     page_port: u16,
 }
 
@@ -130,7 +132,7 @@ pub(super) fn play(screen: &Screen) -> Result<()> {
         let answer = scene.ask(&["check", "--switch", "sw-0"])?.output()?;
         Ok((answer.status.code() == Some(NO_GO)).then_some(()))
     })?;
-    // Not all nodes notice in the same second.
+    // Wait until all nodes have noticed the failure, which takes a few seconds.
     thread::sleep(ALL_NOTICE);
     screen.show(&scene, &["check", "--switch", "sw-0"])?;
     screen.show(&scene, &["check", "pve-03"])?;
@@ -145,7 +147,7 @@ pub(super) fn play(screen: &Screen) -> Result<()> {
     Ok(())
 }
 
-/// Waits for the message with this number.
+/// Waits for the alert with this index to arrive at the webhook.
 fn message(scene: &RealCluster, number: usize) -> Result<Delivery> {
     wait_until("the message", TIMEOUT, || {
         Ok(scene.hook.deliveries().get(number).cloned())

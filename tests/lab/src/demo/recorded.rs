@@ -64,7 +64,7 @@ impl Breakable for RecordedCluster {
 }
 
 impl RecordedCluster {
-    /// The messages that the chat received, in order.
+    /// The alerts that the simulated chat received, in order.
     fn received_messages(&self) -> Result<Vec<Value>> {
         let text = fs::read_to_string(self.file("told")).unwrap_or_default();
         let lines = text.lines().map(|line| Ok(serde_json::from_str(line)?));
@@ -75,7 +75,7 @@ impl RecordedCluster {
         self.dir.path().join(name)
     }
 
-    /// Runs the nodes for as long as the returned value lives.
+    /// Starts the simulated nodes, which run until the returned value is dropped.
     fn nodes(&self, more: &[&str]) -> Result<RunningProgram> {
         let mut fleet = Command::new(fleet_binary()?);
         fleet

@@ -24,7 +24,7 @@ fn login(scene: &dyn DemoCluster) -> Result<String> {
 }
 
 impl Screen {
-    /// A browser link that shows the cluster live.
+    /// Prints a login link with which a browser shows the cluster live.
     pub(super) fn invite(&self, scene: &dyn DemoCluster) -> Result<()> {
         self.narrate("The same in a browser, while it happens. The link is good once, and the browser warns of the collector's own certificate:");
         println!("\n  {}", login(scene)?);
@@ -56,7 +56,7 @@ impl Screen {
         Ok(())
     }
 
-    /// The message as a chat shows it.
+    /// Prints an alert as a chat would show it.
     pub(super) fn chat(&self, message: &Value) {
         let text = |path: &str| message.pointer(path).and_then(Value::as_str);
         println!("\n  | {}", self.bold(text("/summary").unwrap_or_default()));

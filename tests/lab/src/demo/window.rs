@@ -1,4 +1,4 @@
-//! Port forwarding from a browser outside the rack to the collector's page inside.
+//! Forwards a local port to the collector's web page inside the demo's network namespace.
 
 use std::io::copy;
 use std::net::{Ipv4Addr, TcpListener, TcpStream};

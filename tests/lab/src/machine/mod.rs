@@ -21,11 +21,12 @@ use xtask::shell;
 
 /// The script that builds the machine. The machine is cached until this file changes.
 const RECIPE: &str = "build-machine.sh";
-/// An emulated machine needs about 6 minutes for the captures on two idle cores.
+/// The timeout for capturing the fixtures. An emulated machine needs about 6 minutes on two idle
+/// cores.
 const CAPTURES_DEADLINE_S: u32 = 1800;
-/// The agent's cases take about as long as the captures.
+/// The timeout for the agent's test cases, which take about as long as capturing the fixtures.
 const AGENT_DEADLINE_S: u32 = 2600;
-/// Time for one boot and shutdown.
+/// The timeout for one boot and shutdown of the test machine.
 const SHUTDOWN_DEADLINE_S: u32 = 300;
 
 pub(crate) fn run(args: &Lab) -> anyhow::Result<()> {
@@ -107,7 +108,7 @@ fn shutdown() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A debug build of this tree.
+/// Returns the path of a binary in this workspace's debug build.
 fn built(name: &str) -> PathBuf {
     workspace().join("target/debug").join(name)
 }
@@ -146,7 +147,8 @@ fn run_by(
     Ok(status.trim().to_owned())
 }
 
-/// Returns the machine's cache directory. Builds the machine if this recipe is not cached.
+/// Returns the cache directory of the test machine's image. Builds the image if none is cached for
+/// the current build script.
 fn machine() -> anyhow::Result<PathBuf> {
     let recipe = fs::read(script(RECIPE)).with_context(|| format!("{RECIPE} cannot be read"))?;
     let cache = shell::cache_dir()?.join("lab");
@@ -215,7 +217,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cache_key_depends_on_recipe() {
+    fn cache_key_changes_with_the_build_script() {
         assert_eq!(key(b"trixie"), key(b"trixie"));
         assert_ne!(key(b"trixie"), key(b"forky"));
     }

@@ -13,11 +13,11 @@ use super::{built, run_machine, script, strip, workspace};
 use xtask::command::lab::{DEFAULT_NODES, Packages};
 use xtask::{deb, record};
 
-/// Time for eight nodes to boot, install, fail, upgrade and purge on two emulated cores.
+/// The timeout for eight nodes to boot, install, fail, upgrade and purge on two emulated cores.
 const DEADLINE_S: u32 = 3 * 3600;
 /// The machine's result file, with one line per observation.
 const SEEN: &str = "packages.txt";
-/// Asks the collector which events it has, by spool and number.
+/// The program that asks the collector which events it has stored from each agent.
 const AUDITOR: &str = "fleet";
 const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 /// The file with the scripts' settings, in shell syntax.

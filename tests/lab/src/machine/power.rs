@@ -20,15 +20,16 @@ use super::{built, machine, script, strip};
 use xtask::command::lab::Power;
 use xtask::shell;
 
-/// An emulated machine boots in about 7 s and creates its certificates on the first boot.
+/// The timeout for an expected line in the machine's log. An emulated machine boots in about 7 s
+/// and creates its certificates on the first boot.
 const FIRST_WORD: Duration = Duration::from_secs(300);
 /// The longest time from a boot's first acknowledgement to the power cut.
 const MAX_LIFE_MS: u64 = 8_000;
-/// Every so many boots, one lasts long enough for an incident to close (30 s of calm).
+/// Every n-th boot runs long enough for an incident to close, which takes 30 s without the fault.
 const LONG_LIFE_EVERY: u32 = 5;
 const LONG_LIFE_MS: u64 = 60_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// `no_timer_check`: as in run-machine.sh.
+/// The kernel command line of the test machine. run-machine.sh explains `no_timer_check`.
 const COMMAND_LINE: &str = r#"root=/dev/vda rw console=ttyS0 quiet no_timer_check panic=-1 init=/bin/bash -- -c "mount -t proc proc /proc; mount -t sysfs sys /sys; mkdir -p /lab; tar -xf /dev/vdb -C /lab; exec bash /lab/power-init.sh""#;
 
 pub(super) fn run(args: &Power) -> anyhow::Result<()> {
@@ -75,7 +76,8 @@ pub(super) fn run(args: &Power) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Compares one boot's incidents with all earlier ones. Returns how often they were printed.
+/// Checks the incidents in one boot's log against all earlier boots. Returns the number of incident
+/// listings in the log.
 fn shown(history: &mut History, log: &str) -> anyhow::Result<usize> {
     let polls = log.lines().filter_map(watch::read);
     polls
@@ -139,7 +141,7 @@ impl Lab {
         fs::read_to_string(&log).context("cannot read the machine's log")
     }
 
-    /// The last boot, in which the fleet queries what is stored.
+    /// Boots a last time and asks the collector which events it has stored. Returns the log.
     fn audit(&self) -> anyhow::Result<String> {
         let log = self.dir.join("audit");
         let mut machine = self.boot(&log, " last")?;
@@ -154,7 +156,7 @@ impl Lab {
             format!("file={},if=virtio,format=raw,{how}", path.display())
         };
         let acceleration = std::env::var("QUORATE_LAB_ACCEL");
-        // One processor, for the reason in run-machine.sh.
+        // Give the machine only one processor; run-machine.sh explains why.
         let mut qemu = Command::new("qemu-system-x86_64");
         qemu.env("TMPDIR", &self.dir)
             .args([
@@ -240,7 +242,8 @@ struct SpoolKey {
     spool: String,
 }
 
-/// `{"event":"ack",…}`: the collector acknowledged all events up to this one.
+/// A log line `{"event":"ack",…}`: the collector acknowledged all of an agent's events up to this
+/// one.
 #[derive(Debug, Deserialize)]
 struct Ack {
     #[serde(flatten)]
@@ -248,7 +251,8 @@ struct Ack {
     up_to: u64,
 }
 
-/// `{"event":"kept",…}`: the events of a spool that the collector has stored.
+/// A log line `{"event":"kept",…}`: the events from one agent's queue that the collector has
+/// stored.
 #[derive(Debug, Deserialize)]
 struct KeptEvents {
     #[serde(flatten)]

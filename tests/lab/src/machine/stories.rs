@@ -13,11 +13,11 @@ use super::{built, run_machine, script, strip, workspace};
 use xtask::command::lab::Stories;
 use xtask::record;
 
-/// An emulated machine needs about a quarter of an hour on two idle cores.
+/// The timeout for all scenarios. An emulated machine needs about 15 minutes on two idle cores.
 const DEADLINE_S: u32 = 2400;
 /// The machine's result file: each failure, followed by what was reported.
 const RESULT_FILE: &str = "stories.txt";
-/// Each program is built by the package of the same name.
+/// The programs under test. Each is built by the package of the same name.
 const PROGRAMS: [&str; 3] = ["quorate-agent", "quorate-collector", "quorate"];
 
 pub(super) fn run(args: &Stories) -> anyhow::Result<()> {

@@ -7,7 +7,7 @@ use anyhow::{Context as _, ensure};
 use super::{built, run_container, run_machine, script, strip, workspace};
 use xtask::command::lab::Units;
 
-/// Time to boot, create a cluster and start the agent five times.
+/// The timeout for booting, creating a cluster and starting the agent five times.
 const DEADLINE_S: u32 = 1800;
 const PROGRAMS: [&str; 2] = ["quorate-agent", "quorate-collector"];
 const FILES: [&str; 6] = [

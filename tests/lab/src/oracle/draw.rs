@@ -16,7 +16,7 @@ pub(crate) enum Act {
     Qdevice(bool),
 }
 
-/// A cluster and its scenario.
+/// A randomly generated cluster and the actions to run on it.
 #[derive(Debug, Clone)]
 pub(crate) struct DrawnCase {
     pub(crate) nodes: Vec<(u32, u32)>,
@@ -43,7 +43,8 @@ impl DrawnCase {
         }
     }
 
-    /// The file that both sides read. Times are short, because the simulator's timers are real.
+    /// Returns the corosync.conf for both the simulator and the model. Its timeouts are short,
+    /// because the simulator runs in real time.
     pub(crate) fn corosync_conf(&self) -> String {
         let mut conf = String::from(
             "totem {\n  version: 2\n  cluster_name: oracle\n  transport: knet\n}\nnodelist {\n",

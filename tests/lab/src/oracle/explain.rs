@@ -12,12 +12,12 @@ use quorum::event::{Event, QdeviceState};
 
 use super::vqsim::VqsimAnswer;
 
-/// The maximum number of candidate clusters. Only the first ones are followed.
+/// The maximum number of possible model states to track. Further ones are dropped.
 const MAX_CLUSTERS: usize = 200;
 
-/// One step's events, and every node's answer after it settled.
+/// The events of one scenario step, and every node's quorum state in the simulator afterwards.
 pub(crate) struct PlayRecord {
-    /// The number of acts run so far; 0 is the initial state.
+    /// The number of scenario actions run so far; 0 is the initial state.
     pub(crate) after: usize,
     /// The qdevice's new behaviour, if it changes without an event.
     pub(crate) qdevice: Option<QdeviceState>,
@@ -27,11 +27,13 @@ pub(crate) struct PlayRecord {
 
 /// The message order in which the model reaches corosync's answers.
 pub(crate) enum Explanation {
-    /// In the likeliest order.
+    /// The model matches corosync with the likeliest message order.
     Plain,
-    /// In another order: the result depends on which message a node receives first.
+    /// The model matches only with another order: the result depends on which message a node
+    /// receives first.
     OtherOrder,
-    /// No order matches. Holds the number of acts and both sides' answers.
+    /// No message order matches. Holds the number of actions run, and the answers of model and
+    /// corosync.
     None { after: usize, what: String },
 }
 
@@ -48,7 +50,8 @@ pub(crate) fn explain(start: &Voters, records: &[PlayRecord]) -> Explanation {
     }
 }
 
-/// Replays all records. After each, keeps only the clusters that match corosync.
+/// Replays the recorded steps in the model. After each, keeps only the cluster states that match
+/// corosync.
 fn follow<E: std::fmt::Display>(
     start: &Voters,
     records: &[PlayRecord],

@@ -1,7 +1,8 @@
-//! `cargo xtask oracle`: the model's quorum machine against corosync's own votequorum.
+//! `cargo xtask oracle`: compares the quorum model with corosync's own votequorum.
 //!
 //! Generates random clusters and scenarios, runs each in corosync-vqsim and in the model, and
-//! compares every node after every act. A disagreement is minimized and written as a scenario file.
+//! compares every node after every action. A disagreement is minimized and written as a scenario
+//! file.
 
 mod draw;
 mod explain;

@@ -1,4 +1,5 @@
-//! Runs one case in the simulator and the model, and compares every node after every act.
+//! Runs one test case in corosync's simulator and in the model, and compares every node after every
+//! action.
 
 use std::fmt;
 use std::time::Duration;
@@ -14,11 +15,13 @@ use super::explain::{Explanation, PlayRecord, explain};
 use super::table::{PAUSE, SimulatorState, ids};
 use super::vqsim::{FormerAnswers, Vqsim};
 
-/// Generated cases use a last-man-standing window of 100 ms.
+/// The wait for the last-man-standing timer to expire. Generated cases set it to 100 ms.
 const PAUSE_LAST_MAN: Duration = Duration::from_millis(600);
 
-/// corosync does its final vote count after a barrier, when every node has received all messages.
-/// The simulator has no barrier: a node counts as soon as it has sent its own. Re-forming the same
+/// A simulator command that makes all nodes recount their votes.
+///
+/// corosync does its final count after a barrier, when every node has received all messages. The
+/// simulator has no barrier: a node counts as soon as it has sent its own. Re-forming the same
 /// memberships compensates for that, and a qdevice command for no node does exactly this.
 const SYNC_ALL: &str = "qdevice off";
 
@@ -37,7 +40,7 @@ pub(crate) enum PlayOutcome {
 #[derive(Debug, Clone)]
 pub(crate) struct Disagreement {
     pub(crate) case: DrawnCase,
-    /// The number of acts run so far; 0 is the initial state.
+    /// The number of scenario actions run so far; 0 is the initial state.
     after: usize,
     what: String,
 }
@@ -96,7 +99,7 @@ pub(crate) fn play(case: &DrawnCase) -> Result<PlayOutcome> {
     }
 }
 
-/// Runs the acts in the simulator and records every node's answers.
+/// Runs the case's actions in the simulator and records every node's answers.
 fn record(case: &DrawnCase, vqsim: &mut Vqsim, pause: Duration) -> Result<Vec<PlayRecord>> {
     let mut table = SimulatorState::new(case);
     vqsim.command(SYNC_ALL)?;
@@ -125,8 +128,8 @@ fn record(case: &DrawnCase, vqsim: &mut Vqsim, pause: Duration) -> Result<Vec<Pl
     Ok(records)
 }
 
-/// Removes acts as long as the two sides still disagree. A case that agrees on a rerun is kept
-/// whole: one of the two sides had not settled.
+/// Minimizes a failing case by removing actions while simulator and model still disagree. A case
+/// that agrees on a rerun is kept whole: one of the two had not settled.
 pub(crate) fn shrink(found: &Disagreement) -> Disagreement {
     let mut smallest = found.clone();
     smallest.case.acts.truncate(found.after);

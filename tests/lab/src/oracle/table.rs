@@ -1,4 +1,4 @@
-//! Maps each act to a simulator command and to events of the model.
+//! Maps each scenario action to a simulator command and to events of the model.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,17 +8,18 @@ use quorum::event::{Event, QdeviceState};
 
 use super::draw::{Act, DrawnCase};
 
-/// Time for the messages that follow a new ring.
+/// The wait for the nodes to exchange their messages after a new membership forms.
 pub(crate) const PAUSE: Duration = Duration::from_millis(300);
-/// Generated cases use a qdevice timeout of 1 s, and the simulator's first poll comes that late.
+/// The wait after a qdevice command. Generated cases use a qdevice timeout of 1 s, and the
+/// simulator's first poll comes that late.
 const PAUSE_QDEVICE: Duration = Duration::from_millis(2300);
 
 /// A simulator command and its equivalent in the model.
 pub(crate) struct SimulatorStep {
     pub(crate) command: String,
     pub(crate) events: Vec<Event>,
-    /// The nodes whose ring must change. If the ring id stays, only a pause can wait for the new
-    /// membership.
+    /// The nodes whose ring id must change before the step is complete. If none changes, only a
+    /// pause can wait for the new membership.
     pub(crate) new_ring: BTreeSet<u32>,
     pub(crate) pause: Duration,
     /// The qdevice's new behaviour, if it changes without an event.
@@ -28,7 +29,7 @@ pub(crate) struct SimulatorStep {
 /// The nodes that run, and their partitions, in the simulator.
 pub(crate) struct SimulatorState {
     pub(crate) running: BTreeSet<u32>,
-    /// The simulator's partition numbers.
+    /// The simulator's partition number for each node.
     seats: BTreeMap<u32, usize>,
     /// The nodes that the simulated qdevice votes for. It drops a node whose membership changes.
     voting: BTreeSet<u32>,
@@ -160,7 +161,8 @@ impl SimulatorState {
             .collect()
     }
 
-    /// The simulator re-forms every membership, including unchanged ones.
+    /// Returns `event`, plus events that re-form the unchanged memberships, because the simulator
+    /// re-forms those too.
     fn and_reform(&self, event: Event, before: &BTreeMap<usize, BTreeSet<u32>>) -> Vec<Event> {
         let after = self.partitions();
         let same = after
@@ -176,7 +178,8 @@ impl SimulatorState {
         self.partitions().values().filter_map(reform).collect()
     }
 
-    /// Off first: after a membership change the simulator believes that it still polls.
+    /// Returns the steps that turn the qdevice on or off. It is always turned off first, because
+    /// after a membership change the simulator wrongly believes that it still polls.
     fn qdevice_steps(&mut self, on: bool) -> Vec<SimulatorStep> {
         let seats: Vec<String> = self
             .seats

@@ -17,7 +17,7 @@ use tempfile::TempDir;
 /// A generous timeout for the ring ids to converge.
 const SETTLE_LIMIT: Duration = Duration::from_secs(30);
 
-/// The answer of one simulated node.
+/// The quorum state that one simulated node reports.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct VqsimAnswer {
     pub(crate) quorate: bool,
@@ -26,8 +26,8 @@ pub(crate) struct VqsimAnswer {
     pub(crate) partition: usize,
 }
 
-/// Earlier answers that must change before a new one counts. A renumbered partition always counts,
-/// because each number has its own ring sequence.
+/// The nodes' states before a command, used to detect that it has taken effect: a node's ring id or
+/// partition number must change. Each partition number has its own ring sequence.
 #[derive(Debug, Default)]
 pub(crate) struct FormerAnswers(BTreeMap<u32, VqsimAnswer>);
 
@@ -109,7 +109,8 @@ impl Vqsim {
         self.input.flush().context("corosync-vqsim is gone")
     }
 
-    /// Waits until each of `expected` answers and every partition has one ring, lets `pause` pass, and asks again.
+    /// Waits until `expected` nodes answer and every partition has one ring id. Then waits for
+    /// `pause` and returns the nodes' fresh answers.
     pub(crate) fn settled(
         &mut self,
         expected: usize,
@@ -147,8 +148,8 @@ impl Vqsim {
             match self.lines.recv_timeout(Duration::from_millis(500)) {
                 Ok(line) => {
                     self.notice(&line);
-                    // The command is echoed, with or without the prompt: what stood before it is older than the
-                    // question.
+                    // The simulator echoes `show`, with or without its prompt. Discard the answers
+                    // before the echo, which are stale.
                     if line == "show" || line == "#vqsim> show" {
                         answers.clear();
                         asked = true;
@@ -193,7 +194,7 @@ fn one_ring_each(answers: &BTreeMap<u32, VqsimAnswer>) -> bool {
         .all(|answer| *rings.entry(answer.partition).or_insert(&answer.ring) == answer.ring)
 }
 
-/// `0:1: q=1 ring=[1.10] nodes=[1 2 3 4]`
+/// Parses one node's status line: `0:1: q=1 ring=[1.10] nodes=[1 2 3 4]`.
 fn read_answer(line: &str) -> Option<(u32, VqsimAnswer)> {
     let (partition, rest) = line.split_once(':')?;
     let (node, rest) = rest.split_once(':')?;

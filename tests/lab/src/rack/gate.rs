@@ -1,4 +1,4 @@
-//! `cargo xtask rack gate`: asks the gate about nodes of a real cluster, then stops them.
+//! `cargo xtask rack gate`: asks whether nodes of a real cluster are safe to stop, then stops them.
 
 use anyhow::{Result, bail};
 use quorate_tests::gate;

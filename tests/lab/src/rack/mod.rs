@@ -1,4 +1,5 @@
-//! `cargo xtask rack`: failures on a rack of real corosyncs. Root only.
+//! `cargo xtask rack`: injects failures into local test clusters that run real corosync. Needs
+//! root.
 
 mod gate;
 mod messages;
