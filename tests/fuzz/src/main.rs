@@ -68,7 +68,7 @@ const MESSAGES: &[(&str, MessageReader)] = &[
             let _ = ReadFact::try_from(fact);
         }
     }),
-    // The first byte chooses the family, and the rest is its value.
+    // The first byte selects the kind of fact, and the rest is its JSON value.
     ("agent_fact", |bytes| {
         let Some((family, json)) = bytes.split_first() else {
             return;
