@@ -10,8 +10,8 @@ pub(crate) use proto::json::to_line;
 
 use crate::{exit, terminal};
 
-/// Prints the answer and exits 0. On an error, prints that (also as JSON, if requested) and exits
-/// 3.
+/// Prints the answer and returns exit code 0. On an error, prints the error instead (also as JSON
+/// if `is_json`) and returns exit code 3.
 pub(crate) fn give(answer: Result<String, impl Error>, is_json: bool) -> ExitCode {
     match answer {
         Ok(text) if printed(&text) => ExitCode::SUCCESS,
@@ -27,9 +27,11 @@ pub(crate) fn give(answer: Result<String, impl Error>, is_json: bool) -> ExitCod
     }
 }
 
-/// Prints the answer of a command whose first line is a verdict or an outcome, and exits with its code.
+/// Prints an answer that starts with a result word such as GO or DONE, and returns the exit code
+/// that comes with it.
 ///
-/// An error takes the place of that line, because monitoring plugins read only standard output.
+/// An error is printed in place of the answer, because monitoring plugins read only standard
+/// output.
 pub(crate) fn give_coded(answer: Result<(u8, String), impl Error>, is_json: bool) -> ExitCode {
     match answer {
         Ok((code, text)) => give_with(code, &text),
@@ -37,7 +39,7 @@ pub(crate) fn give_coded(answer: Result<(u8, String), impl Error>, is_json: bool
     }
 }
 
-/// Formats an error as `UNKNOWN - ...`, or as the error object.
+/// Formats an error as the line `UNKNOWN - ...`, or as a JSON object if `is_json`.
 pub(crate) fn unknown(error: &dyn Error, is_json: bool) -> String {
     let why = terminal::foreign(&error_chain(error));
     if is_json {
@@ -46,7 +48,8 @@ pub(crate) fn unknown(error: &dyn Error, is_json: bool) -> String {
     format!("UNKNOWN - {why}\n")
 }
 
-/// Prints `text` and exits with `code`, or with 3 if printing fails. An unread GO is not a GO.
+/// Prints `text` and returns `code` as the exit code. Returns 3 if printing fails, so that a script
+/// does not proceed on an answer that nobody could read.
 pub(crate) fn give_with(code: u8, text: &str) -> ExitCode {
     ExitCode::from(if printed(text) { code } else { exit::UNKNOWN })
 }

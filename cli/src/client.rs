@@ -34,9 +34,10 @@ use server::{Line, Server};
 
 pub(crate) use history::{HistoryUpdate, notice};
 
-/// The environment variable that names the operator's file if no option does.
+/// The environment variable with the path of the operator's identity file. `--identity` overrides
+/// it.
 const VARIABLE: &str = "QUORATE_IDENTITY";
-/// The user's own file, relative to the home directory.
+/// The path of the user's identity file, relative to the home directory.
 const OWN: &str = ".config/quorate/identity.json";
 const SYSTEM_IDENTITY: &str = "/etc/quorate/identity.json";
 /// The socket of this node's agent.
@@ -44,9 +45,9 @@ pub(crate) const SOCKET: &str = "/run/quorate/agent.sock";
 /// The permission bits for group and others.
 const OTHERS: u32 = 0o077;
 const MAX_BYTES: u64 = 1 << 20;
-/// The timeout for an answer, once connected.
+/// The timeout for the collector's response, counted after the connection is made.
 const DEADLINE: Duration = Duration::from_secs(10);
-/// A status of 2,000 nodes has about 1 MiB.
+/// The size limit for a response. The status of 2,000 nodes takes about 1 MiB.
 const MAX_ANSWER_BYTES: usize = 64 << 20;
 
 /// Options that select the collector and the operator's identity.
@@ -72,7 +73,7 @@ fn host_port(text: &str) -> Result<String, &'static str> {
     }
 }
 
-/// The reason why there is no answer.
+/// An error from a request to the collector, or from loading the identity needed for it.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ClientError {
     #[error(
@@ -167,7 +168,7 @@ impl ClientError {
     }
 }
 
-/// The reason why one address gave no answer.
+/// An error from trying one of the collector's addresses.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum AddressError {
     #[error(transparent)]
@@ -198,7 +199,8 @@ fn because(tried: &[AddressError]) -> String {
     each.join("; ")
 }
 
-/// The operator's file. Keys that a newer collector may write are ignored.
+/// The contents of an operator's identity file. Unknown JSON fields are ignored, because a newer
+/// collector may write more.
 #[derive(serde::Deserialize)]
 struct OperatorsFile {
     addresses: Vec<String>,
@@ -210,7 +212,7 @@ struct OperatorsFile {
     trust_pem: String,
 }
 
-/// A client with the servers to try, in order.
+/// A client for the collector's API. Tries its servers in order until one answers.
 #[derive(Debug)]
 pub(crate) struct Client {
     ways: Vec<Server>,
@@ -241,7 +243,7 @@ impl Client {
         Ok(Self { ways, file })
     }
 
-    /// Asks the first collector that answers for one cluster, or for all of them.
+    /// Fetches the status of one cluster, or of all if `cluster` is `None`.
     pub(crate) fn status(
         &self,
         cluster: Option<&str>,
@@ -314,7 +316,7 @@ impl Client {
         self.answered(&async |line| query(line).list_verdicts(request.clone()).await)
     }
 
-    /// Returns the first collector's answer, with a refusal as an error.
+    /// Sends a request and returns the first response. A gRPC error status becomes a `ClientError`.
     fn answered<T>(
         &self,
         question: &impl AsyncFn(Line) -> Result<Response<T>, Status>,
@@ -339,7 +341,8 @@ impl Client {
     }
 }
 
-/// Root on a node needs no file.
+/// Creates a client that sends its requests through this node's agent. Root on a node needs no
+/// identity file for that.
 fn via_agent(client_args: &ClientArgs, tried: Vec<PathBuf>) -> Result<Client, ClientError> {
     let socket = PathBuf::from(SOCKET);
     if !socket.exists() {
@@ -376,8 +379,8 @@ fn query(line: Line) -> QueryClient<Line> {
     QueryClient::new(line).max_decoding_message_size(MAX_ANSWER_BYTES)
 }
 
-/// Whether the connection failed, as opposed to the request. A rejected client certificate also
-/// counts, because it ends the connection after the handshake.
+/// Whether this gRPC error comes from a failed connection rather than from the request. That
+/// includes a rejected client certificate, which ends the connection after the handshake.
 fn is_of_the_way(status: &Status) -> bool {
     matches!(
         status.code(),
@@ -411,7 +414,8 @@ fn judged(
     }
 }
 
-/// Reads the named file, which must exist, or else the first default file that exists.
+/// Reads the operator's identity file. An explicitly given file must exist; without one, the first
+/// default path that exists is used.
 fn operators_file(named: Option<&Path>) -> Result<(PathBuf, OperatorsFile), ClientError> {
     let variable = || std::env::var_os(VARIABLE).filter(|value| !value.is_empty());
     let named = named.map(Path::to_owned);

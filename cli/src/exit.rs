@@ -7,9 +7,10 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgGroup, Command};
 
-/// No answer could be given.
+/// The exit code if no answer could be given.
 pub(crate) const UNKNOWN: u8 = 3;
-/// The command line is wrong (EX_USAGE). clap's own 2 would read as NO-GO.
+/// The exit code for an invalid command line (`EX_USAGE`). clap's default of 2 would be mistaken
+/// for NO-GO.
 pub(crate) const USAGE: u8 = 64;
 
 const ZERO_MEANS_GO: &str = "zero-means-go";
@@ -50,7 +51,7 @@ fn names_go_command(program: &Command, args: &[OsString]) -> bool {
         .disable_help_flag(true)
         .disable_version_flag(true)
         .args([flag("help", 'h'), flag("version", 'V')]);
-    // Only `quorate help ...` still fails.
+    // With the lenient parser, only `quorate help ...` fails to parse.
     let Ok(matches) = lenient.try_get_matches_from(args) else {
         return false;
     };

@@ -34,7 +34,7 @@ impl HasOutcome for v1::AcceptanceResponse {
     }
 }
 
-/// Prints the response, and exits 0, 2 or 3 by its outcome.
+/// Prints the response, and returns exit code 0 for DONE, 2 for REFUSED or 3 for UNKNOWN.
 pub(crate) fn give(response: Result<impl HasOutcome, ClientError>, is_json: bool) -> ExitCode {
     let coded = response.map(|response| {
         let json = is_json.then(|| answer::to_line(&response));

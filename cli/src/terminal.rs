@@ -78,7 +78,7 @@ pub(crate) fn wrap(text: &str, indent: usize, width: Option<usize>) -> String {
     textwrap::fill(text, options) + "\n"
 }
 
-/// Formats a remedy for printing below its problem.
+/// Formats the steps that fix a problem, for printing below that problem.
 pub(crate) fn remedy(remedy: &[String], width: Option<usize>) -> String {
     match remedy_steps(remedy).as_slice() {
         [] => String::new(),
@@ -91,7 +91,7 @@ pub(crate) fn remedy(remedy: &[String], width: Option<usize>) -> String {
     }
 }
 
-/// Formats the undo of a remedy. Empty if the remedy changes nothing.
+/// Formats the instructions for undoing a fix. Returns an empty string if there is nothing to undo.
 pub(crate) fn undo(undo: &str, width: Option<usize>) -> String {
     match undo {
         "" => String::new(),
@@ -140,13 +140,13 @@ mod tests {
     }
 
     #[test]
-    fn remedy_step_cannot_add_lines() {
+    fn newline_in_a_remedy_step_is_escaped() {
         let steps = ["a".to_owned(), "b\nGO - c".to_owned()];
         assert_eq!(remedy_steps(&steps), ["1. a", "2. b\\nGO - c"]);
     }
 
     #[test]
-    fn age_has_one_unit() {
+    fn age_is_formatted_with_one_unit() {
         assert_eq!(age(999), "0 s");
         assert_eq!(age(119_999), "119 s");
         assert_eq!(age(120_000), "2 min");
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn foreign_text_is_escaped() {
+    fn control_characters_in_untrusted_text_are_escaped() {
         assert_eq!(foreign("pve\x1b[31m-01\n"), "pve\\u{1b}[31m-01\\n");
     }
 }

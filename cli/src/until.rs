@@ -4,7 +4,7 @@ use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp};
 
-/// `2027-03-01`, `90d`, `8h`
+/// Parses the value of `--until`, such as `2027-03-01`, `90d` or `8h`, into a point in time.
 pub(crate) fn until(text: &str) -> Result<Timestamp, String> {
     let day_start = |day: Date| day.to_zoned(TimeZone::UTC).map(|at| at.timestamp()).ok();
     let day = || text.parse::<Date>().ok().and_then(day_start);
@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parses_days_times_and_durations() {
+    fn days_times_and_durations_are_parsed() {
         let at = |text| until(text).unwrap().as_second();
         assert_eq!(at("2027-03-01"), 1_803_859_200);
         assert_eq!(at("2027-03-01T12:00:00+01:00"), 1_803_898_800);

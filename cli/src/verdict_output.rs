@@ -7,7 +7,7 @@ use proto::v1;
 use crate::terminal::{BAD, DOUBTFUL, GOOD, PLAIN};
 use crate::{exit, terminal};
 
-/// The exit code. An unrecognised answer counts as UNKNOWN.
+/// Returns the exit code for a verdict. An unrecognised answer counts as UNKNOWN.
 pub(crate) fn code(verdict: &v1::Verdict) -> u8 {
     match verdict.answer() {
         v1::Answer::Go => 0,
@@ -42,7 +42,8 @@ fn lines(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>) -> Stri
     let mut text = format!("{style}{}{style:#}\n", sentence.trim_end());
     let may = matches!(verdict.answer(), v1::Answer::Go | v1::Answer::Warn);
     for (place, reason) in verdict.reasons.iter().enumerate() {
-        // Beside a NO-GO or an UNKNOWN, a reassuring note would sound like a GO.
+        // Show informational notes only for GO and WARN. Next to NO-GO or UNKNOWN, a reassuring
+        // note could be misread as permission.
         if reason.weight() != v1::Weight::Note || (may && !is_repeated(verdict, reason)) {
             if place > 0 || !is_decisive(verdict.answer(), reason.weight()) {
                 text.push_str(&reason_line(reason, width));
@@ -52,7 +53,8 @@ fn lines(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>) -> Stri
             if is_replayed || reason.weight() != v1::Weight::Note {
                 text.push_str(&evidence(reason, width));
             }
-            // This advice is about setting up Quorate, not about the work at hand.
+            // Skip the advice about where the collector runs, except in a replay: it concerns
+            // Quorate's setup, not the planned work.
             if is_replayed || !reason.is(ReasonKind::CollectorPlaceUnknown) {
                 text.push_str(&terminal::remedy(&reason.remedy, width));
                 text.push_str(&terminal::undo(&reason.undo, width));
@@ -83,7 +85,8 @@ fn lines(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>) -> Stri
     text
 }
 
-/// Whether reasons of this weight lead to this answer. The first of them is the summary in the first line.
+/// Whether a reason of this weight is severe enough to cause this answer. The verdict's first line
+/// summarises the first such reason.
 fn is_decisive(answer: v1::Answer, weight: v1::Weight) -> bool {
     matches!(
         (answer, weight),
@@ -122,7 +125,8 @@ fn reason_line(reason: &v1::Reason, width: Option<usize>) -> String {
     format!("{style}{}{style:#}\n", wrapped.trim_end())
 }
 
-/// The attributions of the reason that the first line already states, one per line.
+/// Formats the people that a reason mentions, one per line. Used for the reason that the verdict's
+/// first line already states.
 fn people(reason: &v1::Reason, width: Option<usize>) -> String {
     let people = reason.text().people.into_iter();
     people

@@ -29,7 +29,8 @@ fn json(args: &[&str]) -> serde_json::Value {
     serde_json::from_str(&out(&output)).unwrap()
 }
 
-/// A refused or unreadable question: its exit code, and words that the message must hold.
+/// Runs `quorate` and checks that it fails with `code` and a message that contains
+/// `expected_parts`.
 #[track_caller]
 fn check_refused(args: &[&str], code: i32, expected_parts: &[&str]) {
     let output = quorate(args);
@@ -41,7 +42,8 @@ fn check_refused(args: &[&str], code: i32, expected_parts: &[&str]) {
     assert!(!printed.contains("panicked"), "{printed}");
 }
 
-/// The exit code and the first paragraph of the message, with FILE for the path behind `--config`.
+/// Checks the exit code and the first paragraph of the error message. The path given to `--config`
+/// is replaced with `FILE` before comparing.
 #[track_caller]
 fn check_error(args: &[&str], code: i32, expect: &Expect) {
     let output = quorate(args);
@@ -66,7 +68,7 @@ fn conf_with(dir: &Path, quorum: &str) -> String {
 }
 
 #[test]
-fn json_has_start_and_one_entry_per_step() {
+fn json_has_the_initial_state_and_one_entry_per_step() {
     let answer = json(&[
         "simulate",
         "--config",
@@ -161,7 +163,7 @@ fn all_nodes_down_is_a_valid_answer() {
 }
 
 #[test]
-fn last_man_standing_window_elapses_unless_fast() {
+fn last_man_standing_window_elapses_between_steps_unless_fast_is_given() {
     let dir = tempfile::tempdir().unwrap();
     let conf = conf_with(dir.path(), "  last_man_standing: 1\n");
     let steps = ["--down", "1", "--down", "2", "--json"];
@@ -172,7 +174,7 @@ fn last_man_standing_window_elapses_unless_fast() {
 }
 
 #[test]
-fn exit_3_when_there_is_no_answer() {
+fn simulation_that_cannot_run_exits_3() {
     let dir = tempfile::tempdir().unwrap();
     let here = dir.path().display().to_string();
     check_error(
@@ -228,7 +230,7 @@ fn exit_3_when_there_is_no_answer() {
         3,
         &expect!["error: FILE is not a valid corosync.conf: it is empty"],
     );
-    // Bytes that are no text at all.
+    // A file that is not valid UTF-8.
     std::fs::write(&empty, [0u8, 159, 146, 150, b'\n', 255]).unwrap();
     check_error(
         &["simulate", "--config", &empty.display().to_string()],
@@ -240,7 +242,7 @@ fn exit_3_when_there_is_no_answer() {
 }
 
 #[test]
-fn exit_3_and_json_for_a_question_without_an_answer() {
+fn missing_config_with_json_flag_prints_json_error_and_exits_3() {
     let output = quorate(&["simulate", "--config", "/no/such/file", "--json"]);
     assert_eq!(output.status.code(), Some(3));
     let answer: serde_json::Value = serde_json::from_str(&out(&output)).unwrap();
@@ -248,7 +250,7 @@ fn exit_3_and_json_for_a_question_without_an_answer() {
 }
 
 #[test]
-fn help_exits_0_unless_0_means_go() {
+fn help_exits_0_except_on_commands_where_0_permits_a_reboot() {
     for (line, code) in [
         ("--help", 0),
         ("--version", 0),
@@ -277,7 +279,7 @@ fn help_exits_0_unless_0_means_go() {
 }
 
 #[test]
-fn exit_64_for_wrong_usage() {
+fn usage_error_exits_64() {
     check_refused(&["simulate"], 64, &["--config"]);
     check_refused(
         &["simulate", "--config", EIGHT, "--dwon", "1"],
@@ -310,7 +312,7 @@ fn exit_64_for_wrong_usage() {
         &expect![[r#"error: --expected 1=many: "many" is not a number of votes"#]],
     );
     check_refused(&["explode"], 64, &["explode"]);
-    // Before the file is even looked for.
+    // An invalid step is reported before the config file is opened.
     check_error(
         &["simulate", "--config", "/no/such/file", "--split", "1"],
         64,
@@ -321,7 +323,7 @@ fn exit_64_for_wrong_usage() {
 }
 
 #[test]
-fn broken_pipe_is_silent_and_nonzero() {
+fn broken_pipe_exits_nonzero_without_a_message() {
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
     let output = Command::new(env!("CARGO_BIN_EXE_quorate"))

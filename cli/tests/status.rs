@@ -47,7 +47,7 @@ fn certificate(ca: &Ca, name: &str) -> (rcgen::Certificate, KeyPair) {
     (params.signed_by(&key, ca).unwrap(), key)
 }
 
-/// Answers every question with one cluster of one node, and knows no other.
+/// A stub collector that knows a single cluster with one node.
 struct Collector;
 
 #[async_trait]
@@ -139,7 +139,8 @@ impl Query for Collector {
     type ListHistoryStream =
         tokio_stream::Iter<std::vec::IntoIter<Result<v1::ListHistoryResponse, Status>>>;
 
-    /// Two events. A follower is disconnected after the first and refused after the second.
+    /// Serves two events. In follow mode, disconnects the client after the first event and returns
+    /// an error after the second.
     async fn list_history(
         &self,
         request: Request<v1::ListHistoryRequest>,
@@ -274,7 +275,8 @@ fn incident(number: u64, severity: v1::Severity, cause: Option<u64>) -> v1::Inci
     }
 }
 
-/// Serves clients of this CA until the process ends. Has no alerts service, like an old collector.
+/// Starts the stub collector for clients signed by `ca`, and returns its address. Like an old
+/// collector, it has no alerts service.
 fn serve(ca: &Ca) -> SocketAddr {
     serve_all(ca, Routes::new(QueryServer::new(Collector)))
 }
@@ -323,7 +325,8 @@ async fn accept(listener: TcpListener, config: Arc<ServerConfig>, routes: Routes
     }
 }
 
-/// An operator's file; `trusted` is who may have signed the collector's certificate.
+/// Writes an operator's identity file. `signed_by` issues the operator's certificate, and `trusted`
+/// is the CA accepted for the collector's certificate.
 fn identity(dir: &Path, addresses: &[String], signed_by: &Ca, trusted: &Ca) -> PathBuf {
     let (certificate, key) = certificate(signed_by, "anna");
     let file = json!({
@@ -476,7 +479,7 @@ fn missing_identity_error_explains_how_to_get_one() {
 }
 
 #[test]
-fn file_readable_by_others_is_refused() {
+fn identity_file_readable_by_others_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     for mode in [0o640, 0o604, 0o644] {
         let file = write(dir.path(), "{}", mode);
@@ -486,7 +489,7 @@ fn file_readable_by_others_is_refused() {
 }
 
 #[test]
-fn invalid_identity_file_is_named() {
+fn error_for_invalid_identity_file_includes_its_path() {
     let dir = tempfile::tempdir().unwrap();
     let file = write(dir.path(), "{\"addresses\": 5}", 0o600);
     let output = quorate(dir.path(), &["--identity", file.to_str().unwrap()]);
@@ -502,7 +505,7 @@ fn invalid_identity_file_is_named() {
 }
 
 #[test]
-fn unreachable_or_untrusted_collector_gives_no_answer() {
+fn unreachable_or_untrusted_collector_is_an_error() {
     let dir = tempfile::tempdir().unwrap();
     let (own, foreign) = (ca(), ca());
     let nobody = TcpListener::bind("127.0.0.1:0")
@@ -524,7 +527,7 @@ fn unreachable_or_untrusted_collector_gives_no_answer() {
 }
 
 #[test]
-fn rejected_certificate_gives_no_answer() {
+fn rejected_client_certificate_is_an_error() {
     let dir = tempfile::tempdir().unwrap();
     let (own, foreign) = (ca(), ca());
     let address = serve(&foreign).to_string();
@@ -578,7 +581,7 @@ fn check_answer(words: &[&str], expected: &Expect) {
 }
 
 #[test]
-fn incidents_show_each_cause_once_and_count_what_it_hides() {
+fn incidents_command_lists_root_causes_and_counts_their_effects() {
     check_answer(
         &["incidents"],
         &expect![[r#"
@@ -625,7 +628,7 @@ fn incident_is_looked_up_by_number() {
 }
 
 #[test]
-fn events_print_one_line_or_object_each() {
+fn events_command_prints_one_line_or_json_object_per_event() {
     check_answer(
         &["events"],
         &expect![[r#"
@@ -658,7 +661,7 @@ fn events_print_one_line_or_object_each() {
 }
 
 #[test]
-fn follow_reports_disconnects_without_duplicates() {
+fn following_events_reports_disconnects_and_repeats_no_event() {
     let dir = tempfile::tempdir().unwrap();
     let ca = ca();
     let address = serve(&ca).to_string();
@@ -711,7 +714,7 @@ fn what_if_shows_outcome_reasons_and_unknowns() {
 }
 
 #[test]
-fn risks_show_the_edge_and_what_costs_more_than_redundancy() {
+fn risks_command_shows_failures_until_quorum_loss_and_hides_mild_cases() {
     check_answer(
         &["risks", "--depth", "2"],
         &expect![[r#"

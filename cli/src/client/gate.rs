@@ -1,4 +1,4 @@
-//! Calls to the Gate service.
+//! Calls to the collector's `Gate` gRPC service, which checks and reserves maintenance work.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::thread::sleep;
@@ -10,7 +10,7 @@ use proto::v1::gate_client::GateClient;
 
 use super::{Client, ClientError};
 
-/// The number of attempts at `begin` if an answer is lost. A collector restart takes seconds.
+/// How many times `begin` sends its request if the response is lost, as in a collector restart.
 const ATTEMPTS: u32 = 3;
 const PAUSE: Duration = Duration::from_secs(2);
 
@@ -19,8 +19,8 @@ impl Client {
         self.answered(&async |line| GateClient::new(line).check(request.clone()).await)
     }
 
-    /// Begins a maintenance, and retries if the answer is lost. The request id prevents a second
-    /// lease.
+    /// Requests a maintenance lease, and retries if the response is lost. All attempts carry the
+    /// same request id, so a retry cannot create a second lease.
     pub(crate) fn begin(
         &self,
         mut request: v1::BeginRequest,

@@ -1,5 +1,6 @@
-//! Streams the history. When following, it reconnects after a lost connection and resumes after the
-//! last entry read, so nothing is repeated or skipped.
+//! Streams a cluster's history of events and incident updates. In follow mode, the client
+//! reconnects after a lost connection and resumes after the last entry read, so nothing is repeated
+//! or skipped.
 
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -165,7 +166,7 @@ async fn read(
     }
 }
 
-/// The notice for standard error about a change of the connection.
+/// Returns the message for standard error when the connection is lost or restored.
 pub(crate) fn notice(update: &HistoryUpdate<'_>) -> Option<String> {
     match update {
         HistoryUpdate::Entry(_) => None,

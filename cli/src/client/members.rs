@@ -1,5 +1,5 @@
-//! Requests to a collector with several members. Each member answers for its own clusters and
-//! redirects for the others.
+//! Requests to a collector that runs on several machines (members). Each member answers for its own
+//! clusters and redirects requests for the others.
 
 use std::sync::Arc;
 
@@ -10,8 +10,8 @@ use super::server::{Line, Server};
 use super::{AddressError, Client, ClientError, ask_one, member_addresses};
 
 impl Client {
-    /// The same identity with other addresses. Root on a node gets none, because its agent picks
-    /// the right member.
+    /// Returns a client with the same identity for other addresses. A client that goes through the
+    /// local agent gets no servers, because the agent picks the right member itself.
     fn at(&self, addresses: &[String]) -> Self {
         let way = |address: &String| match self.ways.first()? {
             Server::Collector { tls, .. } => Some(Server::Collector {
@@ -62,7 +62,8 @@ impl Client {
         Err(tried)
     }
 
-    /// Asks all members that have wanted clusters. Clusters without an answer stay in `store.remote_clusters`.
+    /// Queries every collector member that serves a requested cluster. Clusters whose member does
+    /// not answer stay listed in `store.remote_clusters`.
     pub(super) fn query_all_members(
         &self,
         ask: impl Fn(&Self) -> Result<v1::GetStatusResponse, ClientError>,

@@ -13,12 +13,12 @@ use model::cluster::Now;
 
 use super::SOCKET;
 
-/// The agent answers from memory, so this is ample.
+/// The timeout for the agent's response. The agent answers from memory, so this is ample.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// A report of 2,000 guests has about 4 MiB.
+/// The size limit for the agent's report. A report with 2,000 guests takes about 4 MiB.
 const MAX_BYTES: u64 = 64 << 20;
 const HOSTNAME: &str = "/proc/sys/kernel/hostname";
-/// An arbitrary monotonic time. Only differences matter.
+/// The value used as the current monotonic time. It is arbitrary, because only differences matter.
 const MONO_MS: u64 = 1 << 52;
 
 /// The reason why this node's agent did not answer.

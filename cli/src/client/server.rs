@@ -21,7 +21,8 @@ use tonic::{Request, Status};
 
 use super::AddressError;
 
-/// The agent connects to a collector before it answers.
+/// The timeout for the local agent's response. It includes the time that the agent needs to connect
+/// to a collector.
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// The limit for the agent's one-line answer. The bytes after it come from the collector.
 const MAX_LINE_BYTES: usize = 4 << 10;
@@ -40,7 +41,7 @@ pub(super) enum Server {
 /// The channel that requests are sent over.
 pub(super) type Line = InterceptedService<Channel, AgentHeaders>;
 
-/// Marks requests through the agent as made on behalf of root.
+/// A gRPC interceptor that marks requests sent through the local agent as coming from root.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct AgentHeaders {
     is_root: bool,
@@ -80,7 +81,7 @@ impl Server {
     }
 }
 
-/// The agent's answer to `collector`.
+/// The local agent's response to the `collector` command, which asks it to connect to a collector.
 #[derive(serde::Deserialize)]
 struct ConnectAnswer {
     connected_to: Option<String>,

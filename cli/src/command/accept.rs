@@ -1,4 +1,4 @@
-//! `quorate accept`: turns a known warning or condition into a note until a given day.
+//! `quorate accept`: accepts a known warning until a given day, so that checks only mention it.
 
 use std::process::ExitCode;
 

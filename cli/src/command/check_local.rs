@@ -15,7 +15,7 @@ pub(super) fn check(action: ActionArg) -> Result<v1::Verdict, OwnNodeError> {
     let name = own_node::name()?;
     let OwnReport { report, now } = own_node::own_report()?;
     let cluster = Cluster::of_one(&name, &report, now);
-    // The operator's thresholds and declarations are in the collector's configuration.
+    // Use the defaults: the configured thresholds and site layout are known only to the collector.
     let (thresholds, site) = (Thresholds::default(), Site::default());
     let scene = Scene::new(&cluster, now, &thresholds, &site);
     let found = rule::findings(&scene);

@@ -68,7 +68,7 @@ fn page(name: &str) -> Result<String, NoPage> {
             near: near(name),
         });
     };
-    // A pipe gets the Markdown.
+    // If the output is not a terminal, return the raw Markdown.
     let Some(width) = terminal::width() else {
         return Ok(rule.documentation());
     };
@@ -116,7 +116,7 @@ fn starts_block(line: &str) -> bool {
     line.starts_with('#') || marker(line) > 0
 }
 
-/// The rules with similar names.
+/// Returns the rule names that resemble `name`, as suggestions for a typo.
 fn near(name: &str) -> Vec<&'static str> {
     let likeness = |rule: &RuleId| strsim::jaro_winkler(rule.name, name);
     let mut near: Vec<(f64, &str)> = rule::ALL
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn every_rule_has_a_line_and_a_page() {
+    fn every_rule_is_listed_and_has_a_help_page() {
         for rule in rule::ALL {
             assert!(names().contains(rule.name));
             assert!(page(rule.name).unwrap().contains("## What to do"));

@@ -1,5 +1,5 @@
-//! `quorate guard`: takes the lease, runs a command, waits until the node is back and healthy, and
-//! ends the lease.
+//! `quorate guard`: reserves a node for maintenance (takes the lease), runs a command, waits until
+//! the node is back and healthy, and ends the lease.
 
 mod interrupted;
 
@@ -19,15 +19,15 @@ use crate::client::{Client, ClientArgs, ClientError, own_node};
 use crate::{answer, exit, outcome, terminal, verdict_output};
 use interrupted::GuardProgress;
 
-/// The verdict was NO-GO.
+/// The exit code if the safety check answered NO-GO.
 const REFUSED: u8 = 67;
-/// The verdict was UNKNOWN.
+/// The exit code if the safety check answered UNKNOWN.
 const NOT_KNOWN: u8 = 68;
-/// Somebody else holds the lease.
+/// The exit code if somebody else holds the maintenance lease.
 const HELD: u8 = 69;
-/// The command ran, and the node is not back and healthy.
+/// The exit code if the command ran, but the node did not come back healthy.
 const NOT_BACK: u8 = 70;
-/// The node is back and healthy, but `--verify` failed.
+/// The exit code if the node is back and healthy, but the `--verify` command failed.
 const NOT_VERIFIED: u8 = 71;
 /// The shell's exit codes for a command that cannot be run or is killed by a signal.
 const CANNOT_RUN: u8 = 126;
@@ -108,7 +108,7 @@ struct GuardOutcome {
     sentence: String,
     /// The number of the lease, if it was granted.
     lease: Option<u64>,
-    /// `null` if unknown.
+    /// Whether the maintenance lease is still held. `null` if unknown.
     is_lease_held: Option<bool>,
     /// The command's exit code, if it ran.
     command_code: Option<u8>,
@@ -186,7 +186,8 @@ struct Guard<'a> {
 }
 
 impl Guard<'_> {
-    /// Takes the lease. If the result is `None`, `outcome` has the reason.
+    /// Takes the maintenance lease. If it is not granted, returns `None` and writes the reason to
+    /// `outcome`.
     fn begin(&self, outcome: &mut GuardOutcome) -> Result<Option<v1::Lease>, ClientError> {
         let args = self.args;
         let command = args.command.join(" ");
@@ -227,7 +228,8 @@ impl Guard<'_> {
         }
     }
 
-    /// Checks again right before the command runs. An overridden verdict is not checked again.
+    /// Repeats the safety check right before the command runs, and returns whether to run it.
+    /// `--override` skips this check.
     fn still_may(&self, outcome: &mut GuardOutcome) -> bool {
         if self.args.overrides.is_some() {
             return true;
@@ -279,8 +281,8 @@ impl Guard<'_> {
         }
     }
 
-    /// Waits until the node is back and healthy, and returns whether it is. Prints the missing
-    /// conditions when they change.
+    /// Waits until the node is back and healthy, and returns whether it is. Prints the unmet health
+    /// conditions whenever they change.
     fn wait(&self, held: &v1::Lease, outcome: &mut GuardOutcome) -> bool {
         let begun = Instant::now();
         let mut printed = BTreeSet::new();

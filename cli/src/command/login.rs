@@ -33,7 +33,8 @@ pub(crate) struct Args {
 struct LoginLink<'a> {
     url: &'a str,
     valid_s: u32,
-    /// `null` if browsers trust the certificate, or if there is no TLS.
+    /// The fingerprint of the web page's certificate. `null` if browsers trust the certificate, or
+    /// if there is no TLS.
     fingerprint: Option<&'a str>,
 }
 

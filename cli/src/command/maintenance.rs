@@ -114,7 +114,7 @@ struct BeginArgs {
     overrides: Option<String>,
 }
 
-/// `2h`, `90m`, `1h 30m`
+/// Parses a duration such as `2h`, `90m` or `1h 30m` into seconds.
 pub(crate) fn seconds(text: &str) -> Result<u32, String> {
     let time: SignedDuration = text
         .parse()
@@ -183,7 +183,8 @@ fn begin_request(cluster: String, begin: &BeginArgs) -> v1::BeginRequest {
     }
 }
 
-/// The exit code of the verdict, but never that of GO or WARN without a reservation.
+/// Returns the exit code of `maintenance begin`. It follows the verdict, except that GO or WARN
+/// without a granted lease becomes UNKNOWN.
 fn begin_code(response: &v1::LeaseResponse) -> u8 {
     match &response.verdict {
         Some(verdict) if response.is_done() || verdict.answer() == v1::Answer::NoGo => {
@@ -193,9 +194,10 @@ fn begin_code(response: &v1::LeaseResponse) -> u8 {
     }
 }
 
-/// The verdict, then whether the targets are reserved, then the next steps.
+/// Formats the response to `maintenance begin`: the verdict, whether the targets are reserved, and
+/// the next steps.
 fn render_begin(response: &v1::LeaseResponse, action: ActionArg, width: Option<usize>) -> String {
-    // A maintenance outlasts its verdict, so omit the verdict's validity.
+    // Do not show how long the verdict is valid: the maintenance lasts longer than that.
     let verdict = v1::Verdict {
         valid_ms: 0,
         ..response.verdict.clone().unwrap_or_default()
@@ -211,7 +213,8 @@ fn render_begin(response: &v1::LeaseResponse, action: ActionArg, width: Option<u
     text
 }
 
-/// The steps to take after `begin`, and how the maintenance ends.
+/// Returns the instructions printed after `maintenance begin`: what to do next, and how the
+/// maintenance ends.
 fn next_steps(lease: &v1::Lease, action: ActionArg, is_safe: bool) -> Vec<String> {
     let mut lines = Vec::new();
     if is_safe {
@@ -286,7 +289,7 @@ fn list(args: &Args, client: &Client) -> Result<String, ClientError> {
     Ok(text)
 }
 
-/// Formats a lease with its state and its missing conditions.
+/// Formats a maintenance lease with its state and the health conditions that are not met yet.
 fn render(lease: &v1::Lease, width: Option<usize>) -> String {
     let (style, overdue) = match lease.state() {
         v1::LeaseState::Withdrawn => (BAD, ""),
@@ -335,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_name_the_action_and_all_targets() {
+    fn next_steps_mention_the_action_and_all_targets() {
         expect![[r#"
             Until you finish, all other maintenance gets NO-GO.
             Now do these steps yourself:
@@ -380,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn overridden_verdict_gives_no_reboot_steps() {
+    fn overridden_verdict_prints_no_reboot_instructions() {
         expect![[r#"
             If you go on, you risk an outage.
             The reservation ends by itself after the reboot, once all is healthy for 30 s.

@@ -1,4 +1,4 @@
-//! The colours of ranks in `what-if` and `risks`.
+//! The colours for how severe a simulated failure is (its rank), in `what-if` and `risks`.
 
 use anstyle::Style;
 use proto::v1::Rank;

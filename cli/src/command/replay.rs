@@ -1,4 +1,4 @@
-//! `quorate replay`: judges an earlier request again from its saved basis.
+//! `quorate replay`: evaluates an earlier safety check again from the data saved with its verdict.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -87,7 +87,7 @@ struct StoredVerdict {
     verdict: Value,
 }
 
-/// A saved verdict beside this version's verdict on the same data.
+/// A saved verdict, together with the verdict that this version computes from the same data.
 #[derive(Serialize)]
 struct Replay {
     #[serde(flatten)]
@@ -163,7 +163,8 @@ fn again(args: &Args, id: &str) -> Result<(u8, String), ReplayError> {
     Ok((if is_same { 0 } else { OTHERWISE }, text))
 }
 
-/// The answer, and each reason's kind, weight and subject: a verdict without its wording.
+/// Extracts the parts of a verdict that a replay compares: the answer, and each reason's kind,
+/// weight and subject. The wording is left out.
 fn judgement(verdict: &Value) -> (&Value, Vec<[String; 3]>) {
     let key = |reason: &Value| {
         let mut subject = reason["subject"].clone();
@@ -233,7 +234,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn judgement_ignores_wording() {
+    fn verdict_comparison_ignores_wording() {
         let reason = json!({"kind": "a", "weight": "note", "subject": {"label": "b", "node": "b"}, "headline": "c"});
         let then = json!({"answer": "GO", "sentence": "d", "reasons": [reason]});
         for (changed, is_same) in [

@@ -123,10 +123,11 @@ fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> Str
     text + &terminal::wrap(&line, 2, width)
 }
 
-/// The limit of risks per rank. Pairs of the same rank are mostly one pair repeated on other nodes.
+/// The most failures listed for one kind of result, unless `--all` is given. Further ones are
+/// mostly the same failure on other nodes.
 const MAX_PER_KIND: usize = 5;
 
-/// Whether quorum holds for all other nodes, even if all that is unknown turns out badly.
+/// Whether the surviving nodes keep quorum after this failure, assuming the worst for unknown data.
 fn is_harmless(risk: &v1::Risk) -> bool {
     (v1::Rank::Nothing..=v1::Rank::NoMargin).contains(&risk.worst())
 }

@@ -16,8 +16,8 @@ pub(super) fn style(severity: Severity) -> Style {
     }
 }
 
-/// The sort key: found incidents first, then unconfirmed, then closed ones. Within each, the worst
-/// first, then by number.
+/// Returns an incident's sort key: currently detected incidents first, then unconfirmed, then
+/// closed ones. Each group is sorted by severity, worst first, and then by number.
 pub(super) fn order(one: &Incident) -> (bool, bool, Reverse<u8>, u64) {
     let weight = Reverse(weight(one.severity()));
     (
@@ -28,7 +28,7 @@ pub(super) fn order(one: &Incident) -> (bool, bool, Reverse<u8>, u64) {
     )
 }
 
-/// Larger is worse.
+/// Maps a severity to a number for sorting. Larger is worse.
 fn weight(severity: Severity) -> u8 {
     match severity {
         Severity::Info => 0,

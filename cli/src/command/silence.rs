@@ -159,7 +159,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn lists_expired_silences_and_acknowledgements() {
+    fn list_includes_expired_silences_and_acknowledgements() {
         let silence = |id: u64, is_active| v1::Silence {
             id,
             is_active,

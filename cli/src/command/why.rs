@@ -96,7 +96,7 @@ struct StoryLine {
 #[derive(Debug, Default, Serialize)]
 struct Story {
     lines: Vec<StoryLine>,
-    /// Lines that have no time.
+    /// Remarks that have no timestamp, and so are not part of the timeline.
     remarks: Vec<String>,
 }
 
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn finds_incidents_by_affected_node_not_by_wording() {
+    fn incidents_are_selected_by_affected_node_not_by_wording() {
         let all = ["pve-01", "pve-02"];
         let network = incident(1, "corosync link 1 is down between all nodes", &all);
         assert_eq!(listed_for("pve-02", &[network]), 1);
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn finds_the_cause_of_an_effect_on_the_node() {
+    fn root_cause_is_listed_if_its_effect_hits_the_node() {
         let effect = v1::Incident {
             cause: Some(1),
             ..incident(2, "pve-02 has no quorum", &["pve-02"])

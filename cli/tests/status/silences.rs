@@ -8,7 +8,8 @@ use super::*;
 
 const HOUR_MS: i64 = 3_600_000;
 
-/// Refuses incident 404, fails to store incident 503, and accepts the rest.
+/// A stub alerts service. Refuses requests for incident 404, fails to store those for incident 503,
+/// and accepts the rest.
 struct Words;
 
 #[async_trait]
@@ -106,7 +107,7 @@ fn check(words: &[&str], code: i32, expected: &str) {
 }
 
 #[test]
-fn adds_lists_and_ends_silence() {
+fn silence_can_be_added_listed_and_expired() {
     let add = ["silence", "add", "--reason", "new cables"];
     let of = |words: &[&'static str]| [&add[..], words].concat();
     check(
@@ -158,7 +159,7 @@ fn adds_lists_and_ends_silence() {
 }
 
 #[test]
-fn acknowledges_incident() {
+fn ack_command_acknowledges_an_incident() {
     let ack = |number| ["ack", number, "--reason", "on it"];
     check(&ack("7"), 0, "DONE - #7 is known: on it\n");
     check(&ack("#7"), 0, "DONE - #7 is known: on it\n");
@@ -229,11 +230,11 @@ fn invalid_silence_and_ack_arguments_are_usage_errors() {
 }
 
 #[test]
-fn status_shows_failing_receiver() {
+fn status_shows_failing_alert_receiver() {
     let dir = tempfile::tempdir().unwrap();
     let output = ask_in(dir.path(), &["status", "--cluster", "failing"]);
     let shown = text(&output.stdout);
-    // The line break depends on the number of days.
+    // Normalise whitespace: where the line wraps depends on the age shown, which grows daily.
     let shown: Vec<&str> = shown.split_whitespace().collect();
     let shown = shown.join(" ");
     let (_, line) = shown.split_once("ops-slack (slack)").unwrap();

@@ -9,14 +9,14 @@ use crate::command::severity;
 use crate::terminal::{self, PLAIN};
 
 const DIM: Style = Style::new().dimmed();
-/// Wide enough for common names.
+/// The width of the node column in characters, enough for common node names.
 const NODE_WIDTH: usize = 8;
 const SOURCE_WIDTH: usize = 9;
-/// Aligns continuation lines with the node column.
+/// The indentation, in spaces, that aligns continuation lines with the node column.
 const INDENT: usize = 21;
-/// Events that arrive later than this are marked as late.
+/// An event is marked as late if it reached the collector more than this long after it happened.
 const LATE_MS: i64 = 300_000;
-/// The placeholder for a step that is not about a single node.
+/// Shown in the node column for an incident update that is not about a single node.
 const NO_NODE: &str = "-";
 
 pub(super) fn plain(entry: &v1::HistoryEntry, width: Option<usize>) -> String {

@@ -1,4 +1,4 @@
-//! `quorate events`: lists agent events and incident steps, oldest first.
+//! `quorate events`: lists agent events and incident updates, oldest first.
 
 mod line;
 pub(super) mod since;
@@ -16,9 +16,9 @@ use crate::{answer, exit, terminal};
 
 /// The number of lines shown by default.
 const DEFAULT_LINES: usize = 50;
-/// The number of entries read for the default lines, before repeats are merged.
+/// The number of history entries fetched for the default view, before repeated lines are merged.
 const MAX_READ: u32 = 2_000;
-/// The collector's limit for the number of newest entries.
+/// The largest value of `--lines`. The collector returns no more of the newest entries at once.
 const MAX_LINES: u32 = 10_000;
 
 /// Show what happened, line by line
@@ -158,7 +158,8 @@ fn read(args: &Args) -> Result<io::Result<()>, ClientError> {
     Ok(written.and_then(|()| terminal::print(&distinct.text(limit, width))))
 }
 
-/// Merges repeated lines. Each appears at its last position, with a count.
+/// A list of event lines in which repeats are merged. Each line appears at the position of its last
+/// occurrence, with a count.
 #[derive(Default)]
 struct DistinctLines {
     lines: BTreeMap<(String, String, String), RepeatedLine>,
@@ -175,7 +176,7 @@ struct RepeatedLine {
 impl DistinctLines {
     fn add(&mut self, entry: &v1::HistoryEntry) {
         self.count += 1;
-        // Incident steps are never merged.
+        // Incident updates are never merged, so give each a unique key.
         let words = match entry.incident {
             Some(_) => self.count.to_string(),
             None => without_long_numbers(&entry.sentence),
@@ -190,7 +191,7 @@ impl DistinctLines {
         self.lines.insert(key, repeated);
     }
 
-    /// Formats the newest `most` lines, oldest first.
+    /// Formats the newest `limit` lines, oldest first.
     fn text(mut self, limit: usize, width: Option<usize>) -> String {
         let mut all: Vec<RepeatedLine> = std::mem::take(&mut self.lines).into_values().collect();
         all.sort_by_key(|one| one.place);

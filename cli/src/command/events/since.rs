@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn parses_durations_and_dates() {
+    fn durations_and_dates_are_parsed() {
         check("10min", "2026-11-21T13:50:00Z");
         check("2h", "2026-11-21T12:00:00Z");
         check("2h ago", "2026-11-21T12:00:00Z");
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_moment_is_refused_with_examples() {
+    fn invalid_time_is_rejected_with_examples() {
         let error = parse_at("yesterdayish", &Zoned::now()).unwrap_err();
         expect_test::expect!["how long ago (10min, 2h, 3d) or a date and time (2026-11-21, '2026-11-21 14:00', 2026-11-21T14:00:00Z)"].assert_eq(&error);
     }

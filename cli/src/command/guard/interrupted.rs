@@ -1,5 +1,5 @@
-//! Handles an interruption of `guard`: Ctrl-C, a lost terminal or SIGTERM. The lease stays, because
-//! the node could be going down. A note on the lease explains this to those it blocks.
+//! Handles an interruption of `guard`: Ctrl-C, a lost terminal or SIGTERM. The maintenance lease
+//! stays held, because the node could be going down. A note on the lease tells other operators why.
 
 use std::future::poll_fn;
 use std::process::exit;
@@ -15,7 +15,7 @@ use super::{Args, GuardOutcome, NOT_BACK, end, is_here};
 use crate::client::Client;
 use crate::terminal;
 
-/// The current step and lease.
+/// What `guard` is doing now, and the number of the lease that it holds.
 #[derive(Debug, Clone, Default)]
 struct GuardStage {
     lease: Option<u64>,
@@ -31,7 +31,8 @@ impl GuardProgress {
         self.lock().lease = Some(lease.number);
     }
 
-    /// Sets the step, worded to follow "while" in the lease's note.
+    /// Records what `guard` is doing. After an interruption, the lease's note has `doing` after the
+    /// word "while".
     pub(super) fn is(&self, doing: &'static str) {
         self.lock().doing = doing;
     }
@@ -51,7 +52,7 @@ pub(super) fn watch(args: &Args, client: Client) -> GuardProgress {
             .build();
         let Ok(runtime) = runtime else { return };
         let name = runtime.block_on(first(&args.node));
-        // `leave` creates its own runtime.
+        // Drop this runtime first, because `leave` creates its own.
         drop(runtime);
         if let Some(name) = name {
             leave(&args, &client, &shared_progress, name);
@@ -69,7 +70,8 @@ async fn first(node: &str) -> Option<&'static str> {
         signals.extend(signal(kind).ok().map(|signal| (name, signal)));
     };
     wait_for("SIGINT", SignalKind::interrupt());
-    // On the node itself, these signals come with the intended shutdown.
+    // If `guard` runs on the node being rebooted, SIGTERM and SIGHUP are part of the planned
+    // shutdown and not an interruption.
     if !is_here(node) {
         wait_for("SIGTERM", SignalKind::terminate());
         if !is_hangup_ignored() {

@@ -1,4 +1,4 @@
-//! `quorate incidents`: lists each cause once, or shows one incident in full.
+//! `quorate incidents`: lists the incidents by root cause, or shows one incident in full.
 
 mod table;
 
@@ -50,7 +50,7 @@ pub(super) fn number(text: &str) -> Result<u64, &'static str> {
         .map_err(|_| "an incident has a number, as in 7")
 }
 
-/// The reason why there is no answer.
+/// An error that prevents `quorate incidents` from answering.
 #[derive(Debug, thiserror::Error)]
 enum IncidentsError {
     #[error(transparent)]

@@ -174,7 +174,7 @@ fn effects<'a>(
     open(status).filter(move |one| one.cause == Some(cause))
 }
 
-/// `#7 critical: switch sw-a is gone`
+/// Formats an incident's first line: `#7 critical: switch sw-a is gone`.
 fn headline(one: &v1::Incident, indent: usize) -> String {
     format!(
         "{}#{} {}: {}",
@@ -192,7 +192,8 @@ fn style(one: &v1::Incident) -> Style {
     }
 }
 
-/// `pve-01..03: eth1: no carrier (2 s ago)`, with the age of the oldest reading.
+/// Formats an incident's evidence as lines like `pve-01..03: eth1: no carrier (2 s ago)`. The age
+/// is that of the oldest reading in the line.
 fn evidence(one: &v1::Incident) -> impl Iterator<Item = String> {
     let groups = group_by_words(&one.evidence, |seen| (&seen.node, &seen.text));
     groups.into_iter().map(|seen| {
@@ -207,7 +208,7 @@ fn evidence(one: &v1::Incident) -> impl Iterator<Item = String> {
     })
 }
 
-/// `since 2026-11-21 14:00:00, came back 2 times`
+/// Formats when an incident was open: `since 2026-11-21 14:00:00, came back 2 times`.
 fn since(one: &v1::Incident) -> String {
     let opened = terminal::moment(one.opened_unix_ms);
     let mut line = match one.closed_unix_ms {

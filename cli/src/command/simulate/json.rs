@@ -12,7 +12,7 @@ struct SimulationJson<'a> {
 
 #[derive(Serialize)]
 struct SimulationStepJson<'a> {
-    /// `null` is the start.
+    /// The simulated step as typed on the command line. `null` for the initial state.
     step: Option<&'a str>,
     partitions: Vec<PartitionJson>,
 }

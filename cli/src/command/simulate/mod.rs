@@ -52,7 +52,7 @@ pub(crate) struct Args {
     json: bool,
 }
 
-/// The reason why there is no answer.
+/// An error that prevents the simulation from running.
 #[derive(Debug, thiserror::Error)]
 enum SimulationError {
     #[error("{} cannot be read: {}", path.display(), hint(source))]
@@ -111,7 +111,7 @@ fn list_bad_lines(bad_lines: &[BadLine]) -> String {
         .join("; ")
 }
 
-/// The stages of one simulation.
+/// The result of a simulation: the cluster's configuration, and its state after each step.
 struct Simulation {
     cluster_name: Option<String>,
     config: QuorumConfig,
@@ -120,7 +120,7 @@ struct Simulation {
 
 /// The state at the start or after a step.
 struct SimulationStage {
-    /// The step as typed, such as `down 1,2`. `None` is the start.
+    /// The step as typed, such as `down 1,2`. `None` for the initial state.
     step: Option<String>,
     partitions: Vec<Outlook>,
 }

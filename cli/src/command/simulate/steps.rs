@@ -9,7 +9,7 @@ use quorum::story::BadEvent;
 
 use super::{BadStep, SimulationError};
 
-/// `("down", "1,2")`, in order.
+/// The step options in command-line order, as pairs of name and value: `("down", "1,2")`.
 #[derive(Debug, Clone, Default)]
 pub(super) struct StepArgs(Vec<(&'static str, String)>);
 
@@ -116,7 +116,7 @@ impl StepArgs {
         Ok(())
     }
 
-    /// Parses the steps, and returns each as typed and as an event.
+    /// Parses the steps. Returns the text of each step together with its simulation event.
     pub(super) fn events(
         &self,
         config: &QuorumConfig,

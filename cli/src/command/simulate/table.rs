@@ -62,7 +62,7 @@ pub(super) fn render_simulation(simulation: &Simulation) -> String {
     text
 }
 
-/// Node ids with runs collapsed: `1-4,6`.
+/// Formats the node ids of a partition, with consecutive ids as ranges: `1-4,6`.
 fn nodes(outlook: &Outlook) -> String {
     let mut runs: Vec<(u32, u32)> = Vec::new();
     for id in outlook.partition.nodes.iter().map(|id| id.get()) {
@@ -90,7 +90,7 @@ fn describe(config: &QuorumConfig) -> String {
     words.join("; ")
 }
 
-/// The node names with their ids, if there are any, because the table shows only ids.
+/// Formats a legend that maps node ids to names, because the table shows only ids.
 fn names(config: &QuorumConfig) -> String {
     let known = |id: &NodeId| config.names.get(id).map(|name| format!("{id} {name}"));
     let known: Vec<String> = config.votes.keys().filter_map(known).collect();

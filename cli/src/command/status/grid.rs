@@ -8,10 +8,10 @@ use crate::terminal::{self, PLAIN};
 
 const BETWEEN: usize = 2;
 pub(super) const INDENT: usize = 2;
-/// The last column is never made narrower than this.
+/// The minimum width, in characters, to which the last column is wrapped.
 const LAST_AT_LEAST: usize = 16;
 
-/// Text in pieces, each with its colour.
+/// The text of a table cell, as pieces that each have their own colour.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Cell(Vec<(String, Style)>);
 

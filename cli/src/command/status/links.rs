@@ -8,7 +8,7 @@ use proto::v1::{LinkMatrix, LinkRows};
 use super::grid::{Cell, GridColumn};
 use crate::terminal::{self, BAD, DOUBTFUL, PLAIN};
 
-/// With more broken pairs than this on one link, they are summarised.
+/// The most disconnected node pairs listed by name for one link. More are summarised.
 const MAX_PAIRS: usize = 3;
 
 fn letter(mark: LinkMark) -> &'static str {
@@ -50,7 +50,7 @@ pub(super) struct MatrixView<'a> {
 
 /// The column headings.
 struct Labels {
-    /// The end of each name, or its number.
+    /// The heading of each node's column: the end of the node's name, or a number.
     ends: Vec<String>,
     /// Whether the columns are numbered, so that the rows must show the numbers too.
     are_numbers: bool,
@@ -68,7 +68,7 @@ impl<'a> MatrixView<'a> {
         &self.matrix.nodes
     }
 
-    /// `pve-01`; `1 alpha` where the columns are numbered.
+    /// Returns the label of a row: `pve-01`, or `1 alpha` if the columns are numbered.
     pub(super) fn row_name(&self, row: usize) -> String {
         let name = self
             .matrix
@@ -103,7 +103,7 @@ impl<'a> MatrixView<'a> {
         self.matrix.links.iter().map(column).collect()
     }
 
-    /// `column 1 is pve-01`
+    /// Returns an example that explains the column headings: `column 1 is pve-01`.
     pub(super) fn column_example(&self) -> String {
         let first = self.labels.ends.first().zip(self.matrix.nodes.first());
         first
@@ -111,7 +111,7 @@ impl<'a> MatrixView<'a> {
             .unwrap_or_default()
     }
 
-    /// The legend for the characters that occur.
+    /// Returns the legend entries for the symbols that occur in the matrix.
     pub(super) fn legend(&self) -> Vec<&'static str> {
         let count = self.matrix.nodes.len();
         if count < 2 {
@@ -194,7 +194,7 @@ impl<'a> MatrixView<'a> {
         }]
     }
 
-    /// Each row in words, for a terminal that is too narrow for the matrix.
+    /// Describes each row of the matrix in words, for a terminal that is too narrow to show it.
     pub(super) fn in_words(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for rows in &self.matrix.links {

@@ -14,7 +14,7 @@ use proto::json;
 use crate::client::{Client, ClientArgs, ClientError};
 use crate::{answer, terminal};
 
-/// Width of what goes to a file or another program.
+/// The line width used when the output goes to a file or a pipe.
 const NO_TERMINAL: usize = 80;
 
 /// Show the cluster at a glance; `quorate` alone does the same

@@ -14,10 +14,11 @@ use crate::terminal::{self, BAD, DOUBTFUL, GOOD, PLAIN};
 
 /// The maximum age of a usable corosync reading.
 pub(super) const FRESH_MS: u64 = limit_ms(Family::Corosync);
-/// A smaller clock skew is harmless and not shown.
+/// The smallest clock skew that is shown. Less is harmless.
 const SKEW_SHOWN_MS: u64 = 100;
 
-/// An enrolled node, or a node of the nodelist that has no agent.
+/// The data for one row of the node table. `node` is `None` for a node that is in corosync's node
+/// list but has no agent.
 struct NodeRow<'a> {
     name: String,
     node: Option<&'a v1::NodeStatus>,
@@ -85,7 +86,7 @@ fn legend(matrix: &MatrixView<'_>, width: usize) -> String {
         .collect()
 }
 
-/// The narrow layout: the links separately, then the nodes with problems.
+/// Formats the layout for narrow terminals: the link matrix, then only the nodes with problems.
 fn apart(rows: &[NodeRow<'_>], matrix: &MatrixView<'_>, width: usize) -> String {
     let names = || {
         let names = (0..matrix.nodes().len()).map(|row| Cell::plain(matrix.row_name(row)));
@@ -230,7 +231,8 @@ fn columns(rows: &[NodeRow<'_>]) -> Vec<GridColumn> {
     if versions().any(|version| Some(version) != first) {
         columns.push(column("AGENT", agent));
     }
-    // A silent node alone does not justify this column. Its row already shows that it is silent.
+    // Show the bonds column only if a reporting node has, or might have, bonds. The row of a node
+    // that stopped reporting already says so.
     if any(|node| {
         node.agent_state() != v1::AgentState::Silent && !node.bonds.as_ref().is_some_and(has_none)
     }) {

@@ -1,4 +1,4 @@
-//! The receivers that get no alerts. Working receivers are not shown.
+//! Formats the alert receivers to which delivery fails. Working receivers are not shown.
 
 use jiff::Timestamp;
 use proto::v1;
@@ -11,7 +11,8 @@ pub(super) fn failing(receivers: &[v1::Receiver], now: Timestamp) -> Vec<String>
     receivers.iter().filter_map(line).collect()
 }
 
-/// `receiver ops-slack (slack): nothing has arrived for 12 min, 3 messages wait: answered 403`
+/// Formats one failing receiver: `receiver ops-slack (slack): nothing has arrived for 12 min, 3
+/// messages wait: answered 403`.
 fn line(one: &v1::Receiver, since_unix_ms: i64, now: Timestamp) -> String {
     // The collector's clock can be ahead of this one: a start in the future counts as now.
     let ms = now.as_millisecond().saturating_sub(since_unix_ms);

@@ -1,4 +1,5 @@
-//! The members of a collector on PostgreSQL, and the state of their store.
+//! Formats the state of a collector that runs on several machines: its members and their shared
+//! PostgreSQL database.
 
 use proto::v1;
 

@@ -18,7 +18,8 @@ use crate::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, PLAIN};
 
 /// The number of characters of a cluster's id that are shown next to its name.
 const ID_CHARS: usize = 8;
-/// More unconfirmed warnings than this are only counted.
+/// The most unconfirmed warnings that are listed one by one. If there are more, only their count is
+/// shown.
 const MAX_UNCONFIRMED: usize = 3;
 const SHA256: &str = "sha256-";
 
@@ -78,7 +79,7 @@ fn render_cluster(status: &v1::ClusterStatus, width: usize, text: &mut String) {
     text.push_str(&render_nodes(status, width));
 }
 
-/// The votes of each partition. The first is printed next to the cluster's name.
+/// Appends the quorum votes of each partition. The first partition goes next to the cluster's name.
 fn votes(status: &v1::ClusterStatus, title: &str, width: usize, text: &mut String) {
     let count = |word: &v1::PartitionVotes| terminal::foreign(&format!("quorum {}", word.sentence));
     let source = |word: &v1::PartitionVotes| terminal::foreign(&format!("({})", word.reported_by));
@@ -124,7 +125,7 @@ fn votes(status: &v1::ClusterStatus, title: &str, width: usize, text: &mut Strin
     }
 }
 
-/// The open causes, worst first. `quorate incidents` shows their effects.
+/// Appends the open root-cause incidents, worst first. `quorate incidents` shows their effects.
 fn incidents(status: &v1::ClusterStatus, width: usize, text: &mut String) {
     let open = || {
         status
@@ -188,7 +189,8 @@ fn not_found_now(count: usize, width: usize, text: &mut String) {
     push(text, &line, INDENT * 2, width, DOUBTFUL);
 }
 
-/// `#4 critical: pve-08 is not in the membership`, with the remedy below.
+/// Appends one incident, such as `#4 critical: pve-08 is not in the membership`, with its remedy
+/// below.
 fn incident(one: &v1::Incident, width: usize, text: &mut String) {
     let (word, style) = (
         severity::word(one.severity()),
@@ -232,7 +234,8 @@ fn push(text: &mut String, line: &str, indent: usize, width: usize, style: Style
     let _ = writeln!(text, "{style}{}{style:#}", wrapped.trim_end_matches('\n'));
 }
 
-/// `pve`, or `pve (0b9d3a52)` among several: many clusters have the same name.
+/// Returns a cluster's heading: `pve`, or `pve (0b9d3a52)` if several clusters are shown, because
+/// clusters often share a name.
 fn title(status: &v1::ClusterStatus, is_one_of_several: bool) -> String {
     let id = status.id.strip_prefix(SHA256).unwrap_or(&status.id);
     let id: String = terminal::foreign(id).chars().take(ID_CHARS).collect();

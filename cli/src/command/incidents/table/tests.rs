@@ -159,7 +159,7 @@ fn acknowledgement_and_silence_are_shown() {
 }
 
 #[test]
-fn list_has_each_cause_once() {
+fn incident_list_shows_each_root_cause_once() {
     let answered = v1::GetStatusResponse {
         address: Some(String::new()),
         clusters: vec![cluster()],

@@ -25,7 +25,7 @@ fn node(name: &str) -> v1::NodeStatus {
     }
 }
 
-/// A bond, worded as the model would.
+/// Builds the status of a two-port bond with these port problems, in the collector's wording.
 fn bond(wrong: &[&str]) -> v1::BondStatus {
     let up = 2 - u32::try_from(wrong.len()).unwrap();
     let colon = if wrong.is_empty() { "" } else { ": " };
@@ -200,7 +200,7 @@ fn acknowledged_and_silenced_incidents_are_marked() {
 }
 
 #[test]
-fn weak_points_are_listed_apart_from_incidents() {
+fn setup_weaknesses_are_listed_separately_from_incidents() {
     let weak_point = v1::Incident {
         rule: "corosync-single-link".to_owned(),
         ..incident(6, v1::Severity::Warning, None, "corosync has one link")
@@ -248,7 +248,8 @@ fn eight_healthy_nodes_fit_on_eighty_columns() {
     );
 }
 
-/// A one-way link, a node that is silent, a bond with one port, another partition.
+/// Builds a cluster with four faults: a one-way link, a node that stopped reporting, a bond with
+/// one working port, and a second partition.
 fn troubled() -> v1::ClusterStatus {
     let names = names(8);
     let mut status = cluster(&names);
@@ -569,7 +570,7 @@ fn node_without_an_agent_has_a_row() {
 }
 
 #[test]
-fn stale_reading_is_unknown() {
+fn stale_reading_is_shown_as_unknown() {
     let mut status = cluster(&names(2));
     status.votes.clear();
     status.nodes[0].corosync_age_ms = Some(FRESH_MS + 1);
@@ -597,7 +598,7 @@ fn stale_reading_is_unknown() {
 }
 
 #[test]
-fn shows_contested_authority_and_unsaved_changes() {
+fn contested_authority_and_unsaved_changes_are_shown() {
     let mut status = cluster(&names(1));
     status.is_authority = false;
     status.unsaved_incident_updates = 2;
@@ -617,7 +618,7 @@ fn shows_contested_authority_and_unsaved_changes() {
 }
 
 #[test]
-fn handles_duplicate_names_and_no_clusters() {
+fn same_named_clusters_show_ids_and_empty_list_shows_a_hint() {
     let mut digest = cluster(&[]);
     digest.votes.clear();
     digest.id = format!("sha256-{}", "0f".repeat(32));
@@ -653,7 +654,7 @@ fn handles_duplicate_names_and_no_clusters() {
 }
 
 #[test]
-fn newest_backup_is_the_last_line() {
+fn newest_backup_is_shown_on_the_last_line() {
     let three_days_ago = Timestamp::now().as_second() - 3 * 86_400;
     let answered = v1::GetStatusResponse {
         address: Some(String::new()),
