@@ -1,4 +1,4 @@
-//! The agent on a rack node: join a collector, run, kill and restart.
+//! Controls the agent on a node of the test cluster: enrols, starts, kills and restarts it.
 
 use std::io::{Read as _, Write as _};
 use std::os::unix::net::UnixStream;
@@ -23,8 +23,8 @@ const SOCKET: &str = "/run/quorate/agent.sock";
 const CONFIG: &str = "/etc/quorate/agent.toml";
 const PVE: &str = "/etc/pve";
 
-/// Gives every node of a rack the CA of one Proxmox VE cluster, with `uuid` in its subject, and a
-/// key certified by that CA.
+/// Installs one Proxmox VE cluster CA, with `uuid` in its subject, on all test nodes. Each node
+/// also gets a key certified by that CA.
 pub fn give_cluster_id(rack: &Rack, uuid: &str) -> Result<()> {
     let each = rack.nodes().map(|node| rack.path(node, PVE));
     let each = each.collect::<Result<Vec<_>>>()?;
@@ -108,7 +108,7 @@ impl Agent {
         Ok(agents)
     }
 
-    /// Joins one more collector.
+    /// Enrols this agent with an additional collector.
     pub fn join_also(&self, rack: &Rack, enrolment: &str, token: &str) -> Result<()> {
         let mut join = rack.command(&self.node, &agent_binary()?.to_string_lossy())?;
         let joined = join.args(["join", enrolment, "--token", token]).output()?;
@@ -154,7 +154,7 @@ impl Agent {
         Ok(())
     }
 
-    /// Forgets the process after it ended with its node.
+    /// Drops the handle of an agent process that died when its node was powered off.
     pub fn lost(&mut self) {
         self.running = None;
     }
@@ -177,8 +177,8 @@ impl Agent {
     }
 }
 
-/// Returns whether this log line says that the agent has read every source once. No other line has
-/// a time like `12.3 ms`.
+/// Returns whether this log line says that the agent has read all its data sources once. The line
+/// is recognised by a duration like `12.3 ms`, which no other line has.
 #[must_use]
 pub fn is_agent_ready(line: &str) -> bool {
     line.split_once(" ms")

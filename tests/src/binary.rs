@@ -1,4 +1,4 @@
-//! Locates the programs for a rack: by default, those built from the current sources.
+//! Locates the binaries that the tests run: by default, those built from the current sources.
 
 use std::path::PathBuf;
 use std::sync::LazyLock;

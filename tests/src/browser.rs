@@ -1,4 +1,5 @@
-//! A real browser, driven by WebDriver (W3C): Debian's Chromium in a container of a rack.
+//! A real browser for tests: Debian's Chromium in a container of the test cluster, driven by
+//! WebDriver (W3C).
 
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -16,10 +17,10 @@ use crate::python::cache_dir;
 use crate::rack::Rack;
 
 const DRIVER: &str = "http://127.0.0.1:9515";
-/// The accessibility checker. Finds obstacles for people with a screen reader or without a mouse.
+/// The npm package of the accessibility checker.
 const AXE: &str = "axe-core@4.14.1";
 
-/// The screen that a page is shown on.
+/// The screen settings that the browser emulates.
 #[derive(Debug, Clone, Copy)]
 pub struct Look {
     width: u32,
@@ -122,7 +123,8 @@ impl Browser {
         .map(drop)
     }
 
-    /// Opens another window and switches to it. The others stay visible and keep their streams.
+    /// Opens another window and switches to it. The other windows stay visible and keep receiving
+    /// live updates.
     pub fn new_window(&self) -> Result<()> {
         let window = self.ask_session("POST", "/window/new", &json!({ "type": "window" }))?;
         self.ask_session("POST", "/window", &window).map(drop)

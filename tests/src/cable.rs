@@ -1,5 +1,5 @@
-//! A cable that this process pulls with one netlink message. For measurements, where starting `ip`
-//! each time would dominate the result.
+//! A virtual cable (veth pair) that this process disconnects with one netlink message. Used for
+//! timing measurements, where starting `ip` each time would dominate the result.
 
 use std::fs::File;
 use std::thread;
@@ -16,7 +16,8 @@ use nix::unistd::Pid;
 /// One end of a cable.
 #[derive(Debug)]
 pub struct Cable {
-    /// Stays in the network namespace where it was created, whichever thread uses it.
+    /// A netlink socket. It stays in the network namespace where it was created, whichever thread
+    /// uses it.
     socket: Socket,
     index: u32,
 }

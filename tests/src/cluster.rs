@@ -1,4 +1,5 @@
-//! The fixture of most cluster tests: a rack with a collector and an agent on every node.
+//! The fixture of most cluster tests: containers running real corosync, with a collector and an
+//! agent on every node.
 
 use std::fmt::Write as _;
 
@@ -16,7 +17,7 @@ use crate::rack::Rack;
 /// The ID of every [`TestCluster`].
 pub const CLUSTER_ID: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 
-/// A rack with a collector and an enrolled, running agent on every node.
+/// A local cluster of containers with a collector, and an enrolled, running agent on every node.
 #[derive(Debug)]
 pub struct TestCluster {
     pub rack: Rack,
@@ -27,7 +28,7 @@ pub struct TestCluster {
 
 impl TestCluster {
     /// Starts a cluster whose collector.toml declares the plan's switches, and waits until the
-    /// collector's view matches the rack.
+    /// collector reports the cluster's real state.
     pub fn start(plan: Plan) -> Result<Self> {
         let toml = declaration(&plan);
         Self::with_config(plan, &toml)
@@ -122,8 +123,8 @@ impl TestCluster {
         found.with_context(|| format!("last incidents: {last:#?}"))
     }
 
-    /// Waits until the collector's view matches the rack: every running agent is connected, and its
-    /// node reaches its peers over all working links.
+    /// Waits until the collector reports the cluster's real state: every running agent is
+    /// connected, and its node reaches its peers over all working links.
     pub fn wait_until_seen(&self) -> Result<()> {
         let mut difference = String::new();
         let seen = wait_until("the collector to see the cluster as it is", TIMEOUT, || {
@@ -139,8 +140,8 @@ impl TestCluster {
         agents.any(|agent| agent.node() == node && agent.program().is_ok())
     }
 
-    /// Describes the first difference between the collector's view and the rack. Empty if there is
-    /// none.
+    /// Describes the first difference between `status` and the cluster's real state. Returns an
+    /// empty string if there is none.
     fn difference(&self, status: &v1::ClusterStatus) -> Result<String> {
         let running: Vec<&str> = self.rack.running().collect();
         for name in &running {
@@ -182,7 +183,7 @@ impl TestCluster {
         Ok(String::new())
     }
 
-    /// Forgets the agents of nodes without power.
+    /// Drops the process handles of the agents on powered-off nodes.
     pub fn forget_stopped_agents(&mut self) {
         let running: Vec<String> = self.rack.running().map(str::to_owned).collect();
         for agent in &mut self.agents {
@@ -217,12 +218,12 @@ impl TestCluster {
     }
 }
 
-/// Thresholds that make tests independent of this machine's speed, which affects latency and
-/// apparent clock skew. More keys of the collector's table can be appended.
+/// A collector.toml section with thresholds so high that a slow test machine raises no latency or
+/// clock skew warnings. More keys of `[thresholds]` can be appended.
 pub const RELAXED_THRESHOLDS: &str = "[thresholds]\nlatency_warning_us = 60000000\nlatency_critical_us = 60000000\n\
                            clock_skew_ms = 60000\nretransmits = 1000000\n";
 
-/// The switches of a plan as collector.toml declares them.
+/// Returns the collector.toml sections that declare the plan's switches.
 #[must_use]
 pub fn declaration(plan: &Plan) -> String {
     let mut text = String::new();

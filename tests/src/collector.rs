@@ -1,4 +1,5 @@
-//! A real collector in its own container on a rack's switches, with an operator to query it.
+//! Runs a real collector in its own container on the test cluster's network, with an operator
+//! identity to query it.
 
 use std::net::TcpStream;
 use std::path::PathBuf;
@@ -29,13 +30,13 @@ use crate::rack::Rack;
 const STATION: &str = "collector";
 const FLEET_PORT: u16 = 7460;
 const ENROLMENT_PORT: u16 = 7461;
-/// The operator's file, in the collector's container.
+/// The path of the operator's identity file in the collector's container.
 const OPERATOR: &str = "/var/lib/quorate/operator.json";
 const CONFIG: &str = "/etc/quorate/collector.toml";
 const STATE: &str = "/var/lib/quorate/collector";
 const TOKEN_PREFIX: &str = "quorate1_";
 
-/// A collector, killed on drop. Its files last as long as the rack.
+/// A collector process, killed on drop. Its files last as long as the test cluster.
 #[derive(Debug)]
 pub struct Collector {
     station: &'static str,
@@ -63,13 +64,14 @@ impl Collector {
         Ok((Self::begin(STATION, rack, links, &["init"])?, disk))
     }
 
-    /// An independent second collector, in a container of this name.
+    /// Starts a second, independent collector in a new container named `station`.
     pub fn start_second(rack: &mut Rack, links: usize, station: &'static str) -> Result<Self> {
         rack.add_station(station)?;
         Self::begin(station, rack, links, &["init"])
     }
 
-    /// Adds and starts another member of this collector, which must use PostgreSQL.
+    /// Starts another instance (member) of this collector in a new container named `station`. The
+    /// collector must use PostgreSQL.
     pub fn add_member(&self, rack: &mut Rack, station: &'static str, toml: &str) -> Result<Self> {
         const FILE: &str = "/var/member.tar";
         rack.add_station(station)?;
@@ -195,7 +197,7 @@ impl Collector {
         output(command, args)
     }
 
-    /// Creates a token with these options, and waits until the enrolment listener is open.
+    /// Creates a join token with these options, and waits until the enrolment listener is open.
     pub fn token(&self, rack: &Rack, options: &[&str]) -> Result<Invitation> {
         let args: Vec<&str> = ["token", "create"].iter().chain(options).copied().collect();
         let output = self.command(rack, &args)?;

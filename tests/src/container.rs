@@ -17,11 +17,11 @@ use anyhow::{Context as _, Result, bail, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, geteuid};
 
-/// The name under which mounts of a rack are listed.
+/// The source name of the test cluster's mounts, as the mount table shows it.
 pub(crate) const MOUNT_SOURCE: &str = "quorate-rack";
 
-/// The fabric's init script. It keeps the host's `/proc`, from which a node's init learns its pid
-/// on the host.
+/// The init script of the outer container, which holds the switches and all nodes. It keeps the
+/// host's `/proc`, from which a node's init learns its pid on the host.
 const FABRIC: &str = r#"
 set -e
 cd /
@@ -34,7 +34,7 @@ exit
 "#;
 
 /// A node's init script: sets up its own host name, /etc, /var, /run and /dev/shm. Writes to /etc
-/// and /var go to the node's disk (a directory in the fabric) and survive a power loss.
+/// and /var go to a directory in the outer container and survive a simulated power loss.
 const NODE: &str = r#"
 set -e
 cd /
@@ -67,7 +67,7 @@ exit
 /// Namespaces, and the init process that holds them.
 #[derive(Debug)]
 pub(crate) struct Container {
-    /// `unshare`, possibly wrapped in `nsenter`. Exits after init.
+    /// The `unshare` process, possibly wrapped in `nsenter`. It exits after the container's init.
     holder: Child,
     /// Init runs as long as this pipe is open.
     pipe: Option<ChildStdin>,
@@ -76,7 +76,7 @@ pub(crate) struct Container {
 }
 
 impl Container {
-    /// Creates the container that holds a whole rack.
+    /// Creates the outer container, which holds all switches and nodes of a test cluster.
     pub(crate) fn fabric() -> Result<Self> {
         ensure!(
             geteuid().is_root(),
@@ -89,7 +89,7 @@ impl Container {
         Self::open(&mut unshare, "the fabric")
     }
 
-    /// A node's container within this one.
+    /// Creates a node's container, nested in this one.
     pub(crate) fn node(&self, name: &str) -> Result<Self> {
         let mut enter = self.entered(&["--mount", "--root", "--pid"]);
         enter.args(["unshare", "--fork", "--kill-child"]);
@@ -131,7 +131,7 @@ impl Container {
         }
     }
 
-    /// The init process, as seen from outside.
+    /// Returns the host pid of the container's init process.
     pub(crate) fn init(&self) -> Pid {
         self.init
     }
@@ -165,8 +165,8 @@ impl Container {
         command
     }
 
-    /// Builds an `nsenter` command. `--mount` needs `--root`: for a rack built in a chroot, the
-    /// mount namespace's root is outside the chroot.
+    /// Builds an `nsenter` command for these namespaces. Pass `--root` with `--mount`: if the tests
+    /// run in a chroot, the mount namespace's root is outside of it.
     fn entered(&self, namespaces: &[&str]) -> Command {
         let mut command = Command::new("nsenter");
         command.arg("--target").arg(self.init.to_string());

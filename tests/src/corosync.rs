@@ -1,4 +1,4 @@
-//! corosync on a rack node: its configuration and the output of its tools.
+//! Generates corosync's configuration for test nodes, and parses the output of its tools.
 
 use std::fmt::Write as _;
 
@@ -44,7 +44,8 @@ pub(crate) fn node_name(number: usize) -> String {
     format!("pve-{number:02}")
 }
 
-/// Each link has a network of its own; the host part is the same in all.
+/// Returns a node's IP address on a link. Each link has its own subnet, and a node has the same
+/// host part in all of them.
 pub(crate) fn address(number: usize, link: usize) -> String {
     format!("10.{}.0.{}", 20 + link, 10 + number)
 }
@@ -81,10 +82,10 @@ pub(crate) fn conf(plan: &Plan) -> String {
         let _ = write!(text, "  interface {{\n    linknumber: {link}\n  }}\n");
     }
     text.push_str("  ip_version: ipv4-6\n  link_mode: passive\n  secauth: off\n  version: 2\n}\n");
-    // Without this, knet does not start if memory cannot be locked.
+    // Without this setting, corosync's transport (knet) does not start if memory cannot be locked.
     text.push_str("\nsystem {\n  allow_knet_handle_fallback: yes\n");
-    // Many corosyncs share few cores. With real-time scheduling, those that spin while a membership
-    // forms can starve the one that they wait for.
+    // Turn off real-time scheduling. Many corosync processes share few cores here, and those that
+    // spin while a membership forms could starve the one that they wait for.
     text.push_str("  sched_rr: no\n  priority: max\n}\n");
     text
 }
@@ -94,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parses_membership_from_quorumtool() {
+    fn membership_is_parsed_from_quorumtool_output() {
         let text = "Quorum information\n------------------\nNodes:            3\nNode ID:          1\n\
                     Ring ID:          1.19\nQuorate:          Yes\n\n\
                     Membership information\n----------------------\n    Nodeid      Votes    Qdevice Name\n         \

@@ -1,4 +1,4 @@
-//! A small disk for a rack station: an ext4 image, mounted only in the station's container.
+//! A small disk for tests: an ext4 image that is mounted in one container only.
 //!
 //! It can fill up, and it can fail like a real disk: the kernel finds an error and rejects all
 //! writes, even to open files.
@@ -11,11 +11,11 @@ use nix::sys::stat::{major, minor};
 
 use crate::rack::Rack;
 
-/// The image file, on the tmpfs of the station's container.
+/// The path of the disk image, on the container's tmpfs.
 const IMAGE: &str = "/run/disk.img";
 const FILLER: &str = "filler";
 
-/// A disk that lasts as long as the rack.
+/// A mounted disk image that lasts as long as the test cluster.
 #[derive(Debug)]
 pub struct Disk {
     station: &'static str,
@@ -76,7 +76,7 @@ impl Disk {
         failed.context("the disk cannot fail")
     }
 
-    /// Remounts the disk after a failure. None of its files can be open.
+    /// Remounts the disk after a failure. All files on it must be closed first.
     pub fn put_back(&self, rack: &Rack) -> Result<()> {
         run(rack, self.station, "umount", &[self.at])?;
         self.mount_again(rack)

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 
-/// The gap that separates a remark from its command.
+/// Two spaces, which separate a documented command from the remark after it.
 const GAP: &str = "  ";
 /// The placeholder for the secret that `init` printed.
 const SECRET: &str = "--token …";
@@ -257,7 +257,7 @@ $ a/quorate risks && ssh pve-03 'reboot [A]'
     }
 
     #[test]
-    fn extracts_commands_without_remarks() {
+    fn commands_are_extracted_without_their_remarks() {
         let found = found();
         let actual: Vec<(usize, &str, &str)> = found
             .iter()
@@ -274,13 +274,13 @@ $ a/quorate risks && ssh pve-03 'reboot [A]'
     }
 
     #[test]
-    fn placeholders_except_the_token_mark_a_synopsis() {
+    fn placeholder_other_than_the_token_makes_a_command_a_synopsis() {
         let synopses: Vec<bool> = found().iter().map(Documented::is_synopsis).collect();
         assert_eq!(synopses, [false, false, true, false]);
     }
 
     #[test]
-    fn detects_unknown_commands_and_options() {
+    fn unknown_commands_and_options_are_detected() {
         use clap::{Arg, Command};
         let below = |name| Command::new(name).arg(Arg::new("for").long("for").num_args(1));
         let token = Command::new("token").subcommands([below("create"), below("list")]);

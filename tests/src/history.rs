@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use model::incident::{MAX_CLOSED, MAX_LINES};
 use proto::v1::Incident;
 
-/// A finding that returns within this time after closing is the same incident.
+/// A problem that recurs within this time after its incident closed reopens that incident.
 const RETURN_MS: i64 = 600_000;
 
 type Key = (String, String);
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn accepts_consistent_updates() {
+    fn consistent_updates_are_accepted() {
         let mut history = after(&[incident(1, "a", None)]);
         history
             .observe(&[incident(1, "a", None), incident(2, "b", None)])
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn detects_lost_duplicated_and_renumbered_incidents() {
+    fn lost_duplicated_and_renumbered_incidents_are_detected() {
         let open = || after(&[incident(1, "a", None)]);
         assert!(open().observe(&[]).is_err(), "lost");
         assert!(

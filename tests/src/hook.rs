@@ -42,8 +42,8 @@ pub struct Hook {
 }
 
 impl Hook {
-    /// Listens on the loopback interface of the container of `init`. `choose` receives the number
-    /// of earlier requests.
+    /// Listens on the loopback interface of the container whose init process is `init`. `choose`
+    /// picks the reply to each request, given the number of earlier requests.
     pub fn listen(
         init: Pid,
         choose: impl Fn(usize) -> Reply + Send + Sync + 'static,
@@ -85,7 +85,7 @@ impl Hook {
         self.lock().clone()
     }
 
-    /// Returns the successful deliveries in order of arrival, each key once.
+    /// Returns the successful deliveries in order of arrival, without repeats of the same `key`.
     #[must_use]
     pub fn taken(&self) -> Vec<Delivery> {
         let mut taken: Vec<Delivery> = Vec::new();

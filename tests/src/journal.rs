@@ -1,4 +1,4 @@
-//! A journal for a rack node: Debian's systemd-journald in the node's container, and programs that
+//! A journal for a test node: Debian's systemd-journald in the node's container, and programs that
 //! log to it continuously.
 
 use anyhow::{Context as _, Result, ensure};
@@ -45,8 +45,8 @@ impl Journal {
     }
 }
 
-/// Extracts the line number from an event's JSON. Returns `None` if the event is not from
-/// `speaker`.
+/// Extracts the line number from a journal event's JSON. Returns `None` if the event was not logged
+/// by the program named `speaker`.
 pub fn spoken(json: &str, speaker: &str) -> Result<Option<u64>> {
     let entry: Value = serde_json::from_str(json)?;
     let text = |key| entry.get(key).and_then(Value::as_str);
@@ -67,17 +67,18 @@ pub struct Speaker {
 }
 
 impl Speaker {
-    /// Starts a speaker with the process name `name`. The agent reads only certain names.
+    /// Starts the logging program with the process name `name`. The agent reads only the lines of
+    /// certain names.
     pub fn start(rack: &Rack, node: &str, name: &str) -> Result<Self> {
         Self::say(rack, node, name, &[])
     }
 
-    /// Starts a speaker that writes about 2,000 lines per second.
+    /// Like `start`, but the program writes about 2,000 lines per second.
     pub fn start_hurried(rack: &Rack, node: &str, name: &str) -> Result<Self> {
         Self::say(rack, node, name, &["hurried"])
     }
 
-    /// Starts a speaker that writes `lines` lines within about a second, and then no more.
+    /// Like `start`, but the program writes `lines` lines within about a second, and then no more.
     pub fn start_flood(rack: &Rack, node: &str, name: &str, lines: u64) -> Result<Self> {
         Self::say(rack, node, name, &[&lines.to_string()])
     }
@@ -92,7 +93,7 @@ impl Speaker {
         })
     }
 
-    /// Waits until a speaker from `start_flood` has written all its lines.
+    /// Waits until a program started with `start_flood` has written all its lines.
     pub fn wait_for_all(&self) -> Result<()> {
         let is_all = |line: &crate::program::Line| line.text == "all written";
         let line = self.program.stdout.expect("all lines", TIMEOUT, is_all);
@@ -104,7 +105,7 @@ impl Speaker {
         &self.name
     }
 
-    /// Stops the speaker and returns the number of its last line.
+    /// Stops the logging program and returns the number of its last line.
     pub fn stop(self) -> Result<u64> {
         self.program.signal(Signal::SIGTERM)?;
         let written = |line: &crate::program::Line| line.text.starts_with("written: ");

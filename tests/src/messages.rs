@@ -17,13 +17,13 @@ use crate::plan::Plan;
 const NODES: usize = 4;
 const LINKS: usize = 2;
 const TOKEN_MS: u32 = 2_000;
-/// The time for corosync, the agents and the collector to settle.
+/// The time allowed for corosync, the agents and the collector to settle.
 const CALM: Duration = Duration::from_secs(15);
 /// How long to collect messages. A warning is sent after one minute.
 const COLLECT_FOR: Duration = Duration::from_secs(100);
 
 const KINDS: u8 = 11;
-/// A FUSE file system whose server never answers.
+/// A shell script that mounts a FUSE file system on `/etc/pve` whose server never answers.
 const HANGING_PMXCFS: &str = "exec 3<>/dev/fuse; mount -ic -t fuse -o fd=3,rootmode=40000,user_id=0,group_id=0 pmxcfs /etc/pve
     sleep 600 >/dev/null 2>&1 &";
 
@@ -91,7 +91,8 @@ impl Trouble {
         }
     }
 
-    /// Returns the acceptable rules, and the text that the headline must contain.
+    /// Returns the rules that may report this failure, and text that the alert's headline must
+    /// contain.
     fn expected(&self) -> (&'static [&'static str], String) {
         match self {
             Self::NodeWithoutPower(node)
@@ -148,7 +149,7 @@ impl Trouble {
     }
 }
 
-/// The messages sent for one failure.
+/// The alert messages sent for one injected failure.
 #[derive(Debug)]
 pub struct Outcome {
     pub trouble: Trouble,
@@ -170,7 +171,8 @@ impl Outcome {
     }
 }
 
-/// `| pve-03 without power | 2.1 s | 17.4 s | 1 | CRITICAL pve: pve-03 is down … |`
+/// Formats a table row: `| pve-03 without power | 2.1 s | 17.4 s | 1 | CRITICAL pve: pve-03 is down
+/// … |`.
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seconds = |after: Option<Duration>| match after {
@@ -241,7 +243,8 @@ fn run_one(trouble: &Trouble) -> Result<Outcome> {
     let toml = format!("{RELAXED_THRESHOLDS}{}", declaration(&plan));
     let mut cluster = TestCluster::with_config(plan, &toml)?;
     if let Trouble::PmxcfsHangs(node) = trouble {
-        // An agent polls every five seconds if it has found pmxcfs, and otherwise once a minute.
+        // Make pmxcfs (`/etc/pve`) look present. The agent then polls it every five seconds instead
+        // of once a minute.
         std::fs::write(
             cluster.rack.path(node, "/etc/pve/.version")?,
             r#"{"starttime": 1, "clinfo": 1, "vmlist": 1}"#,

@@ -1,10 +1,10 @@
-//! The layout and settings of a rack.
+//! The layout and settings of a local test cluster.
 
 use anyhow::{Result, ensure};
 
-/// Limited by the host part of the addresses, and by the names.
+/// The most nodes in a test cluster, limited by the addressing scheme and the two-digit node names.
 const MAX_NODES: usize = 99;
-/// corosync has eight links.
+/// The most links that corosync supports.
 const MAX_LINKS: usize = 8;
 
 /// Returns the switch's name in collector.toml.
@@ -72,8 +72,8 @@ impl Plan {
         self
     }
 
-    /// Returns the number of switches. Those of the first halves are numbered before those of the
-    /// second halves.
+    /// Returns the number of switches. If each network has two, the first switches of all networks
+    /// are numbered before the second ones.
     #[must_use]
     pub fn switches(&self) -> usize {
         if self.has_halves {
@@ -83,7 +83,8 @@ impl Plan {
         }
     }
 
-    /// Returns the switch that a node's card is connected to. Stations are in the first half.
+    /// Returns the switch that a machine's network card is connected to. If the network has two
+    /// switches, machines outside the cluster use the first.
     #[must_use]
     pub fn switch_of(&self, number: usize, link: usize) -> usize {
         let is_second = self.has_halves && number > self.nodes / 2 && number <= self.nodes;

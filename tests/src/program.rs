@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::clock::{TIMEOUT, wait_until};
 use crate::container::Container;
 
-/// The number of skipped lines that an error shows.
+/// The number of non-matching output lines to include in an error message.
 const SHOWN: usize = 20;
 
 /// A running program; it is killed when this is dropped.
@@ -22,7 +22,7 @@ const SHOWN: usize = 20;
 pub struct Program {
     pub stdout: Lines,
     pub stderr: Lines,
-    /// `nsenter`, which waits for the program in its container.
+    /// The `nsenter` process that runs the program in its container and waits for it.
     holder: Child,
     pid: Pid,
     started: Instant,
@@ -102,7 +102,7 @@ impl Program {
 
 impl Drop for Program {
     fn drop(&mut self) {
-        // Once the holder is reaped, the pid could have been reused.
+        // Kill only if `nsenter` still runs. After it was reaped, the pid could have been reused.
         if matches!(self.holder.try_wait(), Ok(None)) {
             let _ = kill(self.pid, Signal::SIGKILL);
             let _ = self.holder.kill();

@@ -17,7 +17,7 @@ const REQUIREMENTS: &str = "requirements.txt";
 const ANSIBLE: &str = "ansible.txt";
 const MAIL: &str = "mail.txt";
 const MATRIX: &str = "matrix.txt";
-/// The number of bytes of the package list's digest in the directory name.
+/// How many bytes of the package list's hash go into the virtual environment's directory name.
 const DIGEST_BYTES: usize = 8;
 const SERVICES: &[&str] = &[
     "grpc.health.v1.Health",
@@ -26,7 +26,7 @@ const SERVICES: &[&str] = &[
     "quorate.v1.Query",
 ];
 
-/// Returns the path of the client script. `protos` returns the directory of its .proto files.
+/// Returns the path of the Python gRPC client script.
 #[must_use]
 pub fn client() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("python/client.py")
@@ -37,7 +37,7 @@ pub fn protos() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../proto/proto")
 }
 
-/// Returns the Ansible connection plugin for a rack's containers.
+/// Returns the directory of the Ansible connection plugin for the test cluster's containers.
 #[must_use]
 pub fn connection() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("python/connection")

@@ -22,7 +22,7 @@ use crate::program::{Program, children};
 mod boot;
 mod cables;
 
-/// The first station's number: its addresses end in 210.
+/// The number of the first machine outside the cluster (station). Its IP addresses end in 210.
 const FIRST_STATION: usize = 200;
 const MAX_STATIONS: usize = 40;
 
@@ -40,7 +40,7 @@ pub struct Rack {
     dead: BTreeSet<usize>,
     /// Switches that forward nothing.
     mute: BTreeSet<usize>,
-    /// Networks whose two switches are not joined.
+    /// The networks in which the cable between the two switches is cut.
     apart: BTreeSet<usize>,
 }
 
@@ -48,7 +48,7 @@ pub struct Rack {
 struct Node {
     name: String,
     number: usize,
-    /// `None` while it has no power.
+    /// The node's container. `None` while the node is powered off.
     container: Option<Container>,
 }
 
@@ -130,7 +130,8 @@ impl Rack {
         )
     }
 
-    /// Adds an address, given with its prefix length: `10.9.0.1/24`.
+    /// Adds an IP address to a node's network card. `address` includes the prefix length:
+    /// `10.9.0.1/24`.
     pub fn add_address(&self, node: &str, link: usize, address: &str) -> Result<()> {
         self.check_link(link)?;
         ip_batch(
@@ -215,7 +216,7 @@ impl Rack {
         Ok(boot::is_reboot_requested(self.container(node)?))
     }
 
-    /// Installs a program where a package would, until the node loses power.
+    /// Installs a program in the node's /usr/bin. It stays until the node is powered off.
     pub fn install(&self, node: &str, program: &Path) -> Result<()> {
         ensure!(
             self.plan.simulates_boot,
@@ -243,7 +244,7 @@ impl Rack {
         Ok(())
     }
 
-    /// The address of a node or a station in the network of a link.
+    /// Returns a machine's IP address in the network of `link`.
     pub fn address(&self, node: &str, link: usize) -> Result<String> {
         self.check_link(link)?;
         Ok(address(self.node(node)?.number, link))
@@ -432,7 +433,7 @@ impl Rack {
         self.fabric.init()
     }
 
-    /// The name of a cable's end at the switch.
+    /// Returns the interface name of the switch port that a node's `link` is plugged into.
     fn port(&self, node: &str, link: usize) -> Result<String> {
         self.check_link(link)?;
         Ok(port(self.node(node)?.number, link))

@@ -7,7 +7,8 @@ use std::path::Path;
 use clap::CommandFactory as _;
 use quorate_tests::documents::{check_command, mentions};
 
-/// Finding fewer commands means that the documents are parsed incorrectly.
+/// The minimum number of commands expected in the documents. Finding fewer means that parsing is
+/// broken.
 const AT_LEAST: usize = 60;
 const TASKS_AT_LEAST: usize = 20;
 

@@ -1,4 +1,5 @@
-//! Builds a rack and keeps it until standard input closes: `rack NODES LINKS [collector]`.
+//! Builds a local test cluster (a rack) and runs it until standard input closes:
+//! `rack NODES LINKS [collector]`.
 //!
 //! Used to explore a cluster by hand, and by the test that kills a rack's owner. With `collector`,
 //! every node runs a journal and an agent, which report to a collector in its own container.
@@ -35,7 +36,7 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-/// The programs on the rack. They run until this is dropped.
+/// The collector, journals and agents on the test cluster. They run until this is dropped.
 struct Fleet {
     _collector: Collector,
     _agents: Vec<(Journal, Agent)>,

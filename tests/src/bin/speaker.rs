@@ -20,8 +20,8 @@ async fn main() -> Result<()> {
         Some("hurried") => (20..40, 10..20, u64::MAX),
         Some(lines) => (10..11, 9..10, lines.parse().context(usage)?),
     };
-    // journald records the process name, and the agent trusts that more than a line's own
-    // identifier.
+    // Set the process name. journald records it, and the agent trusts it more than the identifier
+    // in a log line.
     std::fs::write("/proc/self/comm", &name).context("the process cannot be named")?;
     let journal = UnixDatagram::unbound()?;
     journal

@@ -17,8 +17,8 @@ use rules::{Came, Says, judge};
 
 const MAX_BODY_BYTES: usize = 1 << 20;
 
-/// All services in one server, each below a path named after its kind: `/slack/…`. Runs until the
-/// process ends.
+/// One server that fakes all alert services, each below its own path such as `/slack/…`. Runs until
+/// the process ends.
 #[derive(Debug)]
 pub struct Services {
     address: String,
@@ -33,14 +33,14 @@ impl Services {
         let kept = Arc::clone(&seen);
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                // A client that disconnects gets no answer.
+                // Ignore errors: the client may have disconnected.
                 let _ = answer(stream, &kept);
             }
         });
         Ok(Self { address, seen })
     }
 
-    /// `http://127.0.0.1:PORT`
+    /// Returns the server's base URL: `http://127.0.0.1:PORT`.
     #[must_use]
     pub fn address(&self) -> &str {
         &self.address

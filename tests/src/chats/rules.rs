@@ -11,7 +11,7 @@ use serde_json::{Value as Json, json};
 #[derive(Debug, Clone)]
 pub struct Came {
     pub method: String,
-    /// Includes the query string.
+    /// The request path, including the query string.
     pub path: String,
     pub headers: BTreeMap<String, String>,
     pub body: String,
@@ -521,7 +521,7 @@ fn matrix(came: &Came, body: &Json) -> Checked<Says> {
         parts.get(place + 3) == Some(&"m.room.message"),
         "another event",
     )?;
-    // Leave room for the event's ids, timestamp and signatures.
+    // Limit the body so that the Matrix event has room for its ids, timestamp and signatures.
     need(
         came.body.len() <= 60_000,
         &format!("{} bytes", came.body.len()),

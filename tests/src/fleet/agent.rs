@@ -31,10 +31,10 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(8);
 const HEARTBEAT: Duration = Duration::from_secs(2);
 /// As in a real agent, every nth heartbeat reports that all facts were read again.
 const AGES_EVERY: u64 = 5;
-/// The capacity of the channel between the agent and its connection.
+/// The capacity, in messages, of the channel between the agent and its connection.
 const UNDER_WAY: usize = 16;
-/// The limit for messages waiting for that channel. Further flaps are dropped, as a real agent that
-/// reads the state would miss them.
+/// The most messages queued for the outgoing channel. Further link flaps are dropped, because a
+/// real agent would miss them too.
 const MAX_WAITING: usize = 50;
 const FLAP_TICK: Duration = Duration::from_millis(10);
 const FLAPS_A_TICK: usize = 100;
@@ -51,9 +51,10 @@ pub(super) struct Part {
     pub(super) events_per_second: f64,
     pub(super) flaps: bool,
     pub(super) is_lifelike: bool,
-    /// While it is set, one agent in a hundred changes each second.
+    /// While this flag is set, about one agent in a hundred reports a change each second.
     pub(super) is_changing: Arc<AtomicBool>,
-    /// How long to flap, counted from the first stream. `None` means forever.
+    /// How long the link keeps going up and down, counted from the first stream. `None` means
+    /// forever.
     pub(super) flaps_for: Option<Duration>,
     /// Whether the cable of its bond is pulled and plugged in again and again.
     pub(super) pulls_cables: bool,
@@ -68,7 +69,7 @@ pub(super) struct Part {
 pub(super) struct Agent {
     enrolled: Enrolled,
     addresses: Vec<String>,
-    /// The address from a member's latest redirect.
+    /// The collector address from the latest redirect, if there was one.
     decider: Option<String>,
     tls: Arc<ClientConfig>,
     facts: Arc<[v1::Fact]>,
@@ -76,14 +77,16 @@ pub(super) struct Agent {
     tally: Arc<Tally>,
     spool: Spool,
     instance: Vec<u8>,
-    /// An offset, so that agents do not send their measurements all at once.
+    /// A per-agent offset in the heartbeat count, so that agents do not all send their periodic
+    /// measurements at once.
     phase: u64,
     authority: Option<v1::Authority>,
-    /// The fractional number of events that are due.
+    /// The number of events due to be generated. Fractions carry over.
     owed: f64,
     counted: Counted,
     flaps_until: Option<Instant>,
-    /// The number of flaps dropped since the start. Reported in heartbeats, as a real agent does.
+    /// The number of link flaps dropped since the start. Reported in heartbeats, as a real agent
+    /// does.
     left_out: u64,
 }
 
@@ -299,7 +302,8 @@ impl Agent {
                 self.tally.round_trip(course.round_trip);
             }
         }
-        // The first heartbeat was sent after the report.
+        // Heartbeats are sent after the report, so the first reply shows that the report has
+        // arrived.
         if !course.answered {
             course.answered = true;
             self.tally.answered();

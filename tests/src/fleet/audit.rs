@@ -1,4 +1,5 @@
-//! Lists a collector's stored events as an operator, and prints one line per spool.
+//! Fetches a collector's stored events as an operator, and prints one line for each agent's event
+//! queue (spool).
 //!
 //! ```text
 //! {"event":"kept","cluster":"…","node":"pve-01","spool":"…","first":1,"last":41,"count":41}
@@ -22,7 +23,7 @@ use v1::query_client::QueryClient;
 
 use super::tally::print;
 
-/// A collector that was just started might not be listening yet.
+/// How long to retry connecting. A collector that was just started might not be listening yet.
 const TIMEOUT: Duration = Duration::from_secs(120);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 

@@ -51,7 +51,7 @@ fn certificates(texts: &[String]) -> Result<Vec<CertificateDer<'static>>> {
     texts.iter().map(der).collect()
 }
 
-/// A certificate for each name, in the same order.
+/// Loads or obtains a certificate for each node in `names`, and returns them in the same order.
 pub(super) async fn all(
     options: &Options,
     names: Vec<Name>,

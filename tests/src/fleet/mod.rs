@@ -1,5 +1,5 @@
-//! Simulates many agents in one process, far more than a rack has nodes. Each has its own
-//! certificate, mutual TLS connection and stream.
+//! Simulates thousands of agents in one process. Each has its own certificate, mutual TLS
+//! connection and stream.
 //!
 //! They use the real agent's protocol code (`proto`), and send a report that a real agent made
 //! (`fixtures/report.json`). They read nothing from this machine except its clocks. Their progress
@@ -109,7 +109,7 @@ pub fn run(options: &Options) -> Result<()> {
     );
     let (_, most_files) = getrlimit(Resource::RLIMIT_NOFILE)?;
     setrlimit(Resource::RLIMIT_NOFILE, most_files, most_files)?;
-    // Several lifelike fleets run side by side, so each gets one thread.
+    // With `--lifelike`, several of these processes run side by side, so each gets one thread.
     let mut builder = if options.lifelike {
         Builder::new_current_thread()
     } else {
@@ -117,7 +117,7 @@ pub fn run(options: &Options) -> Result<()> {
     };
     let runtime = builder.enable_all().build()?;
     let done = runtime.block_on(live(options));
-    // Connections can still be waiting for an absent collector.
+    // Limit the wait: tasks can still be trying to connect to an absent collector.
     runtime.shutdown_timeout(Duration::from_secs(1));
     done
 }
@@ -169,7 +169,8 @@ async fn live(options: &Options) -> Result<()> {
         match options.seconds {
             Some(seconds) => {
                 tokio::time::sleep(Duration::from_secs(seconds)).await;
-                // On a busy machine the first answers take longer.
+                // Do not stop before the agents have their first replies, which can take
+                // longer on a busy machine.
                 let _ = tokio::time::timeout(LONGEST_START, tally.started()).await;
             }
             None => std::future::pending().await,
@@ -203,7 +204,7 @@ struct Name {
     cluster: ClusterId,
     cluster_name: String,
     node: String,
-    /// All nodes of its cluster.
+    /// The names of all nodes in this node's cluster.
     nodelist: Arc<[String]>,
     token: Option<String>,
 }

@@ -4,7 +4,8 @@
 use anyhow::Result;
 use serde_json::{Map, Value};
 
-/// Replaces the captured latency, which comes from an emulated machine with a slow network.
+/// The link latency to report, in microseconds. It replaces the captured value, which comes from an
+/// emulated machine with a slow network.
 const LATENCY_US: u32 = 250;
 
 /// A node's place in its cluster: `1 <= id <= nodes`.
@@ -64,10 +65,11 @@ impl Seat {
     }
 }
 
-/// A branch of corosync's map with one entry per node, and the offset from its indexes to node ids.
+/// A key prefix in corosync's cmap that has one entry per node, and the offset that turns an
+/// entry's index into a node id.
 type NodeBranch = (&'static str, usize);
 
-/// Splits a key into the node id, the rest of the key, and its branch.
+/// Splits a per-node cmap key into the node id, the rest of the key, and the matching prefix.
 fn cmap_branch(key: &str) -> Option<(usize, &str, NodeBranch)> {
     let branches = [
         ("nodelist.node.", 1),
@@ -110,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn eight_renumbered_nodes_have_only_weak_points() {
+    fn eight_renumbered_nodes_raise_only_setup_warnings() {
         let now = Now {
             mono_ms: 0,
             unix_ms: 1_800_000_000_000,

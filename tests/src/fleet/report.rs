@@ -1,4 +1,5 @@
-//! The report of a simulated agent: one that a real agent made of a captured node (`quorate-agent snapshot --json`).
+//! The report that simulated agents send. It was captured from a real agent with
+//! `quorate-agent snapshot --json`.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -15,7 +16,7 @@ const REPORT: &str = include_str!("../../fixtures/report.json");
 /// The index of the link whose carrier flaps.
 pub(super) const FLAPPING: usize = 2;
 
-/// Returns every family of the report in wire format, with a read time of zero.
+/// Returns all facts of the captured report in wire format, with a read time of zero.
 pub(super) fn facts(seat: Option<Seat>) -> Result<Arc<[v1::Fact]>> {
     let report: Map<String, Value> = serde_json::from_str(REPORT)?;
     let mut facts = Vec::new();
@@ -49,7 +50,7 @@ fn fact(family: Family, reading: Reading<Value>) -> Result<Fact> {
     })
 }
 
-/// Returns the facts as they are sent: read just now.
+/// Returns a copy of `facts` with their read time set to `now_ms`.
 pub(super) fn sent(facts: &[v1::Fact], now_ms: u64) -> Vec<v1::Fact> {
     let mut facts = facts.to_vec();
     for fact in &mut facts {
@@ -58,8 +59,9 @@ pub(super) fn sent(facts: &[v1::Fact], now_ms: u64) -> Vec<v1::Fact> {
     facts
 }
 
-/// Returns the fact that an idle agent sends with this heartbeat because timestamps and counters
-/// advance: a small family every minute, and corosync's map every 15 minutes.
+/// Returns the fact, if any, that an idle agent sends with this heartbeat. Timestamps and counters
+/// keep changing, so it resends the quorumtool output every minute and corosync's cmap every 15
+/// minutes.
 pub(super) fn measures(facts: &[v1::Fact], heartbeat: u64, now_ms: u64) -> Option<v1::Fact> {
     let every = [(450, v1::Family::Cmap), (30, v1::Family::Quorumtool)];
     let (_, family) = every
@@ -107,7 +109,7 @@ pub(super) fn cable(
     )
 }
 
-/// Returns this family's fact with the value at `path` replaced.
+/// Returns the fact of kind `family` with the value at `path` replaced.
 fn changed(
     facts: &[v1::Fact],
     family: v1::Family,
@@ -133,8 +135,8 @@ pub(super) fn event(number: u64) -> String {
     )
 }
 
-/// Compresses a message like a real agent. Real agents do that on their own machines, so the result
-/// is cached for equal reports within one second.
+/// Compresses a message as a real agent does. The result is cached for equal reports within one
+/// second, because real agents would each use their own CPU for this.
 pub(super) fn pack(message: v1::AgentMessage) -> v1::AgentMessage {
     static PACKED: Mutex<Vec<(v1::AgentMessage, v1::AgentMessage)>> = Mutex::new(Vec::new());
     let Some(Message::Report(report)) = &message.message else {

@@ -1,4 +1,4 @@
-//! An in-memory spool for a simulated agent's unacknowledged events.
+//! An in-memory queue (spool) of a simulated agent's unacknowledged events.
 
 use std::collections::VecDeque;
 
@@ -14,9 +14,9 @@ pub(super) struct Spool {
     pub(super) id: Vec<u8>,
     /// The number that the next event gets.
     next: u64,
-    /// Not yet acknowledged, in order.
+    /// The events that the collector has not acknowledged yet, oldest first.
     waiting: VecDeque<v1::Event>,
-    /// The first number that was not sent on this stream.
+    /// The number of the first event not yet sent on the current stream.
     unsent: u64,
 }
 
@@ -40,7 +40,7 @@ impl Spool {
         self.next
     }
 
-    /// Makes an event, if there is room.
+    /// Appends a new event unless the queue is full. Returns whether it did.
     pub(super) fn add_event(&mut self) -> bool {
         if self.waiting.len() >= MAX_WAITING {
             return false;
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn resends_unacknowledged_events() {
+    fn unacknowledged_events_are_sent_again() {
         let mut spool = Spool::new();
         for _ in 0..150 {
             assert!(spool.add_event());

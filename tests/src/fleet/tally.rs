@@ -33,11 +33,12 @@ pub(super) struct Tally {
 
 #[derive(Debug)]
 struct Counts {
-    /// The start of the fleet, or the first loss of a stream after all agents had one.
+    /// The start of the measured time: when the agents started, or when the first one lost its
+    /// stream after all were connected.
     since: Instant,
     welcomed: usize,
     answered: usize,
-    /// Which `all_*` lines have been printed since then.
+    /// Which `all_*` lines have been printed after the time in `since`.
     printed: Printed,
     streams: u64,
     lost: u64,
@@ -57,7 +58,7 @@ struct Printed {
     answered: bool,
 }
 
-/// One agent's counts since it last added them to the tally.
+/// One agent's counters that are not yet added to the shared totals.
 #[derive(Debug, Default)]
 pub(super) struct Counted {
     pub(super) events_made: u64,
@@ -115,7 +116,7 @@ impl Tally {
         }
     }
 
-    /// Waits until all agents have an answer, or one has failed.
+    /// Waits until every agent has had a reply to a heartbeat, or one agent has failed.
     pub(super) async fn started(&self) {
         let is_started = || {
             let counts = self.counts();

@@ -80,7 +80,7 @@ type Attack = (
     &'static str,
     fn(Arc<Thief>) -> Pin<Box<dyn Future<Output = Result<()>> + Send>>,
 );
-/// Counts by attack and outcome.
+/// How often each attack ended with each outcome.
 type Ended = Arc<Mutex<BTreeMap<&'static str, BTreeMap<String, u64>>>>;
 
 const ATTACKS: &[Attack] = &[
@@ -177,7 +177,7 @@ async fn silent(thief: Arc<Thief>) -> Result<()> {
     Ok(())
 }
 
-/// Sends nearly the largest possible message, with a family that is as large as possible once
+/// Sends a message close to the size limit, with a fact that takes as much memory as possible once
 /// parsed.
 async fn heavy_facts(thief: Arc<Thief>) -> Result<()> {
     let json = format!("[{}{{}}]", "{},".repeat(50_000));
@@ -205,7 +205,7 @@ async fn many_empty_facts(thief: Arc<Thief>) -> Result<()> {
     thief.report(vec![v1::Fact::default(); 500_000]).await
 }
 
-/// Sends events of the maximum size, from a new spool.
+/// Sends events of the maximum size, under a new random spool (event queue) id.
 async fn events(thief: Arc<Thief>) -> Result<()> {
     let spool = fastrand::u128(..);
     let (sender, _heard) = thief.stream(spool).await?;

@@ -35,7 +35,7 @@ pub(super) async fn run(file: &Path) -> Result<()> {
     }
 }
 
-/// Returns the fields of an incident that must be preserved.
+/// Returns, as JSON, the fields of an incident that must survive a collector restart.
 fn line(incident: &v1::Incident) -> Value {
     let lines = incident.history.iter();
     let lines = lines.map(|line| json!([line.at_unix_ms, line.sentence]));
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn printed_incidents_round_trip() {
+    fn printed_incidents_can_be_parsed_back() {
         let incident = v1::Incident {
             number: 3,
             rule: "bond-degraded".to_owned(),

@@ -1,10 +1,11 @@
-//! Checks the gate's verdicts against a real cluster of eight nodes, with or without faults.
+//! Checks the verdicts of `quorate check` (the gate) against a real cluster of eight nodes, with or
+//! without faults.
 //!
 //! The gate is asked about a node, which is then stopped whatever the verdict. A GO or WARN is
 //! wrong if another node loses quorum. A NO-GO or UNKNOWN for a harmless stop is counted, with its
 //! reasons.
 //!
-//! Rack nodes simulate their boot ([`crate::Plan::playing_boot`]); corosync, the network, the
+//! The nodes simulate their boot ([`crate::Plan::simulating_boot`]); corosync, the network, the
 //! agents and the collector are real.
 
 mod trouble;
@@ -23,13 +24,14 @@ use trouble::Trouble;
 
 const NODES: usize = 8;
 const LINKS: usize = 2;
-/// Shorter than corosync's default, so that a failure takes seconds.
+/// corosync's token timeout. It is shorter than the default, so that failures are detected in
+/// seconds.
 const TOKEN_MS: u32 = 2_000;
 const AT_MOST: usize = 2;
-/// A rack's collector runs on a station outside the cluster.
+/// The collector.toml section that declares that the collector runs outside the cluster.
 const EXTERNAL: &str = "[[dependency]]\nservice = \"collector\"\non = \"external\"\n";
-/// Situations follow each other quickly, so frequent changes within ten minutes must not count as
-/// flapping.
+/// A threshold that turns off flap detection. The test injects faults in quick succession, which
+/// would otherwise count as flapping.
 const NO_FLAPS: &str = "flaps = 1000\n";
 
 /// The results of a run.
@@ -41,7 +43,8 @@ pub struct Tally {
     pub confirmed: usize,
     /// The situations in which quorum was lost after a GO or WARN.
     pub wrong: Vec<String>,
-    /// Counts of refusals where the stop was harmless, by the kinds of their reasons.
+    /// The number of NO-GO or UNKNOWN verdicts where stopping the node turned out harmless, by the
+    /// kinds of their reasons.
     pub harmless_refused: BTreeMap<String, usize>,
 }
 
@@ -75,7 +78,7 @@ pub fn start_cluster() -> Result<TestCluster> {
     TestCluster::with_config(plan, &toml)
 }
 
-/// Runs this many situations, and passes a description of each to `progress`.
+/// Runs `situations` random test cases, and passes a description of each to `progress`.
 pub fn run(seed: u64, situations: usize, progress: &dyn Fn(&str)) -> Result<Tally> {
     let mut cluster = start_cluster()?;
     let mut random = Rng::with_seed(seed);
@@ -219,7 +222,7 @@ fn stop(cluster: &mut TestCluster, target: &str, before: &Real) -> Result<Vec<St
     Ok(running.into_iter().filter(is_lost).collect())
 }
 
-/// Waits for a GO, so that the last situation does not affect the next one.
+/// Waits until `quorate check` answers GO, so that one test case does not affect the next.
 fn wait_until_all_is_well(cluster: &TestCluster) -> Result<()> {
     let mut output = String::new();
     let well = wait_until("the gate to say GO to a healthy cluster", TIMEOUT, || {

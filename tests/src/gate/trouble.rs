@@ -1,4 +1,4 @@
-//! The faults that can exist when the gate is asked.
+//! The faults that a test injects before it runs `quorate check`.
 
 use std::fmt;
 
@@ -19,7 +19,7 @@ pub(super) enum Trouble {
     Cable(String, usize),
     /// The node's agent was killed.
     Mute(String),
-    /// Somebody else holds the lease for the node.
+    /// Somebody else holds the maintenance lease for the node.
     Leased(String),
     /// The node's systemd has a reboot scheduled.
     Going(String),
@@ -83,7 +83,8 @@ impl Trouble {
         }
     }
 
-    /// Waits until the gate knows of a scheduled reboot. Other faults show in the status.
+    /// For a scheduled reboot, waits until `quorate check` knows of it. Returns at once for other
+    /// faults, which show in the cluster's status.
     pub(super) fn wait_until_reported(&self, cluster: &TestCluster) -> Result<()> {
         let Self::Going(node) = self else {
             return Ok(());

@@ -40,7 +40,7 @@ pub(super) fn play(container: &Container, plan: &Plan, number: usize) -> Result<
     std::fs::set_permissions(container.path(PATH), executable)?;
     let id = std::fs::read_to_string("/proc/sys/kernel/random/uuid")?;
     write(container, BOOT_ID, &id)?;
-    // sd_booted(3)
+    // This directory marks a system as booted with systemd: see sd_booted(3).
     std::fs::create_dir_all(container.path("/run/systemd/system"))?;
     std::fs::create_dir_all(container.path("/run/systemd/shutdown"))?;
     mount(container, PATH, "/usr/bin/systemctl")?;
@@ -82,7 +82,7 @@ pub(super) fn begin_shutdown(container: &Container) -> Result<()> {
         PATH,
         &SYSTEMCTL.replace("SystemState=running", "SystemState=stopping"),
     )?;
-    // The file wakes the agent.
+    // Write the scheduled-shutdown file, which makes the agent read the boot state again.
     schedule_reboot(container, 0)
 }
 

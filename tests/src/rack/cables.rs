@@ -1,4 +1,4 @@
-//! A rack's cables and switches: their faults, and the resulting reachability.
+//! Faults in the test cluster's cables and switches, and which nodes reach each other as a result.
 
 use std::fmt::Write as _;
 
@@ -30,7 +30,7 @@ impl Rack {
         ip_batch(&self.fabric, &format!("link set {port} up\n"))
     }
 
-    /// Returns a handle for pulling a cable often and without delay.
+    /// Returns a handle that disconnects and reconnects a cable quickly, without starting `ip`.
     pub fn cable(&self, node: &str, link: usize) -> Result<Cable> {
         Cable::new(self.fabric.init(), &self.port(node, link)?)
     }
@@ -76,8 +76,8 @@ impl Rack {
         Ok(())
     }
 
-    /// Cuts a switch's power, so every card on it loses its carrier. Switches of the second halves
-    /// are numbered after those of the first.
+    /// Cuts a switch's power, so every network card on it loses its carrier. See `Plan::switches`
+    /// for the numbering.
     pub fn kill_switch(&mut self, switch: usize) -> Result<()> {
         self.dead.insert(switch);
         self.set_switch(switch, "down")

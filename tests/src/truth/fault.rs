@@ -1,4 +1,4 @@
-//! A failure: how to ask about it, inject it into a rack, and undo it.
+//! A failure for tests: its `quorate what-if` arguments, and how to inject and undo it.
 
 use std::fmt;
 
@@ -56,7 +56,8 @@ impl RackFault {
         matches!(self, Self::Mute(_))
     }
 
-    /// Returns whether all faults are mute or none is. The command line cannot mix them.
+    /// Returns whether all faults are hanging switches (`--mute`) or none is. One `quorate what-if`
+    /// call cannot mix the two.
     pub(crate) fn are_of_one_kind(faults: &[Self]) -> bool {
         faults.iter().all(Self::is_mute) || !faults.iter().any(Self::is_mute)
     }

@@ -9,12 +9,13 @@ use crate::rack::Rack;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Judgement {
     Agreed,
-    /// There was no prediction, which is correct because the real nodes are not a clique.
+    /// There was no prediction, which is correct because not all nodes reach each other directly.
     NotForetold,
     Disagreed(Vec<String>),
 }
 
-/// `outcome` is the JSON of `quorate what-if --json`.
+/// Compares a prediction with the real cluster. `outcome` is the output of
+/// `quorate what-if --json`.
 pub(crate) fn judge(rack: &Rack, real: &Real, outcome: &Value) -> Result<Judgement> {
     let mut wrong = Vec::new();
     let mut open = false;

@@ -21,17 +21,19 @@ use crate::cluster::TestCluster;
 use crate::plan::Plan;
 use judge::Judgement;
 
-/// Shorter than corosync's default, so that a failure takes seconds. A node that is not scheduled
-/// for this long drops out.
+/// corosync's token timeout, shorter than the default so that failures are detected in seconds. A
+/// node that gets no CPU for this long drops out of the cluster.
 const TOKEN_MS: u32 = 2_000;
-/// Building a rack takes longer than running a failure, so each rack runs several.
+/// The number of failures run on one test cluster. Building a cluster takes longer than running a
+/// failure, so it is reused.
 const FAILURES_PER_RACK: usize = 4;
 
 /// The results of a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Tally {
     pub agreed: usize,
-    /// The number of failures without a prediction, where the real nodes were not a clique.
+    /// The number of failures without a prediction, where not all nodes reached each other
+    /// directly.
     pub unpredicted: usize,
     pub disagreements: Vec<String>,
 }
@@ -49,7 +51,7 @@ impl fmt::Display for Tally {
     }
 }
 
-/// Returns the rack plans, the most different ones first.
+/// Returns the named cluster layouts to test, the most different ones first.
 ///
 /// None uses last_man_standing: after a node returned to such a cluster of five, its corosyncs
 /// (3.1.7) formed new memberships endlessly and used up both cores.

@@ -72,7 +72,8 @@ pub(crate) fn is_clique(rack: &Rack, nodes: &Names) -> Result<bool> {
     Ok(true)
 }
 
-/// How long to observe nodes that are not a clique. They can form new memberships endlessly.
+/// How long to observe nodes that do not all reach each other directly. Such nodes can form new
+/// memberships endlessly.
 const NO_CLIQUE: Duration = Duration::from_secs(30);
 
 /// Waits until the memberships are plausible and stable: no node lists a member that it cannot

@@ -61,7 +61,8 @@ pub(super) fn run(
     })
 }
 
-/// One time in four, picks an uplink that has already failed, if the plan allows it.
+/// Picks a link between two switches that is cut before the trial starts. Returns one in a quarter
+/// of the calls, and only if the layout allows it.
 fn random_failed_uplink(plan: &Plan, random: &mut Rng) -> Option<usize> {
     let is_chosen = random.u32(0..4) == 0;
     let link = random.usize(0..plan.links);

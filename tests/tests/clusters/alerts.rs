@@ -19,13 +19,17 @@ use super::wanted;
 const FLEET: &str = env!("CARGO_BIN_EXE_fleet");
 /// Time for all effects of a dead switch to appear. Corosync notices last.
 const AFTERWARDS: Duration = Duration::from_secs(25);
-/// A tenth of the full volume, which is `QUORATE_KILLS=300`. `QUORATE_SEED` sets the seed.
+/// The default number of collector kills. A full run uses `QUORATE_KILLS=300`, and `QUORATE_SEED`
+/// sets the seed.
 const KILLS: u64 = 30;
-/// Kills per collector. An incident that recurs often is flapping and stays open for ten minutes.
+/// The most kills before the test starts over with a new collector. An incident that recurs often
+/// counts as flapping and stays open for ten minutes.
 const KILLS_A_TIME: u64 = 30;
-/// Like `OVER_WITHIN`, but allows for flapping and for retry delays that grow to minutes.
+/// The timeout for alerts to arrive. It allows for flapping incidents and for retry delays that
+/// grow to minutes.
 const ALERT_TIMEOUT: Duration = Duration::from_secs(1_200);
-/// An incident is over after 30 s of calm, and its effects first.
+/// The timeout for an incident to close. It closes 30 s after the problem ends, and only after the
+/// incidents that it caused.
 const OVER_WITHIN: Duration = Duration::from_secs(240);
 
 fn kind(delivery: &Delivery) -> &str {
@@ -68,7 +72,7 @@ fn dead_switch_sends_one_alert_and_one_resolution() {
     let (nodes, links) = (4, 2);
     let mut rack = Rack::new(nodes, links).unwrap();
     give_cluster_id(&rack, CLUSTER_ID).unwrap();
-    // Agents reach it over the first network alone: the other is the one that dies.
+    // Connect the collector to the first network only, because the test kills the second.
     let mut collector = Collector::start(&mut rack, 1).unwrap();
     let _agents = Agent::on_every_node(&rack, &collector).unwrap();
     rack.wait_for_cluster().unwrap();
@@ -87,13 +91,13 @@ fn dead_switch_sends_one_alert_and_one_resolution() {
         .unwrap();
     expect_log(&collector, "\"nobody\"");
     let switch = "[[switch]]\nname = \"sw-b\"\nports = [\"*/eth1\"]\n";
-    // Ignore slow corosync timing on a busy machine.
+    // Route only these rules, so that corosync timing warnings on a busy machine send no alert.
     let route = "[[route]]\nto = [\"*\"]\nrules = [\"switch-*\", \"link-*\", \"node-silent\", \"corosync-[a-km-qs-z]*\", \"corosync-link-*\"]\n";
     collector
         .configure(&rack, &format!("{switch}{receivers}{route}"))
         .unwrap();
     expect_log(&collector, RELOADED);
-    // Switches take effect with the next start.
+    // Restart the collector, because it reads the declared switches only at startup.
     collector.end().unwrap();
     collector.run(&rack).unwrap();
     collector.wait_for_agents(&rack, nodes).unwrap();
@@ -147,7 +151,7 @@ fn moody(seed: u64) -> impl Fn(usize) -> Reply + Send + Sync {
 
 #[test]
 #[ignore = "needs root"]
-fn every_alert_arrives_in_order_despite_kills() {
+fn every_alert_arrives_in_order_despite_collector_kills() {
     let kills = wanted("QUORATE_KILLS").unwrap_or(KILLS);
     let first = wanted("QUORATE_SEED").unwrap_or(1);
     let (mut killed, mut threads, mut messages, mut again) = (0, 0, 0, 0);
@@ -166,7 +170,8 @@ fn every_alert_arrives_in_order_despite_kills() {
     );
 }
 
-/// One collector and eight clusters. For each of three receivers: messages that arrived, requests, threads.
+/// Runs eight simulated clusters while the collector is killed `kills` times. Returns, for each of
+/// three receivers, the number of delivered messages, of HTTP requests and of alert threads.
 fn while_killed(seed: u64, kills: u64) -> Vec<(usize, usize, usize)> {
     let mut rack = Rack::new(1, 1).unwrap();
     let mut collector = Collector::start(&mut rack, 1).unwrap();
@@ -251,7 +256,7 @@ fn inject_and_repair(
     breaking
         .expect_line("all", |line| line["event"] == "all_answered")
         .unwrap();
-    // The next start has the agents with all their ports.
+    // Kill the collector at random times while the simulated agents pull their cables.
     for _ in 0..kills {
         // A finding becomes an incident after three seconds.
         std::thread::sleep(Duration::from_millis(random.u64(1_500..6_000)));

@@ -20,10 +20,11 @@ use super::{ask, text, wanted};
 const PAGE: &str = include_str!("../../../docs/terminal.md");
 const TOKEN_MS: u32 = 2_000;
 const RESTARTED: usize = 2;
-/// The lease's time to settle, a boot, and a slow machine.
+/// The timeout for one node's restart. It covers the boot, the time that the node must stay healthy
+/// before its maintenance ends, and a slow machine.
 const LONGEST: Duration = Duration::from_secs(240);
 
-/// The page's one block of this language.
+/// Returns the only code block in this language from docs/terminal.md.
 fn block(language: &str) -> &'static str {
     let fence = format!("\n```{language}\n");
     let mut blocks = PAGE.split(&fence).skip(1);
@@ -57,7 +58,7 @@ fn restart(cluster: &mut TestCluster, node: &str) {
     install(&cluster.rack, node);
 }
 
-/// The newest lease.
+/// Returns the newest maintenance lease as JSON.
 fn lease(cluster: &TestCluster) -> Value {
     let list = ask(cluster, &["maintenance", "list", "--json"]);
     let list: Value = serde_json::from_slice(&list.stdout).unwrap();
@@ -138,7 +139,7 @@ fn write_node_wrappers(rack: &Rack, dir: &Path) {
     }
 }
 
-/// The documented playbook, adapted to these nodes.
+/// Starts the Ansible playbook from the documentation against these nodes.
 fn ansible(dir: &Path, nodes: &[String]) -> Child {
     let python = python::ansible().unwrap();
     let inventory = format!(

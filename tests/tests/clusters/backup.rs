@@ -22,7 +22,7 @@ const STATE: &str = "/var/lib/quorate/collector";
 const LOST: &str = "/var/lib/quorate/lost";
 const PULLED: &str = "pve-02";
 const LINK_DOWN: &str = "corosync-link-down";
-/// Events of all nodes between two steps of the story.
+/// The number of new events, from all nodes together, to wait for between two steps of the test.
 const SOME: usize = 200;
 
 /// Waits until `SOME` more events are stored.
@@ -60,8 +60,8 @@ fn collector_path(cluster: &TestCluster, path: &str) -> std::path::PathBuf {
         .unwrap()
 }
 
-/// Checks that each sequence number of each spool appears once, as an event or as a gap. Returns
-/// how many are missing.
+/// Checks that each sequence number of each agent's event queue appears once, as an event or in a
+/// recorded gap. Returns the number of missing events.
 fn check_rows(events: &[v1::StoredEvent]) -> u64 {
     let mut next: BTreeMap<(&str, &[u8]), u64> = BTreeMap::new();
     let mut missing = 0;

@@ -27,7 +27,7 @@ fn ca_show(cluster: &TestCluster) -> Value {
     serde_json::from_str(&ca(cluster, &["show", "--json"]).unwrap()).unwrap()
 }
 
-/// The holders of certificates that block the next step.
+/// Returns the certificate holders that are not ready for the next step of the CA rotation.
 fn not_ready(cluster: &TestCluster) -> Vec<String> {
     let shown = ca_show(cluster);
     let lost = shown["not_ready"].as_array().unwrap().iter();
@@ -45,7 +45,7 @@ fn wait_for_not_ready(cluster: &TestCluster, names: &[&str]) {
     assert!(waited.is_ok(), "{last:?} instead of {names:?}");
 }
 
-/// The CAs in the enrolment of a node.
+/// Returns the number of CA certificates that a node's agent trusts.
 fn trusted_cas(cluster: &TestCluster, node: &str) -> usize {
     let trust = fs::read_to_string(cluster.rack.path(node, TRUST).unwrap()).unwrap();
     trust.matches("BEGIN CERTIFICATE").count()
@@ -122,7 +122,7 @@ fn ca_rotation_keeps_nodes_enrolled() {
         .collector
         .command(&cluster.rack, &["backup", BACKUP])
         .unwrap();
-    // Without its size.
+    // Digits are removed before comparing, because the backup's size varies.
     expect![[r#"
         /var/lib/quorate/backup.tar is a backup of /var/lib/quorate/collector ( bytes). It holds the CA's key: keep it secret.
         To restore it into an empty state directory: `quorate-collector restore /var/lib/quorate/backup.tar`

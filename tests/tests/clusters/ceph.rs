@@ -1,5 +1,6 @@
-//! The gate's Ceph check, on a real cluster with real agents. The rack has no Ceph, so each node
-//! has a fake `ceph` that answers in the format of ceph 16.2.15 (`crates/facts/fixtures/ceph`).
+//! Tests how `quorate check` takes Ceph into account, with real agents. The test cluster has no
+//! Ceph, so each node has a fake `ceph` that answers in the format of ceph 16.2.15
+//! (`crates/facts/fixtures/ceph`).
 //!
 //! Needs root, corosync, iproute2 and util-linux.
 use std::os::unix::fs::PermissionsExt as _;
@@ -13,7 +14,7 @@ use super::{ask, json};
 const TOKEN_MS: u32 = 2_000;
 const EXTERNAL: &str = "[[dependency]]\nservice = \"collector\"\non = \"external\"\n";
 
-/// A monitor and an OSD on each of three nodes, and no CephFS.
+/// A fake `ceph` command. It reports a monitor and an OSD on each of three nodes, and no CephFS.
 const FAKE: &str = r#"#!/bin/sh
 # A fake: it says what Ceph would say.
 case "$*" in
@@ -131,7 +132,7 @@ fn the_page_asks_ceph_only_for_who_opens_the_node(cluster: &TestCluster) {
 
 #[test]
 #[ignore = "needs root"]
-fn reboot_verdict_follows_ceph() {
+fn reboot_verdict_depends_on_the_answer_from_ceph() {
     let plan = Plan::new(3, 2).token_ms(TOKEN_MS).simulating_boot();
     let mut cluster =
         TestCluster::with_config(plan, &format!("{RELAXED_THRESHOLDS}{EXTERNAL}")).unwrap();

@@ -23,7 +23,8 @@ const KINDS: [&str; 7] = [
 ];
 const RECEIVERS: &str = include_str!("../../fixtures/receivers.toml");
 const KEY: &str = "5ecre7-key-of-the-webhook";
-/// Receivers and the receipts that their services return; empty if a service has none.
+/// Each receiver's name, and the message id that its service returns. The id is empty if the
+/// service returns none.
 const RECEIPTS: &[(&str, &str)] = &[
     ("slack", "C0000000001/1503435956.000247"),
     ("slack-hook", ""),
@@ -129,7 +130,7 @@ fn services_accept_all_messages_without_leaking_secrets() {
 
 #[test]
 #[ignore = "needs root"]
-fn command_gets_webhook_payload_and_verbatim_arguments() {
+fn command_receiver_gets_webhook_payload_and_verbatim_arguments() {
     let fakes = FakeReceivers::start();
     let output = fakes.test(&["command", "--incident", "bond-degraded"]);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output));
@@ -151,7 +152,7 @@ fn command_gets_webhook_payload_and_verbatim_arguments() {
 
 #[test]
 #[ignore = "needs root"]
-fn errors_name_the_problem_and_list_choices() {
+fn alert_test_errors_state_the_problem_and_list_valid_choices() {
     let fakes = FakeReceivers::start();
     let listed = fakes.test(&[]);
     let printed = text(&listed);
@@ -267,7 +268,7 @@ fn verify_with_python(body: &Path, headers: [&str; 2], key: &str) -> String {
 
 #[test]
 #[ignore = "needs root"]
-fn documented_python_detects_forged_deliveries() {
+fn python_example_in_docs_detects_forged_webhook_deliveries() {
     let fakes = FakeReceivers::start();
     assert_eq!(fakes.test(&["webhook"]).status.code(), Some(0));
     let came = fakes.services.seen().remove(0);

@@ -28,7 +28,7 @@ fn kinds(verdict: &Value, weight: &str) -> Vec<String> {
 
 #[test]
 #[ignore = "needs root"]
-fn check_explains_unknown_and_no_go() {
+fn check_command_explains_unknown_and_no_go_verdicts() {
     let mut cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
 
     let plain = check(&cluster, &["pve-03"]);
@@ -92,7 +92,7 @@ fn check_explains_unknown_and_no_go() {
 
 #[test]
 #[ignore = "needs root"]
-fn mistyped_names_get_one_line_and_exit_3() {
+fn mistyped_name_prints_one_line_and_exits_3() {
     let cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let (node, switch) = ("pve-3; did you mean pve-03?", "sw1; did you mean sw-1?");
     for (line, expected) in [

@@ -11,10 +11,11 @@ use quorate_tests::{
 };
 use serde_json::Value;
 
-/// A journal identifier that the agent follows and nothing else on a rack uses.
+/// The journal identifier for the test's log lines. The agent follows it, and nothing else in the
+/// test cluster uses it.
 const SPEAKER: &str = "pmxcfs";
 
-/// The numbers of the speaker's lines that came last without a gap, in the collector's order.
+/// Returns the numbers of the test's log lines that the collector has stored, in its order.
 fn received(collector: &Collector, rack: &Rack) -> Vec<u64> {
     let events = collector.events(rack, CLUSTER_ID).unwrap().into_iter();
     let lines = events.filter_map(|kept| match kept.event?.event? {

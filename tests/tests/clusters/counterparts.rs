@@ -18,7 +18,7 @@ use super::text;
 
 use crate::error_of;
 
-/// A program that ends with the test.
+/// A child process that is killed on drop.
 struct Running(Child);
 
 impl Drop for Running {
@@ -35,7 +35,7 @@ fn free_port() -> u16 {
     listener.local_addr().unwrap().port()
 }
 
-/// A configuration with one receiver, `ops`.
+/// Writes a collector.toml with one receiver, `ops`, and returns its path.
 fn config(dir: &Path, kind: &str, keys: &str) -> PathBuf {
     let path = dir.join("collector.toml");
     fs::write(
@@ -127,7 +127,7 @@ impl Alertmanager {
 
 #[test]
 #[ignore = "needs root"]
-fn alertmanager_fires_and_resolves() {
+fn alert_fires_and_resolves_in_alertmanager() {
     let alertmanager = Alertmanager::start();
     let send = |kind| {
         delivered(
@@ -152,7 +152,7 @@ fn alertmanager_fires_and_resolves() {
 
 #[test]
 #[ignore = "needs root"]
-fn escalation_stays_one_alert_in_alertmanager() {
+fn escalated_incident_stays_one_alert_in_alertmanager() {
     let alertmanager = Alertmanager::start();
     let before = json!([{
         "labels": {"alertname": "switch-down", "cluster": "test", "cluster_id": "00000000-0000-4000-8000-000000000000",
@@ -168,7 +168,8 @@ fn escalation_stays_one_alert_in_alertmanager() {
     alertmanager.wait(&["critical"]);
 }
 
-/// Files with a CA and a certificate that it issued for `localhost`.
+/// Writes a CA certificate, and a certificate and key for `localhost` issued by it. Returns the
+/// paths.
 fn certificates(dir: &Path) -> (PathBuf, PathBuf, PathBuf) {
     let mut of_ca = CertificateParams::new(Vec::new()).unwrap();
     of_ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -246,7 +247,8 @@ fn header<'a>(mail: &'a str, name: &str) -> &'a str {
 }
 
 #[track_caller]
-/// Returns the errors for a wrong password and for an unknown recipient.
+/// Tests mail delivery with this `security` setting. Returns the error messages for a wrong
+/// password and for an unknown recipient.
 fn check_mail(security: &str) -> String {
     let server = MailServer::start(security);
     let roots = Some(server.roots.as_path());
@@ -360,7 +362,7 @@ fn trusted_tls_1_2_server_receives_alerts() {
     expect!["not delivered: no connection: client error (Connect): invalid peer certificate: UnknownIssuer"].assert_eq(error_of(&output));
 }
 
-/// A homeserver, with an account that is in a room.
+/// A Matrix homeserver, with an account that has joined a room.
 struct Matrix {
     dir: tempfile::TempDir,
     url: String,
@@ -450,7 +452,7 @@ impl Matrix {
         curl(&["-g", "-H", &token, &url]).unwrap()
     }
 
-    /// The newest first.
+    /// Returns the room's messages, newest first.
     fn messages(&self) -> Vec<Value> {
         let output = self.get("messages?dir=b&limit=20&filter={\"types\":[\"m.room.message\"]}");
         output["chunk"].as_array().unwrap().clone()
@@ -515,7 +517,7 @@ fn matrix_message_is_posted_replied_to_and_edited() {
         )
         .unwrap(),
     );
-    // The homeserver's own words follow the code.
+    // Compare only up to the status code. The text after it comes from the homeserver.
     expect!["not delivered; it would be tried again: answered "]
         .assert_eq(error_of(&output).split_once("401").unwrap().0);
 }

@@ -1,5 +1,5 @@
-//! `quorate events -f` on a rack while the collector is killed repeatedly. A follower gets every
-//! stored event once and in order. Also tests `quorate status` and `quorate incidents`.
+//! Runs `quorate events -f` while the collector is killed repeatedly. It must print every stored
+//! event once and in order. Also tests `quorate status` and `quorate incidents`.
 //!
 //! Needs root, corosync, iproute2, util-linux and systemd's journald.
 use std::collections::BTreeMap;
@@ -10,7 +10,8 @@ use serde_json::Value;
 
 const NODES: usize = 3;
 const LINKS: usize = 2;
-/// A journal identifier that the agent follows and nothing else on a rack uses.
+/// The journal identifier for the test's log lines. The agent follows it, and nothing else in the
+/// test cluster uses it.
 const SPEAKER: &str = "pmxcfs";
 const KILLS: usize = 5;
 
@@ -26,7 +27,7 @@ fn start_cli(cluster: &TestCluster, args: &[&str]) -> Program {
         .unwrap()
 }
 
-/// Counts the paths between different nodes by state.
+/// Counts the node-to-node entries of the link matrix by their state.
 fn ways(cluster: &Value) -> BTreeMap<String, usize> {
     let mut ways = BTreeMap::new();
     for link in cluster["link_matrix"]["links"]
@@ -72,7 +73,7 @@ impl Followed {
     }
 }
 
-/// The numbers of the speakers' lines, node by node.
+/// Returns the numbers of the test's log lines in this output, by node.
 fn received(lines: &[Value]) -> BTreeMap<String, Vec<u64>> {
     let mut received: BTreeMap<String, Vec<u64>> = BTreeMap::new();
     for line in lines.iter().filter(|line| line["source"] == SPEAKER) {
@@ -86,7 +87,7 @@ fn received(lines: &[Value]) -> BTreeMap<String, Vec<u64>> {
 
 #[test]
 #[ignore = "needs root"]
-fn watchdog_alarm_opens_incident_before_reset() {
+fn watchdog_alarm_opens_incident_before_the_node_resets() {
     let cluster = TestCluster::with_journals(NODES, LINKS).unwrap();
     let mut says = cluster.rack.command("pve-02", "systemd-cat").unwrap();
     let alarm = "client (PID 7) watchdog is about to expire";
@@ -102,7 +103,7 @@ fn watchdog_alarm_opens_incident_before_reset() {
 
 #[test]
 #[ignore = "needs root"]
-fn follower_gets_each_event_once_despite_kills() {
+fn following_events_prints_each_once_despite_collector_kills() {
     let mut cluster = TestCluster::with_journals(NODES, LINKS).unwrap();
     let nodes: Vec<String> = cluster.rack.nodes().map(str::to_owned).collect();
     let speakers = cluster.start_speakers(SPEAKER).unwrap();
@@ -110,7 +111,7 @@ fn follower_gets_each_event_once_despite_kills() {
         program: start_cli(&cluster, &["events", "-f", "-n", "all"]),
         lines: Vec::new(),
     };
-    // The first notice confirms that it is following.
+    // The first notice confirms that `quorate events -f` is connected.
     followed.next_notice();
     let mut back = Vec::new();
     for _ in 0..KILLS {
@@ -140,7 +141,7 @@ fn follower_gets_each_event_once_despite_kills() {
         let expected: Vec<u64> = (1..=written[&node]).collect();
         assert_eq!(numbers, expected, "each line of {node} once, in order");
     }
-    // The cursors agree: resuming after one skips nothing.
+    // Each line's cursor is ahead of the previous one and skips no incident update.
     let place = |line: &Value, of: &str| line["cursor"][of].as_u64().unwrap();
     for pair in followed.lines.windows(2) {
         let steps = place(&pair[1], "step") - place(&pair[0], "step");
@@ -169,7 +170,7 @@ fn status_shows_cut_link_and_lost_node() {
     let node = cluster.rack.nodes().last().unwrap().to_owned();
 
     cluster.rack.cut_cable(&node, 1).unwrap();
-    // Both directions of two pairs, on one link.
+    // Expect four disconnected entries: two node pairs in both directions, on one link.
     cluster
         .wait_for_status("the ways over the cut cable to be disconnected", |status| {
             ways(status)

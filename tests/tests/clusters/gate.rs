@@ -9,7 +9,7 @@ const SITUATIONS: usize = 6;
 
 #[test]
 #[ignore = "needs root"]
-fn go_verdict_never_costs_quorum() {
+fn stopping_a_node_after_a_go_verdict_never_loses_quorum() {
     let seed = wanted("QUORATE_SEED").unwrap_or_else(|| fastrand::u64(..));
     let situations =
         wanted("QUORATE_SITUATIONS").map_or(SITUATIONS, |many| many.try_into().unwrap());

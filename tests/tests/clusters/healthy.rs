@@ -13,7 +13,7 @@ use super::wanted;
 
 const SECONDS: u64 = 60;
 
-/// Current output that a healthy cluster should not produce.
+/// Queries the cluster and returns all output that a healthy cluster should not produce.
 fn doubts(cluster: &TestCluster, node: &str) -> Vec<String> {
     let asked = |args: &[&str]| {
         let output = cluster.collector.cli_output(&cluster.rack, args).unwrap();
@@ -28,7 +28,7 @@ fn doubts(cluster: &TestCluster, node: &str) -> Vec<String> {
         doubts.push(screen);
     }
     let status = cluster.collector.cluster(&cluster.rack, true).unwrap();
-    // Eight votes can split evenly. That finding is informational and stays open.
+    // Ignore informational incidents. One is always open, because eight votes can split evenly.
     let incidents = status.incidents.iter();
     let incidents = incidents.filter(|it| it.severity() != v1::Severity::Info);
     doubts.extend(incidents.map(|it| format!("{} {}", it.rule, it.subject_label())));
@@ -37,7 +37,7 @@ fn doubts(cluster: &TestCluster, node: &str) -> Vec<String> {
 
 #[test]
 #[ignore = "needs root"]
-fn healthy_cluster_is_always_go() {
+fn healthy_cluster_always_gets_a_go_verdict() {
     let cluster = gate::start_cluster().unwrap();
     let names: Vec<String> = cluster.rack.running().map(str::to_owned).collect();
     let mut last = Vec::new();

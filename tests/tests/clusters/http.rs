@@ -17,7 +17,7 @@ const TOKEN_MS: u32 = 2_000;
 /// The exit code of curl when it cannot connect.
 const NOBODY_LISTENS: i32 = 7;
 
-/// A block of the page that begins with this word.
+/// Returns the YAML block of docs/metrics.md that begins with this text.
 fn block(begins: &str) -> &'static str {
     let blocks = PAGE.split("```yaml\n").skip(1);
     let mut blocks = blocks.map(|rest| rest.split("```").next().unwrap());
@@ -72,7 +72,7 @@ fn start_cluster() -> TestCluster {
 
 #[test]
 #[ignore = "needs root"]
-fn health_and_metrics_are_local_and_optional() {
+fn health_and_metrics_endpoints_are_local_and_optional() {
     let mut rack = Rack::new(1, 1).unwrap();
     let off = "[http]\nlisten = \"\"\n";
     let collector = Collector::start_configured(&mut rack, 1, off).unwrap();
@@ -193,7 +193,7 @@ fn check_values(cluster: &TestCluster) {
     assert_eq!(labels["cluster"], view["name"], "{labels} {view:#}");
     assert_eq!(labels["cluster_id"], view["id"], "{labels} {view:#}");
 
-    // A verdict is counted as what it is.
+    // A verdict increments the counter that is labelled with its answer.
     let check = ["check", "pve-01", "--json"];
     let checked = cluster.collector.cli_output(&cluster.rack, &check).unwrap();
     let verdict: Value = serde_json::from_slice(&checked.stdout).unwrap();
@@ -248,7 +248,8 @@ fn documented_prometheus_rules_fire_as_described() {
     promtool(dir.path(), &["test", "rules", "tests.yml"]);
 }
 
-/// Three cases: everything fails, everything is healthy, and one of two collectors is down.
+/// A promtool rule test with three cases: everything fails, everything is healthy, and one of two
+/// collectors is down.
 const STORIES: &str = r#"
 rule_files: [rules.yml]
 evaluation_interval: 30s

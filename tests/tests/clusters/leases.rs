@@ -43,7 +43,7 @@ fn held(cluster: &TestCluster) -> Option<Value> {
     leases.iter().find(held).cloned()
 }
 
-/// Somebody who asks for the lease, and why.
+/// A running request for the maintenance lease, with the reason that it gave.
 struct Asker {
     reason: String,
     process: Child,
@@ -170,14 +170,14 @@ fn lease_is_exclusive_durable_and_explains_downtime() {
         let Some([planned, left]) = both(&cluster, rules) else {
             return Ok(None);
         };
-        // No alert is sent for it.
+        // A node in maintenance is only informational, so no alert is sent.
         assert_eq!(planned["severity"], "info");
         Ok((left["cause"] == planned["number"]).then_some(()))
     })
     .unwrap();
 }
 
-/// The incidents of these two rules, if both exist.
+/// Returns one incident for each of the two rules, or `None` if either is missing.
 fn both(cluster: &TestCluster, rules: [&str; 2]) -> Option<[Value; 2]> {
     let listing = json(&ask(cluster, &["incidents", "--all", "--json"]));
     let all = listing["clusters"][0]["incidents"]
@@ -190,7 +190,7 @@ fn both(cluster: &TestCluster, rules: [&str; 2]) -> Option<[Value; 2]> {
 
 #[test]
 #[ignore = "needs root"]
-fn switch_lease_suppresses_alerts_until_switch_returns() {
+fn switch_maintenance_suppresses_alerts_until_the_switch_returns() {
     let mut cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let name = switch_name(1);
     let begin = |name: &str| {
@@ -236,7 +236,7 @@ fn switch_lease_suppresses_alerts_until_switch_returns() {
 
 #[test]
 #[ignore = "needs root"]
-fn guard_refuses_waits_and_reports_its_outcome() {
+fn guard_reports_refusal_timeout_and_interruption() {
     let cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let guard = |args: &[&str]| {
         let args = [&["guard", "pve-03"], args].concat();
@@ -244,7 +244,7 @@ fn guard_refuses_waits_and_reports_its_outcome() {
     };
     let code = |output: &Output| output.status.code();
 
-    // Not all is known on a rack.
+    // The verdict is UNKNOWN, because test nodes do not report their boot state.
     let unknown = guard(&["--", "touch", "/tmp/guarded"]);
     assert_eq!(code(&unknown), Some(68), "{}", text(&unknown));
     assert_eq!(held(&cluster), None);
@@ -318,7 +318,7 @@ fn guard_refuses_waits_and_reports_its_outcome() {
 
 #[test]
 #[ignore = "needs root"]
-fn missing_node_can_be_accepted_until_it_returns() {
+fn warning_about_a_missing_node_can_be_accepted_until_it_returns() {
     let mut cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let accept = |node: &str| {
         let args = [

@@ -54,7 +54,7 @@ use std::process::Output;
 use quorate_tests::TestCluster;
 use serde_json::Value;
 
-/// An operator's command.
+/// Runs `quorate` with these arguments as the operator.
 fn ask(cluster: &TestCluster, args: &[&str]) -> Output {
     cluster.collector.cli_output(&cluster.rack, args).unwrap()
 }
@@ -80,14 +80,14 @@ fn error_of(output: &str) -> &str {
 /// A placeholder for a value that a test does not know: see [`has_sentence`].
 const ANY: u64 = 987_654_321;
 
-/// Whether a line of the text has this sentence of the product, with any value in the place of [`ANY`].
+/// Whether a line of `text` contains `sentence`. Where `sentence` has [`ANY`], any value matches.
 fn has_sentence(text: &str, sentence: &str) -> bool {
     let any = ANY.to_string();
     text.lines()
         .any(|line| sentence.split(&any).all(|part| line.contains(part)))
 }
 
-/// Reads a test volume or a seed from the environment.
+/// Reads a number, such as an iteration count or a seed, from an environment variable.
 fn wanted(variable: &str) -> Option<u64> {
     Some(std::env::var(variable).ok()?.parse().unwrap())
 }

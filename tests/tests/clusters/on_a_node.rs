@@ -12,7 +12,8 @@ use serde_json::Value;
 use super::text;
 
 const TOKEN_MS: u32 = 2_000;
-/// An agent checks every 15 s whether the reboot guard is enabled.
+/// The timeout for waits in this file. An agent checks only every 15 s whether the reboot guard is
+/// enabled.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs `quorate` as root on this node.
@@ -42,7 +43,7 @@ fn begin<'a>(node: &'a str, reason: &'a str) -> [&'a str; 8] {
 
 #[test]
 #[ignore = "needs root"]
-fn root_checks_any_node_but_leases_only_its_own() {
+fn root_can_check_any_node_but_reserve_only_its_own() {
     let mut cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
 
     let status = ask(&cluster, "pve-02", &["status", "--json"]);
@@ -71,14 +72,14 @@ fn root_checks_any_node_but_leases_only_its_own() {
     cluster.collector.kill().unwrap();
     let gone = ask(&cluster, "pve-02", &["check", "pve-02"]);
     assert_eq!(gone.status.code(), Some(3), "{}", text(&gone));
-    // The reason follows, and depends on whether the agent has noticed yet.
+    // Compare only the start. The rest depends on whether the agent has noticed the outage yet.
     expect!["UNKNOWN - cannot reach the quorate-collector service: the agent of this node ("]
         .assert_eq(text(&gone).split_once("/run/quorate/agent.sock").unwrap().0);
     by_its_own_word(&cluster);
 }
 
-/// Without a collector the local agent answers, at best with WARN. A rack node does not report its
-/// boot state.
+/// Checks `quorate check --local`, which asks only the node's agent. The verdict is UNKNOWN,
+/// because a test node does not report its boot state.
 fn by_its_own_word(cluster: &TestCluster) {
     let local = ask(cluster, "pve-02", &["check", "--local", "--json"]);
     assert_eq!(local.status.code(), Some(3), "{}", text(&local));
@@ -107,9 +108,9 @@ fn non_root_user_is_refused() {
     expect!["error: there is no /run/.config/quorate/identity.json and no /etc/quorate/identity.json, and only root can ask the agent at /run/quorate/agent.sock"].assert_eq(text(&output).trim_end());
 }
 
-/// The command checks whether the guard can be enabled on a machine (systemd, UPS); this test only
-/// needs its result. A rack node does not report its boot state, so the verdict is UNKNOWN and
-/// nothing is blocked.
+/// Enables the reboot guard directly, without the command that checks its prerequisites (systemd,
+/// UPS). A test node does not report its boot state, so the verdict is UNKNOWN and nothing is
+/// blocked.
 #[test]
 #[ignore = "needs root"]
 fn reboot_guard_requests_a_verdict() {

@@ -1,4 +1,5 @@
-//! The collector dies, and the first node's agent is dead already: one other agent mails to root.
+//! When the collector dies, exactly one agent sends mail to root, even if the first node's agent is
+//! already dead.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
@@ -9,7 +10,7 @@ use quorate_tests::{Plan, TIMEOUT, TestCluster, in_network_of};
 
 #[test]
 #[ignore = "needs root"]
-fn one_agent_mails_collector_outage_and_recovery() {
+fn exactly_one_agent_sends_mail_on_collector_outage_and_recovery() {
     let mut cluster = TestCluster::start(Plan::new(3, 1)).unwrap();
     let pmxcfs = tempfile::tempdir().unwrap();
     let (mailed, mails) = mpsc::channel();

@@ -51,7 +51,8 @@ fn root_acts_as_the_state_directory_owner() {
     assert!(collector(dir.path(), &["check-config"]).status.success());
 }
 
-/// Puts a link to somebody else's file wherever root might take something for the collector's own.
+/// A symlink attack as a shell script. It keeps replacing files in the temporary restore
+/// directories below `$1` with links to the file `$2`.
 const LEAD_ASTRAY: &str = "while :; do for dir in \"$1\"/.quorate-restore-*; do
     ln -sf \"$2\" \"$dir/ca/key.pem\"; ln -sf \"$2\" \"$dir/identity.db\"; done; done 2>/dev/null";
 
@@ -82,7 +83,7 @@ fn restore_by_root_resists_symlink_attacks() {
         let mut astray = Command::new("sh");
         astray.args(["-c", LEAD_ASTRAY, "sh"]);
         astray.arg(path(&state)).arg(&secret).uid(NOBODY);
-        // The last one is left alone, and succeeds.
+        // The last round runs without the attack, and must succeed.
         let mut astray = (turn < 9).then(|| astray.spawn().unwrap());
         let restored = collector(dir.path(), &["restore", file]);
         if let Some(astray) = &mut astray {

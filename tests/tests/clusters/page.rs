@@ -1,4 +1,5 @@
-//! The page of a real collector in a real browser: the login, a failure that shows without a reload, and a collector that stands still.
+//! Tests the collector's web page in a real browser: the login, a failure that appears without a
+//! reload, and a frozen collector.
 //!
 //! Needs root, corosync, iproute2, util-linux, curl, chromium and chromium-driver.
 use std::time::Instant;
@@ -13,7 +14,7 @@ use super::{ask, json, text};
 
 const PAGE: &str = "https://127.0.0.1:7462/quorate";
 const DYING: usize = 1;
-/// All verdicts that the page shows.
+/// A JavaScript expression that returns all verdicts on the page.
 const VERDICTS: &str =
     "[...document.querySelectorAll('[data-verdict]')].map((it) => it.textContent.trim())";
 
@@ -54,7 +55,7 @@ fn log_in(cluster: &TestCluster, browser: &Browser) {
 
 #[test]
 #[ignore = "needs root"]
-fn open_page_stays_current() {
+fn open_web_page_updates_without_a_reload() {
     let plan = Plan::new(3, 2).simulating_boot();
     let toml = format!("{RELAXED_THRESHOLDS}\n{}", declaration(&plan));
     let mut cluster = TestCluster::with_config(plan, &toml).unwrap();
@@ -150,7 +151,7 @@ fn is_whole(browser: &Browser, page: &str) {
     browser.look(Look::LIGHT).unwrap();
 }
 
-/// Each item as a URL names it, and as command-line arguments.
+/// The components that can fail, each with its name in a URL and its `quorate what-if` arguments.
 const THINGS: &[(&str, [&str; 2])] = &[
     ("pve-01", ["--down", "pve-01"]),
     ("pve-02", ["--down", "pve-02"]),
@@ -161,7 +162,7 @@ const THINGS: &[(&str, [&str; 2])] = &[
     ("port:pve-02/eth1", ["--nic", "pve-02/eth1"]),
 ];
 
-/// Whatever fails, one or three at once.
+/// Checks that the web page and the command line predict the same result for random failures.
 fn check_page_matches_cli(cluster: &TestCluster, browser: &Browser) {
     let mut random = fastrand::Rng::with_seed(50);
     for _ in 0..50 {
@@ -225,7 +226,8 @@ fn maintenance_is_begun_and_ended(cluster: &TestCluster, browser: &Browser) {
     });
     begun.unwrap();
     end_maintenance(cluster, browser);
-    // The end form appears by a live update if somebody else begins, and must work too.
+    // If somebody else begins a maintenance, a live update adds the form that ends it. That form
+    // must work too.
     let begin = [
         "maintenance",
         "begin",
@@ -239,11 +241,12 @@ fn maintenance_is_begun_and_ended(cluster: &TestCluster, browser: &Browser) {
     let begun = ask(cluster, &begin);
     assert_eq!(crate::json(&begun)["outcome"]["status"], "done");
     end_maintenance(cluster, browser);
-    // The browser complained about the forged form.
+    // Discard the browser's log, which has an expected error from the forged form.
     browser.complaints().unwrap();
 }
 
-/// A page can show the previous state until its next live update, so this waits for each form.
+/// Ends the maintenance through the web page. Waits for each form, because the page can show the
+/// previous state until its next live update.
 fn end_maintenance(cluster: &TestCluster, browser: &Browser) {
     let wait_for_form = |id| wait_for(browser, id, &format!("!!document.getElementById('{id}')"));
     let ended = wait_until("maintenance to end", TIMEOUT, || {
@@ -322,7 +325,7 @@ fn a_wall_and_a_page_without_script_keep_no_old_verdict(cluster: &TestCluster, b
 
     browser.allow_script(false).unwrap();
     browser.go_to(&format!("{PAGE}/")).unwrap();
-    // The state that a hanging reload leaves behind.
+    // Stop the page once it shows a verdict, to simulate a reload that hangs.
     wait_for(
         browser,
         "a verdict without script",

@@ -1,5 +1,5 @@
-//! Tests of the rack itself. Corosync's own tools see its operations, and nothing outlives the
-//! process that built it.
+//! Tests of the local test cluster (`Rack`) itself. Corosync's own tools see the injected faults,
+//! and nothing outlives the process that built the cluster.
 //!
 //! Needs root, corosync, iproute2, util-linux and systemd's journald.
 use std::collections::BTreeSet;
@@ -37,7 +37,7 @@ fn carrier(rack: &Rack, node: &str, card: &str) -> bool {
 
 #[test]
 #[ignore = "needs root"]
-fn rack_forms_one_quorate_cluster() {
+fn nodes_form_one_quorate_cluster() {
     let rack = Rack::new(5, 2).unwrap();
     assert_eq!(rack.nodes().count(), 5);
     let rings: BTreeSet<String> = rack
@@ -148,7 +148,7 @@ fn address_and_mtu_changes_reach_the_interface() {
 
 #[test]
 #[ignore = "needs root"]
-fn program_output_streams_and_ends_with_rack() {
+fn program_output_is_streamed_and_program_ends_with_the_cluster() {
     let rack = Rack::new(1, 1).unwrap();
     let script = r#"echo noise; echo '{"number": 1}'; echo '{"number": 2}'; exec sleep 1000"#;
     let program = rack.start("pve-01", "sh", &["-c", script]).unwrap();
@@ -164,7 +164,7 @@ fn program_output_streams_and_ends_with_rack() {
     left.wait().unwrap();
 }
 
-/// Host state that a rack could leak.
+/// The host state in which a test cluster could leave something behind.
 #[derive(Debug, PartialEq)]
 struct Surroundings {
     mounts: String,
@@ -193,7 +193,7 @@ impl Surroundings {
     }
 }
 
-/// Namespaces of the processes that hold a rack, as `net:[4026532177]`.
+/// Returns the namespaces of these init processes, in the form `net:[4026532177]`.
 fn namespaces(inits: &[String]) -> BTreeSet<String> {
     let of = |init: &String| {
         ["pid", "net", "mnt", "uts", "ipc"].map(|kind| {
@@ -222,7 +222,8 @@ fn processes_in(namespaces: &BTreeSet<String>) -> BTreeSet<String> {
     found
 }
 
-/// Another process with a rack of its own, and the namespaces of that.
+/// Starts a separate process that builds its own test cluster. Returns the process and the
+/// cluster's namespaces.
 fn another_holder(nodes: usize) -> (Child, BTreeSet<String>) {
     let mut holder = Command::new(env!("CARGO_BIN_EXE_rack"))
         .args([nodes.to_string(), "1".to_owned()])
@@ -251,13 +252,13 @@ fn wait_until_gone(processes: &BTreeSet<String>, namespaces: &BTreeSet<String>) 
 
 #[test]
 #[ignore = "needs root"]
-fn killed_builder_leaks_nothing() {
+fn killing_the_process_that_built_a_cluster_leaks_nothing() {
     let before = Surroundings::now();
     let (mut holder, namespaces) = another_holder(3);
     let processes = processes_in(&namespaces);
-    // Inits with their `cat`, `unshare` and corosync.
+    // Each node has at least its init, `cat`, `unshare` and corosync.
     assert!(processes.len() >= 4 * 3);
-    // SIGKILL: the builder can do nothing more.
+    // SIGKILL gives the process no chance to clean up.
     holder.kill().unwrap();
     holder.wait().unwrap();
     wait_until_gone(&processes, &namespaces);
@@ -266,7 +267,7 @@ fn killed_builder_leaks_nothing() {
 
 #[test]
 #[ignore = "needs root"]
-fn racks_run_concurrently_and_in_sequence() {
+fn test_clusters_can_run_concurrently_and_in_sequence() {
     let before = Surroundings::now();
     let (mut other, other_namespaces) = another_holder(2);
     for _ in 0..2 {
@@ -289,7 +290,7 @@ fn racks_run_concurrently_and_in_sequence() {
 
 #[test]
 #[ignore = "needs root"]
-fn station_is_cabled_to_every_switch() {
+fn machine_outside_the_cluster_is_cabled_to_every_switch() {
     let mut rack = Rack::new(1, 2).unwrap();
     rack.add_station("collector").unwrap();
     for link in 0..2 {

@@ -10,7 +10,7 @@ use quorate_tests::{Plan, RELAXED_THRESHOLDS, TIMEOUT, TestCluster, declaration,
 
 /// Time for all effects of a failure to appear.
 const AFTERMATH: Duration = Duration::from_secs(20);
-/// With corosync's default token timeout this takes half a minute.
+/// A short token timeout for corosync. With the default, a test takes half a minute.
 const TOKEN_MS: u32 = 2_000;
 
 fn start_cluster(nodes: usize, links: usize) -> TestCluster {
@@ -23,7 +23,7 @@ fn of_plan(plan: Plan) -> TestCluster {
     TestCluster::with_config(plan, &toml).unwrap()
 }
 
-/// The finding that a rack with one link always has.
+/// The rule that always fires on a cluster with only one corosync link.
 const STANDING: &str = "corosync-single-link";
 
 /// All incidents except informational ones (such as an even vote count) and `STANDING`.
@@ -84,7 +84,7 @@ fn expect_one_cause(cluster: &TestCluster, rule: &str, subject: &str) -> v1::Inc
 
 #[test]
 #[ignore = "needs root"]
-fn mute_switch_is_one_network_incident() {
+fn switch_that_stops_forwarding_opens_one_network_incident() {
     let mut cluster = start_cluster(4, 2);
     cluster.rack.mute_switch(1).unwrap();
     expect_one_cause(&cluster, "corosync-network-down", "corosync network 1");
@@ -92,7 +92,7 @@ fn mute_switch_is_one_network_incident() {
 
 #[test]
 #[ignore = "needs root"]
-fn one_way_cable_is_one_node_incident() {
+fn one_way_cable_opens_one_incident_for_its_node() {
     let cluster = start_cluster(4, 2);
     cluster.rack.deafen("pve-03", 1).unwrap();
     let reported = expect_one_cause(&cluster, "corosync-link-down", "pve-03");
@@ -104,7 +104,7 @@ fn one_way_cable_is_one_node_incident() {
 
 #[test]
 #[ignore = "needs root"]
-fn dead_switch_is_named() {
+fn incident_names_the_dead_switch() {
     let mut cluster = start_cluster(4, 2);
     cluster.rack.kill_switch(1).unwrap();
     expect_one_cause(&cluster, "switch-down", "switch sw-1");
@@ -112,7 +112,7 @@ fn dead_switch_is_named() {
 
 #[test]
 #[ignore = "needs root"]
-fn dead_switch_is_named_despite_carrying_agent_streams() {
+fn incident_names_the_dead_switch_even_if_agents_report_through_it() {
     let mut cluster = start_cluster(4, 2);
     cluster.rack.kill_switch(0).unwrap();
     expect_one_cause(&cluster, "switch-down", "switch sw-0");
@@ -120,7 +120,7 @@ fn dead_switch_is_named_despite_carrying_agent_streams() {
 
 #[test]
 #[ignore = "needs root"]
-fn swapped_cables_are_one_node_incident() {
+fn swapped_cables_open_one_incident_for_their_node() {
     let cluster = start_cluster(4, 2);
     cluster.rack.swap_cables("pve-03", 0, 1).unwrap();
     expect_one_cause(&cluster, "corosync-node-left", "pve-03");
@@ -128,7 +128,7 @@ fn swapped_cables_are_one_node_incident() {
 
 #[test]
 #[ignore = "needs root"]
-fn losing_half_the_nodes_is_one_switch_incident() {
+fn cutting_off_half_the_nodes_opens_one_switch_incident() {
     let mut cluster = of_plan(Plan::new(8, 1).halves());
     cluster.rack.cut_uplink(0).unwrap();
     expect_one_cause(&cluster, "switch-down", "switch sw-1");

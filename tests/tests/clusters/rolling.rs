@@ -14,10 +14,12 @@ use quorate_tests::{TIMEOUT, TestCluster, gate, wait_until};
 use super::{text, wanted};
 
 const RESTARTED: usize = 1;
-/// The lease's time to settle, a boot, and a slow machine.
+/// The timeout for one node's restart. It covers the boot, the time that the node must stay healthy
+/// before its maintenance ends, and a slow machine.
 const LONGEST: Duration = Duration::from_secs(300);
 
-/// Guards a node; the command that would reboot it leaves this file in the collector's container.
+/// Starts `quorate guard` for a node. Instead of rebooting, the guarded command creates a marker
+/// file in the collector's container.
 fn guard(cluster: &TestCluster, node: &str, planned: &str) -> Child {
     let mark = format!("/run/reboot-{node}");
     let args = ["guard", node, "--for", planned, "--", "touch", &mark];
@@ -60,7 +62,7 @@ fn assert_others_are_refused(cluster: &TestCluster, node: &str) {
     assert!(text(&refused).contains("lease-held"), "{}", text(&refused));
 }
 
-/// All nodes with power but this one are quorate.
+/// Checks that all running nodes except `node` are quorate.
 fn all_others_are_quorate(cluster: &TestCluster, node: &str) {
     for other in cluster.rack.running().filter(|other| *other != node) {
         if let Some(membership) = cluster.rack.membership(other).unwrap() {
@@ -86,7 +88,7 @@ fn end_of(mut guard: Child, cluster: &TestCluster, node: &str) -> Output {
 
 #[test]
 #[ignore = "needs root"]
-fn rolling_restart_stops_at_a_missing_node() {
+fn rolling_restart_stops_at_a_node_that_does_not_return() {
     let mut cluster = gate::start_cluster().unwrap();
     let many = wanted("QUORATE_NODES").map_or(RESTARTED, |many| many.try_into().unwrap());
     let nodes: Vec<String> = cluster.rack.nodes().map(str::to_owned).collect();
@@ -95,7 +97,8 @@ fn rolling_restart_stops_at_a_missing_node() {
         let node = &nodes[place];
         let next = &nodes[(place + 1) % nodes.len()];
         let guard = guard(&cluster, node, "10m");
-        // The node keeps voting for a while, but the others must still wait.
+        // The node has not gone down yet and still votes, but maintenance on others is already
+        // refused.
         assert_others_are_refused(&cluster, next);
         cluster.restart(node).unwrap();
         assert_others_are_refused(&cluster, next);

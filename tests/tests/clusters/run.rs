@@ -17,7 +17,7 @@ use serde_json::Value;
 use super::wanted;
 
 const NODE: &str = "pve-01";
-/// CAP_NET_ADMIN alone: the twelfth bit.
+/// The capability mask with only `CAP_NET_ADMIN` (bit 12), as `/proc/PID/status` prints it.
 const NET_ADMIN: &str = "0000000000001000";
 
 fn start(rack: &Rack) -> Program {
@@ -41,7 +41,7 @@ fn ask(rack: &Rack, question: &str) -> Value {
     serde_json::from_str(&answer).unwrap()
 }
 
-/// A value of `/proc/PID/status`.
+/// Returns the value of `key` in the agent's `/proc/PID/status`.
 fn status(agent: &Program, key: &str) -> String {
     let text = fs::read_to_string(format!("/proc/{}/status", agent.pid())).unwrap();
     let line = text
@@ -64,7 +64,8 @@ fn agent_drops_privileges_answers_root_and_cleans_up() {
 
     let report = ask(&rack, "report");
     assert_eq!(report["corosync"]["known"]["total_votes"], 2);
-    // A rack has no logind of its own: whether the machine under it has one does not matter here.
+    // Ignore problems with systemd-logind: test containers have none, and the host's does not
+    // matter.
     let blind_spots = report["agent"]["known"]["blind_spots"].as_array().unwrap();
     let is_of_logind = |spot: &serde_json::Value| spot.as_str().unwrap().contains("systemd-logind");
     assert!(blind_spots.iter().all(is_of_logind), "{blind_spots:?}");
@@ -110,7 +111,7 @@ fn agent_has_no_network_socket_of_its_own() {
 
 #[test]
 #[ignore = "needs root"]
-fn killed_agent_keeps_its_spool() {
+fn killed_agent_keeps_its_queued_events() {
     let rack = Rack::new(1, 1).unwrap();
     let spool = |rack: &Rack| {
         let reported = wait_until("the state of the spool", TIMEOUT, || {
@@ -130,7 +131,7 @@ fn killed_agent_keeps_its_spool() {
 
 #[test]
 #[ignore = "needs root"]
-fn bare_node_reports_all_facts_absent() {
+fn facts_of_missing_services_are_reported_as_absent() {
     let rack = Rack::new(1, 1).unwrap();
     rack.stop_corosync(NODE).unwrap();
     fs::remove_file(rack.path(NODE, "/etc/corosync/corosync.conf").unwrap()).unwrap();
@@ -161,7 +162,7 @@ fn bare_node_reports_all_facts_absent() {
 
 #[test]
 #[ignore = "needs root"]
-fn frozen_corosync_blocks_only_one_thread() {
+fn frozen_corosync_blocks_only_one_agent_thread() {
     let rack = Rack::new(2, 1).unwrap();
     let agent = start(&rack);
     let threads = || status(&agent, "Threads").parse::<usize>().unwrap();

@@ -8,7 +8,7 @@ use proto::v1;
 use quorate_collector::RELOADED;
 use quorate_tests::{Hook, Line, Plan, Reply, TIMEOUT, TestCluster, wait_until};
 
-/// Longer than a critical alert waits.
+/// How long to wait to be sure that no alert comes. It exceeds the delay of a critical alert.
 const QUIET_FOR: Duration = Duration::from_secs(20);
 
 fn wait_for_incident(cluster: &TestCluster, rule: RuleId) {
@@ -25,7 +25,7 @@ fn shut_down_one_of(nodes: usize) -> (TestCluster, Hook) {
     let mut cluster = TestCluster::start(Plan::new(nodes, 2).simulating_boot()).unwrap();
     let init = cluster.rack.init(cluster.collector.station()).unwrap();
     let hook = Hook::listen(init, |_| Reply::Status(200)).unwrap();
-    // A busy machine can make corosync slow, which is no part of this.
+    // Leave out the rules about slow corosync timing, which a busy machine can trigger.
     let route = "[[route]]\nto = [\"*\"]\nseverity = \"critical\"\nrules = [\"node-*\", \"switch-*\", \"corosync-[a-km-z]*\", \"corosync-link-*\"]\n";
     let toml = format!("{}{route}", hook.receiver());
     cluster.collector.configure(&cluster.rack, &toml).unwrap();
@@ -45,7 +45,7 @@ fn shut_down_one_of(nodes: usize) -> (TestCluster, Hook) {
 
 #[test]
 #[ignore = "needs root"]
-fn reboot_that_costs_quorum_is_an_alert() {
+fn reboot_that_loses_quorum_sends_an_alert() {
     let (_stage, hook) = shut_down_one_of(2);
     let first = wait_until("an alert", TIMEOUT, || {
         Ok(hook.deliveries().into_iter().next())
@@ -56,7 +56,7 @@ fn reboot_that_costs_quorum_is_an_alert() {
 
 #[test]
 #[ignore = "needs root"]
-fn reboot_that_the_others_survive_is_silent() {
+fn reboot_that_keeps_quorum_sends_no_alert() {
     let (cluster, hook) = shut_down_one_of(3);
     wait_for_incident(&cluster, rule::corosync_node_left::RULE);
     std::thread::sleep(QUIET_FOR);

@@ -13,13 +13,15 @@ use quorate_tests::{
     wait_until,
 };
 
-/// A journal identifier that the agent follows and nothing else on a rack uses.
+/// The journal identifier for the test's log lines. The agent follows it, and nothing else in the
+/// test cluster uses it.
 const SPEAKER: &str = "pmxcfs";
 const SPOOL: &str = "/var/lib/quorate/agent/spool";
 const SPOOL_BYTES: u64 = 1 << 20;
-/// How often the spool drops its oldest file while memory is measured.
+/// How many times the agent's on-disk event queue drops its oldest file while memory is measured.
 const OVERFLOWS: usize = 5;
-/// Allowance for the allocator. A queued line would take 350 bytes, and 10,000 are waiting.
+/// The allowed growth of the agent's memory, as slack for the allocator. Holding the 10,000 waiting
+/// lines in memory, at 350 bytes each, would exceed it.
 const GROWTH_KIB: u64 = 2_048;
 
 fn resident_kib(pid: Pid) -> u64 {
@@ -29,11 +31,11 @@ fn resident_kib(pid: Pid) -> u64 {
     number.unwrap().parse().unwrap()
 }
 
-/// The names of the spool's files, the oldest first.
+/// Lists the files of the agent's on-disk event queue, oldest first.
 fn files(spool: &Path) -> Vec<(String, u64)> {
     let mut files: Vec<(String, u64)> = std::fs::read_dir(spool)
         .unwrap()
-        // One may be given up just now.
+        // Skip a file that the agent deletes at this moment.
         .filter_map(|entry| {
             let entry = entry.ok()?;
             let name = entry.file_name().into_string().ok()?;
@@ -57,7 +59,8 @@ fn wait_for_overflows(spool: &Path) {
     .unwrap();
 }
 
-/// Returns the speaker's line numbers in the collector's order, and the count of missing events.
+/// Returns the numbers of the test's log lines in the collector's order, and the count of missing
+/// events.
 fn received(collector: &Collector, rack: &Rack) -> (Vec<u64>, u64) {
     let (mut lines, mut missing) = (Vec::new(), 0);
     for kept in collector.events(rack, CLUSTER_ID).unwrap() {
@@ -72,7 +75,7 @@ fn received(collector: &Collector, rack: &Rack) -> (Vec<u64>, u64) {
 
 #[test]
 #[ignore = "needs root"]
-fn stopped_collector_bounds_agent_memory_and_counts_losses() {
+fn agent_limits_memory_and_counts_lost_events_while_collector_is_frozen() {
     let mut rack = Rack::new(1, 1).unwrap();
     give_cluster_id(&rack, CLUSTER_ID).unwrap();
     let collector = Collector::start(&mut rack, 1).unwrap();

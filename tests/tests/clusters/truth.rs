@@ -2,14 +2,13 @@
 //! membership and quorum.
 //!
 //! `QUORATE_FAILURES` sets the number of failures and `QUORATE_SEED` the seed; docs/testing.md has
-//! the full volume. Needs root,
-//! corosync, iproute2 and util-linux.
+//! the numbers for a full run. Needs root, corosync, iproute2 and util-linux.
 use quorate_tests::truth;
 
 use super::wanted;
 
 const FAILURES: usize = 6;
-/// Racks that run concurrently.
+/// The number of test clusters that run concurrently.
 const AT_ONCE: usize = 2;
 
 #[test]

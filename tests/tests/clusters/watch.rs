@@ -16,10 +16,10 @@ use crate::{ANY, has_sentence};
 const NODE: &str = "pve-02";
 /// An unused address. The agent is ready once it reports this address.
 const PROBE: &str = "10.99.0.1/24";
-/// Long enough for any deadline of the agent to pass while corosync stands still.
+/// How long corosync stays frozen. It is longer than any of the agent's read timeouts.
 const FROZEN: Duration = Duration::from_secs(6);
 
-/// A watching agent and its output so far.
+/// A running `quorate-agent watch` and its output so far.
 struct Watch {
     agent: Program,
     lines: Vec<Value>,
@@ -28,7 +28,8 @@ struct Watch {
 }
 
 impl Watch {
-    /// Returns once the agent has reported a first change. It misses none after that.
+    /// Starts `quorate-agent watch` and returns once it has reported a first change. It misses none
+    /// after that.
     fn start(rack: &Rack) -> Self {
         let mut watch = Self {
             agent: rack.agent(NODE, &["watch", "--json"]).unwrap(),
@@ -53,7 +54,8 @@ impl Watch {
         self.since = self.lines.len();
     }
 
-    /// Takes a line if one comes within the time, and those that came before it.
+    /// Waits up to `limit` for an output line, then stores all lines that have arrived. Returns
+    /// whether there were any.
     fn listen(&mut self, limit: Duration) -> bool {
         let line = self.agent.stdout.expect("anything", limit, |_| true);
         let Ok(line) = line else { return false };
@@ -64,7 +66,7 @@ impl Watch {
         true
     }
 
-    /// Waits for a line, in whatever order the lines come.
+    /// Waits for an output line that matches `predicate`, regardless of the order of lines.
     #[track_caller]
     fn expect(&mut self, what: &str, predicate: impl Fn(&Value) -> bool) {
         let seen = wait_until(what, TIMEOUT, || {
@@ -130,7 +132,7 @@ impl Watch {
     }
 }
 
-/// Every line is a finished sentence with its facts and its times.
+/// Checks that an output line has all required JSON fields.
 #[track_caller]
 fn check_form(line: &Value) {
     assert!(
@@ -195,7 +197,7 @@ fn pulled_cable_reports_lost_carrier_and_link() {
 
 #[test]
 #[ignore = "needs root"]
-fn dead_switch_drops_carrier_but_mute_switch_only_links() {
+fn dead_switch_drops_carrier_but_hung_switch_drops_only_corosync_links() {
     let mut rack = Rack::new(3, 2).unwrap();
     let mut watch = Watch::start(&rack);
     rack.kill_switch(1).unwrap();
@@ -276,7 +278,7 @@ fn corosync_stop_kill_and_restart_are_reported() {
 
 #[test]
 #[ignore = "needs root"]
-fn frozen_corosync_times_out_without_stalling_others() {
+fn frozen_corosync_times_out_without_stalling_other_sources() {
     let mut rack = Rack::new(3, 2).unwrap();
     let mut watch = Watch::start(&rack);
     rack.freeze_corosync(NODE).unwrap();

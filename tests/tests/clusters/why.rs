@@ -9,7 +9,8 @@ use super::{ask, json, text};
 
 const JOINED: &str =
     "- - corosync[1]: [TOTEM ] A new membership (1.5) was formed. Members joined: 1";
-/// A node, the end of its journal, the begin of the next one, and the cause. The files are from Proxmox VE 9.
+/// The test cases: a node, its last journal lines before the restart, its first lines after it, and
+/// the expected cause. The files are from Proxmox VE 9.
 const NODES: [(&str, &str, &str, Cause); 5] = [
     (
         "pve-01",
@@ -69,7 +70,7 @@ fn boot_and_say(cluster: &mut TestCluster, number: usize, lines: &str) -> Journa
 
 #[test]
 #[ignore = "needs root"]
-fn each_restart_has_its_cause() {
+fn why_command_finds_the_cause_of_each_restart() {
     let mut cluster = TestCluster::start(Plan::new(NODES.len(), 1).simulating_boot()).unwrap();
     for (number, (node, end, begin, cause)) in NODES.into_iter().enumerate() {
         cluster.agents[number].kill().unwrap();

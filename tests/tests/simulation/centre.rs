@@ -1,4 +1,5 @@
-//! The collector's end: the keeper's core of one cluster, and the ledger, which outlives it.
+//! The simulated collector: the state machine for one cluster, and the durable log (ledger) that
+//! survives its restarts.
 
 use std::collections::BTreeMap;
 
@@ -22,10 +23,10 @@ pub(crate) struct Centre {
     cluster: ClusterId,
     core: KeeperState,
     began_ms: u64,
-    /// Streams that have sent `Hello`, by wire.
+    /// The streams that have sent `Hello`, by the index of their connection.
     streams: BTreeMap<usize, (StreamId, Intake)>,
     opened: u64,
-    /// The pending ledger request, and when it is answered.
+    /// The pending request to the durable log, and the simulated time at which it is answered.
     asked: Option<(u64, LedgerRequest)>,
     pub(crate) view: Option<ClusterView>,
     /// Answers to lease requests that have not been collected yet.
@@ -71,7 +72,7 @@ impl Centre {
         }
     }
 
-    /// Runs one step of the collector. `nodes` are at the other ends of the wires.
+    /// Runs one step of the collector. `wires` are its simulated connections to `nodes`.
     pub(crate) fn live(
         &mut self,
         wires: &mut [Wire],

@@ -15,10 +15,11 @@ use quorate_collector as collector;
 
 use super::node::{BONDS, Node};
 
-/// The calm time before an incident closes, and the time within which a recurrence reopens it.
+/// How long a problem must be gone before its incident closes.
 const CALM_MS: u64 = 30_000;
 const RETURN_MS: i64 = 600_000;
-/// The maximum lag behind a connected node, from missed heartbeats and messages in flight.
+/// The most that the collector's view may lag behind a connected node, because of missed heartbeats
+/// and messages in flight.
 const MAX_LAG_MS: u64 = 15_000;
 
 type Key = (RuleId, Thing);
@@ -29,7 +30,8 @@ pub(crate) struct History {
     numbers: BTreeMap<Number, Key>,
     /// The last incident of each subject, and when it closed.
     last: BTreeMap<Key, (Number, Option<i64>)>,
-    /// The time since which a bond has had a port down with no incident and no pending write.
+    /// For each bond, the time since which it has had a port down with no incident and no pending
+    /// write.
     unreported_since_ms: BTreeMap<Thing, u64>,
 }
 

@@ -20,7 +20,7 @@ pub(crate) struct Asking {
 }
 
 impl Asking {
-    /// The next request: two of three ask for the lease, the others end it.
+    /// Returns a random request. Two in three ask for the lease, and the others end it.
     pub(crate) fn next(&mut self, node: &NodeName, chance: &mut fastrand::Rng) -> LeaseRequest {
         self.asked += 1;
         let by = format!("asker {}", self.asked);
@@ -55,7 +55,7 @@ impl Asking {
         assert_eq!(before, None, "lease {} was given twice", lease.number);
     }
 
-    /// Checks that the ledger has every lease as it was granted. Returns their number.
+    /// Checks that every granted lease is stored as it was granted. Returns the number of leases.
     pub(crate) fn check(&self, seed: u64, kept: &Leases) -> usize {
         let held = kept.current().into_iter();
         let all: BTreeMap<u64, _> = held

@@ -1,6 +1,7 @@
-//! Runs uplink, keeper and ledger in one thread with a simulated clock. A seed decides how network
-//! and store fail. The state machines are the real ones, without sockets and disks.
-//! [`Simulator::check`] has the final checks; `centre`, `node` and `history` have the invariants.
+//! Runs the agent's uplink, the collector's cluster logic and its durable log in one thread with a
+//! simulated clock. A seed decides how network and store fail. The state machines are the real
+//! ones, without sockets and disks. [`Simulator::check`] has the final checks; `centre`, `node` and
+//! `history` have the invariants.
 //!
 //! `QUORATE_SEEDS=1 QUORATE_SEED=N cargo test -p quorate-tests --test simulation` reruns one seed;
 //! `cargo xtask gather simulation` runs more. Alerts have their own simulation, in `collector/src/simulation`.

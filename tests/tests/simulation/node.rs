@@ -18,12 +18,13 @@ use serde_json::{Value, json};
 
 use super::wire::Wire;
 
-/// Records per read of the spool.
+/// The number of records read from the agent's event queue at once.
 const READ_AT_ONCE: usize = 40;
 const MAX_PAUSE_MS: u64 = 5_000;
-/// Bonds of a node, with two ports each.
+/// The number of bonds per node. Each has two ports.
 pub(crate) const BONDS: usize = 2;
-/// Acknowledged records that stay in the spool because they share a segment with later ones.
+/// The number of acknowledged records that stay in the agent's event queue, because they share a
+/// segment with later ones.
 const RETAINED_AFTER_ACK: u64 = 5;
 
 pub(crate) struct Node {
@@ -35,7 +36,7 @@ pub(crate) struct Node {
     pub(crate) facts: BTreeMap<Family, Arc<ReadFact>>,
     /// The simulated time at which each fact was read.
     pub(crate) read_ms: BTreeMap<Family, u64>,
-    /// When a port of each bond went down or came back, and whether it was down then.
+    /// For each bond, the changes of its port: the time, and whether the port went down.
     pub(crate) ports: [Vec<(u64, bool)>; BONDS],
     /// The node's events, numbered from 1.
     pub(crate) events: Vec<String>,
@@ -78,7 +79,7 @@ impl Node {
         }
     }
 
-    /// Restarts the agent. Facts are read again, and the spool survives.
+    /// Restarts the agent. It reads all facts again and keeps its queued events.
     pub(crate) fn restart(&mut self, now_ms: u64, chance: &mut fastrand::Rng) {
         self.instance += 1;
         self.stream = None;
@@ -89,7 +90,8 @@ impl Node {
         }
     }
 
-    /// Reads a family. The result sometimes equals the previous one.
+    /// Simulates reading one kind of fact, with a random result that sometimes equals the previous
+    /// one.
     pub(crate) fn read(&mut self, family: Family, now_ms: u64, chance: &mut fastrand::Rng) {
         let fact = match (chance.u8(0..6), self.facts.get(&family)) {
             (0, _) if family == Family::Bonds => {
@@ -98,9 +100,11 @@ impl Node {
             _ if family == Family::Bonds => self.bonds(now_ms),
             (0, Some(before)) => (*before.fact).clone(),
             (1, _) => family.absent(),
-            // Other families have other shapes; one that is known is enough for patches.
+            // Only LLDP gets random values here. One such kind of fact is enough to exercise
+            // patches.
             _ if family == Family::Lldp => neighbours(now_ms, chance),
-            // A change in digits alone is not a new reason, because tools put times in their errors.
+            // Vary the error by a letter. A change in digits does not count as a new error, because
+            // tools put times in their messages.
             _ => family.failed(ReadError::other(format!(
                 "reason {}",
                 chance.char('a'..='z')
@@ -109,7 +113,7 @@ impl Node {
         self.publish(family, fact, now_ms);
     }
 
-    /// Pulls or plugs in a cable. The result is usually readable.
+    /// Pulls or plugs in a bond's cable, then reads the bonds. The read occasionally fails.
     pub(crate) fn pull_or_plug(&mut self, bond: usize, now_ms: u64, chance: &mut fastrand::Rng) {
         self.ports[bond].push((now_ms, !self.is_down(bond)));
         self.read(Family::Bonds, now_ms, chance);

@@ -27,11 +27,12 @@ const STEP_MS: u64 = 50;
 const LIFE_MS: u64 = 120_000;
 /// The longest time allowed for recovery.
 const REST_MS: u64 = 300_000;
-/// A longer step, used until incidents stop changing. A flapping one closes after ten minutes.
+/// The clock step used while waiting for incidents to stop changing. It is longer than usual,
+/// because a flapping incident takes ten minutes to close.
 const CALM_STEP_MS: u64 = 500;
 const CALM_MS: u64 = 700_000;
 const MAX_DOWNTIME_MS: u64 = 20_000;
-/// Faults per thousand appends and reads.
+/// The rates of injected storage faults, per thousand appends and reads.
 const FAULTS: Faults = Faults {
     conflict: 50,
     unknown_done: 80,
@@ -48,7 +49,7 @@ pub(crate) struct Simulator {
     cluster: ClusterId,
     nodes: Vec<Node>,
     wires: Vec<Wire>,
-    /// The node that owns each wire.
+    /// For each simulated connection, the index of the node that owns it.
     owners: Vec<usize>,
     ledger: Memory,
     /// The running collector, or the time at which it restarts.
@@ -247,7 +248,8 @@ impl Simulator {
         (open != expected).then(|| format!("{open:?} are open, and {expected:?} are down"))
     }
 
-    /// Checks that replaying the ledger gives the same incidents as the keeper and the store.
+    /// Checks that replaying the durable log gives the same incidents as the running collector and
+    /// the store.
     pub(crate) fn check_incidents(&self) -> u64 {
         let mut replayed = Incidents::default();
         for step in self.ledger.all_steps(&self.cluster) {

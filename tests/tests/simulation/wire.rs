@@ -15,7 +15,7 @@ const MAX_DETECTION_MS: u64 = 20_000;
 pub(crate) struct Wire {
     to_centre: Lane<v1::AgentMessage>,
     to_node: Lane<v1::CollectorMessage>,
-    /// The times at which each end notices the break. No more messages arrive.
+    /// The times at which each end notices a break. While this is set, no messages arrive.
     broken: Option<Broken>,
 }
 

@@ -1,6 +1,6 @@
 //! The environment for documented commands: three nodes, a collector machine and a spare machine.
-//! Only what a rack lacks is faked: `systemctl` starts and stops the unit's program, `/etc/pve` is
-//! copied to the other nodes, and `ssh` does nothing.
+//! Only what the containers lack is faked: `systemctl` starts and stops the unit's program,
+//! `/etc/pve` is copied to the other nodes, and `ssh` does nothing.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -116,7 +116,7 @@ impl Environment {
         let home = self.rack.path(place, HOME)?;
         fs::create_dir_all(&home)?;
         std::os::unix::fs::symlink(workspace().join("facts"), home.join("facts"))?;
-        // Always present on Proxmox VE.
+        // Create this directory, which always exists on Proxmox VE.
         fs::create_dir_all(self.rack.path(place, "/etc/pve/priv")?)?;
         Ok(())
     }
@@ -145,7 +145,7 @@ impl Environment {
         self.filled_in.push((words.to_owned(), here.to_owned()));
     }
 
-    /// Runs Python code with `c` connected to the collector's ledger.
+    /// Runs Python code in which `c` is a connection to the collector's SQLite database.
     pub(super) fn ledger(&self, program: &str) -> Result<String> {
         let mut python = self.rack.command(COLLECTOR, "python3")?;
         let open = format!("import sqlite3; c = sqlite3.connect('{LEDGER}'); ");
@@ -182,7 +182,7 @@ impl Environment {
         here
     }
 
-    /// The machines that run this command.
+    /// Returns the machines on which this documented command is to run.
     fn whose(&self, documented: &Documented) -> Vec<String> {
         let of = |program: &str| documented.command.contains(program);
         let place = match documented.place.as_str() {
@@ -213,7 +213,7 @@ impl Environment {
         let output = if command == "quorate-collector ca show" {
             self.repeat_until_nodes_are_ready(place, command)?
         } else if follows(command) {
-            // A healthy cluster produces no events.
+            // Cause an event for the command to print, because a healthy cluster produces none.
             let mut happens = self.rack.command(NODE, "sh")?;
             let mut happens = happens.args(["-c", HAPPENS]).spawn()?;
             let output = self.shell(place, command);
@@ -325,7 +325,8 @@ impl Environment {
     fn start(&self, place: &str, unit: &str) -> Result<Program> {
         let program = self.rack.start(place, &format!("{BIN}/{unit}"), &["run"])?;
         let is_ready = |line: &quorate_tests::Line| {
-            // Wait for the first collector's second port. A person would not type that fast.
+            // For the first collector, wait until its enrolment port is open too. The test runs the
+            // next command sooner than a person would.
             let listens = if self.running.is_empty() {
                 ENROLMENT_OPEN_ON
             } else {
@@ -344,7 +345,8 @@ impl Environment {
         Ok(String::from_utf8_lossy(&output.stderr).into_owned())
     }
 
-    /// Does what the timer and then the agent's unit do on every node that is not enrolled.
+    /// Enrols and starts the agent on every node that is not enrolled yet, as the systemd timer and
+    /// the agent's unit would.
     pub(super) fn others_join(&mut self) -> Result<()> {
         let nodes: Vec<String> = self.rack.nodes().map(str::to_owned).collect();
         for node in nodes {
@@ -432,7 +434,7 @@ impl Environment {
         self.write(COLLECTOR, CONFIG, &format!("{}{receiver}", self.site))
     }
 
-    /// Pulls a cable. Its incident replaces the incident number in the documents.
+    /// Pulls a cable to open an incident. Its number replaces the example number in later commands.
     pub(super) fn have_an_incident(&mut self) -> Result<()> {
         self.rack.cut_cable("pve-02", 1)?;
         let number = wait_until("an incident", TIMEOUT, || {

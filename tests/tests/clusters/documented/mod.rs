@@ -13,9 +13,10 @@ use quorate_tests::documents::{Documented, commands};
 
 use environment::{Environment, LEDGER};
 
-/// Commands that no rack can run, by how they begin, and the file that runs them instead.
+/// The documented commands that this test cannot run: each command's prefix, and the file that runs
+/// it instead.
 const ELSEWHERE: [(&str, &str); 7] = [
-    // The real packages, in a plain Debian.
+    // Tested with the real packages on a plain Debian system.
     ("apt install", "tests/packages/installed.sh"),
     // These commands run this test.
     ("cargo xtask", "xtask/src/test/mod.rs"),
@@ -24,13 +25,13 @@ const ELSEWHERE: [(&str, &str); 7] = [
     ("cargo build --profile agent", "xtask/src/deb/programs.rs"),
     // The fake `systemctl` starts this command here.
     ("quorate-collector run", "tests/src/collector.rs"),
-    // systemd-logind holds the lock, and a rack has none.
+    // This command needs a lock from systemd-logind, which the test containers do not have.
     (
         "quorate-agent guard-reboot",
         "agent/src/guard_reboot/mod.rs",
     ),
 ];
-/// The documents of the first story, in its order: a cluster is set up, and asked.
+/// The documents that set up a cluster and query it, in the order in which their commands run.
 const ASKED: [&str; 6] = [
     "README.md",
     "docs/agent.md",
@@ -39,9 +40,9 @@ const ASKED: [&str; 6] = [
     "docs/terminal.md",
     "docs/page.md",
 ];
-/// These come after a cable was pulled.
+/// The prefixes of commands that need an open incident, and so run after a cable was pulled.
 const PULLED: [&str; 2] = ["quorate silence", "quorate ack"];
-/// The second story: what an admin does over the years.
+/// The documents about long-term administration. Their commands run in a separate test.
 const OPERATED: [&str; 1] = ["docs/operate.md"];
 
 fn workspace() -> &'static Path {
@@ -87,7 +88,7 @@ fn every_documented_command_is_covered() {
 
 #[test]
 #[ignore = "needs root"]
-fn documented_setup_and_queries_work() {
+fn setup_and_query_commands_in_docs_run() {
     let mut environment = Environment::build().unwrap();
     let (set_up, asked): (Vec<_>, Vec<_>) = to_run(&ASKED).into_iter().partition(is_set_up);
     let is_later = |one: &Documented| PULLED.iter().any(|begin| one.command.starts_with(begin));
@@ -119,7 +120,7 @@ fn is_set_up(documented: &Documented) -> bool {
 
 #[test]
 #[ignore = "needs root"]
-fn documented_operations_work() {
+fn administration_commands_in_docs_run() {
     let mut environment = Environment::build().unwrap();
     let all = to_run(&OPERATED);
     let joined = all
@@ -138,8 +139,8 @@ fn documented_operations_work() {
     environment.wait_for_all().unwrap();
 }
 
-/// Leaves the state as a newer collector would: a copy of the old ledger, and a ledger with an
-/// unknown schema version, which this collector refuses.
+/// Simulates an upgrade by a newer collector: leaves a copy of the old database, and a database
+/// with a schema version that this collector refuses.
 fn newer_form(environment: &mut Environment) {
     let form = environment
         .ledger("print(c.execute('PRAGMA user_version').fetchone()[0])")

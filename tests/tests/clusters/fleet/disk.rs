@@ -15,12 +15,13 @@ use super::harness::{FleetHarness, Spool, Stored, acknowledged, is};
 use crate::{ANY, has_sentence};
 
 const AGENTS: usize = 4;
-/// Enrolled, and not started.
+/// A node that is enrolled but whose agent is not running.
 const SILENT: &str = "pve-05";
-/// The agents write about one MiB a second. The disk must not fill up before the test fills it,
-/// however slow the machine is.
+/// The size of the collector's disk. The agents write about one MiB a second, and the disk must not
+/// fill up before the test fills it, however slow the machine is.
 const DISK_MIB: u32 = 256;
-/// Within seconds, this rate exceeds the queue in front of the ledger.
+/// Options that make the simulated agents send events fast enough to overflow the collector's write
+/// queue within seconds.
 const SEND_EVENTS: [&str; 3] = ["--events-per-second", "400", "--print-acks"];
 
 fn not_written() -> String {
@@ -93,7 +94,7 @@ fn check_acknowledged_is_stored(harness: &FleetHarness, fleet: &Program) -> Stor
     stored
 }
 
-/// For each spool, the sequence number `events` after the last stored one.
+/// Returns each agent's last stored sequence number plus `events`.
 fn later(stored: &Stored, events: u64) -> BTreeMap<Spool, u64> {
     let spools = stored.iter();
     spools
@@ -202,7 +203,7 @@ fn collector_starts_on_failed_disk_and_recovers() {
 
 #[test]
 #[ignore = "needs root"]
-fn damaged_ledger_stops_acks_but_not_monitoring() {
+fn damaged_database_stops_acknowledgements_but_not_monitoring() {
     let mut harness = FleetHarness::new();
     harness.enrol(AGENTS);
     harness.fleet(AGENTS, 3, &SEND_EVENTS);

@@ -12,12 +12,13 @@ use serde_json::Value;
 use super::harness::{FleetHarness, acknowledged, is};
 
 const AGENTS: usize = 8;
-/// The first cluster of the fleet.
+/// The id of the first simulated cluster.
 const CLUSTER: &str = "f1ee7000-0000-4000-8000-000000000000";
 const FLAPPING: &str = "pve-01";
-/// Events that each quiet agent sends before the flood ends.
+/// The number of events that each of the other agents sends before the flood ends.
 const EVENTS_WANTED: u64 = 100;
-/// Several times the capacity of the mailbox and socket of one stream.
+/// The allowed growth of the collector's memory: several times what one stream's queue and socket
+/// can hold.
 const MAX_GROWTH_MIB: u64 = 96;
 
 fn rss_mib(collector: &Program) -> u64 {

@@ -1,4 +1,4 @@
-//! A collector on a rack, and simulated agents for it.
+//! A test harness with a real collector and simulated agents.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,9 +11,9 @@ use crate::has_sentence;
 pub(crate) const FLEET: &str = env!("CARGO_BIN_EXE_fleet");
 const PER_CLUSTER: usize = 16;
 
-/// Cluster, node, and the spool's id.
+/// Identifies one agent's event queue (spool): the cluster, the node and the spool's id.
 pub(crate) type Spool = (String, String, String);
-/// For each spool, the count of stored events and the last sequence number.
+/// For each agent's event queue, the count of stored events and the last sequence number.
 pub(crate) type Stored = BTreeMap<Spool, (u64, u64)>;
 
 /// A real collector without real agents. The `fleet` program simulates them.
@@ -161,7 +161,7 @@ pub(crate) fn is(event: &'static str) -> impl Fn(&Value) -> bool {
     move |line| line["event"] == event
 }
 
-/// The highest acknowledged sequence number of each spool.
+/// Parses the output of `fleet` into the highest acknowledged sequence number of each event queue.
 pub(crate) fn acknowledged(lines: &str) -> BTreeMap<Spool, u64> {
     let lines = lines.lines().filter(|line| !line.is_empty());
     let lines = lines.map(|line| serde_json::from_str(line).unwrap());

@@ -14,7 +14,7 @@ use serde_json::json;
 
 use harness::{FleetHarness, is, of, spool};
 
-/// `cargo xtask bench fleet` starts many more.
+/// The number of simulated agents in the larger tests. `cargo xtask bench fleet` starts many more.
 const MANY: usize = 200;
 
 #[test]
@@ -62,7 +62,7 @@ fn agents_reconnect_without_loss_or_duplicates() {
 
 #[test]
 #[ignore = "needs root"]
-fn agent_claiming_another_node_is_refused() {
+fn agent_claiming_another_nodes_name_is_refused() {
     let harness = FleetHarness::new();
     harness.enrol(1);
     let lines = harness.fleet(1, 3, &["--claim-node", "pve-02"]);
@@ -79,7 +79,7 @@ fn agent_claiming_another_node_is_refused() {
 
 #[test]
 #[ignore = "needs root"]
-fn agents_outside_the_version_window_are_refused() {
+fn agents_with_unsupported_versions_are_refused() {
     let harness = FleetHarness::new();
     harness.enrol(1);
     let own = env!("CARGO_PKG_VERSION").split('.');

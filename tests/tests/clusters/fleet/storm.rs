@@ -8,13 +8,14 @@ use quorate_tests::Program;
 
 use super::harness::{FLEET, FleetHarness, is};
 
-/// The last one's key is stolen.
+/// The number of simulated agents. The attacker uses the key of the last one.
 const AGENTS: usize = 9;
 const STOLEN: &str = "f1ee7000-0000-4000-8000-000000000000-pve-09.json";
 const EVENTS_PER_SECOND: &str = "20";
 const STORM: Duration = Duration::from_secs(15);
 const CHECKS: u32 = 10;
-/// A `check` may take so many times as long as without a storm, on a machine that is shared with the storm.
+/// The factor by which `quorate check` may slow down during the attack. The attacker runs on the
+/// same machine.
 const SLOWER: u32 = 6;
 const UNIT: &str = include_str!("../../../../systemd/quorate-collector.service");
 
@@ -47,7 +48,7 @@ fn memory_max_mib() -> u64 {
 
 #[test]
 #[ignore = "needs root"]
-fn stolen_key_attacks_do_not_affect_others() {
+fn attacks_with_a_stolen_key_do_not_affect_other_clients() {
     let harness = FleetHarness::new();
     harness.enrol(AGENTS);
     let honest = ["--events-per-second", EVENTS_PER_SECOND];
@@ -68,7 +69,7 @@ fn stolen_key_attacks_do_not_affect_others() {
     let attacks = thief.expect_line("attacks", is("attacks")).unwrap();
     let attacks = attacks.json().unwrap();
 
-    // Every event that was made during the storm arrives.
+    // Every event generated during the attack must arrive.
     drop(fleet.stdout.rest());
     let state = fleet
         .expect_line("a state", is("state"))
@@ -87,7 +88,7 @@ fn stolen_key_attacks_do_not_affect_others() {
     );
     assert_eq!(summary["errors"], serde_json::json!({}), "{summary}");
     assert_eq!(summary["events_not_made"], 0, "{summary}");
-    // `stored` asserts that no spool has a gap.
+    // `stored` asserts that no agent's events have a gap.
     harness.stored();
     assert!(stormy <= calm * SLOWER, "{calm:?}, and {stormy:?}");
     assert!(peak_mib < memory_max_mib() / 2, "{peak_mib} MiB");

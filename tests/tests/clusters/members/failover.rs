@@ -1,5 +1,5 @@
-//! Five members. In each round the decider or the database primary fails while operators request
-//! maintenance.
+//! Failover of a collector with five instances (members). In each round, the member in charge of
+//! the cluster or the database primary fails while operators request maintenance.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -84,8 +84,8 @@ fn race(site: &MemberSite, members: [usize; 3]) -> Vec<&'static str> {
         .collect()
 }
 
-/// Injects one fault. Returns the times until every cluster had a decider, and until the real
-/// agents had connected to it.
+/// Injects one fault. Returns how long it took until every cluster had a collector member in
+/// charge, and until the real agents had connected to theirs.
 fn round(site: &mut MemberSite, fault: MemberFault, begins_before: bool) -> (Duration, Duration) {
     let victim = site.deciding();
     let others = [1, 2, 3].map(|more| (victim + more) % MEMBERS);
@@ -96,7 +96,8 @@ fn round(site: &mut MemberSite, fault: MemberFault, begins_before: bool) -> (Dur
     };
     fault.set(site, victim, true);
     let struck = Instant::now();
-    // A decider counts when its pulse has gone on since.
+    // Record the heartbeat counters. A member counts as alive only if its counter advances after
+    // the fault.
     let pulses = site.sql("SELECT string_agg(format('(%L, %s)', member, counter), ',') FROM pulse");
     let dead = if fault == MemberFault::PrimaryKilled {
         ""
@@ -125,7 +126,8 @@ fn round(site: &mut MemberSite, fault: MemberFault, begins_before: bool) -> (Dur
         thread::sleep(PAUSE.saturating_sub(struck.elapsed()));
     }
     fault.set(site, victim, false);
-    // This member has missed the lease.
+    // The failed member did not see the lease being granted, but must not allow work on another
+    // node.
     let other_node = NODES.into_iter().find(|node| *node != holders[0]).unwrap();
     let check = site.ask(victim, &["check", other_node]);
     assert!(check.status.code().unwrap() >= 2, "{}", text(&check));

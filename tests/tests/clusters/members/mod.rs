@@ -137,7 +137,7 @@ fn members_share_identities_and_reject_forged_ones() {
 
     second.command(rack, &["node", "revoke", "pve-03"]).unwrap();
     first.wait_for_agents(rack, 2).unwrap();
-    // The administrator takes the revocation out, and the members put it back.
+    // Delete the revocation directly in the database. The collector members must restore it.
     let number = site.sql("DELETE FROM identity_change WHERE number = (SELECT max(number) FROM identity_change) RETURNING number");
     wait("the change to be back", || {
         site.sql(&format!(
@@ -151,7 +151,7 @@ fn members_share_identities_and_reject_forged_ones() {
     let key = |member: &quorate_tests::Collector| member.state(rack, "ca/key-2.pem").unwrap();
     std::fs::copy(key(first), key(second)).unwrap();
 
-    // The administrator adds a change, with the best MAC that he has.
+    // Forge a change directly in the database, with the best MAC that a database administrator has.
     let undo =
         "UPDATE certificate SET revoked_unix_s = NULL; UPDATE node SET standing = ''enrolled''";
     site.sql(&format!(
@@ -187,7 +187,7 @@ fn members_share_identities_and_reject_forged_ones() {
 
 #[test]
 #[ignore = "needs root"]
-fn unreachable_member_loses_the_cluster() {
+fn unreachable_member_loses_control_of_its_cluster() {
     let site = MemberSite::build(2);
     let (rack, deaf) = (&site.cluster.rack, site.member(site.deciding()).station());
     for node in rack.nodes() {

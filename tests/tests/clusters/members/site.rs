@@ -121,7 +121,7 @@ impl MemberSite {
         )
     }
 
-    /// Eight more clusters, whose agents send events all the time.
+    /// Starts eight simulated clusters, whose agents send events continuously.
     pub(super) fn start_fleet(&self) -> Program {
         let invitation = self
             .cluster
@@ -153,7 +153,7 @@ impl MemberSite {
             .unwrap()
     }
 
-    /// `quorate` on a member, about the real cluster.
+    /// Builds a `quorate` command that asks this collector member about the real cluster.
     fn cli_command(&self, member: usize, words: &[&str]) -> Command {
         let mut command = self
             .member(member)
@@ -179,7 +179,7 @@ impl MemberSite {
         json(&ask(&self.cluster, &["status", "--json"]))
     }
 
-    /// The member that answers for the real cluster.
+    /// Returns the index of the collector member in charge of the real cluster.
     pub(super) fn deciding(&self) -> usize {
         let found = wait_until("a member to answer", TIMEOUT, || {
             let status = json(&self.ask(0, &["status", "--json"]));
@@ -209,7 +209,7 @@ impl MemberSite {
         self.ask(0, &["check", "pve-02"]).status.code().unwrap()
     }
 
-    /// Exit code 0 or 1: a lease was given.
+    /// Builds a `quorate maintenance begin` command. It exits with 0 or 1 if the lease is granted.
     pub(super) fn asking_to_begin(&self, member: usize, node: &str) -> Command {
         self.cli_command(
             member,
@@ -314,7 +314,7 @@ fn move_to(postgres: &PostgresTrio, rack: &Rack, collector: &mut Collector) {
         .unwrap()
         .stderr
         .expect("its cluster", TIMEOUT, |line| {
-            // The member that it takes the cluster from.
+            // The log line for a takeover names the previous member in `from=`.
             line.text.contains(" from=")
         })
         .unwrap();

@@ -35,7 +35,7 @@ fn settings(name: &str) -> BTreeMap<String, Vec<String>> {
     settings
 }
 
-/// In tenths, as `systemd-analyze security` counts it.
+/// Returns a unit's exposure score from `systemd-analyze security`, multiplied by ten.
 fn exposure(path: &Path) -> u32 {
     let output = Command::new("systemd-analyze")
         .args(["security", "--offline=yes", "--no-pager"])
@@ -79,7 +79,7 @@ fn systemd_understands_every_unit() {
 
 #[test]
 #[ignore = "needs root"]
-fn unit_exposure_is_within_limits() {
+fn systemd_security_scores_are_within_limits() {
     for (name, most) in [
         ("quorate-agent", 25),
         ("quorate-agent-join", 20),
@@ -95,7 +95,7 @@ fn unit_exposure_is_within_limits() {
     assert!(exposure(&bare) > 80);
 }
 
-/// Each of these settings was seen to hide data from the agent without any error.
+/// Each sandbox setting listed in this test was seen to hide data from the agent without any error.
 #[test]
 #[ignore = "needs root"]
 fn agent_unit_has_no_setting_that_hides_data() {
@@ -152,7 +152,8 @@ fn collector_unit_has_no_capabilities_and_can_identify_its_machine() {
     }
 }
 
-/// A small root: `/usr/share/quorate-agent/lldp.conf` as it is installed, and groups.
+/// Creates a minimal root directory with the installed `/usr/share/quorate-agent/lldp.conf` and
+/// these groups.
 fn lldp_root(groups: &str, has_lldpd: bool) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     let put = |path: &str, text: &str| {
@@ -208,7 +209,8 @@ fn agent_joins_lldpd_group_only_if_it_exists() {
     assert_eq!(decide(root.path()).unwrap(), "# mine\n");
 }
 
-/// The addition to the agent's unit for the `/etc/pve` under this root.
+/// Runs `packaging/pve-dropin.sh` on `root`, and returns the systemd drop-in that it generates for
+/// the agent's unit.
 fn addition_for_pve(root: &Path) -> Option<String> {
     let done = Command::new("sh")
         .arg(self::root().join("packaging/pve-dropin.sh"))
@@ -221,7 +223,8 @@ fn addition_for_pve(root: &Path) -> Option<String> {
     fs::read_to_string(root.join(file)).ok()
 }
 
-/// The lab machine tests that systemd then starts the agent with a dead file system.
+/// Checks only the generated drop-in. That systemd then starts the agent despite a dead `/etc/pve`
+/// is tested on the lab machine.
 #[test]
 #[ignore = "needs root"]
 fn agent_unit_omits_inaccessible_etc_pve() {

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use super::notify::{Running, Systemd, WATCHDOG, collector, init};
 
-/// A file with an ext4 on it, mounted for this test.
+/// An ext4 image file, mounted for this test.
 struct Disk {
     at: PathBuf,
 }
@@ -50,7 +50,7 @@ fn run(command: &mut Command) {
 
 #[test]
 #[ignore = "needs root"]
-fn frozen_disk_makes_collector_unready_but_not_exit() {
+fn collector_on_frozen_disk_becomes_unready_but_keeps_running() {
     let dir = tempfile::tempdir().unwrap();
     let disk = Disk::mount(dir.path());
     let state = disk.at.join("state");

@@ -15,7 +15,7 @@ use nix::unistd::Pid;
 use quorate_collector::serve::LISTENING_ON;
 use quorate_tests::{TIMEOUT, agent_binary, collector_binary, is_agent_ready};
 
-/// Equivalent to `WatchdogSec=3`: a ping is due every second.
+/// The watchdog timeout, as in `WatchdogSec=3`. A ping is due every second.
 pub(crate) const WATCHDOG: Duration = Duration::from_secs(3);
 
 /// A stand-in for systemd's notification socket.
@@ -62,7 +62,7 @@ impl Systemd {
         }
     }
 
-    /// The status after a whole round of the program's loop, counted from now.
+    /// Returns the status that the program reports after one more full round of its main loop.
     fn current_status(&self) -> String {
         let mut received: Vec<String> = std::iter::from_fn(|| self.next(Duration::ZERO)).collect();
         received.extend(self.expect("WATCHDOG=1"));
@@ -251,7 +251,7 @@ fn blocked_agent_stops_watchdog_pings() {
     systemd.current_status();
     systemd.expect_pings(WATCHDOG);
     running.block_stderr();
-    // Logging this error blocks the agent's main thread.
+    // Cause an error. Logging it to the full stderr pipe blocks the agent's main thread.
     write(&dir.path().join("state/enrolment"), "no directory");
     systemd.expect_silence();
 }
@@ -302,7 +302,7 @@ fn collector_notifies_ready_reloading_and_stopping() {
 
 #[test]
 #[ignore = "needs root"]
-fn failed_or_blocked_collector_does_not_notify() {
+fn failed_collector_never_reports_ready_and_blocked_one_stops_pings() {
     let dir = tempfile::tempdir().unwrap();
     let state = dir.path().join("state");
     let systemd = Systemd::new(dir.path());
@@ -320,7 +320,7 @@ fn failed_or_blocked_collector_does_not_notify() {
     systemd.expect("READY=1");
     systemd.expect_pings(WATCHDOG);
     running.block_stderr();
-    // Logging the reload blocks.
+    // Trigger a reload. Logging it to the full stderr pipe blocks the collector.
     running.signal(Signal::SIGHUP);
     systemd.expect_silence();
 }

@@ -14,15 +14,16 @@ use serde_json::Value;
 
 pub(crate) const NODES: usize = 8;
 const LINKS: usize = 2;
-/// A journal identifier that the agent follows and nothing else on a rack uses.
+/// The journal identifier for the test's log lines. The agent follows it, and nothing else in the
+/// test cluster uses it.
 pub(crate) const SPEAKER: &str = "pmxcfs";
 const LONGEST_PAUSE_MS: u64 = 1_500;
 /// The rule that names a node whose cable to a network is pulled.
 const PULLED: &str = "corosync-link-down";
-/// A flapping incident closes only after ten calm minutes.
+/// The timeout for incidents to close. A flapping incident closes only after ten quiet minutes.
 const CALM: Duration = Duration::from_secs(700);
-/// Families whose facts are stable in a stable cluster. Only their measurements (`facts::measure`)
-/// are excluded from the comparison.
+/// The kinds of facts that are compared between agent and collector. They do not change in a stable
+/// cluster, except for measurements (`facts::measure`), which the comparison ignores.
 const COMPARED: &[Family] = &[
     Family::Bonds,
     Family::Links,
@@ -161,7 +162,7 @@ impl Chaos {
         assert!(over.is_ok(), "{over:?}: {open:#?}");
     }
 
-    /// Stops the speakers and returns the number of lines that each node wrote.
+    /// Stops the logging programs and returns the number of lines that each node wrote.
     pub(crate) fn stop_speakers(&mut self) -> BTreeMap<String, u64> {
         let nodes = self
             .cluster
@@ -221,7 +222,7 @@ impl Chaos {
         }
     }
 
-    /// The numbers of the speakers' lines, node by node, in the collector's order.
+    /// Returns the numbers of the test's log lines by node, in the collector's order.
     fn received(&self) -> BTreeMap<String, Vec<u64>> {
         let mut received: BTreeMap<String, Vec<u64>> = BTreeMap::new();
         let mut keys = BTreeMap::new();

@@ -12,7 +12,8 @@ use super::chaos::{Chaos, NODES, SPEAKER};
 const LINES: u64 = 1_000;
 const LINK: usize = 1;
 const ROOT: (&str, &str) = ("corosync-network-down", "corosync network 1");
-/// Room for eight reports, 8,000 lines in flight and write buffers. One mailbox can hold 5 MiB.
+/// The allowed growth of the collector's memory. It covers eight reports, 8,000 lines in flight and
+/// write buffers; one agent's queue can hold 5 MiB.
 const MAX_GROWTH_KIB: u64 = 64 << 10;
 /// Time for the incidents from cluster formation to close.
 const SETTLED: Duration = Duration::from_secs(300);
@@ -36,7 +37,7 @@ fn open(incidents: &[v1::Incident]) -> Vec<&v1::Incident> {
 
 #[test]
 #[ignore = "needs root"]
-fn log_flood_is_one_incident_in_bounded_memory() {
+fn dead_switch_with_log_flood_opens_one_incident_in_bounded_memory() {
     let mut chaos = Chaos::start(1);
     chaos.cluster.rack.wait_for_cluster().unwrap();
     let earlier = chaos.stop_speakers();

@@ -13,7 +13,8 @@ use super::wanted;
 use chaos::{Chaos, NODES};
 
 const RESTARTS: u64 = 20;
-/// Rounds between waits for all agents to reconnect. Without them nothing would make progress.
+/// After this many rounds, the test waits for all agents to reconnect. Without such pauses, the
+/// constant faults would prevent any progress.
 const ROUNDS_BETWEEN_RESTS: u64 = 5;
 /// A cable stays pulled for this many rounds, followed by one round with all plugged in.
 const ROUNDS_PULLED: u64 = 3;
