@@ -106,7 +106,8 @@ fn seen(fixture: &ClusterFixture, node: &NodeName) -> NodeFacts {
     fixture.cluster.nodes[node].seen.clone()
 }
 
-/// 32 nodes with four ports each: two switches that are one MLAG pair, and two that are declared.
+/// Measures simulating every failure in a cluster of 32 nodes with four ports each. Two switches
+/// form an MLAG pair, and two more are declared in the configuration.
 fn failures(depth: Depth, runs: usize, limit: Duration) -> Figure {
     let mut fixture = ClusterFixture::with_nodes(32);
     fixture.edit_all(|_, report| {

@@ -1,6 +1,8 @@
-//! The declaration of a rule: its name, and how alerts, maintenance and the gate treat its findings.
+//! The declaration of a rule: its name, and how its findings affect alerts, maintenance and the
+//! gate (the check whether an action such as a reboot is safe).
 //!
-//! Each file in `rule/` has one [`Rule`]. It has no defaults, so the author of a new rule answers every question.
+//! Each file in `rule/` has one [`Rule`]. Its fields have no defaults, so the author of a new rule
+//! must decide each of them.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -13,7 +15,8 @@ pub(crate) use crate::kind::ReasonKind;
 /// Everything about a rule except the function that evaluates it.
 #[derive(Debug)]
 pub struct Rule {
-    /// Lower case with hyphens. Configuration files and stored incidents refer to it.
+    /// The rule's name, in lower case with hyphens. Configuration files and stored incidents refer
+    /// to it.
     pub name: &'static str,
     /// The Markdown that `quorate explain` prints. Its first line is the title.
     pub page: &'static str,
@@ -23,18 +26,19 @@ pub struct Rule {
     pub gate: GateEffect,
     /// Whether `quorate accept` can turn its warning into a note.
     pub acceptable: bool,
-    /// The text of the RESOLVED message, unless a finding brings its own.
+    /// The text of the alert sent when the problem is resolved, unless the finding has its own.
     pub recovery: &'static str,
 }
 
 impl Rule {
-    /// The first line of the page.
+    /// Returns the first line of the rule's documentation page, without the `# `.
     pub fn title(&self) -> &'static str {
         let first = self.page.lines().next().unwrap_or_default();
         first.trim_start_matches("# ")
     }
 
-    /// The page, with a section on alerts and verdicts that is derived from the declaration.
+    /// Returns the rule's documentation page, plus a generated section on how the rule affects
+    /// alerts and verdicts.
     pub fn documentation(&self) -> String {
         let alert = match self.urgency {
             Urgency::AtOnce => "sent at once",
@@ -85,54 +89,58 @@ pub enum RuleInput {
     LateEvents,
 }
 
-/// How soon a finding is sent to the receivers, least urgent first.
+/// How soon an alert is sent for a finding. The least urgent variant comes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Urgency {
     /// A weakness of the setup. Only the weekly message lists it.
     WeakPoint,
-    /// Sent if it is still there after a short wait.
+    /// The alert is sent if the problem is still there after a short wait.
     IfItLasts,
     /// Sent immediately: quorum is lost, a node is about to reset itself, a switch is down.
     AtOnce,
 }
 
-/// Whether planned work can keep a finding from being sent.
+/// Whether planned work can suppress the alert for a finding.
 ///
 /// Planned work is a granted maintenance or an orderly shutdown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InMaintenance {
-    /// The finding is the planned work. Its `takes` are the predicted effects.
+    /// The finding describes the planned work itself. Its `takes` field lists the predicted
+    /// effects.
     Plan,
-    /// Expected if the work takes down everything that the finding reports as lost.
+    /// The alert is suppressed if the work takes down everything that the finding reports as lost.
     Expected,
-    /// Like `Expected`, but the work must also take down the subject itself.
+    /// Like `Expected`, but the work must also take down the finding's subject itself.
     ExpectedOnTarget,
-    /// Always sent.
+    /// The alert is sent even during planned work.
     NeverExpected,
 }
 
-/// The effect of a finding on a verdict.
+/// The effect of a finding on a verdict, the answer to whether an action such as a reboot is safe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GateEffect {
-    /// Not listed: one of the gate's own checks reads the same facts, or no action depends on them.
+    /// The verdict omits the finding: one of the gate's own checks reads the same facts, or no
+    /// action depends on them.
     Ignore,
-    /// Listed as a note of this kind.
+    /// The verdict lists the finding as a note of this kind, which does not change the answer.
     Note(ReasonKind),
     Counts {
         kind: ReasonKind,
-        /// Applies if the subject belongs to a node that the action is done to.
+        /// The weight if the finding is about a node that the action targets.
         on_target: Weigh,
-        /// Applies if the subject stays: another node, a switch, a network.
+        /// The weight if the finding is about anything else: another node, a switch, a network.
         elsewhere: Weigh,
     },
 }
 
-/// The weight of a finding in a verdict. If the condition does not hold, the finding is a note.
+/// How much a finding counts in a verdict. If the action does not match the variant's [`When`], the
+/// finding is only a note.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Weigh {
     Note,
     Warn(When),
-    /// Warns once the finding has settled. For measurements that spike on a healthy cluster.
+    /// Warns only once the problem has lasted a while. For measurements that spike on a healthy
+    /// cluster.
     WarnIfItLasts(When),
     /// Blocks if the finding is critical, and otherwise warns as a [`ReasonKind::Fault`].
     BlockIfCritical(When),
@@ -161,7 +169,8 @@ impl fmt::Display for Weigh {
     }
 }
 
-/// The actions that depend on the subject of a finding, or make it worse.
+/// The actions for which a finding matters, because they depend on the faulty part or make the
+/// fault worse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum When {
     Always,
@@ -180,7 +189,8 @@ pub enum When {
 pub struct RuleId(&'static Rule);
 
 impl RuleId {
-    /// Stands for a stored rule name that this version does not have. Its findings warn.
+    /// The placeholder for a stored rule name that this version does not have. Its findings count
+    /// as warnings.
     pub const UNKNOWN: Self = Self(&Rule {
         name: "unknown-rule",
         page: "# A rule of another version of Quorate\n",
@@ -241,7 +251,8 @@ impl fmt::Debug for RuleId {
     }
 }
 
-/// `Deserialize` needs the registry, and is implemented in `rule`.
+/// Serializes the rule's name. `Deserialize` needs the list of all rules, so it is implemented in
+/// the `rule` module.
 impl Serialize for RuleId {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(self.name)

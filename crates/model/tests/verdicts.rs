@@ -35,7 +35,8 @@ fn real_clusters_are_judged_as_expected() {
     expect_test::expect_file![folder.join("expect.txt")].assert_eq(&out);
 }
 
-/// Judges the saved facts with the current rules.
+/// Loads a saved cluster state, and returns the findings and the verdict of the current code as
+/// text.
 fn judged(state: &Path) -> String {
     let text = fs::read_to_string(state).unwrap();
     let kept: Kept = serde_json::from_str(&text).unwrap();

@@ -1,4 +1,5 @@
-//! Grants, revokes and applies acceptances. See [`crate::lease::accepted`].
+//! Grants, revokes and applies acceptances: an operator's decision to tolerate a known problem
+//! until a date. See [`crate::lease::accepted`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,7 @@ use crate::rule::{self, GateEffect, RuleId};
 use crate::scene::Scene;
 use facts::report::Facts as _;
 
-/// Turns accepted warnings and blockers into notes.
+/// Downgrades the warnings and blockers that an operator has accepted to notes.
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut [Reason]) {
     for reason in reasons {
         if reason.weight != Weight::Warning && reason.weight != Weight::Blocker {
@@ -29,7 +30,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut [Reason]) {
     }
 }
 
-/// Turns a reason into a note that names its acceptance.
+/// Downgrades a reason to a note, and adds the acceptance's details to its text.
 pub(super) fn apply(acceptance: &Acceptance, reason: &mut Reason) {
     reason.weight = Weight::Note;
     reason.text = acceptance.annotate(reason.text.clone());
@@ -38,9 +39,9 @@ pub(super) fn apply(acceptance: &Acceptance, reason: &mut Reason) {
 /// A request to accept a problem, as the person typed it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AcceptRequest {
-    /// The kind of reason, as named in the verdict's JSON.
+    /// The kind of problem to accept, as named in the verdict's JSON.
     pub kind: String,
-    /// The subject, as reasons name it.
+    /// The node, switch, guest or other part that has the problem, as the verdict names it.
     pub subject: String,
     pub until_unix_ms: i64,
     pub reason: String,
@@ -130,7 +131,8 @@ fn kind(named: &str) -> Result<ReasonKind, RequestOutcome> {
         })
 }
 
-/// The kind under which the findings of a rule are accepted, if they can be.
+/// Returns the reason kind under which an operator can accept this rule's findings, or `None` if
+/// they cannot be accepted.
 fn acceptable_as(rule: RuleId) -> Option<ReasonKind> {
     match rule.gate {
         GateEffect::Counts { kind, .. } if rule.acceptable => Some(kind),

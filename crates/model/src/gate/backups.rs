@@ -11,7 +11,7 @@ use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 use facts::tasks::Backups;
 
-/// Long enough for a weekly job to count as recent.
+/// The maximum age of a backup that counts as recent. Long enough for a weekly job.
 const RECENT_DAYS: i64 = 8;
 const DAY_MS: i64 = 86_400_000;
 
@@ -61,12 +61,13 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     }
 }
 
-/// The acceptance key. A missing backup is accepted per guest.
+/// Returns the key under which an operator accepts that this guest has no backup.
 fn key(id: u32) -> (ReasonKind, Thing) {
     (ReasonKind::NoBackupSeen, Thing::Guest(id))
 }
 
-/// The reason for one accepted guest. `accepting` later adds who accepted it and why.
+/// Builds the reason for a guest whose missing backup was accepted. The `accepting` module later
+/// adds who accepted it and why.
 fn needs_none(node: &NodeName, id: u32) -> Reason {
     let (kind, subject) = key(id);
     let text = Text::new(
@@ -76,7 +77,8 @@ fn needs_none(node: &NodeName, id: u32) -> Reason {
     Reason::warning(kind, subject, text)
 }
 
-/// A job for several guests does not name them, so it counts for all.
+/// Returns whether the guest has a recent backup. A job for several guests does not name them, so
+/// it counts for all.
 fn is_recent(backups: &Backups, id: u32, now_unix_ms: i64) -> bool {
     let own = backups.newest_of_guest.get(&id).copied();
     let newest = own.max(backups.newest_of_several);

@@ -31,14 +31,15 @@ pub struct Basis {
     pub site: Arc<Site>,
     pub leases: Option<Arc<Leases>>,
     pub ceph_answers: Vec<CephAnswer>,
-    /// The latest findings.
+    /// The rules' latest findings at the time of the verdict.
     pub found: Arc<Vec<Finding>>,
     pub request: Request,
-    /// Whether the requester holds the lease of these nodes.
+    /// Whether the requester holds the maintenance lease for the requested nodes.
     pub is_holder: bool,
 }
 
-/// A part of a basis that the next one is likely to share. The same `Arc` means the same piece.
+/// An input of a verdict that the next verdict is likely to share, so that it can be stored once.
+/// Two pieces are the same if they are the same `Arc`.
 #[derive(Debug, Clone, Copy)]
 pub enum BasisPiece<'a> {
     Fact(&'a Arc<Fact>),
@@ -89,8 +90,8 @@ impl Basis {
         }
     }
 
-    /// Serializes the basis. `piece` returns the JSON for each piece: its content
-    /// ([`BasisPiece::to_json`]) or a reference to it.
+    /// Serializes the verdict's inputs. The callback `piece` returns the JSON for each shareable
+    /// input: its content ([`BasisPiece::to_json`]) or a reference to it.
     pub fn to_json(
         &self,
         mut piece: impl FnMut(BasisPiece<'_>) -> Result<Value, Error>,

@@ -1,4 +1,5 @@
-//! A request together with the current state of the cluster.
+//! The input of the gate's checks: a request, such as a reboot, with the current state of the
+//! cluster.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +18,7 @@ use facts::report::{Facts as _, Family};
 pub(super) struct Case<'a> {
     pub(super) scene: &'a Scene<'a>,
     pub(super) request: &'a Request,
-    /// Whether the requester holds the lease of these nodes.
+    /// Whether the requester holds the maintenance lease for the requested nodes.
     pub(super) is_holder: bool,
     /// All reporting nodes.
     pub(super) fresh_nodes: Vec<FreshNode<'a>>,
@@ -68,7 +69,8 @@ impl<'a> Case<'a> {
         self.fresh_nodes.iter().find(|node| node.name() == name)
     }
 
-    /// Whether the node is a member. `None` if the quorate nodes disagree or none reports.
+    /// Whether the node is in the corosync membership. `None` if the quorate nodes disagree or none
+    /// reports.
     pub(super) fn is_member(&self, id: u32) -> Option<bool> {
         all_have(&self.fresh_nodes, id)
     }
@@ -80,7 +82,8 @@ impl<'a> Case<'a> {
         id.is_some_and(|(id, _)| self.is_member(*id) == Some(false))
     }
 
-    /// The acceptance in force for a condition that no rule reports.
+    /// Returns an operator's current acceptance of this problem, if any. For problems that the gate
+    /// detects itself, without a rule.
     pub(super) fn accepted(&self, key: &(ReasonKind, Thing)) -> Option<&'a Acceptance> {
         let accepted = self.scene.leases?.accepted();
         accepted.covering(key, self.scene.now.unix_ms)
@@ -101,8 +104,8 @@ impl<'a> Case<'a> {
         })
     }
 
-    /// Copies a finding's rule, evidence and remedy into a reason, so that page, chat and terminal
-    /// agree.
+    /// Copies a finding's rule, evidence and remedy into a reason, so that the web page, chat
+    /// alerts and the terminal show the same.
     pub(super) fn reason_from(&self, reason: Reason, found: &Finding) -> Reason {
         let seen = found.evidence.iter().filter_map(|seen| {
             let node = self.node(&seen.node)?;
@@ -136,7 +139,8 @@ impl<'a> Case<'a> {
         }
     }
 
-    /// Whether the fact is known, fresh and completely read. An unread file could hold a blocker.
+    /// Whether the node's data of this kind is known, fresh and completely read. An unread file
+    /// could hide a reason to refuse.
     pub(super) fn is_whole(&self, node: &FreshNode<'_>, family: Family) -> bool {
         node.fact(family).is_some_and(|fact| {
             let standing = fact.standing();
@@ -144,14 +148,15 @@ impl<'a> Case<'a> {
         })
     }
 
-    /// Whether the source is known not to exist. A failed, stale or unreported fact is not absent.
+    /// Whether this kind of data is known not to exist on the node. Data that failed to read, is
+    /// stale or was not reported does not count as absent.
     pub(super) fn is_absent(&self, node: &FreshNode<'_>, family: Family) -> bool {
         node.fact(family)
             .is_some_and(|fact| *fact == family.absent())
     }
 }
 
-/// A family in an operator's words.
+/// Returns the user-facing name for a kind of data.
 fn called(family: Family) -> &'static str {
     match family {
         Family::Power => "boot state",

@@ -13,7 +13,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     look_alone(case, reasons);
 }
 
-/// Checks only the qdevice. A local check involves no collector.
+/// The check for a node that judges itself without a collector: only whether it hosts the qdevice.
 pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     let (place, claims) = locate(case, SharedService::Qdevice);
     if let Some(name) = target_of(case, &claims) {

@@ -15,7 +15,7 @@ use crate::rule::{GateEffect, Weigh, When};
 use facts::name::{NodeName, enumerated};
 use facts::report::{Facts as _, Family};
 
-/// The families that most findings are based on. If one is not reported, a fault can go unnoticed.
+/// The kinds of data that most rules read. If a node does not report one, a fault can go unnoticed.
 const READ: [Family; 8] = [
     Family::Links,
     Family::Bonds,
@@ -42,7 +42,8 @@ pub(super) fn evaluate(case: &Case<'_>, found: &[Finding], reasons: &mut Vec<Rea
     );
     let weighed: Vec<_> = found.iter().filter_map(|one| weigh(case, one)).collect();
     let causes = Causes::among(weighed.iter().map(|one| one.finding));
-    // A cause that weighs at least as much stands for its effects. Blockers are always listed.
+    // Omit a finding if its cause is listed with at least the same weight. Blockers are always
+    // listed.
     let is_represented = |effect: &WeighedFinding<'_>| {
         let cause = causes.cause_of(effect.finding);
         let cause = cause.and_then(|cause| weighed.iter().find(|one| one.finding == cause));
@@ -61,7 +62,7 @@ pub(super) fn evaluate(case: &Case<'_>, found: &[Finding], reasons: &mut Vec<Rea
     }
 }
 
-/// Returns `None` if the verdict does not list the finding.
+/// Decides how much the finding counts in the verdict. Returns `None` if the verdict omits it.
 fn weigh<'a>(case: &Case<'a>, finding: &'a Finding) -> Option<WeighedFinding<'a>> {
     let (kind, weigh) = match finding.rule.gate {
         GateEffect::Ignore => return None,
@@ -130,7 +131,8 @@ fn applies(case: &Case<'_>, when: When) -> bool {
 
 /// Whether the finding only reports that nodes outside the membership are unreachable.
 ///
-/// The check of the members weighs those nodes. An operator may have accepted that one is off.
+/// The `members` check already judges those nodes, and an operator may have accepted that one is
+/// off.
 fn is_absence_of_nodes(case: &Case<'_>, finding: &Finding) -> bool {
     let is_absent = |thing: &Thing| {
         let is_connection = matches!(thing, Thing::Knet { .. });
@@ -140,7 +142,7 @@ fn is_absence_of_nodes(case: &Case<'_>, finding: &Finding) -> bool {
     !finding.symptoms.is_empty() && finding.symptoms.iter().all(is_absent)
 }
 
-/// A family of [`READ`] in an admin's words.
+/// Returns the user-facing name for a kind of data in [`READ`].
 fn topic(family: Family) -> &'static str {
     match family {
         Family::Links => "network interfaces",
@@ -152,8 +154,8 @@ fn topic(family: Family) -> &'static str {
     }
 }
 
-/// Warns of families that a node has not reported. For a target, the other checks cover all of
-/// them except corosync.
+/// Warns if a node has not reported some of the data in [`READ`]. For a target node only corosync's
+/// data counts, because other checks cover the rest.
 fn unread(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let counts = |family: &Family| *family == Family::Corosync || !case.is_target(node.name());
     let is_known = |family: Family| node.fact(family).is_some_and(|fact| fact.standing().known);

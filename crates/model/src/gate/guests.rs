@@ -1,4 +1,4 @@
-//! Notes the guests that stop with a target.
+//! Adds a note to the verdict about the guests that stop when a target node goes down.
 
 use super::case::Case;
 use super::verdict::Reason;

@@ -126,7 +126,8 @@ fn services<'a>(
     let (name, HaReport { witness, ha }) = (node.name(), report);
     let here: Vec<(&String, &HaService)> = ha
         .services()
-        // A service with an unreadable node counts on every node, and a moving one on both ends.
+        // A service whose node is unknown counts as being on every node. A migrating one counts on
+        // its source and its destination.
         .filter(|(_, service)| {
             let comes = is_in_transit(service) && service.target.as_ref() == Some(name);
             comes || service.node.as_ref().is_none_or(|on| on == name)
@@ -185,7 +186,7 @@ fn services<'a>(
     leaving
 }
 
-/// A reason if HA does nothing for this service when its node goes down.
+/// Returns a reason if HA does nothing for this service when its node goes down.
 fn stays(
     case: &Case<'_>,
     name: &NodeName,

@@ -114,7 +114,7 @@ fn nowhere(service: &str, text: Text) -> Reason {
 }
 
 fn gib(bytes: u64) -> String {
-    // Only one decimal is shown.
+    // The lost precision does not matter, because only one decimal is shown.
     #[allow(
         clippy::cast_precision_loss,
         reason = "the output is rounded to a tenth of a GiB"
@@ -252,8 +252,8 @@ fn strictly_here(case: &Case<'_>, one: MovingService<'_>) -> Option<String> {
     Some(format!("{} keeps it there", here.by))
 }
 
-/// A reason if an affinity rule ties the service to others or separates it from them. Their
-/// placement is not simulated.
+/// Returns an explanation if an affinity rule keeps the service with or apart from other services.
+/// The placement of such services is not simulated.
 fn beside_others(node: &FreshNode<'_>, service: &str) -> Option<String> {
     let mut rules = node.ha()?.config.rules.iter().flatten();
     let rule = rules.find(|rule| {

@@ -16,11 +16,12 @@ use facts::name::NodeName;
 pub struct LeaseEnding<'a> {
     pub by: &'a str,
     pub reboot: Reboot,
-    /// The time for which everything has been healthy again.
+    /// How long everything has been healthy again.
     pub well_for_ms: Option<u64>,
 }
 
-/// Ending a lease is refused until its nodes are back and healthy. Without a lease there is nothing to do.
+/// Decides a request to end a maintenance lease. It is refused until the lease's nodes are back and
+/// healthy. Without a lease there is nothing to do.
 pub fn end(
     scene: &Scene<'_>,
     leases: &Leases,
@@ -41,7 +42,7 @@ pub fn end(
     RequestOutcome::refused(format!("cannot end the maintenance of {names} yet")).because(reasons)
 }
 
-/// Breaking a lease ends it whatever state its nodes are in.
+/// Decides a request to end a lease by force, whatever state its nodes are in.
 pub fn break_lease(scene: &Scene<'_>, leases: &Leases, part: &Part) -> RequestOutcome {
     match held_lease(scene, leases, part) {
         Ok(Some(lease)) => RequestOutcome::done(format!(
@@ -53,7 +54,7 @@ pub fn break_lease(scene: &Scene<'_>, leases: &Leases, part: &Part) -> RequestOu
     }
 }
 
-/// Only the owner of a lease can add a note to it.
+/// Decides a request to add a note to a lease. Only the lease's owner can add one.
 pub fn add_note(scene: &Scene<'_>, leases: &Leases, node: &NodeName, by: &str) -> RequestOutcome {
     let part = Part::Node(node.clone());
     match held_lease(scene, leases, &part) {
@@ -79,7 +80,7 @@ fn not_in_maintenance(part: &Part) -> String {
     }
 }
 
-/// Returns the current lease if it covers `part`. A lease of something else is a refusal.
+/// Returns the current lease if it covers `part`, or a refusal if the lease is for something else.
 fn held_lease<'a>(
     scene: &Scene<'_>,
     leases: &'a Leases,
@@ -102,7 +103,7 @@ fn held_lease<'a>(
     }
 }
 
-/// Nobody else can end a lease, because its owner could still be working.
+/// Returns a reason to refuse if `by` is not the lease's owner, who could still be working.
 fn not_its_owner(lease: &Lease, by: &str) -> Option<Reason> {
     let owner = &lease.grant.owner;
     if owner == by {
@@ -123,7 +124,7 @@ fn against(
     reboot: Reboot,
     well_for_ms: Option<u64>,
 ) -> Vec<Reason> {
-    // A withdrawn lease was not to be used, so it can end without a reboot.
+    // A withdrawn lease no longer permits the reboot, so it can end without one.
     let reboot = match lease.state {
         LeaseState::Withdrawn => Reboot::NotDone,
         _ => reboot,

@@ -1,4 +1,5 @@
-//! Checks whether somebody holds the cluster's lease. There are never two at once.
+//! Checks whether somebody holds the cluster's maintenance lease. A cluster has at most one at a
+//! time.
 
 use super::case::Case;
 use super::verdict::Reason;

@@ -15,7 +15,7 @@ use crate::scene::Scene;
 use crate::text::Text;
 use facts::name::NodeName;
 
-/// Judges from this node's report alone. The scene's cluster is built from that report
+/// Judges a request from this node's report alone. The cluster in `scene` is built from that report
 /// ([`crate::cluster::Cluster::of_one`]).
 pub fn check_local(
     scene: &Scene<'_>,

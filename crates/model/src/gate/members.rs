@@ -39,7 +39,7 @@ pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<A
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<AllThere> {
     let names = &case.names;
     if names.is_empty() {
-        // The check of the votes reports the missing nodelist.
+        // Add no reason here: the `votes` check already reports the missing nodelist.
         return None;
     }
     reasons.extend(other_nodelist(case));
@@ -150,7 +150,8 @@ fn unreachable(case: &Case<'_>, name: &NodeName) -> Reason {
             "no node reaches it, and its agent is silent",
         ),
     };
-    // Not `node-down` yet: that kind can be accepted, and means that it is out of the membership.
+    // Do not use `NodeDown` yet: that kind means that the node has left the membership, and an
+    // operator can accept it.
     Reason::blocker(ReasonKind::NodeGoing, Thing::Node(name.clone()), text).remedy(format!(
         "Bring {name} back first: check its console, and `systemctl status corosync` there."
     ))

@@ -1,9 +1,9 @@
-//! The gate judges whether a request is safe now. Each check is one module that checks
-//! independently, and the verdict lists all their reasons.
+//! The gate judges whether a request, such as rebooting a node, is safe now. Each check is an
+//! independent module, and the verdict lists the reasons from all of them.
 //!
 //! A GO requires complete, fresh evidence ([`verdict::GoProof`]). Each check returns its part of
-//! the proof once it has seen enough, and no other module can construct that part. Unknown data
-//! withholds the proof. Finding nothing wrong is not evidence.
+//! the proof once it has seen enough, and no other module can construct that part. If data is
+//! unknown, the check returns no proof: finding nothing wrong is not enough.
 
 mod accepting;
 mod backups;
@@ -81,7 +81,8 @@ fn judge(case: &Case<'_>, found: &[Finding]) -> Verdict {
     Verdict::new(request, evidence().as_ref(), reasons)
 }
 
-/// An unknown name is probably a typo, and must not pass as a harmless node.
+/// Returns a reason for each requested node name that is unknown. It is probably a typo, and must
+/// not pass as a harmless node.
 fn unknown_nodes(request: &Request, scene: &Scene<'_>) -> Vec<Reason> {
     let unknown = request
         .nodes

@@ -12,7 +12,8 @@ use crate::text::Text;
 use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
 
-/// Every target is running, and has reported all that the rule `node-would-not-return` reads.
+/// Proof that every target node is running and has reported all data that the rule
+/// `node-would-not-return` reads.
 #[derive(Debug)]
 pub(super) struct ComesBack(());
 
@@ -25,7 +26,8 @@ const NEEDED: [Family; 4] = [
 ];
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<ComesBack> {
-    // Quorate cannot know whether a switch will come back.
+    // A request for a switch or a network passes this check, because Quorate cannot know whether it
+    // will come back.
     let mut is_any = !case.request.things.is_empty();
     // A node that is already out needs no report of its own, and has no vote to lose.
     for name in case.silent_targets().filter(|name| case.is_out(name)) {

@@ -19,7 +19,7 @@ pub struct RequestOutcome {
     pub status: OutcomeStatus,
     /// One sentence on what was done, or why it was not.
     pub summary: String,
-    /// The obstacles behind a refusal, if there is more to say than the summary.
+    /// The reasons for a refusal, if there is more to say than the summary.
     pub reasons: Vec<Reason>,
 }
 

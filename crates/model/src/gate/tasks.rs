@@ -20,7 +20,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Not
     let before = reasons.len();
     for node in case.targets() {
         for family in [Family::Tasks, Family::Guests] {
-            // A node without Proxmox VE has neither.
+            // A node without Proxmox VE has neither tasks nor guests, so absent data is fine.
             if !case.is_whole(node, family) && !case.is_absent(node, family) {
                 reasons.push(unknown(case, node, family));
             }

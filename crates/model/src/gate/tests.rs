@@ -139,7 +139,7 @@ fn every_healthy_node_is_safe_to_reboot() {
 }
 
 #[test]
-fn several_nodes_are_judged_together() {
+fn votes_of_several_target_nodes_are_subtracted_together() {
     let fixture = ordinary(8);
     let of = |nodes: &[&str]| judged(&fixture, nodes, Action::Shutdown);
     expect(
@@ -174,7 +174,7 @@ fn freshly_started_collector_answers_unknown() {
 }
 
 #[test]
-fn votes_need_two_agreeing_nodes() {
+fn unconfirmed_vote_count_makes_the_verdict_unknown() {
     let mut fixture = ordinary(8);
     for id in 3..=8 {
         fixture.hearing(&format!("pve-{id:02}"), Hearing::Silent);
@@ -204,7 +204,7 @@ fn without(fixture: &mut ClusterFixture, id: u32) {
 }
 
 #[test]
-fn never_two_nodes_at_once() {
+fn second_node_cannot_go_down_while_one_is_out() {
     let mut fixture = ordinary(8);
     fixture.hearing("pve-05", Hearing::Silent);
     expect(
@@ -245,7 +245,7 @@ fn never_two_nodes_at_once() {
 }
 
 #[test]
-fn announced_shutdown_blocks_other_nodes() {
+fn announced_shutdown_blocks_rebooting_other_nodes() {
     let mut fixture = ordinary(8);
     fixture.edit("pve-05", |report| {
         value(&mut report.power).announce(Some(AnnouncedShutdown {
@@ -274,7 +274,7 @@ fn announced_shutdown_blocks_other_nodes() {
 }
 
 #[test]
-fn node_that_would_not_return_is_no_go() {
+fn reboot_is_refused_if_the_node_would_not_come_back() {
     let mut fixture = ordinary(8);
     fixture.edit("pve-03", |report| {
         value(&mut report.boot).file_systems = Some(vec![FileSystem {
@@ -386,7 +386,7 @@ fn running_tasks_and_locks_block_a_reboot() {
 }
 
 #[test]
-fn partial_reading_is_not_evidence() {
+fn partly_read_data_of_the_target_makes_the_verdict_unknown() {
     for family in ["power", "boot", "interfaces", "tasks", "guests", "ha"] {
         let mut fixture = ordinary(8);
         with_service(&mut fixture, None, &ServiceState::Started);
@@ -449,7 +449,7 @@ fn with_service(
 }
 
 #[test]
-fn tied_service_blocks_only_with_migrate_policy() {
+fn unmovable_service_blocks_reboot_only_with_migrate_policy() {
     for (policy, answer) in [
         (None, Answer::Go),
         (Some(ShutdownPolicy::Freeze), Answer::Go),
@@ -479,7 +479,7 @@ fn tied_service_blocks_only_with_migrate_policy() {
 }
 
 #[test]
-fn unknown_ceph_or_hosted_collector_prevents_go() {
+fn unknown_ceph_state_or_collector_on_the_target_prevents_go() {
     let mut fixture = ordinary(8);
     fixture.edit("pve-03", |report| report.ceph = Reading::NeverHeard);
     expect(
@@ -501,7 +501,7 @@ fn unknown_ceph_or_hosted_collector_prevents_go() {
 }
 
 #[test]
-fn lost_link_warns_only_on_other_nodes() {
+fn lost_link_is_a_warning_only_if_on_another_node() {
     let mut fixture = ordinary(8);
     fixture.edit("pve-05", |report| {
         value(&mut report.links)[1].carrier = Some(false);

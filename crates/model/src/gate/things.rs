@@ -1,5 +1,6 @@
-//! What else is to be said where no node is taken down, but a switch or a corosync network: which paths are gone meanwhile,
-//! and what if it keeps its carrier and passes nothing, as a switch does while it starts.
+//! Extra checks for requests that take down a switch or a corosync network instead of a node. They
+//! note which corosync links are lost meanwhile, and simulate a switch that keeps its links up but
+//! drops all traffic, as it does while it boots.
 
 use std::collections::BTreeSet;
 
@@ -37,7 +38,8 @@ fn paths(loss: &NetworkLoss) -> Reason {
     Reason::note(ReasonKind::PathsGone, Thing::Network(loss.link), text)
 }
 
-/// Switches keep their carriers, and all else that is asked about is gone.
+/// Warns if quorum or a node is at risk when the requested switches keep their links up but drop
+/// all traffic. Everything else in the request is simulated as down.
 fn mute(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
     let mut switches = BTreeSet::new();
     let failure = |part: Part| {

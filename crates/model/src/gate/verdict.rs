@@ -1,4 +1,5 @@
-//! A verdict: the answer and all reasons for it.
+//! A verdict: the answer to whether an action is safe (GO, WARN, UNKNOWN or NO-GO), and all reasons
+//! for it.
 
 use std::fmt;
 
@@ -14,19 +15,19 @@ use facts::report::Family;
 /// The time for which a verdict is valid.
 pub const VALID_MS: u32 = 30_000;
 
-/// The effect of a reason on the answer, the lightest first.
+/// How strongly a reason affects the verdict's answer. The weakest variant comes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Weight {
-    /// Normal for this action on a healthy cluster.
+    /// Information only: normal for this action on a healthy cluster.
     Note,
-    /// Worse than usual.
+    /// The risk is higher than usual for this action.
     Warning,
     /// Required evidence is missing.
     Missing,
     Blocker,
 }
 
-/// A reading that a reason is based on.
+/// A piece of data from one node that a reason is based on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReasonEvidence {
     pub node: NodeName,
@@ -91,11 +92,11 @@ impl Reason {
         (self.kind, self.subject.clone())
     }
 
-    /// Whether this reason blocks because of other nodes, whatever the targets do.
+    /// Whether this reason blocks because of other nodes, whatever the target nodes do.
     ///
-    /// A refusal by Ceph never counts. It applies only to the moment of the question, and Ceph
-    /// refuses anyway once the targets' daemons are stopping. The lease holder checks again before
-    /// starting (`guard` does), which also asks Ceph again.
+    /// A refusal by Ceph never counts as such. It applies only to the moment of the question, and
+    /// Ceph refuses anyway once the targets' daemons are stopping. The lease holder checks again
+    /// before starting (`guard` does), which also asks Ceph again.
     pub fn is_about_others(&self, request: &Request) -> bool {
         let is_theirs = matches!(&self.subject, Thing::Node(node) if request.nodes.contains(node));
         let can_be = matches!(
@@ -135,7 +136,8 @@ impl Reason {
     }
 }
 
-/// The proof that a GO requires. Only its own check can construct each part, from fresh readings.
+/// The proof that a GO requires. Each field can be constructed only by the check that it belongs
+/// to, from fresh data.
 #[derive(Debug)]
 pub(super) struct GoProof {
     votes: votes::EnoughVotes,
@@ -198,7 +200,7 @@ pub struct Unavailable {
 }
 
 impl Unavailable {
-    /// `remedy` can be empty.
+    /// Creates the value from an explanation and advice for the user. `remedy` can be empty.
     pub fn new(kind: ReasonKind, sentence: String, remedy: String) -> Self {
         Self {
             kind,
@@ -222,8 +224,8 @@ impl Verdict {
         Self::weighed(request, evidence.map(|evidence| &evidence.votes), reasons)
     }
 
-    /// A verdict from one node's own report. `whose` says so as a warning, so the answer is WARN at
-    /// best.
+    /// Builds a verdict from one node's own report. `whose` is the reason that states this
+    /// limitation. It is added as a warning, so the answer is WARN at best.
     pub(super) fn of_own_word(
         request: &Request,
         evidence: Option<&WarnProof>,
@@ -237,7 +239,8 @@ impl Verdict {
         Self::weighed(request, evidence.map(|evidence| &evidence.votes), reasons)
     }
 
-    /// `votes` is set only if the proof is complete.
+    /// Builds the verdict whose answer follows from the heaviest reason. `votes` is `Some` only if
+    /// the proof is complete; without it the answer is UNKNOWN at best.
     fn weighed(
         request: &Request,
         votes: Option<&votes::EnoughVotes>,
@@ -273,7 +276,8 @@ impl Verdict {
         }
     }
 
-    /// `GO - safe to reboot pve-03: 7 of 8 votes remain, 5 needed`
+    /// Formats the verdict as one line:
+    /// `GO - safe to reboot pve-03: 7 of 8 votes remain, 5 needed`.
     pub fn sentence(&self) -> String {
         format!("{} - {}: {}", self.answer, self.headline, self.summary)
     }
@@ -301,7 +305,8 @@ fn headline(request: &Request, answer: Answer) -> String {
     }
 }
 
-/// The remaining votes for a GO, else the first of the reasons that decide the answer.
+/// Returns the verdict's summary: the remaining votes for a GO, else the first of the reasons that
+/// decide the answer.
 fn summary(answer: Answer, votes: Option<&votes::EnoughVotes>, reasons: &[Reason]) -> String {
     let weight = match answer {
         Answer::Go => return votes.map_or_else(String::new, ToString::to_string),

@@ -1,4 +1,5 @@
-//! Checks that enough votes remain. It simulates the quorum with numbers that two nodes confirm.
+//! Checks that enough votes remain for quorum. It simulates the request with vote counts that at
+//! least two nodes confirm.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -104,7 +105,8 @@ fn simulate(
         after: kept.votes,
         needed: kept.needed,
     };
-    // With fewer votes than needed, `auto_tie_breaker` has decided for the remaining nodes.
+    // Quorum can survive with fewer votes than needed if `auto_tie_breaker` favours the remaining
+    // nodes.
     if kept.votes <= kept.needed {
         reasons.push(no_margin(case, &enough, kept.expected));
     }
@@ -113,7 +115,8 @@ fn simulate(
     Some(enough)
 }
 
-/// A small, complete cluster can only ever spare one node. That is by design, so it is only a note.
+/// Builds the reason for a request that leaves no spare vote. It is only a note if a small,
+/// complete cluster loses one node, because that is by design.
 fn no_margin(case: &Case<'_>, enough: &EnoughVotes, expected: u32) -> Reason {
     let is_one = case.request.nodes.len() == 1 && case.request.things.is_empty();
     let is_usual = is_one && enough.before >= expected && enough.after == enough.needed;
@@ -228,7 +231,7 @@ fn denies<'b>(case: &'b Case<'_>, members: &[u32]) -> Option<&'b FreshNode<'b>> 
     })
 }
 
-/// The partition that stays quorate. Adds a reason for each one that loses quorum.
+/// Returns the partition that stays quorate. Adds a reason for each partition that loses quorum.
 fn remaining_part<'a>(
     case: &Case<'_>,
     before: Option<u32>,

@@ -89,7 +89,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn one_port_down_is_degraded() {
+    fn bond_with_one_port_down_is_reported() {
         let mut fixture = ClusterFixture::healthy();
         fixture.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves[1].mii_status = Some(MiiStatus::Down);

@@ -94,7 +94,7 @@ fn changes_over(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -
         "packets are lost each time",
     );
     let subject = Thing::Iface(name.clone(), bond.name.clone());
-    // If a port flaps, that port is the cause.
+    // If one of the bond's ports flaps, that port is the cause of the changes.
     let symptoms = if because.is_empty() {
         vec![subject.clone()]
     } else {

@@ -88,7 +88,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn all_ports_down_overrides_the_bond_status() {
+    fn reports_bond_with_all_ports_down_despite_status_up() {
         let mut fixture = ClusterFixture::healthy();
         fixture.edit("pve-03", |report| {
             for port in &mut value(&mut report.bonds)[0].slaves {
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_port_is_not_down() {
+    fn port_in_unknown_state_does_not_count_as_down() {
         let mut fixture = ClusterFixture::healthy();
         assert!(fixture.found(RULE).is_empty());
         fixture.edit("pve-03", |report| {

@@ -1,5 +1,5 @@
-//! Finds ports or whole bonds whose LACP frames get no answer. The switch port is not in a group,
-//! or the group is static.
+//! Finds ports or whole bonds whose LACP frames get no answer. The switch port is not in a link
+//! aggregation group, or the group is static.
 
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
@@ -24,7 +24,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "LACP is answered again",
 });
 
-/// A returning switch answers one bond after another, and at the slow rate only every 30 s.
+/// How long the problem must last before it is reported. A restarted switch answers one bond after
+/// another, and at the slow LACP rate only every 30 s.
 const SETTLES_MS: u64 = 35_000;
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
@@ -126,7 +127,7 @@ mod tests {
     const NOBODY: &str = "00:00:00:00:00:00";
 
     #[test]
-    fn reports_single_unanswered_port() {
+    fn reports_single_port_without_lacp_partner() {
         let mut fixture = ClusterFixture::healthy();
         assert!(fixture.found(RULE).is_empty());
         fixture.edit("pve-03", |report| {
@@ -136,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn reports_unanswered_bond_once() {
+    fn bond_without_any_lacp_partner_is_one_finding() {
         let mut fixture = ClusterFixture::healthy();
         fixture.edit("pve-03", |report| {
             for port in &mut value(&mut report.bonds)[0].slaves {

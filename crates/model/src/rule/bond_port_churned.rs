@@ -64,7 +64,7 @@ fn churned(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
     Some(found)
 }
 
-/// Returns which side has a bad port state, and that state.
+/// Returns the side (this node or its LACP partner) whose port state is bad, and that state.
 fn bad_state(node: &FreshNode<'_>, port: &BondPort) -> Option<(&'static str, u32)> {
     let links = node.links().into_iter().flatten();
     let details = links
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn needs_both_churn_and_a_bad_state() {
+    fn churn_or_bad_state_alone_is_not_reported() {
         for (churn, state) in [
             (Churn::Churned, Some(63)),
             (Churn::Churned, Some(61)),

@@ -120,8 +120,8 @@ fn missing(node: &FreshNode<'_>, bond: &Bond, named: Vec<&str>) -> Option<Findin
     })
 }
 
-/// Without configured ports, compares the bond with its own history. A bond with no ports left has
-/// its own rule.
+/// Finds a bond with fewer ports than it once had. Used if the configuration lists no ports. A bond
+/// with no ports left has its own rule.
 fn lost(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let had = node.node.past.bonds.get(&bond.name)?.most_ports;
     let has = bond.slaves.len();
@@ -153,7 +153,8 @@ fn finding(node: &FreshNode<'_>, bond: &Bond, text: Text) -> Finding {
             "Run `ip -br link` on {name}: was the port renamed? `journalctl -b -k` shows cards that did not start. \
              `ifquery -a -c` compares the running network with the configuration.",
         ));
-    // If the bond has no port at all, this also explains the loss of everything on top of it.
+    // If the bond has no port at all, this finding also explains the loss of everything on top of
+    // the bond.
     if ports.is_empty() {
         found.takes(stack::taken_with(node, &bond.name))
     } else {

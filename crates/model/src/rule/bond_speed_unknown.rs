@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn without_history_the_driver_decides() {
+    fn without_history_only_drivers_known_to_give_a_speed_are_reported() {
         for (driver, findings) in [("virtio_net", 0), ("somebodys_nic", 0), ("i40e", 1)] {
             let mut fixture = ClusterFixture::healthy();
             fixture.edit("pve-03", |report| forget_speed(report, driver));

@@ -1,5 +1,6 @@
-//! A bridge that nearly all nodes have and one has not (SDN vnets are bridges too), or that a node's configuration names
-//! and that is not there: a guest that needs it cannot start.
+//! Finds bridges (including SDN vnets) that are missing on a node, so that guests that need them
+//! cannot start. A bridge is expected if the node's configuration lists it or nearly all nodes have
+//! it.
 
 use std::collections::BTreeMap;
 
@@ -41,7 +42,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             }
         }
     }
-    // A bridge that Proxmox VE makes when a guest needs it (`vmbr0v30`) stands in no configuration.
+    // Count only configured bridges. Those that Proxmox VE creates on demand for a guest
+    // (`vmbr0v30`) are in no configuration.
     let mut have: BTreeMap<&str, Vec<&NodeName>> = BTreeMap::new();
     for node in &nodes {
         let links = node.links().map_or(&[][..], Vec::as_slice);
@@ -147,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bridge_that_one_node_has_not_is_told() {
+    fn reports_bridge_missing_on_one_node() {
         let mut fixture = ClusterFixture::healthy();
         fixture.edit_all(|name, report| {
             configure(
@@ -170,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bridge_of_a_few_nodes_and_one_that_was_made_for_a_guest_are_nothing() {
+    fn ignores_uncommon_and_on_demand_bridges() {
         let mut fixture = ClusterFixture::healthy();
         fixture.edit_all(|name, report| {
             let few = ["pve-01", "pve-02", "pve-03", "pve-04", "pve-05"].contains(&name.as_str());

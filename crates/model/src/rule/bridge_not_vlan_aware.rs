@@ -1,5 +1,5 @@
-//! A bridge that does not tell VLANs apart while the bridge of the same name does on the other nodes: guests' VLANs work
-//! otherwise there, and trunks to guests not at all.
+//! Finds a bridge that is not VLAN-aware although the bridge of the same name on the other nodes
+//! is. Guest VLANs work differently on that node, and trunks to guests do not work at all.
 
 use std::collections::BTreeMap;
 
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bridge_that_ignores_vlans_among_those_that_do_not_is_told() {
+    fn reports_the_only_bridge_that_is_not_vlan_aware() {
         let mut fixture = ClusterFixture::healthy();
         assert!(fixture.found(RULE).is_empty());
         unaware(&mut fixture, &["pve-03"]);
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_is_aware_among_those_that_are_not_and_two_camps_are_nothing() {
+    fn finds_nothing_unless_most_bridges_are_vlan_aware() {
         let mut fixture = ClusterFixture::healthy();
         unaware(&mut fixture, &["pve-01", "pve-02", "pve-03", "pve-04"]);
         assert!(fixture.found(RULE).is_empty());

@@ -1,5 +1,5 @@
-//! A bridge that lacks the port which its configuration names, or any port while it has one on the other nodes: mostly a
-//! NIC that is called otherwise since a new kernel or a new card.
+//! Finds a bridge that lacks a configured port, or that has no uplink port while it has one on the
+//! other nodes. The usual cause is a NIC that was renamed by a new kernel or a new card.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the bridge has its ports again",
 });
 
-/// Spare ports that a remedy names.
+/// The maximum number of unused NICs listed in the advice on how to fix the bridge.
 const MAX_SPARE: usize = 6;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -60,7 +60,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     found
 }
 
-/// `None`: nothing says what ports it shall have.
+/// Returns the bridge's entry in the node's network configuration, if there is one.
 fn conf_of<'a>(node: &'a FreshNode<'_>, bridge: &IfaceName) -> Option<&'a ConfBridge> {
     let mut interfaces = configured::interfaces(node).iter();
     interfaces
@@ -163,7 +163,7 @@ fn finding(node: &FreshNode<'_>, bridge: &IfaceName, text: Text, has_way_out: bo
     }
 }
 
-/// NICs that are in nothing and have no address.
+/// Lists the node's unused NICs: those that are in no bond or bridge and have no address.
 fn spare(node: &FreshNode<'_>) -> String {
     let links = node.links().into_iter().flatten();
     let is_spare = |link: &&facts::link::Link| {
@@ -203,7 +203,7 @@ mod tests {
         });
     }
 
-    /// As after a boot in which eno3 came up as enp3s0.
+    /// Simulates a boot after which eno3 is named enp3s0.
     fn rename(report: &mut NodeReport) {
         configure(report, &["eno3"]);
         value(&mut report.bridges)[0].ports.clear();
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bridge_whose_nic_was_renamed_is_told_with_the_nic_that_is_left() {
+    fn reports_renamed_port_and_suggests_the_unused_nic() {
         let mut fixture = ClusterFixture::healthy();
         fixture.edit_all(|_, report| configure(report, &["bond0"]));
         assert!(fixture.found(RULE).is_empty());
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_configuration_the_peers_are_asked() {
+    fn unconfigured_bridge_is_reported_if_only_its_peers_have_an_uplink() {
         let mut fixture = ClusterFixture::healthy();
         fixture.edit("pve-03", |report| {
             value(&mut report.bridges)[0].ports.clear()
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn an_internal_bridge_is_meant_to_have_no_port() {
+    fn ignores_internal_bridge_without_ports() {
         let mut fixture = ClusterFixture::healthy();
         fixture.edit("pve-03", |report| {
             configure(report, &[]);

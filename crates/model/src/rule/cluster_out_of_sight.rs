@@ -16,7 +16,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     input: RuleInput::Facts,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::NeverExpected,
-    // The gate checks every member itself.
+    // The pre-maintenance safety check (the gate) looks at every node's membership itself.
     gate: GateEffect::Ignore,
     acceptable: false,
     recovery: "the cluster is watched again",

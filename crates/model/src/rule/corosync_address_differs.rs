@@ -17,7 +17,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     input: RuleInput::Facts,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::Expected,
-    // A restarted corosync reads the file, while its peers keep their running configuration.
+    // Warn before a restart: corosync then reads the file, while its peers keep their running
+    // configuration.
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
         on_target: Weigh::Warn(When::NodeRestarts),

@@ -1,5 +1,6 @@
-//! Another interface of the node has a route to the addresses of corosync's peers that is as good as that of the own
-//! network or better: a VPN or a second address in the same network. `ping` works, and corosync does not.
+//! Finds nodes where another interface has an equal or better route to the corosync peers than
+//! corosync's own interface: a VPN, or a second address in the same network. `ping` works, but
+//! corosync does not.
 
 use core::net::IpAddr;
 use std::collections::BTreeSet;
@@ -90,7 +91,7 @@ fn captured(node: &FreshNode<'_>) -> Option<Vec<(LinkNumber, String)>> {
             let covers = |address: &&Address| {
                 let length = address.prefix_len.unwrap_or(0);
                 let network = IpNet::new(address.address, length);
-                // A routed mesh has the node's own address on each of its ports.
+                // Skip corosync's own address: in a routed mesh, each of the node's ports has it.
                 address.address != own
                     && length >= prefix
                     && network.is_ok_and(|network| peers.iter().any(|peer| network.contains(peer)))
@@ -108,7 +109,7 @@ fn captured(node: &FreshNode<'_>) -> Option<Vec<(LinkNumber, String)>> {
     Some(captured)
 }
 
-/// The interface with this address, and the length of its prefix.
+/// Returns the interface that has the address `own`, and the address's prefix length.
 fn home(links: &[Link], own: IpAddr) -> Option<(&Link, u8)> {
     links.iter().find_map(|link| {
         let address = link
@@ -143,14 +144,14 @@ mod tests {
     }
 
     #[test]
-    fn routed_mesh_is_not_a_capture() {
+    fn ignores_same_address_on_several_mesh_ports() {
         let mut fixture = ClusterFixture::with_nodes(3);
         vpn(&mut fixture, "10.1.0.2", 24);
         assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]
-    fn a_vpn_over_the_rings_network_is_told_and_a_wider_or_another_one_is_not() {
+    fn reports_vpn_only_if_its_route_competes_with_corosync() {
         let mut fixture = ClusterFixture::with_nodes(3);
         assert!(fixture.found(RULE).is_empty());
         for (address, length) in [("10.1.0.200", 16), ("10.1.0.200", 32), ("192.168.7.1", 24)] {

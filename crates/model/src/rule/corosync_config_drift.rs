@@ -18,7 +18,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     input: RuleInput::Facts,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::Expected,
-    // A restarted corosync reads the file, while its peers keep their running configuration.
+    // Warn before a restart: corosync then reads the file, while its peers keep their running
+    // configuration.
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
         on_target: Weigh::Warn(When::NodeRestarts),
@@ -28,7 +29,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "corosync.conf is the same as on the others again",
 });
 
-/// A changed file reaches the nodes one after another, and corosync reloads it after that.
+/// How long the copies must differ before that is reported. A changed file reaches the nodes one
+/// after another, and corosync reloads it only then.
 const SETTLES_MS: u64 = 60_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -40,7 +42,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .collect()
 }
 
-/// Returns the copy that most nodes have, if those are at least three and more than half.
+/// Returns the corosync.conf that more than half of the nodes, and at least three, have.
 fn shared<'a>(nodes: &'a [FreshNode<'_>]) -> Option<&'a CorosyncConf> {
     let copies: Vec<&CorosyncConf> = nodes
         .iter()

@@ -25,7 +25,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "corosync's latency is normal again",
 });
 
-/// Latency is sampled twice a minute, and a briefly busy node is not a slow network.
+/// How long latency must stay high before it is reported. It is sampled twice a minute, and a
+/// briefly busy node is not a slow network.
 const SETTLES_MS: u64 = 90_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -87,7 +88,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     found.collect()
 }
 
-/// Returns the latency of each pair: the higher of the two sides' measurements.
+/// Returns the latency of each pair of nodes: the higher of the two sides' measurements.
 fn latencies(nodes: &[FreshNode<'_>]) -> BTreeMap<NodePair, u64> {
     let mut by_pair = BTreeMap::new();
     let Some((_, conf)) = nodelist(nodes) else {

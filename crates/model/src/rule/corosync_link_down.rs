@@ -30,8 +30,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the corosync link is up again",
 });
 
-/// Corosync's pings detect a failure one pair at a time. Only after this time is it clear whether
-/// all links of a node or of a network are down.
+/// How long a link must be down before it is reported. Corosync's pings detect a failure one node
+/// pair at a time, so it takes this long to see whether a whole node or network is affected.
 pub(super) const SETTLES_MS: u64 = 7_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -54,8 +54,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .collect();
     let waits_ms = SETTLES_MS.saturating_add(reforming_ms(&nodes));
     let found = groups(&down, &known).into_iter().filter_map(|group| {
-        // A node without any link is about to leave the membership. Wait, so that this is reported
-        // instead.
+        // A node without any link is about to leave the membership. Wait, so that its leaving is
+        // reported instead of its links.
         let is_cut_off =
             matches!(&group, FaultGroup::Node(node, links) if has_no_more(node, links.len(), &known));
         let (found, about) = finding(group, &known, &dark)?;
@@ -110,7 +110,7 @@ fn has_no_more(node: &NodeName, down: usize, known: &BTreeSet<NodePair>) -> bool
     links.len() == down
 }
 
-/// Returns the finding and the links that it covers.
+/// Returns the finding for one group of failed links, and the links that it covers.
 fn finding(
     group: FaultGroup,
     known: &BTreeSet<NodePair>,
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn reports_single_link_for_its_pair() {
+    fn reports_link_down_between_two_nodes() {
         let mut fixture = ClusterFixture::healthy();
         assert!(fixture.found(RULE).is_empty());
         cut(&mut fixture, 2, 5);
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn all_links_of_a_node_are_one_finding() {
+    fn all_down_links_of_a_node_are_one_finding() {
         let mut fixture = ClusterFixture::healthy();
         for other in [1, 2, 4, 5, 6, 7, 8] {
             cut(&mut fixture, 3, other);

@@ -74,7 +74,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     found.collect()
 }
 
-/// Returns the flapping pairs with their number of changes, and all reported pairs.
+/// Returns the node pairs whose link flaps, each with its number of state changes, and the set of
+/// all reported pairs.
 fn flapping(
     scene: &Scene<'_>,
     nodes: &[FreshNode<'_>],

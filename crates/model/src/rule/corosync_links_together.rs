@@ -24,7 +24,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "corosync's links take separate paths",
 });
 
-/// The part that all links of a node share.
+/// The hardware that all corosync links of a node share: a single point of failure.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Common {
     Ports,
@@ -43,7 +43,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .collect()
 }
 
-/// Returns `None` if the links share nothing, or if the path of one of them is unknown.
+/// Returns the hardware that all corosync links of the node share. `None` if they share nothing, or
+/// if the path of one link is unknown.
 fn common(node: &FreshNode<'_>, site: &Site) -> Option<Common> {
     let stacks = stacks_of_links(node)?;
     let [first, others @ ..] = stacks.as_slice() else {

@@ -1,5 +1,5 @@
-//! Finds clusters that by design need every vote. A margin reduced by a failure is reported with
-//! that failure instead.
+//! Finds clusters that by design need every vote for quorum. If a failure has used up the spare
+//! votes, the finding for that failure reports it instead.
 
 use super::Scene;
 use crate::cluster::FreshNode;
@@ -19,13 +19,14 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the cluster has a spare vote",
 });
 
-/// While nodes join, they update their vote counts one after another.
+/// How long the condition must last before it is reported. While nodes join, they update their vote
+/// counts one after another.
 const SETTLES_MS: u64 = 10_000;
 
-/// The votes and the margin that one quorate node reports.
+/// The vote counts that one quorate node reports, including the number of spare votes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct VoteMargin {
-    /// The number of votes that can be lost.
+    /// The number of votes that can be lost without losing quorum.
     pub(super) margin: u32,
     pub(super) total: u32,
     needed: u32,

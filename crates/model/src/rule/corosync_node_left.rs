@@ -19,7 +19,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     input: RuleInput::Facts,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::ExpectedOnTarget,
-    // The gate checks every member itself.
+    // The pre-maintenance safety check (the gate) looks at every node's membership itself.
     gate: GateEffect::Ignore,
     acceptable: false,
     recovery: "back in the cluster",
@@ -49,8 +49,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             found.push(left.takes([Thing::Node(name)]));
             continue;
         };
-        // The node still runs, so its other findings may be the cause and must stay visible. Claim
-        // only its links to the peers that miss it: it may share a partition with others.
+        // The node still runs, so its other findings may be the cause and must stay visible. This
+        // finding explains only its links to the peers that miss it, because it may share a
+        // partition with other nodes.
         let is_missed = |link: &Thing| matches!(link, Thing::Knet { from, to, .. } if peers.contains(&from) || peers.contains(&to));
         let mut links = between(conf, &BTreeSet::from([name.clone()]));
         links.retain(is_missed);
@@ -59,7 +60,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         } else {
             links.clone()
         };
-        // If the node itself reports no quorum, its links belong to that finding.
+        // If the node itself reports no quorum, the quorum finding explains its links instead.
         let reports_itself = itself
             .corosync()
             .is_some_and(|corosync| corosync.quorate == Some(false));

@@ -29,7 +29,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the link works both ways again",
 });
 
-/// The two ends of a link notice a change at different times.
+/// How long a link must stay one-way before it is reported. Its two ends notice a change at
+/// different times.
 const SETTLES_MS: u64 = 12_000;
 
 /// On this link, `from` reports `to` as disconnected, while `to` reports `from` as connected.

@@ -31,7 +31,7 @@ enum BondTrait {
     Balances,
 }
 
-/// A node and the bond that carries the network there.
+/// A node, and the name of the bond that carries a corosync network on that node.
 type Bonded<'a> = (&'a FreshNode<'a>, &'a IfaceName);
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -181,7 +181,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn slow_lacp_on_one_of_two_networks_is_info() {
+    fn slow_lacp_on_one_of_two_networks_has_info_severity() {
         let mut fixture = ClusterFixture::with_nodes(2);
         assert!(fixture.found(RULE).is_empty());
         fixture.edit("pve-01", |report| {

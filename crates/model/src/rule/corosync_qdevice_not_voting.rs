@@ -61,7 +61,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .fold(found, words)
         .settles_in(SETTLES_MS.saturating_add(reforming_ms(&nodes)))
         .takes([Thing::Qdevice]);
-    // If the qdevice's host is gone, this finding is a symptom of that.
+    // If the node that hosts the qdevice is down, this finding is only a symptom of that failure.
     let host = match place(scene.cluster, scene.now, scene.site, SharedService::Qdevice) {
         Some(ServicePlace::Node(node)) => Some(node),
         _ => None,

@@ -25,22 +25,24 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     input: RuleInput::Facts,
     urgency: Urgency::AtOnce,
     maintenance: InMaintenance::NeverExpected,
-    // The gate counts the votes itself.
+    // The pre-maintenance safety check (the gate) counts the votes itself.
     gate: GateEffect::Ignore,
     acceptable: false,
     recovery: "quorum is back",
 });
 
-/// The nodes do not all report the loss at the same moment.
+/// How long quorum must be lost before that is reported. The nodes do not all notice it at the same
+/// moment.
 const SETTLES_MS: u64 = 1_000;
 /// A corosync that has left the membership is reported as stopped within this time.
 const EXITS_WITHIN_MS: u64 = 3_000;
 /// A restarted corosync leaves, is alone for a while, and joins again.
 const REJOINS_MS: u64 = 10_000;
-/// After a boot, spanning tree and LACP can block the corosync ports for longer than that.
+/// The time that a booted node gets to join. Spanning tree and LACP can block its corosync ports
+/// for much longer than `REJOINS_MS`.
 const BOOT_JOINS_MS: u64 = 120_000;
 
-/// The membership and votes that nodes of one partition report alike.
+/// A partition's members and votes, as reported by the nodes in it.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct ReportedPartition {
     members: Vec<u32>,
@@ -49,7 +51,7 @@ struct ReportedPartition {
 }
 
 impl ReportedPartition {
-    /// `3 votes, 5 needed`
+    /// Formats the partition's votes, for example `3 votes, 5 needed`.
     fn describe(&self, place: &str) -> String {
         match (self.votes, self.needed) {
             (Some(votes), Some(needed)) => {
@@ -255,7 +257,7 @@ fn cut_links<'a>(
         .collect()
 }
 
-/// Returns the silent members of a partition. They have lost quorum too.
+/// Returns the members of a partition whose agents do not report. They have lost quorum too.
 fn silent(nodes: &[FreshNode<'_>], partition: &ReportedPartition) -> Vec<Thing> {
     let Some((_, conf)) = nodelist(nodes) else {
         return Vec::new();
@@ -267,7 +269,7 @@ fn silent(nodes: &[FreshNode<'_>], partition: &ReportedPartition) -> Vec<Thing> 
         .collect()
 }
 
-/// Returns the silent nodes. Their absence is why the others have no quorum.
+/// Returns the nodes whose agents do not report. Their absence is why the others have no quorum.
 fn outside(nodes: &[FreshNode<'_>]) -> Vec<Thing> {
     let Some((_, conf)) = nodelist(nodes) else {
         return Vec::new();
@@ -354,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn makes_no_claim_about_unresponsive_nodes() {
+    fn makes_no_quorum_claim_about_unresponsive_nodes() {
         let mut fixture = ClusterFixture::with_nodes(4);
         without_quorum(&mut fixture, &[3]);
         for node in ["pve-01", "pve-02", "pve-04"] {

@@ -50,8 +50,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     vec![finding(&sharing, &nodes, is_free)]
 }
 
-/// Returns the node's corosync links that share their ports, and with what. Adds all of its links
-/// to `links`.
+/// Returns the node's corosync links that share ports with other traffic, and the kinds of that
+/// traffic. Also adds all of the node's link numbers to `links`.
 fn of_node(
     node: &FreshNode<'_>,
     links: &mut BTreeSet<LinkNumber>,
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn storage_on_one_link_is_info() {
+    fn storage_traffic_on_one_link_has_info_severity() {
         let mut fixture = ClusterFixture::healthy();
         assert!(fixture.found(RULE).is_empty());
         give_storage(&mut fixture, "10.0.0.200");

@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn reports_large_cluster_with_the_old_coefficient() {
+    fn reports_large_cluster_with_the_old_token_coefficient() {
         let mut fixture = ClusterFixture::healthy();
         assert!(fixture.found(RULE).is_empty());
         runs_with(&mut fixture, 6_900, 8_280);

@@ -26,7 +26,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "pvecm and corosync agree again",
 });
 
-/// The tool runs once a minute, while the libraries report changes at once.
+/// How long the two sources must disagree before that is reported. `corosync-quorumtool` runs once
+/// a minute, while the libraries report changes at once.
 const SETTLES_MS: u64 = 180_000;
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
@@ -72,7 +73,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn reports_tool_that_misses_a_member() {
+    fn reports_quorumtool_output_that_lacks_a_member() {
         let mut fixture = ClusterFixture::with_nodes(3);
         assert!(fixture.found(RULE).is_empty());
         fixture.edit("pve-02", |report| {

@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn ignores_external_or_unlocated_qdevice() {
+    fn ignores_qdevice_at_external_or_unknown_location() {
         assert!(fixture("192.0.2.7").found(RULE).is_empty());
         assert!(ClusterFixture::healthy().found(RULE).is_empty());
     }

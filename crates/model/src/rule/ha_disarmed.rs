@@ -1,4 +1,5 @@
-//! Reports that HA is disarmed in the whole cluster, which is easy to forget.
+//! Reports that HA is disarmed (fencing and failover are switched off) in the whole cluster. It is
+//! easy to forget to switch it on again.
 
 use super::Scene;
 use super::ha_view::fault;
@@ -14,7 +15,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     input: RuleInput::Facts,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::Expected,
-    // The gate reads HA's state itself.
+    // The pre-maintenance safety check (the gate) reads HA's state itself.
     gate: GateEffect::Ignore,
     acceptable: false,
     recovery: "HA is armed again",

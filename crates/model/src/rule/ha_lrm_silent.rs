@@ -28,8 +28,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the HA manager runs again",
 });
 
-/// Uses the node's own report and clock. Without pmxcfs there is no status, which is another
-/// finding.
+/// Checks the age of the LRM's status, using the node's own report and clock. Without pmxcfs there
+/// is no status; another rule reports that.
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let name = node.name();
     let Some(ha) = node.ha().filter(|ha| ha.has_services()) else {
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn ignores_inquorate_or_booting_node() {
+    fn ignores_node_that_is_booting_or_has_no_quorum() {
         for edit in [
             (|report| value(&mut report.corosync).quorate = Some(false)) as fn(&mut NodeReport),
             |report| {

@@ -1,5 +1,5 @@
-//! Finds HA left disarmed, or a node left in HA maintenance, for longer than is plausible without a
-//! lease.
+//! Finds HA left disarmed, or a node left in HA maintenance mode, for suspiciously long although
+//! nobody holds a maintenance lease.
 
 use super::Scene;
 use super::ha_view::best;
@@ -15,7 +15,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     input: RuleInput::Facts,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::Expected,
-    // The gate reads HA's state itself.
+    // The pre-maintenance safety check (the gate) reads HA's state itself.
     gate: GateEffect::Ignore,
     acceptable: false,
     recovery: "HA's maintenance mode has ended",
@@ -23,7 +23,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    // If the start was not observed, the duration counts from the first observation.
+    // If the collector did not see the state begin, its duration counts from when it was first
+    // seen.
     let Some((reader, _)) = best(&nodes) else {
         return Vec::new();
     };

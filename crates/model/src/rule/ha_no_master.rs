@@ -15,14 +15,14 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     input: RuleInput::Facts,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::NeverExpected,
-    // The gate reads HA's state itself.
+    // The pre-maintenance safety check (the gate) reads HA's state itself.
     gate: GateEffect::Ignore,
     acceptable: false,
     recovery: "HA has a master again",
 });
 
-/// After a crash of the master, or a power cut of all nodes, another node takes over when the lock
-/// expires, which takes two minutes.
+/// The time that another node gets to become HA master. After a crash of the master, or a power cut
+/// of all nodes, the old lock first has to expire, which takes two minutes.
 const TAKEN_OVER_WITHIN_MS: u64 = 180_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {

@@ -19,7 +19,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     input: RuleInput::Facts,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::NeverExpected,
-    // The gate reads HA's state itself.
+    // The pre-maintenance safety check (the gate) reads HA's state itself.
     gate: GateEffect::Ignore,
     acceptable: false,
     recovery: "the HA error is gone",

@@ -27,7 +27,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the HA watchdog alarm ended",
 });
 
-/// A node that still runs this long after the alarm will not reset, even allowing for clock skew.
+/// How long after watchdog-mux's message the finding ends. A node that still runs by then will not
+/// reset, even allowing for clock skew.
 const OVER_AFTER_MS: i64 = 600_000;
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
@@ -98,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn last_watchdog_message_counts() {
+    fn only_the_last_watchdog_message_decides_the_finding() {
         let mut fixture = ClusterFixture::with_nodes(3);
         assert!(fixture.found(RULE).is_empty());
         let late = r#""meaning": "watchdog_near""#;

@@ -18,7 +18,8 @@ pub(super) fn up(bond: &Bond) -> impl Iterator<Item = &BondPort> {
     bond.slaves.iter().filter(|port| port.is_up())
 }
 
-/// Returns whether the port has no partner after the minute that LACP needs to establish that.
+/// Returns whether the port has no LACP partner. `false` during the first minute, while LACP is
+/// still looking for one.
 pub(super) fn is_unanswered(port: &BondPort) -> bool {
     let is_settling = [&port.actor_churn, &port.partner_churn].contains(&&Some(Churn::Monitoring));
     port.partner_mac.as_ref().is_some_and(|mac| mac.is_zero()) && !is_settling

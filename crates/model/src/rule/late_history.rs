@@ -1,7 +1,7 @@
-//! Reports what happened while the collector was not receiving.
+//! The rule for events that happened while the collector was not receiving reports.
 //!
-//! Facts describe only the present, so this rule finds nothing itself. [`crate::incident::late`]
-//! builds its findings from journal lines as they arrive.
+//! Reports describe only the present, so this rule finds nothing itself. [`crate::incident::late`]
+//! builds its findings from journal lines that arrive late.
 
 use super::Scene;
 use crate::finding::Finding;

@@ -1,5 +1,5 @@
-//! Reports a lease that was ended by force. Its holder may still be working, and nothing blocks
-//! other maintenance any more.
+//! Reports a maintenance lease that was ended by force. Its holder may still be working, and
+//! nothing blocks other maintenance any more.
 
 use super::Scene;
 use crate::finding::{Finding, Severity, Thing};
@@ -17,7 +17,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the warning about `maintenance break` expired",
 });
 
-/// How long the finding lasts. The list of leases keeps the record permanently.
+/// How long a lease that was ended by force is reported. The list of leases keeps the record
+/// permanently.
 const REPORTED_FOR_MS: i64 = 600_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {

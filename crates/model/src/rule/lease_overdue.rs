@@ -13,7 +13,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     input: RuleInput::Leases,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::Plan,
-    // The gate reads the leases itself.
+    // The pre-maintenance safety check (the gate) reads the maintenance leases itself.
     gate: GateEffect::Ignore,
     acceptable: false,
     recovery: "the overdue maintenance ended",
@@ -30,7 +30,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         format!("the maintenance of {names} takes longer than planned"),
         "it blocks other maintenance",
     );
-    // The absence of the leased nodes stays part of this one finding.
+    // This finding also explains the absence of the nodes in maintenance, so that it is not
+    // reported separately.
     let fresh_nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let links = nodelist(&fresh_nodes).map(|(_, conf)| between(conf, &lease.grant.nodes));
     let nodes = lease.grant.nodes.iter().cloned().map(Thing::Node);

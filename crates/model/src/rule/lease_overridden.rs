@@ -1,4 +1,5 @@
-//! Reports a lease that was taken against the verdict, so that everybody involved knows.
+//! Reports a maintenance lease that was taken by force, against the safety check's verdict, so that
+//! everybody involved knows.
 
 use super::Scene;
 use crate::finding::{Finding, Severity, Thing};
@@ -10,7 +11,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     input: RuleInput::Leases,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::NeverExpected,
-    // The gate reads the leases itself.
+    // The pre-maintenance safety check (the gate) reads the maintenance leases itself.
     gate: GateEffect::Ignore,
     acceptable: false,
     recovery: "the forced maintenance ended",

@@ -1,4 +1,5 @@
-//! Reports a lease whose conditions no longer hold while its nodes are still up. They must stay up.
+//! Reports a maintenance lease that was withdrawn because the work is no longer safe. Its nodes are
+//! still up and must stay up.
 
 use super::Scene;
 use crate::finding::{Finding, Severity, Thing};
@@ -11,7 +12,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     input: RuleInput::Leases,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::NeverExpected,
-    // The gate reads the leases itself.
+    // The pre-maintenance safety check (the gate) reads the maintenance leases itself.
     gate: GateEffect::Ignore,
     acceptable: false,
     recovery: "the withdrawn maintenance ended",

@@ -33,7 +33,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<
         .collect()
 }
 
-/// Returns the number of carrier changes in the window (`12 times`) if that counts as flapping.
+/// If the port is flapping, returns its number of recent carrier changes as text (`12 times`).
 pub(super) fn times(
     node: &FreshNode<'_>,
     link: &Link,

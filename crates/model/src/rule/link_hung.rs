@@ -46,8 +46,8 @@ pub(super) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<
     let Some(journal) = node.journal() else {
         return Vec::new();
     };
-    // The entries use the node's clock. The newest entry is a lower bound for the node's current
-    // time.
+    // Journal entries use the node's clock. The newest entry is a lower bound for the node's
+    // current time.
     let newest = journal.events.iter().filter_map(at_ms).max();
     let skew = node.node.seen.skew_ms;
     let node_time = skew.map(|ahead| node.now.unix_ms.saturating_add(ahead));

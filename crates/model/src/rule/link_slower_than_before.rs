@@ -47,7 +47,8 @@ fn slower(node: &FreshNode<'_>, link: &Link) -> Option<Finding> {
         format!("it ran at {was} Mbps before"),
     );
     let subject = Thing::Iface(name.clone(), port.clone());
-    // In a bond, this explains other findings: different speeds and a separate aggregator.
+    // For a bond port, this finding explains two others: ports with different speeds, and a
+    // separate LACP aggregator.
     let found = Finding::new(Severity::Warning, subject.clone(), text)
         .takes([subject]).identified_by([is])
         .recalls(name, RememberedValue::Speed { port: port.clone(), best_mbps: was })

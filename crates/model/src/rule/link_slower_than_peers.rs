@@ -30,7 +30,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the link is as fast as the others again",
 });
 
-/// The key of comparable ports: name, driver and master.
+/// The key that groups comparable ports across nodes: name, driver, and the bond or bridge that the
+/// port is in.
 type Kin<'a> = (&'a IfaceName, &'a str, Option<&'a IfaceName>);
 
 struct LinkSpeed<'a> {
@@ -127,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn ignores_incomparable_ports_and_no_majority() {
+    fn finds_nothing_without_a_majority_of_comparable_ports() {
         let mut fixture = ClusterFixture::healthy();
         for node in ["pve-01", "pve-02"] {
             slow(&mut fixture, node);

@@ -158,8 +158,8 @@ pub(super) fn is_any_down(nodes: &[FreshNode<'_>]) -> bool {
     peers.any(|peer| peer.connected == Some(false))
 }
 
-/// Returns the longest time that the membership needs to reflect a loss: the running token and
-/// consensus timeouts together.
+/// Returns the longest time that corosync needs to drop a failed node from the membership: the sum
+/// of the running token and consensus timeouts.
 pub(super) fn reforming_ms(nodes: &[FreshNode<'_>]) -> u64 {
     let times = witness::accounts(nodes, |node| {
         let count = |key| node.cmap()?.count(key);
@@ -180,19 +180,19 @@ pub(super) fn reforming_ms(nodes: &[FreshNode<'_>]) -> u64 {
         .unwrap_or(0)
 }
 
-/// Links between nodes that share a fault.
+/// A group of faulty corosync links that is reported as one finding.
 #[derive(Debug)]
 pub(super) enum FaultGroup {
-    /// All pairs of a network with at least three nodes.
+    /// All node pairs of a network that has at least three nodes.
     Network(LinkNumber),
     /// All links of one node to its peers, on these networks.
     Node(NodeName, BTreeMap<LinkNumber, BTreeSet<NodeName>>),
-    /// Many pairs of a network, with no node common to all of them.
+    /// Many node pairs of a network, with no node common to all of them.
     Part(LinkNumber, Vec<NodePair>),
     Pair(NodePair),
 }
 
-/// This many pairs of one network are reported as one group.
+/// The minimum number of faulty node pairs in one network that are reported as one group.
 const MANY: usize = 4;
 
 pub(super) fn groups(bad: &BTreeSet<NodePair>, known: &BTreeSet<NodePair>) -> Vec<FaultGroup> {

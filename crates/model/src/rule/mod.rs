@@ -1,5 +1,5 @@
-//! The rules, one in each file. A file declares its [`Rule`] and has the function that evaluates
-//! it.
+//! The rules that detect problems in a cluster, one per file. Each file declares its [`Rule`] and
+//! the function that evaluates it.
 //!
 //! A rule reads only fresh facts ([`FreshNode`]) and finds nothing when they are unknown. So a
 //! missing finding does not prove that a fault is over: [`crate::incident`] decides that.
@@ -195,12 +195,13 @@ impl<'de> Deserialize<'de> for RuleId {
 
 macro_rules! registry {
     ($($scope:ident($file:ident),)+) => {
-        /// Every rule. Within a family, causes come before their effects.
+        /// Every rule. Among related rules, those that find causes come before those that find
+        /// their effects.
         pub const ALL: &[RuleId] = &[$($file::RULE,)+];
 
         const FUNCTIONS: &[(RuleId, RuleFn)] = &[$(($file::RULE, RuleFn::$scope($file::evaluate)),)+];
 
-        /// The name and the source of each rule's file.
+        /// Each rule with its module name and its source code.
         #[cfg(test)]
         const FILES: &[(RuleId, &str, &str)] =
             &[$(($file::RULE, stringify!($file), include_str!(concat!(stringify!($file), ".rs"))),)+];
@@ -300,7 +301,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_rule_has_a_complete_page() {
+    fn every_rule_has_a_complete_doc_page() {
         let mut names = BTreeSet::new();
         for rule in ALL {
             assert!(names.insert(rule.name), "{} stands twice", rule.name);
@@ -313,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn examples_are_copied_from_snapshots() {
+    fn examples_in_rule_pages_match_test_snapshots() {
         // The examples of `late-history` and `corosync-node-left` come from these files.
         let other_snapshots = concat!(
             include_str!("../incident/late.rs"),
@@ -341,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_rule_name_deserializes() {
+    fn unknown_rule_name_deserializes_to_the_placeholder() {
         let read = |name: &str| serde_json::from_value::<RuleId>(name.into()).unwrap();
         assert_eq!(read("switch-down"), switch_down::RULE);
         assert_eq!(read("retired-rule"), RuleId::UNKNOWN);

@@ -27,8 +27,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the path carries the full MTU again",
 });
 
-/// knet starts with small packets on a new link, and probes the path MTU in steps
-/// (`pmtud_interval`, 60 s).
+/// How long the path MTU must stay small before it is reported. knet starts with small packets on a
+/// new link, and probes the path MTU in steps (`pmtud_interval`, 60 s).
 const SETTLES_MS: u64 = 90_000;
 /// An upper bound for the overhead of knet's headers, its encryption and IPv6. With Proxmox VE's
 /// encryption it is 103 of 1500 bytes.
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn names_the_node_common_to_all_paths() {
+    fn finding_names_the_node_common_to_all_small_paths() {
         let mut fixture = fixture(9_000, 8_885, 0);
         assert!(fixture.found(RULE).is_empty());
         fixture.edit_all(|name, report| {

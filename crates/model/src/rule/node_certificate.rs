@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn reports_ca_certificate_once() {
+    fn reports_expiring_ca_certificate_once() {
         let mut fixture = ClusterFixture::with_nodes(3);
         expires(&mut fixture, "pve-root-ca.pem", -2);
         expect!["warning the cluster: a certificate of the cluster needs renewal: pve-root-ca.pem has expired"].assert_eq(&fixture.sentences(RULE));

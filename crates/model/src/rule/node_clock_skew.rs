@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn blames_the_collector_if_all_nodes_agree() {
+    fn reports_the_collector_clock_if_all_nodes_agree() {
         expect!["warning the cluster: the collector's clock is 30.0 s behind the clocks of its 3 nodes: they agree among themselves"].assert_eq(&skewed(&[30_000, 30_010, 29_990]).sentences(RULE));
     }
 }

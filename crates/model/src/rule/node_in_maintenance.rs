@@ -1,4 +1,5 @@
-//! Reports nodes under a lease. Their absence and its consequences are planned.
+//! Reports nodes that are under a maintenance lease. Their absence and its consequences are
+//! planned.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +17,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     input: RuleInput::Leases,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::Plan,
-    // The gate reads the leases itself.
+    // The pre-maintenance safety check (the gate) reads the maintenance leases itself.
     gate: GateEffect::Ignore,
     acceptable: false,
     recovery: "the maintenance ended",
@@ -55,7 +56,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn reports_lease_while_it_excuses_the_node() {
+    fn reports_maintenance_while_the_lease_is_in_force() {
         let mut fixture = ClusterFixture::with_nodes(3);
         assert!(fixture.found(RULE).is_empty());
         take(&mut fixture, "pve-02");
@@ -65,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn withdrawn_lease_excuses_nothing() {
+    fn withdrawn_lease_does_not_count_as_maintenance() {
         let mut fixture = ClusterFixture::with_nodes(3);
         take(&mut fixture, "pve-02");
         let why = "pve-03 left".to_owned();
@@ -76,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn explains_only_the_leased_node_leaving() {
+    fn maintenance_explains_the_absence_of_its_own_node_only() {
         let mut fixture = ClusterFixture::with_nodes(5);
         take(&mut fixture, "pve-02");
         fixture.leave(2).leave(4);

@@ -22,7 +22,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     input: RuleInput::Facts,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::Plan,
-    // The gate checks every member itself.
+    // The pre-maintenance safety check (the gate) looks at every node's membership itself.
     gate: GateEffect::Ignore,
     acceptable: false,
     recovery: "the shutdown is over",
@@ -42,7 +42,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 }
 
 fn going(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
-    // For a node that is off, use its last report or the shutdown restored from the ledger.
+    // For a node that is off, use its last report, or the shutdown that was persisted before the
+    // collector restarted.
     let power = power(node);
     let down = node.going_down();
     let state = match power {
@@ -88,7 +89,7 @@ fn going(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
         found = found.recalls(name, RememberedValue::GoingDown(down.clone()));
     }
     if is_announced(power) {
-        // The shutdown is certain, and the node will soon be unable to report it.
+        // Report without delay: the shutdown is certain, and the node will soon stop reporting.
         found = found.settles_in(0);
     }
     if state == PowerState::ShuttingDown {
@@ -121,7 +122,8 @@ fn away(scene: &Scene<'_>, node: &Node) -> Vec<NodeName> {
     names(conf).filter(is_away).map(|(_, name)| name).collect()
 }
 
-/// Describes a shutdown, or returns `None` once the node has been away too long for one.
+/// Describes the node's shutdown. Returns `None` once the node has been away longer than a shutdown
+/// and a boot take.
 fn text(scene: &Scene<'_>, node: &Node) -> Option<Text> {
     let (name, down) = (&node.name, node.going_down());
     let since_ms = down.map_or(scene.now.unix_ms, |down| down.since_unix_ms);
@@ -241,7 +243,8 @@ mod tests {
         expect!["info pve-02: pve-02 is going down outside maintenance (shutdown, announced at 2027-01-15 08:00 UTC): its vote still counts"].assert_eq(&fixture.sentences(RULE));
     }
 
-    /// Records the current findings as incidents, and returns what the maintenance list shows.
+    /// Records the current findings as incidents, and returns the unplanned shutdowns that the
+    /// maintenance list shows.
     fn unplanned(
         fixture: &ClusterFixture,
         watch: &mut IncidentWatch,
@@ -256,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn stays_listed_across_collector_restart_until_reboot() {
+    fn unplanned_shutdown_stays_listed_across_collector_restart() {
         let (mut fixture, mut incidents) = (ClusterFixture::with_nodes(3), Incidents::default());
         let mut watch = IncidentWatch::waiting(0);
         power(&mut fixture, PowerState::Running);

@@ -16,7 +16,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     input: RuleInput::Facts,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::ExpectedOnTarget,
-    // The gate checks every member itself.
+    // The pre-maintenance safety check (the gate) looks at every node's membership itself.
     gate: GateEffect::Ignore,
     acceptable: false,
     recovery: "its agent reports again",
@@ -25,11 +25,12 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 /// The time that agents have to connect after the collector starts.
 const START_MS: u64 = 120_000;
 
-/// An agent that is upgraded, or that reconnects over another path, is back within this time.
+/// How long an agent must be silent before it is reported. An agent that is upgraded, or that
+/// reconnects over another path, is back within this time.
 pub(super) const SETTLES_MS: u64 = 10_000;
 /// The minimum time assumed for corosync to drop a dead node, also if its timeouts are unknown.
 const REFORMS_MS: u64 = 9_000;
-/// Additional time for the peers to report the loss.
+/// The time that the peers get to report a dead node after corosync has dropped it.
 const MISSED_MS: u64 = 5_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -63,7 +64,8 @@ fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Fi
         (Severity::Critical, text)
     } else {
         let (_, conf) = nodelist(fresh)?;
-        // A peer's report proves nothing if it is from before the peer could have missed the node.
+        // A peer's report shows that the node is alive only if it was read after corosync would
+        // have dropped a dead node.
         let missed_ms = reforming_ms(fresh).max(REFORMS_MS) + MISSED_MS;
         let heard_at_ms = node.seen.heard_at_ms;
         let missed_at_ms = heard_at_ms.map_or(0, |heard_ms| heard_ms.saturating_add(missed_ms));

@@ -86,8 +86,8 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     }]
 }
 
-/// A pending network change applies at the next boot. It counts only if it would cut the node off
-/// or cannot be read.
+/// Returns the problems with a pending network change, which applies at the next boot. It is a
+/// problem only if it would cut the node off or cannot be read.
 fn network(node: &FreshNode<'_>) -> Vec<Reason> {
     if let Some(prepared) = prepared_network(node) {
         let description = |fatal| {

@@ -101,8 +101,8 @@ pub(super) fn votes_left(nodes: &[FreshNode<'_>]) -> Option<String> {
     ))
 }
 
-/// Describes which of these nodes have lost quorum with an armed HA watchdog: `pve-01..03 will
-/// reset themselves at about 03:13:05 UTC`.
+/// Describes which of these nodes have lost quorum while their HA watchdog is active:
+/// `pve-01..03 will reset themselves at about 03:13:05 UTC`.
 pub(super) fn resets<'a>(
     scene: &Scene<'_>,
     nodes: impl IntoIterator<Item = &'a FreshNode<'a>>,
@@ -204,9 +204,10 @@ pub(super) fn guests_without_room(
     ))
 }
 
-/// Keeps planned work on a node from covering its fencing, unless the node is booting or shutting down.
+/// Marks the finding as a coming watchdog reset, so that a maintenance on the node does not
+/// suppress its alert. Does nothing if the node is booting or shutting down.
 ///
-/// A reset costs the cluster a vote that no plan has given up yet.
+/// A reset costs the cluster a vote that the maintenance has not given up yet.
 pub(super) fn as_fencing(found: Finding, node: &FreshNode<'_>) -> Finding {
     match node.power().map(|power| power.state) {
         Some(PowerState::Booting | PowerState::ShuttingDown) => found,

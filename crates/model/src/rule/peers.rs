@@ -1,8 +1,8 @@
-//! Holding a node against its peers: what a clear majority of them says alike.
+//! Helpers that compare one node's value with the value that a clear majority of its peers has.
 
 use std::collections::BTreeMap;
 
-/// So many must agree until they are a measure for another.
+/// The minimum number of nodes that must agree before another node is compared with them.
 const MIN_AGREE: usize = 3;
 
 /// The value that most of the peers have.
@@ -13,7 +13,8 @@ pub(super) struct Majority<T> {
     pub(super) of: usize,
 }
 
-/// What at least three of them, and more than two thirds, say alike. The node that is judged is not among them.
+/// Returns the value that occurs at least three times and in more than two thirds of `said`. The
+/// caller leaves out the node that is being judged.
 pub(super) fn majority<T: Ord>(said: impl IntoIterator<Item = T>) -> Option<Majority<T>> {
     let mut counts: BTreeMap<T, usize> = BTreeMap::new();
     let mut of = 0;
@@ -25,7 +26,8 @@ pub(super) fn majority<T: Ord>(said: impl IntoIterator<Item = T>) -> Option<Majo
     (agree >= MIN_AGREE && agree * 3 > of * 2).then_some(Majority { value, agree, of })
 }
 
-/// Which of them differ from what a clear majority of the others says, by their places.
+/// Returns the index of each value that differs from a clear majority of the others, together with
+/// that majority.
 pub(super) fn odd<T: Ord + Copy>(said: &[T]) -> Vec<(usize, Majority<T>)> {
     let first = said.first();
     if said.iter().all(|value| Some(value) == first) {
@@ -40,8 +42,8 @@ pub(super) fn odd<T: Ord + Copy>(said: &[T]) -> Vec<(usize, Majority<T>)> {
     judged.filter_map(against).collect()
 }
 
-/// Whether what `lack` nodes lack and `have` nodes have is missing there, and not just elsewhere: at least three have it,
-/// and hardly anybody lacks it: one, or of more than eleven nodes a sixth.
+/// Returns whether something that `have` nodes have counts as missing on the `lack` nodes without
+/// it. At least three must have it, and at most one node or a sixth of all nodes may lack it.
 pub(super) fn is_missing(have: usize, lack: usize) -> bool {
     have >= MIN_AGREE && lack > 0 && lack <= ((have + lack) / 6).max(1)
 }
@@ -51,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn three_that_agree_and_two_thirds_are_a_clear_majority() {
+    fn majority_needs_three_values_and_more_than_two_thirds() {
         assert_eq!(majority([1, 1]), None);
         let agreed = |value, agree, of| Some(Majority { value, agree, of });
         assert_eq!(majority([1, 1, 1]), agreed(1, 3, 3));
@@ -61,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn the_odd_one_out_is_named_and_of_two_camps_nobody() {
+    fn outlier_is_found_only_against_a_clear_majority() {
         let places = |said: &[u32]| {
             odd(said)
                 .into_iter()
@@ -76,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn what_hardly_anybody_lacks_is_missing() {
+    fn item_counts_as_missing_only_if_nearly_all_nodes_have_it() {
         assert!(is_missing(3, 1));
         assert!(is_missing(10, 2));
         assert!(!is_missing(2, 1));

@@ -29,7 +29,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "pmxcfs answers again",
 });
 
-/// An upgrade restarts pmxcfs within a second or two.
+/// The time that pmxcfs gets to restart before it is reported. In an upgrade it needs a second or
+/// two.
 const RESTARTS_WITHIN_MS: u64 = 8_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -63,8 +64,8 @@ pub fn no_answer_from(node: &NodeName, why: &str) -> Finding {
 }
 
 fn hangs(name: &NodeName, error: &ReadError) -> Finding {
-    // Seen on a real cluster: one node was rebooted meanwhile, and a minute later another one reset
-    // itself.
+    // Seen on a real cluster: a node was rebooted while pmxcfs hung, and a minute later another
+    // node reset itself.
     let text = Text::new(
         format!("pmxcfs on {name} hangs, so do not reboot any node"),
         "/etc/pve would block everywhere, and HA would fence every node where it is \
@@ -94,7 +95,7 @@ fn finding(node: &FreshNode<'_>, error: &ReadError, armed: Armed) -> Finding {
 }
 
 fn described(name: &NodeName, error: &ReadError, severity: Severity, text: Text) -> Finding {
-    // Which file the agent tried, or skipped, does not matter.
+    // Use one wording for all timeouts, whichever file the agent tried to read.
     let why = if error.kind == ReadErrorKind::Timeout {
         "/etc/pve does not answer"
     } else {
@@ -124,7 +125,7 @@ mod tests {
     use facts::reading::Reading;
 
     #[test]
-    fn maintenance_does_not_cover_the_fencing_of_a_running_node() {
+    fn maintenance_does_not_hide_the_fencing_of_a_running_node() {
         let mut fixture = ClusterFixture::with_nodes(3);
         fixture.edit("pve-02", |report| {
             report.members = Reading::Failed(ReadError::timeout("no answer"));

@@ -1,5 +1,5 @@
-//! A network that was prepared in Proxmox VE's page (`interfaces.new`), held against the one in force. It applies when somebody
-//! says so, and at the next boot.
+//! Compares a node's pending network configuration (`interfaces.new`, written by the Proxmox VE web
+//! interface) with the current one. The pending one takes effect on request or at the next boot.
 
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,17 +11,19 @@ use facts::link::Link;
 use facts::name::LinkNumber;
 use facts::report::Facts as _;
 
-/// The differences between the prepared network and the present one, each a finished part of a sentence.
+/// The differences between the pending and the current network configuration, each as a phrase for
+/// the user.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct PreparedNetwork {
     pub(crate) changes: Vec<String>,
-    /// A link of corosync loses its address, and another one stays.
+    /// Whether some, but not all, corosync links lose their address.
     pub(crate) costs_a_link: bool,
-    /// These cut the node off, or cannot be made.
+    /// The changes that would cut the node off or cannot be applied.
     pub(crate) fatal: Vec<String>,
 }
 
-/// `None`: nothing is prepared, or one of the two cannot be read.
+/// Compares the node's pending network configuration with the current one. Returns `None` if
+/// nothing is pending, or if the data cannot be read.
 pub(crate) fn prepared_network(node: &FreshNode<'_>) -> Option<PreparedNetwork> {
     let interfaces = node.interfaces()?;
     let (old, new) = (interfaces.current.as_ref()?, interfaces.pending.as_ref()?);
@@ -92,7 +94,8 @@ fn compare_addresses(
     );
 }
 
-/// Where corosync.conf names addresses, and not host names.
+/// Returns the node's IP address for each link in corosync.conf. Links that use a host name are
+/// skipped.
 fn corosync_addresses(node: &FreshNode<'_>) -> BTreeMap<LinkNumber, IpAddr> {
     let conf = node.corosync_conf().and_then(|conf| conf.local.as_ref());
     let mut nodes = conf.into_iter().flat_map(|conf| &conf.nodes);
@@ -178,7 +181,8 @@ fn counted_vlans<'a>(
     })
 }
 
-/// Bonds and bridges with ports that neither the node nor the configuration has.
+/// Returns the (bond or bridge, port) pairs whose port neither exists on the node nor is created by
+/// the configuration.
 pub(super) fn missing_ports(
     configuration: &Configuration,
     links: &[Link],
@@ -202,7 +206,7 @@ pub(super) fn missing_ports(
     configuration.interfaces.iter().flat_map(of_one).collect()
 }
 
-/// The configuration makes it, so that it need not be there before.
+/// Returns whether the configuration itself creates this interface, so that it need not exist yet.
 fn is_made(own: &Interface) -> bool {
     own.bond.is_some() || own.bridge.is_some() || own.vlan.is_some() || own.is_ovs
 }
@@ -253,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_differ_is_said_and_only_what_cuts_the_node_off_is_fatal() {
+    fn only_changes_that_cut_the_node_off_are_fatal() {
         let same = judged(interface("vmbr0", &["10.0.0.2", "10.1.0.2"], "bond0", 30));
         assert_eq!(same, PreparedNetwork::default());
         let less = judged(interface("vmbr0", &["10.0.0.2"], "bond0", 29));

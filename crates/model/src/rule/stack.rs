@@ -9,7 +9,7 @@ use facts::link::Link;
 use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
 
-/// Deeper stacks than this are not followed.
+/// The maximum number of stacked interfaces (port, bond, bridge, VLAN) that are followed.
 const MAX_DEPTH: usize = 8;
 
 /// Returns whether the link is a NIC or a NIC function: it has no kind and is not the loopback.
@@ -22,8 +22,8 @@ pub(super) fn is_uplink(link: &Link) -> bool {
     is_nic(link) || matches!(link.kind.as_deref(), Some("bond" | "vlan"))
 }
 
-/// Returns the interface, everything that depends only on it, and the corosync paths from and to
-/// their addresses.
+/// Returns what fails with this interface: the interface itself, everything that depends only on
+/// it, and the corosync paths from and to their addresses.
 pub(super) fn taken_with(node: &FreshNode<'_>, iface: &IfaceName) -> BTreeSet<Thing> {
     taken_with_all(node, [iface])
 }
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_last_port_takes_the_bond_down() {
+    fn bond_fails_only_with_its_last_working_port() {
         let mut fixture = ClusterFixture::with_nodes(2);
         assert_eq!(taken(&fixture, "eno1"), ["pve-01/eno1"]);
         fixture.edit("pve-01", |report| {
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn port_with_an_address_takes_its_corosync_link() {
+    fn corosync_link_fails_with_the_port_that_has_its_address() {
         let fixture = ClusterFixture::with_nodes(2);
         let all = [
             "pve-01/eno3",

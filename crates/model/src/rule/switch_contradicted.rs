@@ -16,7 +16,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     input: RuleInput::Facts,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::Expected,
-    // The forecast for a switch is only as good as the known cabling.
+    // Predictions of what a switch outage does are only as good as the known cabling.
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
         on_target: Weigh::Note,
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn contradicted_switch_is_one_finding() {
+    fn switch_contradicted_by_lldp_is_one_finding() {
         let mut fixture = ClusterFixture::healthy();
         declare(&mut fixture, &[("left", "*/eno[12]"), ("right", "*/eno3")]);
         expect!["warning switch left: the cabling of switch left contradicts collector.toml: switch left is declared as one, but LLDP shows 2 chassis behind its ports: 00:1c:73:aa:01:10 at pve-01/eno1 and 7 more, 00:1c:73:aa:01:11 at pve-01/eno2 and 7 more"].assert_eq(&fixture.sentences(RULE));

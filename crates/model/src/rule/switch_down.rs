@@ -40,8 +40,8 @@ const TOGETHER_MS: u64 = 5_000;
 const SILENT_TOGETHER_MS: u64 = 10_000;
 /// The placeholder for an unknown switch's name.
 const UNKNOWN: &str = "not known";
-/// If this many nodes lose a port together, it is no coincidence, even if other ports of the switch
-/// are up.
+/// The number of nodes that must lose a port together for the switch to be blamed, even if other
+/// ports of that switch are up.
 const MANY: usize = 3;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -132,8 +132,8 @@ fn judged<'a>(
             silent.iter().map(|port| port.node.clone()).collect();
         let lost: Vec<SwitchPort<'a>> = lost.into_iter().chain(silent).collect();
         let found = finding(scene, switch, Severity::Critical, (what, details), &lost);
-        // Silent nodes are more than the loss of a switch, so a lease on the switch does not
-        // explain them.
+        // Losing nodes goes beyond losing a switch, so a maintenance of the switch must not hide
+        // this finding.
         let silent = silent_nodes.into_iter().map(Thing::Node);
         let losses = silent.chain([Thing::Switch(switch.to_owned())]);
         return Some(found.is_loss_of(losses).settles_in(0));
@@ -255,7 +255,7 @@ fn nodes(ports: &[SwitchPort<'_>]) -> usize {
     nodes.len()
 }
 
-/// `eno2, eno3 of pve-01, pve-02; eno1 of pve-03`
+/// Lists the ports, grouped by node: `eno2, eno3 of pve-01, pve-02; eno1 of pve-03`.
 fn places(ports: &[SwitchPort<'_>]) -> String {
     let mut of_nodes: BTreeMap<&NodeName, BTreeSet<&IfaceName>> = BTreeMap::new();
     for port in ports {

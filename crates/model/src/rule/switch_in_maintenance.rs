@@ -1,4 +1,4 @@
-//! Reports a switch under a lease. Its outage and the consequences are planned.
+//! Reports a switch that is under a maintenance lease. Its outage and the consequences are planned.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     input: RuleInput::Leases,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::Plan,
-    // The gate reads the leases itself.
+    // The pre-maintenance safety check (the gate) reads the maintenance leases itself.
     gate: GateEffect::Ignore,
     acceptable: false,
     recovery: "the maintenance ended",

@@ -46,7 +46,8 @@ pub(crate) fn ports_at(scene: &Scene<'_>, switch: &str) -> BTreeSet<PortId> {
         .collect()
 }
 
-/// Returns whether all ports are up and stable. This common case needs no mapping to switches.
+/// Returns whether all ports are up and stable. In this common case, callers can skip mapping ports
+/// to switches.
 pub(super) fn are_all_up(scene: &Scene<'_>) -> bool {
     let mut ports = scene
         .cluster

@@ -1,5 +1,5 @@
-//! A VLAN interface (`bond0.30`, `vlan30`) that a node's configuration names and that is not there, or a VLAN for which
-//! nearly all nodes have an interface and one has none.
+//! Finds VLAN interfaces (`bond0.30`, `vlan30`) that are missing on a node. One is expected if the
+//! node's configuration lists it, or if nearly all nodes have an interface in that VLAN.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +34,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .filter(|node| node.links().is_some() && node.interfaces().is_some())
         .collect();
     let mut found: Vec<Finding> = nodes.iter().flat_map(|node| not_made(node)).collect();
-    // One that Proxmox VE makes when a guest needs it stands in no configuration.
+    // Count only configured VLAN interfaces. Those that Proxmox VE creates on demand for a guest
+    // are in no configuration.
     let mut have: BTreeMap<VlanId, Vec<(&NodeName, &str)>> = BTreeMap::new();
     for node in &nodes {
         for (interface, id) in configured::interfaces(node).iter().filter_map(with_id) {
@@ -64,7 +65,8 @@ fn with_id(interface: &Interface) -> Option<(&Interface, VlanId)> {
     Some((interface, interface.vlan.as_ref()?.id?))
 }
 
-/// By an interface of the VLAN, in the configuration or without it, or a bridge that carries it.
+/// Returns whether the node is in the VLAN: it has an interface in it, configured or not, or a
+/// bridge that carries it.
 fn takes_part(node: &FreshNode<'_>, id: VlanId) -> bool {
     let is_of = |link: &facts::link::Link| link.vlan == Some(id);
     let carries = |set: vlans::VlanSet| set.contains(id.get());
@@ -156,7 +158,7 @@ mod tests {
             }),
             pending: None,
         });
-        // Without a bridge that carries all VLANs.
+        // Turn off VLAN filtering, so that the bridge does not count as carrying every VLAN.
         value(&mut report.bridges)[0].vlan_filtering = Some(false);
     }
 
@@ -183,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_vlan_in_which_one_node_takes_no_part_is_told() {
+    fn reports_vlan_interface_missing_on_one_node() {
         let mut fixture = all_but_the_third();
         expect!["warning pve-03/bond0.30 VLAN 30: pve-03 has no interface in VLAN 30: 7 of 8 nodes have one (such as bond0.30)"].assert_eq(&fixture.sentences(RULE));
         fixture.edit("pve-03", |report| configure(report, &[30]));
@@ -191,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn another_name_and_a_bridge_that_carries_it_are_taking_part() {
+    fn ignores_vlan_present_under_another_name_or_on_a_bridge() {
         let mut fixture = all_but_the_third();
         fixture.edit("pve-03", |report| make(report, "storage", 30));
         assert!(fixture.found(RULE).is_empty());

@@ -1,5 +1,5 @@
-//! A VLAN-aware bridge whose way out does not carry a VLAN that the bridge of the same name carries on nearly all other
-//! nodes: a guest that moves there loses its network.
+//! Finds a VLAN-aware bridge whose uplink lacks a VLAN that the bridge of the same name carries on
+//! nearly all other nodes. A guest that migrates there loses its network.
 
 use std::collections::BTreeMap;
 
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn vlans_that_only_one_node_does_not_carry_are_told() {
+    fn reports_vlans_missing_on_only_one_node() {
         let mut fixture = ClusterFixture::healthy();
         assert!(fixture.found(RULE).is_empty());
         carry_up_to(&mut fixture, "pve-03", 100);
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn what_half_of_the_nodes_do_not_carry_and_what_is_not_known_is_nothing() {
+    fn ignores_even_split_and_unknown_vlans() {
         let mut fixture = ClusterFixture::healthy();
         for node in ["pve-01", "pve-02", "pve-03", "pve-04"] {
             carry_up_to(&mut fixture, node, 100);

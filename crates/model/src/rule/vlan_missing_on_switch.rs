@@ -1,5 +1,6 @@
-//! A switch port that does not announce a VLAN (LLDP) that the switch ports of the same NIC announce on nearly all other
-//! nodes. What a switch announces need not be all that it carries, so this is never certain.
+//! Finds a switch port that does not announce a VLAN by LLDP, although the switch ports of the same
+//! NIC on nearly all other nodes do. A switch can carry VLANs that it does not announce, so the
+//! finding is never certain.
 
 use std::collections::BTreeMap;
 
@@ -40,7 +41,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         for neighbour in node.lldp().into_iter().flatten() {
             let mut vlans = vlans::VlanSet::EMPTY;
             neighbour.vlans.iter().for_each(|id| vlans.insert(*id));
-            // An empty list was not sent, or not shown: that is never "no VLAN".
+            // Skip an empty VLAN list. It means that none was sent or shown, not that the port has
+            // no VLAN.
             if let (Some(port), false) = (&neighbour.interface, vlans.is_empty()) {
                 ports.entry(port).or_default().push(AnnouncedVlans {
                     node: node.name(),
@@ -116,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_vlan_that_one_switch_port_does_not_announce_is_told() {
+    fn reports_vlan_that_one_switch_port_does_not_announce() {
         let mut fixture = ClusterFixture::healthy();
         fixture.edit_all(|_, report| announce(report, &[1, 30, 40]));
         assert!(fixture.found(RULE).is_empty());
@@ -125,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_switch_that_announces_no_vlans_says_nothing_of_them() {
+    fn ignores_switch_port_that_announces_no_vlans() {
         let mut fixture = ClusterFixture::healthy();
         fixture.edit_all(|_, report| announce(report, &[1, 30]));
         fixture.edit("pve-03", |report| announce(report, &[]));

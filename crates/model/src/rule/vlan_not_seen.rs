@@ -1,5 +1,6 @@
-//! A VLAN that a node's bridge carries and of which nothing comes in by its port, while all other nodes hear several
-//! systems in it: the trunk of the switch may lack it. What is quiet is not gone, so this is never certain.
+//! Finds a VLAN in which a node's bridge receives nothing on its uplink, while all other nodes see
+//! several MAC addresses in it. The switch's trunk may lack the VLAN. It may also just be quiet, so
+//! the finding is never certain.
 
 use std::collections::BTreeMap;
 
@@ -27,18 +28,20 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "VLAN traffic matches the other nodes again",
 });
 
-/// So many other nodes, and no fewer than all of them, must hear the VLAN.
+/// The minimum number of other nodes to compare with. All of them must see traffic in the VLAN.
 const MIN_PEERS: usize = 3;
-/// Each of them must hear so many systems in it: one or two can be silent towards one node for a while.
+/// The minimum number of MAC addresses that each other node must see in the VLAN. One or two hosts
+/// may send nothing to a node for a while.
 const MIN_ADDRESSES: u32 = 3;
-/// After a boot a bridge needs this long to learn the addresses that its peers know. It is their default ageing time.
+/// The time that a bridge needs after a boot to learn the MAC addresses that its peers know. It
+/// equals the default ageing time.
 const LEARNS_MS: u64 = 300_000;
 
-/// The VLANs that one node hears by one port of one bridge.
+/// The VLANs in which one node has learned MAC addresses on one bridge port.
 struct HeardVlans<'a> {
     node: &'a NodeName,
     carries: Option<vlans::VlanSet>,
-    /// `None` of a bridge that does not tell VLANs apart.
+    /// The number of MAC addresses per VLAN. The key is `None` if the bridge is not VLAN-aware.
     hears: BTreeMap<Option<VlanId>, u32>,
 }
 
@@ -172,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_vlan_that_all_hear_and_one_does_not_is_told() {
+    fn reports_vlan_seen_by_all_nodes_but_one() {
         let mut fixture = ClusterFixture::healthy();
         fixture.edit_all(|_, report| hear(report, &[(1, 20), (30, 12)]));
         assert!(fixture.found(RULE).is_empty());
@@ -183,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quiet_vlan_one_that_is_not_carried_and_what_was_not_asked_are_nothing() {
+    fn ignores_vlan_that_is_quiet_unconfigured_or_unreported() {
         let quiet = |report: &mut NodeReport| hear(report, &[(1, 20), (30, 2)]);
         let mut fixture = ClusterFixture::healthy();
         fixture.edit_all(|_, report| quiet(report));

@@ -1,4 +1,5 @@
-//! Sets of VLANs, and what of them a node lacks that nearly all others have.
+//! Sets of VLAN ids, and helpers that find the VLANs that one node lacks but nearly all others
+//! have.
 
 use std::fmt;
 
@@ -10,10 +11,10 @@ use facts::name::VlanId;
 use facts::report::Facts as _;
 
 const WORDS: usize = 64;
-/// Ranges that a sentence names; of more it says how many VLANs they are.
+/// The maximum number of VLAN ranges listed in a message. The remaining VLANs are only counted.
 const MAX_NAMED: usize = 8;
 
-/// One bit for each of 1 to 4094.
+/// A set of VLAN ids, with one bit for each id from 1 to 4094.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct VlanSet([u64; WORDS]);
 
@@ -56,7 +57,7 @@ impl VlanSet {
         ranges
     }
 
-    /// The first and the last id of each range.
+    /// Returns the first and the last id of each range of consecutive VLANs.
     pub(super) fn bounds(&self) -> impl Iterator<Item = u32> {
         let ranges = self.ranges().into_iter();
         ranges.flat_map(|(first, last)| [first.into(), last.into()])
@@ -71,7 +72,7 @@ impl VlanSet {
     }
 }
 
-/// `VLAN 30`, `VLANs 30, 100-199`
+/// Formats the set as `VLAN 30` or `VLANs 30, 100-199`.
 impl fmt::Display for VlanSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ranges = self.ranges();
@@ -102,12 +103,13 @@ impl fmt::Display for VlanSet {
 pub(super) struct MissingVlans {
     pub(super) place: usize,
     pub(super) vlans: VlanSet,
-    /// So many of all have each of them, at least.
+    /// The number of nodes that have these VLANs. If it differs between them, the lowest.
     pub(super) have: usize,
     pub(super) of: usize,
 }
 
-/// What each of these lacks that nearly all others have.
+/// Takes one VLAN set per node, and returns the VLANs that a node lacks although nearly all others
+/// have them.
 pub(super) fn lacking(sets: &[&VlanSet]) -> Vec<MissingVlans> {
     if sets
         .windows(2)
@@ -162,7 +164,8 @@ pub(super) fn uplinks<'a>(node: &'a FreshNode<'_>, bridge: &'a Bridge) -> Vec<&'
     bridge.ports.iter().filter(leads_out).collect()
 }
 
-/// The VLANs that pass the uplinks of a bridge. `None`: it has no uplink, does not tell VLANs apart, or it is not known.
+/// Returns the VLANs that a bridge's uplinks carry. `None` if the bridge has no uplink or is not
+/// VLAN-aware, or if the VLANs are unknown.
 pub(super) fn carried(node: &FreshNode<'_>, bridge: &Bridge) -> Option<VlanSet> {
     let uplinks = uplinks(node, bridge);
     if bridge.vlan_filtering != Some(true) || uplinks.is_empty() {
@@ -190,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_set_is_said_in_ranges() {
+    fn vlan_set_is_formatted_as_ranges() {
         assert_eq!(set(&[30]).to_string(), "VLAN 30");
         assert_eq!(
             set(&[30, 100, 101, 4094]).to_string(),
@@ -204,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_range_is_all_of_its_vlans_and_no_other() {
+    fn inserting_a_range_adds_exactly_its_vlans() {
         let id = |vlan| VlanId::new(vlan).unwrap();
         for (first, last) in [(1, 1), (2, 4_094), (63, 64), (64, 127), (100, 300)] {
             let mut range = VlanSet::EMPTY;
@@ -217,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn what_one_lacks_and_the_others_have_is_lacking_and_what_one_has_alone_is_not() {
+    fn vlan_is_missing_only_if_nearly_all_other_nodes_have_it() {
         let sets = [set(&[1, 30]), set(&[1, 30]), set(&[1, 30]), set(&[1, 99])];
         let sets: Vec<&VlanSet> = sets.iter().collect();
         let lacks = lacking(&sets);

@@ -58,7 +58,8 @@ pub(crate) struct Collector {
     lease_watch: maintenance::LeaseWatch,
     leases: Leases,
     streams: BTreeMap<u32, Stream>,
-    /// The simulated state that reports are built from, and (below) when it last changed.
+    /// The simulated site and corosync state that reports are built from. `changed_ms` is when it
+    /// last changed.
     room: Option<(SimulatedSite, Ring)>,
     changed_ms: u64,
     started_ms: u64,
@@ -154,7 +155,8 @@ impl Collector {
         }
     }
 
-    /// Receives the agents' reports, and runs the rules if something changed or they are due.
+    /// Receives the agents' reports, and runs the rules if something changed or their interval has
+    /// passed.
     pub(crate) fn receive(&mut self, site: &SimulatedSite, ring: &Ring, now_ms: u64) {
         let now = self.now(now_ms);
         let is_same = (self.room.as_ref()).is_some_and(|(one, other)| one == site && other == ring);
@@ -284,8 +286,8 @@ impl Collector {
         self.alert(&found, now_ms);
     }
 
-    /// Logs the alerts of one chat that receives warnings and worse. Pending messages are delivered
-    /// at once.
+    /// Logs the alerts that a chat subscribed to warnings and worse would receive. Pending messages
+    /// are delivered at once.
     fn alert(&mut self, found: &[Finding], now_ms: u64) {
         let now = self.now(now_ms);
         let votes = glance::votes(&self.cluster, now);

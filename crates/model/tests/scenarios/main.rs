@@ -1,11 +1,13 @@
 //! Scenario tests of whole clusters.
 //!
-//! Each `crates/model/testdata/scenarios/NAME/story.txt` runs in a small simulated site in virtual time.
-//! `expect.txt` holds every step of every incident, as a person would receive it.
+//! Each story (`crates/model/testdata/scenarios/NAME/story.txt`) is a script of events that runs in
+//! a small simulated site in virtual time. `expect.txt` holds every update of every incident, as a
+//! person would receive it.
 //!
 //! The simulation (switches, cables, cards, bonds, knet, totem, agents) knows nothing about rules
-//! or hypotheses; membership and votes come from the quorum machine. So a story can also compare a
-//! `what-if` with what then happens. docs/testing.md describes the story language.
+//! or failure predictions; membership and votes come from the `quorum` crate. So a story can also
+//! compare a `what-if` prediction with what then happens. docs/testing.md describes the story
+//! language.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

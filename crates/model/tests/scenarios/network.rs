@@ -8,10 +8,10 @@ use crate::site::{
     BondShape, Card, Node, Place, Shape, SimulatedSite, Switch, SwitchPort, Ticking,
 };
 
-/// LACP times out after three missed intervals.
+/// The LACP timeouts at the fast and the slow rate: three missed intervals each.
 const FAST_MS: u64 = 3_000;
 const SLOW_MS: u64 = 90_000;
-/// The time that both sides need to negotiate again.
+/// The time that both ends of a link need to negotiate LACP again.
 const AGREE_MS: u64 = 2_000;
 
 /// The bond and ports that carry an interface's frames.
@@ -19,7 +19,7 @@ const AGREE_MS: u64 = 2_000;
 struct Base<'a> {
     bond: Option<&'a BondShape>,
     ports: Vec<&'a str>,
-    /// The tag on the wire.
+    /// The VLAN tag that the frames have on the wire, if any.
     vlan: Option<u16>,
 }
 
@@ -135,7 +135,7 @@ impl SimulatedSite {
         active != node.active || !after.eq(before)
     }
 
-    /// Returns the ports that currently carry the frames of this base.
+    /// Returns the ports in `base` that currently carry frames.
     fn usable<'a>(&self, node: &'a Node, base: &Base<'_>) -> Vec<&'a Card> {
         let cards = || {
             base.ports
@@ -166,8 +166,8 @@ impl SimulatedSite {
         }
     }
 
-    /// Returns whether two switches reach each other. All are cabled together, so both only have to
-    /// work.
+    /// Returns whether two switches reach each other. All switches are cabled together, so it is
+    /// enough that both work.
     fn are_joined(&self, one: &str, other: &str) -> bool {
         let works = |name: &str| {
             self.switches
@@ -249,7 +249,7 @@ impl SimulatedSite {
         of(from).min(of(to))
     }
 
-    /// Returns whether the node reaches this place over its agent's network.
+    /// Returns whether the node reaches `place` over the network that its agent uses.
     pub(crate) fn reaches(&self, node: &Node, place: &Place) -> bool {
         let over = &self.shape.agents_over;
         let base = self.shape.base(over);

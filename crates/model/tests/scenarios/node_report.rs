@@ -29,7 +29,7 @@ use crate::site::{BondShape, Card, Node, SimulatedSite};
 
 /// An LLDP neighbour expires two minutes after its last frame.
 const LLDP_MS: u64 = 120_000;
-/// A port that its partner has not answered for a minute is churned.
+/// The time without an LACP answer after which a port enters the churned state.
 const CHURNED_MS: u64 = 60_000;
 /// HA writes its files every 30 s.
 const HA_MS: u64 = 30_000;

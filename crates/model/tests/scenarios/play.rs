@@ -1,5 +1,5 @@
-//! Runs a story: applies each line to the simulated site, and advances time for the site and the
-//! collector.
+//! Runs a story (a test scenario's script): applies each line to the simulated site, and advances
+//! time for the site and the collector.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +28,7 @@ struct Room {
     ring: Ring,
     collector: Collector,
     now_ms: u64,
-    /// A line of the story changed something.
+    /// Whether a line of the scenario has changed the simulated site.
     has_news: bool,
 }
 
@@ -86,7 +86,8 @@ struct Plan {
 }
 
 impl Plan {
-    /// Fills in the defaults: the ordinary cluster of eight nodes.
+    /// Fills in the settings that the scenario leaves out, with those of an ordinary eight-node
+    /// cluster.
     fn filled(mut self) -> Self {
         let texts = |names: &[&str]| {
             names
@@ -687,7 +688,7 @@ fn change_card(card: &mut Card, line: &Line, now_ms: u64) -> Result<(), BadLine>
         "cable NODES/IFACE cut" => card.has_cable = false,
         "cable NODES/IFACE mended" => card.has_cable = true,
         "cable NODES/IFACE flaps COUNT times every DURATION" => {
-            // Each flap is a loss and a return.
+            // Each flap is two carrier changes: down, then up.
             let (left, every_ms) = (line.number::<u32>(1)? * 2, line.ms(2)? / 2);
             card.flaps = Some(Flaps {
                 left,

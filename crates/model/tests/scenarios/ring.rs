@@ -1,5 +1,5 @@
-//! Simulates knet's links and totem's memberships from the packets that pass. The quorum machine
-//! computes the votes.
+//! Simulates corosync's links (knet) and memberships (totem), based on which packets get through.
+//! The `quorum` crate computes the votes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,28 +11,28 @@ use quorum::event::{Event, QdeviceState};
 
 use crate::site::{Power, SimulatedSite, Ticking};
 
-/// The approximate time until missed pings take a link down, and (below) until answered pings bring
-/// it up.
+/// The approximate time until missed pings take a link down. `UP_MS` is the time until answered
+/// pings bring it up.
 const DOWN_MS: u64 = 3_500;
 const UP_MS: u64 = 3_000;
-/// Pings of different pairs are not sent at the same moment.
+/// The time over which the pings of different node pairs are spread.
 const SPREAD_MS: u64 = 1_700;
 /// The time that reconnected nodes need to form one membership.
 const JOIN_MS: u64 = 3_000;
-/// The watchdog resets an armed node after this long without quorum.
+/// The time without quorum after which an active HA watchdog resets its node.
 pub(crate) const FENCE_MS: u64 = 60_000;
 /// The status of an LRM counts as out of date after this long without quorum.
 const LRM_LATE_MS: u64 = 30_000;
 /// The time from the return of quorum until the LRM's next status is reported.
 const LRM_RESUMES_MS: u64 = 15_000;
 
-/// One direction of one link.
+/// One direction of one corosync link: (from node, to node, link number).
 pub(crate) type Way = (u32, u32, u8);
 
 #[derive(Debug, Clone, PartialEq)]
 struct Link {
     is_up: bool,
-    /// When the pings began to contradict `is_up`.
+    /// When the ping results began to differ from the link state in `is_up`.
     otherwise_ms: Option<u64>,
     changed: u64,
 }
@@ -40,7 +40,7 @@ struct Link {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Ring {
     links: BTreeMap<Way, Link>,
-    /// The directions that passed traffic at the last change of the site.
+    /// The link directions that passed traffic when the simulated site last changed.
     passing: BTreeSet<Way>,
     pub(crate) members: BTreeMap<u32, BTreeSet<u32>>,
     pub(crate) sequence: u64,
@@ -165,7 +165,8 @@ impl Ring {
             .map(|voter| voter.is_quorate())
     }
 
-    /// Handles clean stops. Corosync announces them, so the others continue at once.
+    /// Removes the nodes whose corosync stopped cleanly. Corosync announces such a stop, so the
+    /// others continue at once.
     fn leave(&mut self, site: &SimulatedSite, running: &BTreeSet<u32>) {
         let left: Vec<u32> = self
             .members

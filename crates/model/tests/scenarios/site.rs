@@ -12,11 +12,11 @@ const STOPPING_MS: u64 = 60_000;
 /// HA starts the guests of a dead node elsewhere after this time.
 const RECOVERY_MS: u64 = 150_000;
 
-/// A port of a node.
+/// A port of a node: the node's id and the interface name.
 pub(crate) type PortId = (u32, String);
 
-/// The last time at which a condition held. It advances with the clock while the condition holds,
-/// so all values compare equal and do not count as a change of the site.
+/// The last time at which a condition held. It advances with the clock while the condition holds.
+/// All values compare equal, so that this does not count as a change of the simulated site.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Ticking(pub(crate) u64);
 
@@ -87,7 +87,7 @@ pub(crate) struct Card {
     pub(crate) is_hung: bool,
     pub(crate) mbps: u32,
     pub(crate) mtu_bytes: u32,
-    /// Whether the card has carrier, and (below) since when.
+    /// Whether the card has carrier. `carrier_since_ms` is when that last changed.
     pub(crate) carrier: bool,
     pub(crate) carrier_since_ms: u64,
     /// Whether LACP is answered on this port.
@@ -162,10 +162,10 @@ pub(crate) struct Node {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Place {
-    /// Reachable over any switch.
+    /// Outside the simulated site, and reachable over any switch.
     Outside,
     At(String),
-    /// A guest of this node.
+    /// In a guest of the node with this id.
     On(u32),
 }
 

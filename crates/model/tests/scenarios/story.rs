@@ -1,8 +1,10 @@
-//! The story language. Each line states a fact or an event, and matches one row of [`LINES`].
+//! The parser for stories, the scripts of the test scenarios. Each line states a part of the setup
+//! or an event, and matches one pattern in [`LINES`].
 
 use std::fmt;
 
-/// A parsed line: the row that it matches, and the words in that row's placeholders.
+/// A parsed line of a scenario: the grammar pattern that it matches, and the words in that
+/// pattern's placeholders.
 #[derive(Debug, Clone)]
 pub(crate) struct Line {
     pub(crate) place: Place,
@@ -49,7 +51,8 @@ impl Line {
         milliseconds(self.word(place)).ok_or_else(|| self.bad(no_duration(self.word(place))))
     }
 
-    /// `pve-03`, `pve-03,pve-04`, `pve-05..pve-08`, `all`.
+    /// Parses the word at index `place` as node ids: `pve-03`, `pve-03,pve-04`, `pve-05..pve-08` or
+    /// `all`.
     pub(crate) fn nodes(&self, place: usize, of: u32) -> Result<Vec<u32>, BadLine> {
         let word = self.word(place);
         if word == "all" {
@@ -67,7 +70,8 @@ impl Line {
         self.node(self.word(place), of)
     }
 
-    /// `pve-03/eno1`, and `NODES/eno1`.
+    /// Parses the word at index `place` as ports: `pve-03/eno1`, or any list of nodes followed by
+    /// `/eno1`.
     pub(crate) fn ports(&self, place: usize, of: u32) -> Result<Vec<(u32, String)>, BadLine> {
         let word = self.word(place);
         let Some((_, iface)) = word.split_once('/') else {
@@ -243,7 +247,7 @@ fn is_slot(word: &str) -> bool {
     word.split('/').all(is_name) && !matches!(word, "LACP")
 }
 
-/// Returns the words in the row's placeholders, if the text matches the row.
+/// If `text` matches the grammar pattern `row`, returns the words in the pattern's placeholders.
 fn fit(row: &str, text: &str) -> Option<Vec<String>> {
     let (row, text): (Vec<&str>, Vec<&str>) = (
         row.split_whitespace().collect(),

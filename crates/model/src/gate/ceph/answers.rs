@@ -1,5 +1,5 @@
-//! The questions to Ceph for a verdict, and its answers. The caller supplies the answers with their
-//! age. This module checks them against the current daemons.
+//! The `ok-to-stop` questions that Ceph must answer for a verdict, and its answers. The caller
+//! supplies the answers with their age. This module checks them against the current daemons.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,10 +12,10 @@ use facts::ceph::OkToStop;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 
-/// The maximum age of a usable answer. It is shorter than a verdict's validity, and nobody acts on
-/// an answer older than the sum of both.
+/// The maximum age of a usable answer from Ceph. A verdict stays valid for longer than this, so an
+/// answer can be acted on until it is as old as both times together.
 pub const OLDEST_ANSWER_MS: u64 = 20_000;
-/// The limit of daemons of one kind that an agent asks about at once.
+/// The maximum number of daemons of one kind in a single question to Ceph.
 pub const MAX_DAEMONS: usize = 64;
 
 /// The questions to Ceph for one verdict, and the nodes that can answer.

@@ -13,7 +13,8 @@ use facts::report::{Facts as _, Family};
 #[derive(Debug, Default)]
 pub(super) struct DaemonList<'a> {
     daemons: Vec<&'a Daemon>,
-    /// At least one node's list agrees with Ceph's maps, and no node's maps count a daemon that is in no list.
+    /// Whether the list is complete: at least one node's list agrees with Ceph's maps, and no
+    /// node's maps count a daemon that is in no list.
     pub(super) is_whole: bool,
     /// The number of nodes whose own list agrees with Ceph's maps.
     pub(super) whole_lists: usize,
@@ -126,7 +127,8 @@ impl<'a> DaemonList<'a> {
     }
 }
 
-/// Ceph uses the kernel's host name, which can include the domain.
+/// Whether the daemon runs on this node. Ceph uses the kernel's host name, which can include the
+/// domain.
 fn is_on(daemon: &Daemon, node: &NodeName) -> bool {
     let (host, node) = (daemon.host.as_str(), node.as_str());
     let is = |host: &str| host.eq_ignore_ascii_case(node);
@@ -168,7 +170,7 @@ fn gap(ceph: &Ceph) -> Option<String> {
     too_few(of_kind(DaemonKind::Mds), total, "MDS")
 }
 
-/// The gap if fewer daemons of a kind are listed than exist.
+/// Returns an explanation if fewer daemons of a kind are listed than the `total` that exist.
 fn too_few<'a>(listed: impl Iterator<Item = &'a str>, total: u64, kind: &str) -> Option<String> {
     let listed = listed.collect::<BTreeSet<&str>>().len();
     let is_few = u64::try_from(listed).is_ok_and(|listed| listed < total);

@@ -1,5 +1,5 @@
-//! Checks whether Ceph's health is worse than usual. Ok-to-stop only says that data stays
-//! available. The health shows the risk of another failure in the meantime.
+//! Checks whether Ceph's health is worse than usual. Ceph's `ok-to-stop` only says that data stays
+//! available. The health shows the risk of another failure during the maintenance.
 
 use crate::cluster::{FreshNode, witness};
 use crate::finding::Thing;
@@ -96,7 +96,7 @@ fn complaint(name: &str, check: &HealthCheck) -> Reason {
     Reason::warning(ReasonKind::CephHealth, subject, text).remedy(remedy)
 }
 
-/// `noout,norebalance flag(s) set`
+/// Whether a health summary such as `noout,norebalance flag(s) set` names only `USUAL_FLAGS`.
 fn are_usual_flags(summary: &str) -> bool {
     let flags = summary.strip_suffix(" flag(s) set");
     flags.is_some_and(|flags| flags.split(',').all(|flag| USUAL_FLAGS.contains(&flag)))

@@ -1,6 +1,6 @@
-//! Checks whether the targets' Ceph daemons can stop. Only Ceph knows, and it must be asked at that
-//! moment. [`ceph_asking`] lists the questions, the scene carries the answers, and this module
-//! judges them.
+//! Checks whether the Ceph daemons on the target nodes can stop. Only Ceph knows, and it must be
+//! asked at that moment. [`ceph_asking`] lists the questions, the caller puts the answers into the
+//! `Scene`, and this module judges them.
 //!
 //! A network change is judged like a reboot, because unreachable daemons are as lost as stopped
 //! ones.
@@ -28,7 +28,7 @@ use facts::ceph::OkToStop;
 use facts::name::enumerated;
 use facts::report::Facts as _;
 
-/// The limit of placement groups named in a sentence.
+/// The maximum number of placement groups named in a message.
 const FEW_PGS: usize = 5;
 
 /// Proof that no target has Ceph, or that Ceph allows all daemons there to stop.
@@ -90,9 +90,11 @@ fn unread(case: &Case<'_>, listing: &DaemonList<'_>) -> impl Iterator<Item = Rea
     })
 }
 
-/// A reason if the daemon list is needed but incomplete: Ceph must be asked about all daemons. A
-/// node that reports no Ceph has none unless the monitors list some. For a silent node the others
-/// must supply the list, unless they have no Ceph either.
+/// Returns a reason if the list of Ceph daemons is needed but incomplete, because Ceph must be
+/// asked about all daemons.
+///
+/// A node that reports no Ceph has no daemons unless the monitors list some. For a silent node the
+/// other nodes must supply the list, unless they have no Ceph either.
 fn unlisted(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
     if listing.is_whole {
         return None;
@@ -239,7 +241,7 @@ fn evidence(case: &Case<'_>, answer: &CephAnswer, words: &str) -> ReasonEvidence
     }
 }
 
-/// Ceph's explanation, and the placement groups that would block I/O.
+/// Formats Ceph's explanation of its reply, with the placement groups that would block I/O.
 fn words(reply: &OkToStop) -> String {
     let text = Some(reply.text.trim().to_owned()).filter(|text| !text.is_empty());
     // A group can be listed twice: as inactive now, and as becoming inactive.
@@ -262,7 +264,7 @@ fn words(reply: &OkToStop) -> String {
     words.join("; ")
 }
 
-/// A remedy with the read-only command that asks the same question.
+/// Returns advice with the read-only command that lets the operator ask Ceph the same question.
 fn by_hand(question: &CephQuestion) -> String {
     let daemons = match question.what {
         CephDaemons::Mon => "mon",
@@ -277,7 +279,7 @@ fn by_hand(question: &CephQuestion) -> String {
     )
 }
 
-/// The remedy for a refusal, and its undo.
+/// Returns what the operator can do when Ceph refuses to stop these daemons, and how to undo it.
 fn way_out(what: CephDaemons) -> (&'static str, &'static str) {
     match what {
         CephDaemons::Mon => (

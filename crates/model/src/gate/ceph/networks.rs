@@ -1,5 +1,6 @@
-//! Does everybody keep Ceph's networks when a switch or a corosync network is taken down? Its addresses are placed like
-//! corosync's: address, card, switch. A node that loses them loses its daemons, and the disks of its guests.
+//! Checks that every node keeps Ceph's networks when a switch or a corosync network is taken down.
+//! Each Ceph address is traced to its NIC and switch, as corosync's are. A node that loses these
+//! networks loses its daemons and the disks of its guests.
 
 use core::net::IpAddr;
 
@@ -18,7 +19,8 @@ use facts::ceph::CephNetworks;
 use facts::name::{NodeName, enumerated};
 use facts::report::Facts as _;
 
-/// What stands against it, or that everybody keeps them.
+/// Returns reasons for the nodes that would or might lose Ceph's networks, or a note that all keep
+/// them.
 pub(super) fn evaluate(case: &Case<'_>, listing: &DaemonList<'_>) -> Vec<Reason> {
     let names = case.request.names();
     let (mut lost, mut unknown) = (Vec::new(), Vec::new());
@@ -60,8 +62,8 @@ pub(super) fn evaluate(case: &Case<'_>, listing: &DaemonList<'_>) -> Vec<Reason>
     reasons
 }
 
-/// What becomes of the worst of its addresses that are Ceph's. Where Ceph's networks are not all named, any of its addresses
-/// may be one.
+/// Returns the worst state that one of the node's Ceph addresses would be in during the request. If
+/// Ceph's networks are not all known, any address of the node may be a Ceph address.
 fn standing(
     case: &Case<'_>,
     listing: &DaemonList<'_>,

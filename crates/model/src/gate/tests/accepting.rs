@@ -1,4 +1,5 @@
-//! Tests that accepted problems become notes, and that others cannot be accepted.
+//! Tests that problems accepted by an operator become notes in the verdict, and which problems can
+//! be accepted.
 
 use super::*;
 use crate::gate::{AcceptRequest, OutcomeStatus, RequestOutcome, accept, revoke_acceptance};
@@ -49,7 +50,7 @@ fn refused(fixture: &ClusterFixture, asked: &AcceptRequest, expect: &Expect) {
 }
 
 #[test]
-fn accepted_down_node_does_not_block() {
+fn accepted_node_outage_does_not_block_a_reboot() {
     let mut fixture = ordinary(8);
     fixture.leave(8);
     expect(
@@ -185,7 +186,7 @@ fn acceptance_ends_when_the_fault_grows() {
 }
 
 #[test]
-fn acceptance_ends_after_a_lasting_fix() {
+fn acceptance_ends_once_the_fault_stays_fixed() {
     let mut fixture = ordinary(8);
     let one = dead_switch(rule::switch_down::RULE, 2);
     let asked = wanted(&fixture, "redundancy", "switch sw-a");

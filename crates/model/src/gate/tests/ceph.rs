@@ -144,7 +144,7 @@ fn questions_cover_all_daemons_of_the_targets() {
 }
 
 #[test]
-fn go_needs_a_yes_to_every_question() {
+fn go_requires_ceph_to_approve_every_daemon_kind() {
     let mut fixture = with_ceph();
     let not_asked = reboot(&fixture, "pve-03");
     expect(&not_asked, Answer::Unknown, ReasonKind::CephNotAsked);
@@ -173,7 +173,7 @@ fn go_needs_a_yes_to_every_question() {
 }
 
 #[test]
-fn refusal_is_no_go_and_quotes_ceph() {
+fn ceph_refusal_gives_no_go_with_its_explanation() {
     let mut fixture = with_ceph();
     yes(&mut fixture, CephDaemons::Mon, &["pve-03"]);
     let (osds, text) = (
@@ -189,7 +189,7 @@ fn refusal_is_no_go_and_quotes_ceph() {
     let blocker = verdict.of_weight(Weight::Blocker).next().unwrap();
     assert!(!blocker.remedy.is_empty() && !blocker.undo.is_empty());
     assert_eq!(blocker.evidence[0].age_ms, 1_000);
-    // A no need not name the daemons.
+    // Ceph's refusal counts even if it names no daemons.
     no.ids.clear();
     fixture.ceph_answers.truncate(2);
     answer(&mut fixture, CephDaemons::Osd, &osds, Ok(no));
@@ -213,7 +213,7 @@ fn check_no_answer(reply: Result<OkToStop, String>, age_ms: u64, snapshot: &Expe
 }
 
 #[test]
-fn stale_mismatched_or_unclear_answer_is_unknown() {
+fn stale_mismatched_or_unclear_answer_gives_unknown_verdict() {
     let osds = ["8", "9"];
     let yes = || ceph_reply(CephDaemons::Osd, &osds, Some(true), "");
     check_no_answer(
@@ -269,7 +269,7 @@ fn stale_mismatched_or_unclear_answer_is_unknown() {
 }
 
 #[test]
-fn node_without_daemons_needs_a_complete_list() {
+fn node_without_daemons_is_go_only_with_a_complete_daemon_list() {
     let without = |fixture: &mut ClusterFixture, node: &str| {
         fixture.edit_all(|_, report| {
             let ceph = value(&mut report.ceph);
@@ -292,7 +292,7 @@ fn node_without_daemons_needs_a_complete_list() {
     expect![[r#"
         the Ceph daemons on pve-04 are unknown: the monitors know the nodes of only 8 of 9 OSDs"#]]
     .assert_eq(&actual[0]);
-    // So could a monitor.
+    // A monitor with an unknown host could also be on any node.
     let mut fixture = with_ceph();
     fixture.edit_all(|_, report| {
         let daemons = value(&mut report.ceph).daemons.as_mut().unwrap();
@@ -304,7 +304,7 @@ fn node_without_daemons_needs_a_complete_list() {
 }
 
 #[test]
-fn missing_ceph_report_still_needs_an_answer() {
+fn verdict_is_unknown_if_a_node_with_daemons_reports_no_ceph() {
     let mut fixture = with_ceph();
     yes(&mut fixture, CephDaemons::Osd, &["8", "9"]);
     assert_eq!(reboot(&fixture, "pve-05").answer, Answer::Go);
@@ -399,7 +399,7 @@ fn bad_health_counts_until_two_newer_readings_deny_it() {
 }
 
 #[test]
-fn too_many_osds_are_unknown() {
+fn too_many_osds_on_a_node_give_unknown_verdict() {
     let mut fixture = with_ceph();
     fixture.edit_all(|_, report| {
         let ceph = value(&mut report.ceph);
@@ -431,7 +431,7 @@ fn complains(fixture: &mut ClusterFixture, name: &str, severity: &HealthStatus, 
 }
 
 #[test]
-fn only_unusual_health_warns() {
+fn only_unusual_ceph_health_is_a_warning() {
     let check = |name: &str, severity: HealthStatus, summary: &str, answer| {
         let mut fixture = with_ceph();
         yes(&mut fixture, CephDaemons::Osd, &["8", "9"]);
@@ -504,7 +504,7 @@ fn only_unusual_health_warns() {
 }
 
 #[test]
-fn only_the_last_manager_warns() {
+fn stopping_a_manager_warns_only_if_it_is_the_last() {
     let mut fixture = with_ceph();
     for (what, of) in [
         (CephDaemons::Mon, ["pve-01"].as_slice()),

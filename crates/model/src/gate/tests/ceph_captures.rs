@@ -1,4 +1,5 @@
-//! Captured answers of Ceph 18.2.7, from the parser to the verdict. The cluster has three nodes and only RBD.
+//! Tests with output captured from Ceph 18.2.7, run from the parser through to the verdict. The
+//! cluster has three nodes and only RBD.
 
 use serde_json::{Map, Value};
 
@@ -72,7 +73,7 @@ fn healthy_ceph_without_cephfs_is_go() {
 }
 
 #[test]
-fn unlisted_kind_of_daemon_is_unknown() {
+fn daemon_kind_missing_from_the_list_gives_unknown_verdict() {
     for kind in ["mon", "osd", "mgr"] {
         check_unknown(STATUS, &without(NODE_LS, kind));
     }
@@ -80,14 +81,14 @@ fn unlisted_kind_of_daemon_is_unknown() {
 }
 
 #[test]
-fn status_must_confirm_an_absent_kind() {
+fn verdict_is_unknown_if_ceph_status_lacks_a_daemon_map() {
     check_unknown(&without(STATUS, "fsmap"), NODE_LS);
     check_unknown(&without(STATUS, "osdmap"), &without(NODE_LS, "osd"));
     check_unknown(&without(STATUS, "mgrmap"), &without(NODE_LS, "mgr"));
 }
 
 #[test]
-fn every_mds_must_be_listed() {
+fn unlisted_mds_gives_unknown_verdict() {
     // The active MDS is on pve-03, and there is one standby.
     let status = captured!("cephfs-recovering-status.json");
     let listing = |hosts: &[&str]| {

@@ -54,7 +54,7 @@ fn random_thing(random: &mut Rng) -> Thing {
     }
 }
 
-/// A finding that often explains one of `others`.
+/// Returns a random finding of `rule`. It is often the cause of one of `others`.
 fn random_finding(random: &mut Rng, rule: RuleId, others: &[Finding]) -> Finding {
     let severity = random.choice([Severity::Info, Severity::Warning, Severity::Critical]);
     let found = finding_of(rule, severity.unwrap(), random_thing(random), "a fault");
@@ -156,7 +156,7 @@ fn known_cause_keeps_the_warning_for_a_dead_link() {
 }
 
 #[test]
-fn rewording_keeps_acceptances() {
+fn acceptance_still_applies_after_the_finding_is_reworded() {
     let mut accepted = 0;
     for rule in rule::ALL {
         let GateEffect::Counts { kind, .. } = rule.gate else {
@@ -219,7 +219,7 @@ fn accepting_a_cause_covers_only_its_present_effects() {
 }
 
 #[test]
-fn weak_points_never_prevent_a_reboot() {
+fn setup_weaknesses_never_prevent_a_reboot() {
     let fixture = ordinary(5);
     for rule in rule::ALL
         .iter()
@@ -250,7 +250,7 @@ fn weak_points_never_prevent_a_reboot() {
 }
 
 #[test]
-fn settling_measurement_does_not_warn() {
+fn high_latency_warns_only_after_it_has_lasted() {
     let fixture = ordinary(5);
     let mut slow = finding_of(
         rule::corosync_latency::RULE,
@@ -282,9 +282,10 @@ fn missing_vlan_counts_only_if_guests_can_move() {
     assert_eq!(answer(&fixture, &found, &reboot), Answer::Go);
 }
 
-/// The policy in one table, so that a changed declaration shows up in review.
+/// Snapshots every rule's effect on verdicts in one table, so that a changed rule declaration shows
+/// up in review.
 #[test]
-fn effect_of_every_rule() {
+fn effect_of_every_rule_on_verdicts_matches_snapshot() {
     let fixture = ordinary(5);
     let mut table = "# A critical finding on the target | on another node. Columns: reboot, network change, corosync network down.\n".to_owned();
     let requests = requests();

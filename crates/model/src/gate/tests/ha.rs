@@ -27,7 +27,7 @@ fn check_service_reason(verdict: &Verdict, expect: &Expect) {
 }
 
 #[test]
-fn missing_master_blocks_a_node_with_services() {
+fn missing_master_blocks_rebooting_a_node_with_services() {
     let mut fixture = with(&ServiceState::Started);
     assert_eq!(reboot(&fixture, "pve-03").answer, Answer::Go);
     manager(&mut fixture, |manager| manager.is_old = Some(true));
@@ -40,7 +40,7 @@ fn missing_master_blocks_a_node_with_services() {
 }
 
 #[test]
-fn masters_own_report_of_staleness_counts() {
+fn reboot_is_refused_if_the_master_reports_its_own_status_as_stale() {
     let mut fixture = with(&ServiceState::Started);
     manager(&mut fixture, |manager| {
         manager.master_node = Some(name("pve-01"))
@@ -124,7 +124,7 @@ fn disarmed(service: &ServiceState) -> ClusterFixture {
 }
 
 #[test]
-fn disarmed_service_goes_down_with_its_node() {
+fn warns_that_disarmed_ha_does_not_move_a_service() {
     let fixture = disarmed(&ServiceState::Freeze);
     let verdict = reboot(&fixture, "pve-03");
     assert_eq!(verdict.answer, Answer::Warn);
@@ -138,7 +138,7 @@ fn disarmed_service_goes_down_with_its_node() {
 }
 
 #[test]
-fn disarm_with_ignore_blocks_the_shutdown() {
+fn ha_disarmed_in_ignore_mode_blocks_a_reboot() {
     let fixture = disarmed(&ServiceState::Started);
     expect(
         &reboot(&fixture, "pve-03"),
@@ -164,7 +164,7 @@ fn queued_ha_command_blocks_affected_nodes() {
 }
 
 #[test]
-fn other_node_in_ha_maintenance_warns() {
+fn other_node_in_ha_maintenance_is_a_warning() {
     let mut fixture = with(&ServiceState::Started);
     manager(&mut fixture, |manager| {
         let states = &mut manager.node_status;
@@ -191,7 +191,7 @@ fn service_in_error_does_not_move() {
 }
 
 #[test]
-fn migration_blocks_source_and_destination() {
+fn migration_blocks_rebooting_its_source_and_destination() {
     let mut by_ha = with(&ServiceState::Migrate);
     manager(&mut by_ha, |manager| {
         let mut services = manager.service_status.iter_mut().flatten();
@@ -209,7 +209,7 @@ fn migration_blocks_source_and_destination() {
     }
 }
 
-/// On a real cluster the reboot went through, and a minute later another node reset itself.
+/// On a real cluster such a reboot was allowed, and a minute later another node reset itself.
 #[test]
 fn hung_pmxcfs_elsewhere_blocks_a_reboot() {
     let hangs = |error: ReadError| {

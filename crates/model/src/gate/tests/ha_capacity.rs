@@ -52,7 +52,7 @@ fn service_too_large_for_any_node_warns() {
 }
 
 #[test]
-fn earlier_placements_use_up_memory() {
+fn second_service_does_not_fit_once_the_first_is_placed() {
     let mut fixture = failover(20);
     fixture.edit("pve-02", |report| report.host = known(free_memory(1)));
     assert_eq!(reboot(&fixture, "pve-03").answer, Answer::Go);
@@ -76,7 +76,7 @@ fn earlier_placements_use_up_memory() {
 }
 
 #[test]
-fn tied_or_restricted_service_fits_nowhere() {
+fn service_bound_to_its_node_has_no_destination() {
     let mut fixture = failover(8);
     edit_guest(&mut fixture, |config| {
         config.passthrough = vec![Passthrough {
@@ -220,7 +220,7 @@ fn services_of_all_targets_compete_for_memory() {
 }
 
 #[test]
-fn resource_affinity_rule_warns() {
+fn service_with_a_resource_affinity_rule_is_a_warning() {
     let mut fixture = failover(8);
     fixture.edit_all(|_, report| {
         let rule = HaRule {

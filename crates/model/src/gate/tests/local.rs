@@ -10,7 +10,7 @@ use facts::report::{Family, NodeReport};
 
 const NODE: &str = "pve-03";
 
-/// The node's report, read a second ago.
+/// Returns the node's own report, timestamped one second ago.
 fn word(fixture: &ClusterFixture) -> NodeReport {
     let mut report = NodeReport::never_heard();
     let at = Timestamp::from_millisecond(fixture.now.unix_ms - 1_000).unwrap();
@@ -38,7 +38,7 @@ fn alone(fixture: &ClusterFixture) -> Verdict {
 }
 
 #[test]
-fn healthy_node_is_warn_at_best() {
+fn local_verdict_for_a_healthy_node_is_warn_not_go() {
     let verdict = alone(&ordinary(8));
     expect(&verdict, Answer::Warn, ReasonKind::OwnWordAlone);
     expect!["WARN - risky to reboot pve-03: only pve-03 itself was asked: it does not know if somebody works on another node"].assert_eq(&verdict.sentence());
@@ -52,7 +52,7 @@ fn report_round_trips_through_json() {
 }
 
 #[test]
-fn missing_member_or_votes_prevent_warn() {
+fn missing_member_or_votes_give_a_verdict_worse_than_warn() {
     let mut fixture = ordinary(8);
     fixture.leave(8);
     expect(&alone(&fixture), Answer::NoGo, ReasonKind::NodeDown);
@@ -64,7 +64,7 @@ fn missing_member_or_votes_prevent_warn() {
 }
 
 #[test]
-fn missing_own_fact_is_unknown() {
+fn incomplete_own_report_gives_unknown_verdict() {
     let fixture = ordinary(8);
     let whole = word(&fixture);
     for family in [
@@ -90,7 +90,7 @@ fn missing_own_fact_is_unknown() {
 }
 
 #[test]
-fn stale_or_future_report_is_unknown() {
+fn stale_or_future_report_gives_unknown_verdict() {
     let fixture = ordinary(8);
     let report = word(&fixture);
     for by_ms in [-60_000, 24 * 3_600_000] {

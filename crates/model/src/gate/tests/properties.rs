@@ -23,7 +23,7 @@ use rename::Names;
 use situation::{Device, Question, Rules, Situation, id_of};
 use spoil::{Spoiling, Word};
 
-/// The number of cases in each category, with the shortest as an example.
+/// Counts test cases by category, and keeps the shortest case of each as an example.
 #[derive(Default)]
 struct Table(BTreeMap<String, (u32, String)>);
 
@@ -61,7 +61,7 @@ fn is_allowed(verdict: &Verdict) -> bool {
     matches!(verdict.answer, Answer::Go | Answer::Warn)
 }
 
-/// The kinds of the reasons that weigh more than a note.
+/// Returns the kinds of the verdict's reasons that are more serious than a note.
 fn against(verdict: &Verdict) -> BTreeSet<ReasonKind> {
     let reasons = verdict.reasons.iter();
     let weighs = reasons.filter(|reason| reason.weight > Weight::Note);
@@ -74,14 +74,15 @@ fn named(verdict: &Verdict) -> String {
     names.join(", ")
 }
 
-/// The readings that the reasons quote as evidence.
+/// Returns the node id and kind of each piece of data that the verdict cites as evidence.
 fn rests_on(verdict: &Verdict) -> Vec<(u32, Family)> {
     let quoted = verdict.reasons.iter().flat_map(|reason| &reason.evidence);
     let reading = |seen: &ReasonEvidence| (id_of(&seen.node), seen.family);
     quoted.map(reading).collect()
 }
 
-/// Picks the node whose reading is spoiled, the method, and the node that a contradiction is about.
+/// Picks how to corrupt a report: the reporting node, the method, and the node that a false
+/// statement is about.
 fn spoiling(
     random: &mut Rng,
     situation: &Situation,
@@ -107,7 +108,7 @@ fn spoiling(
 }
 
 #[test]
-fn spoiled_reading_never_produces_a_go() {
+fn corrupting_a_report_never_turns_a_verdict_into_go() {
     let mut random = Rng::with_seed(6);
     let (mut tried, mut made) = (0, Table::default());
     let cases = case_count(1_000);
@@ -120,7 +121,8 @@ fn spoiled_reading_never_produces_a_go() {
         }
         for _ in 0..4 {
             let (node, how, other) = spoiling(&mut random, &situation, &question, &before);
-            // The only node that claims the qnetd contradicts nobody.
+            // If the qnetd's location is unknown, a node that claims to run it adds information and
+            // contradicts nobody.
             let is_news = situation.device == Device::Somewhere
                 && matches!(how, Spoiling::Contradict(Word::QnetdToo));
             // Flipping a wrong `quorate` flag makes the node agree with the others again.
@@ -164,8 +166,8 @@ fn allowed_request_leaves_enough_votes() {
         }
         let case = || format!("{}; {question:?}; {situation:?}", verdict.sentence());
         let is_enough = by_hand::enough_stay(&situation, &question.nodes);
-        // The simple count ignores the tie-breaker, which keeps one half quorate with too few
-        // votes.
+        // The test's own vote count ignores the tie-breaker, which keeps one half quorate with too
+        // few votes.
         let by_tie = situation.rules == Rules::TieBreaker && verdict.answer == Answer::Warn;
         if !is_enough && by_tie {
             by_tie_breaker += 1;
@@ -287,7 +289,7 @@ fn only_harmless_requests_are_allowed() {
 }
 
 #[test]
-fn one_of_two_nodes_needs_surviving_quorum() {
+fn reboot_in_two_node_cluster_is_allowed_only_if_quorum_survives() {
     let devices = [
         Device::None,
         Device::External,
@@ -319,7 +321,7 @@ fn one_of_two_nodes_needs_surviving_quorum() {
 }
 
 #[test]
-fn stored_basis_reproduces_the_verdict() {
+fn stored_inputs_reproduce_the_verdict() {
     let mut random = Rng::with_seed(11);
     let mut answers = BTreeMap::<Answer, u32>::new();
     for _ in 0..case_count(300) {

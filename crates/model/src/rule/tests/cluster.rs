@@ -73,7 +73,7 @@ fn cut_off(fixture: &mut ClusterFixture, part: &[u32], all: u32) {
 }
 
 #[test]
-fn eight_healthy_nodes_yield_one_info() {
+fn eight_healthy_nodes_yield_only_one_info_finding() {
     check(&ClusterFixture::healthy(), &["corosync-even-votes"]);
     let mut fixture = ClusterFixture::healthy();
     with_ha(&mut fixture);
@@ -119,7 +119,7 @@ fn healthy_clusters_of_other_kinds_yield_nothing() {
 }
 
 #[test]
-fn removed_node_is_not_missed() {
+fn removed_node_is_not_reported_as_missing() {
     let mut fixture = ClusterFixture::with_nodes(4);
     fixture.hearing("pve-04", Hearing::Silent);
     fixture.edit_all(|_, report| {
@@ -150,7 +150,7 @@ fn removed_node_is_not_missed() {
 }
 
 #[test]
-fn dead_node_is_one_root() {
+fn dead_node_yields_one_root_cause() {
     let mut fixture = ClusterFixture::healthy();
     fixture.hearing("pve-04", Hearing::Silent);
     cut_off(&mut fixture, &[4], 8);
@@ -173,7 +173,7 @@ fn dead_node_is_one_root() {
 }
 
 #[test]
-fn cut_off_reporting_node_is_one_root() {
+fn isolated_node_that_still_reports_yields_one_root_cause() {
     let mut fixture = ClusterFixture::healthy();
     cut_off(&mut fixture, &[4], 8);
     check_roots(
@@ -183,7 +183,7 @@ fn cut_off_reporting_node_is_one_root() {
 }
 
 #[test]
-fn half_of_eight_cut_off_is_one_root() {
+fn even_split_of_eight_nodes_yields_one_root_cause() {
     let mut fixture = ClusterFixture::healthy();
     cut_off(&mut fixture, &[5, 6, 7, 8], 8);
     check_roots(&fixture, &[("corosync-quorum-lost", Thing::Cluster)]);
@@ -194,7 +194,7 @@ fn half_of_eight_cut_off_is_one_root() {
 }
 
 #[test]
-fn all_agents_silent_at_once_are_one_root() {
+fn all_agents_going_silent_yields_one_root_cause() {
     let mut fixture = ClusterFixture::healthy();
     for id in 1..=8 {
         fixture.hearing(&format!("pve-{id:02}"), Hearing::Silent);
@@ -203,7 +203,7 @@ fn all_agents_silent_at_once_are_one_root() {
 }
 
 #[test]
-fn down_network_explains_its_links() {
+fn failed_network_is_the_root_cause_of_its_failed_links() {
     let mut fixture = ClusterFixture::healthy();
     fixture.edit_all(|_, report| {
         for peer in value(&mut report.corosync).links.as_mut().unwrap()[0]
@@ -218,7 +218,7 @@ fn down_network_explains_its_links() {
 }
 
 #[test]
-fn cut_off_partition_is_one_root() {
+fn isolated_partition_yields_one_root_cause() {
     let mut fixture = ClusterFixture::healthy();
     cut_off(&mut fixture, &[6, 7, 8], 8);
     let root = [("corosync-quorum-lost", Thing::Node(name("pve-06")))];
@@ -228,7 +228,7 @@ fn cut_off_partition_is_one_root() {
 }
 
 #[test]
-fn cut_off_armed_node_is_one_root() {
+fn isolated_node_with_active_watchdog_yields_one_root_cause() {
     let mut fixture = ClusterFixture::healthy();
     with_ha(&mut fixture);
     cut_off(&mut fixture, &[4], 8);

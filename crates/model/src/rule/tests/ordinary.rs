@@ -11,7 +11,8 @@ use facts::read_error::ReadError;
 use facts::reading::Reading;
 use facts::report::NodeReport;
 
-/// Rules with these prefixes must not produce even an info finding.
+/// Name prefixes of the network rules. In these tests they must find nothing, not even at info
+/// severity.
 const FAMILIES: &[&str] = &["bond-", "link-", "mtu-", "vlan-", "bridge-"];
 
 #[track_caller]

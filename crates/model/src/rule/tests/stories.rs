@@ -1,4 +1,5 @@
-//! Tests of realistic failures: the cause is the only root, and its consequences are hidden.
+//! Tests of realistic failures: only the root cause is reported, and the findings for its
+//! consequences are hidden.
 
 use jiff::Timestamp;
 
@@ -9,7 +10,8 @@ use facts::cmap::Cmap;
 use facts::journal::{Journal, JournalEvent, Meaning};
 use facts::report::NodeReport;
 
-/// Checks the root findings and the hidden ones, by rule name. Corosync rules are left out.
+/// Checks the root causes and the findings that they hide, by rule name. Corosync rules are left
+/// out.
 #[track_caller]
 fn check(fixture: &ClusterFixture, causes: &[&str], hidden: &[&str]) {
     let findings = crate::rule::findings(&fixture.scene());
@@ -41,7 +43,7 @@ fn port_down(report: &mut NodeReport, place: usize, is_down: bool) {
 }
 
 #[test]
-fn slow_port_after_an_outage_is_the_cause() {
+fn port_that_comes_back_slower_is_the_root_cause() {
     let mut fixture = ClusterFixture::healthy();
     fixture.edit("pve-03", |report| {
         port_down(report, 0, true);
@@ -69,7 +71,7 @@ fn slow_port_after_an_outage_is_the_cause() {
 }
 
 #[test]
-fn unanswered_churned_port_is_one_finding() {
+fn churned_port_without_lacp_partner_is_one_finding() {
     let mut fixture = ClusterFixture::healthy();
     fixture.edit("pve-03", |report| {
         let port = &mut value(&mut report.bonds)[0].slaves[1];
@@ -82,7 +84,7 @@ fn unanswered_churned_port_is_one_finding() {
 }
 
 #[test]
-fn flapping_bond_explains_its_ports() {
+fn flapping_bond_hides_the_findings_for_its_ports() {
     let mut fixture = ClusterFixture::healthy();
     for is_down in [true, false].repeat(3) {
         fixture.edit("pve-03", |report| {
@@ -100,7 +102,7 @@ fn flapping_bond_explains_its_ports() {
 }
 
 #[test]
-fn renamed_bond_ports_are_one_cause() {
+fn renamed_bond_ports_yield_one_root_cause() {
     let mut fixture = ClusterFixture::healthy();
     let rename = |report: &mut NodeReport| {
         value(&mut report.bonds)[0].slaves.clear();
@@ -124,7 +126,7 @@ fn renamed_bond_ports_are_one_cause() {
 }
 
 #[test]
-fn hung_card_explains_its_one_way_link() {
+fn hung_nic_is_the_root_cause_of_its_one_way_link() {
     let mut fixture = ClusterFixture::healthy();
     fixture.edit("pve-03", |report| {
         let text = "e1000e 0000:00:1f.6 eno3: Detected Hardware Unit Hang:";

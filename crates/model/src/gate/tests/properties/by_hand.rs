@@ -1,6 +1,6 @@
-//! An independent oracle for whether stopping a node is harmless. It uses the true state instead of
-//! reports, an operator's rules of thumb, and a simple vote count. The quorum machine provides a
-//! second count.
+//! An independent test oracle for whether stopping a node is harmless. It uses the true state
+//! instead of reports, an operator's rules of thumb, and a simple vote count. The `quorum` crate's
+//! votequorum model provides a second count.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ use facts::tasks::TaskKind;
 use quorum::event::{Event, QdeviceState};
 use quorum::forecast::{Forecast, Outlook};
 
-/// One side of the cluster, as it is now.
+/// One partition of the cluster, before the request is carried out.
 #[derive(Debug)]
 pub(super) struct Side {
     pub(super) nodes: BTreeSet<u32>,
@@ -27,8 +27,8 @@ pub(super) struct Side {
     pub(super) needed: u32,
 }
 
-/// The votes of both sides, with and without the targets. A qdevice with an unknown location counts
-/// as lost afterwards.
+/// Returns the votes of both partitions, with and without the nodes in `gone`. A qdevice with an
+/// unknown location counts as lost with those nodes.
 pub(super) fn sides(situation: &Situation, gone: &BTreeSet<u32>) -> Vec<Side> {
     let all: BTreeSet<u32> = (1..=situation.nodes).collect();
     let rest = &all - &situation.away;
@@ -70,7 +70,7 @@ fn count(nodes: &BTreeSet<u32>) -> u32 {
     u32::try_from(nodes.len()).unwrap()
 }
 
-/// Whether every remaining node that had quorum keeps it, by the simple count.
+/// Whether every remaining node that had quorum keeps it, by simply adding up the votes.
 pub(super) fn enough_stay(situation: &Situation, gone: &BTreeSet<u32>) -> bool {
     let sides = sides(situation, gone);
     let stays = |side: &&Side| !side.nodes.is_subset(gone);
@@ -79,8 +79,9 @@ pub(super) fn enough_stay(situation: &Situation, gone: &BTreeSet<u32>) -> bool {
         && sides.iter().any(|side| side.was_quorate && stays(&side))
 }
 
-/// Whether every remaining node that had quorum keeps it, by the quorum machine. This must hold for
-/// both a crash and an orderly leave, and wherever a qdevice with an unknown location runs.
+/// Whether every remaining node that had quorum keeps it, according to the votequorum model. This
+/// must hold for both a crash and an orderly leave, and wherever a qdevice with an unknown location
+/// runs.
 pub(super) fn machine_confirms(situation: &Situation, gone: &BTreeSet<u32>) -> bool {
     let before = situation.voters(situation.config());
     let quorate: Vec<NodeId> = before
@@ -184,7 +185,7 @@ impl Situation {
     }
 }
 
-/// The target's own facts that a verdict needs.
+/// The kinds of data that the target node itself must report for a verdict.
 const NEEDED: &[Family] = &[
     Family::Power,
     Family::Boot,

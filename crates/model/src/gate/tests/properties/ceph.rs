@@ -18,7 +18,7 @@ pub(super) enum Ceph {
     None,
     /// Ceph runs on all nodes, and each has OSDs.
     Listed,
-    /// The agents are older and do not report daemons.
+    /// The agents are of an older version that does not report Ceph's daemons.
     Unlisted,
 }
 
@@ -39,10 +39,10 @@ impl Ceph {
 pub(super) enum CephSays {
     Yes,
     No,
-    /// Neither yes nor no.
+    /// A reply from Ceph that is neither yes nor no.
     Unclear,
     NotAsked,
-    /// A stale yes.
+    /// A yes that is too old to be used.
     Old,
     /// A yes to this question that names other daemons.
     OfOthers,

@@ -1,4 +1,4 @@
-//! Generates random situations and questions, deterministically for a given seed.
+//! Generates random cluster states and requests, deterministically for a given seed.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use facts::power::PowerState;
 use facts::report::Family;
 use facts::tasks::TaskKind;
 
-/// Families that no question about a reboot needs.
+/// The kinds of data that no verdict on a reboot needs.
 const NEVER_NEEDED: &[Family] = &[
     Family::Lldp,
     Family::Ovs,
@@ -31,7 +31,7 @@ const NEVER_NEEDED: &[Family] = &[
     Family::Bridges,
 ];
 
-/// The families that verdicts use most often.
+/// The kinds of data that verdicts use most often.
 const COMMON_FAMILIES: &[Family] = &[
     Family::Corosync,
     Family::CorosyncConf,
@@ -80,8 +80,8 @@ pub(super) fn action(random: &mut Rng) -> Action {
     one(random, &all)
 }
 
-/// A question about one to three nodes, from the lease holder or anybody else. With a tie-breaker,
-/// it can also be about half of the cluster.
+/// Returns a random request for one to three nodes, from the lease holder or anybody else. With a
+/// tie-breaker, it can also be for half of the cluster.
 pub(super) fn question(random: &mut Rng, situation: &Situation) -> Question {
     let of_lease = situation.lease.as_ref().map(|(nodes, _)| nodes.clone());
     let own = of_lease.filter(|_| random.bool());
@@ -197,8 +197,8 @@ pub(super) fn everyday(random: &mut Rng) -> (Situation, u32) {
 }
 
 impl Situation {
-    /// Makes the situation consistent. Nodes that are down are silent. Silent nodes and nodes with
-    /// lost readings report no faults. No fault occurs twice.
+    /// Makes the random state consistent: nodes that are down are silent, silent nodes and nodes
+    /// with missing data report no faults, and no fault occurs twice.
     fn settle(&mut self) {
         if !self.is_split {
             self.silent.extend(self.away.iter().copied());
@@ -208,7 +208,7 @@ impl Situation {
         let mut had = Vec::new();
         self.faults.retain(|fault| match fault {
             Fault::LinkDown(on) => !is_one_link && !silent.contains(on),
-            // With a single link, this would cut the only connection.
+            // If there is only one link, cutting a pair would remove their only connection.
             Fault::PairCut(one, other) => !is_one_link && one != other,
             Fault::Lost { on, .. } => !silent.contains(on),
             _ => {
@@ -234,7 +234,7 @@ impl Situation {
 }
 
 impl Fault {
-    /// The node whose other faults this fault hides.
+    /// Returns the node whose other faults cannot be seen, because this fault removes its data.
     fn hides(&self) -> Option<u32> {
         match self {
             Self::Lost { on, family, .. } if COMMON_FAMILIES.contains(family) => Some(*on),
@@ -276,7 +276,8 @@ fn collector(random: &mut Rng, nodes: u32) -> Collector {
     )
 }
 
-/// A tie-breaker is used only with an even number of votes, since an odd number cannot tie.
+/// Picks random quorum options. A tie-breaker is used only with an even number of votes, since an
+/// odd number cannot tie.
 fn rules(random: &mut Rng, nodes: u32) -> Rules {
     match random.u32(0..8) {
         0 => Rules::WaitForAll,
@@ -294,7 +295,7 @@ fn ceph(random: &mut Rng) -> Ceph {
     one(random, &all)
 }
 
-/// A random answer, most often a yes.
+/// Picks a random answer from Ceph, most often a yes.
 pub(super) fn ceph_reply(random: &mut Rng) -> CephSays {
     if random.bool() {
         return CephSays::Yes;

@@ -45,7 +45,7 @@ pub(super) enum Fault {
     DiskFull(u32),
     /// The node reports no quorum, while the other members report quorum.
     SaysNoQuorum(u32),
-    /// Regrouping takes half a minute.
+    /// Corosync needs half a minute to form a new membership after a failure.
     SlowToken,
     OldBackups(u32),
     Lost {

@@ -58,7 +58,7 @@ impl Names {
         }
     }
 
-    /// The current state under these names, without any history.
+    /// Builds a fixture of the cluster's current state with these node names, without any history.
     pub(super) fn fixture(
         &self,
         situation: &Situation,

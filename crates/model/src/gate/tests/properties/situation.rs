@@ -1,5 +1,5 @@
-//! The true state of a cluster, and the reports that result from it. Votes and members come from
-//! the quorum machine, so they are consistent.
+//! The true state of a test cluster, and the reports that result from it. Votes and members come
+//! from the `quorum` crate's votequorum model, so they are consistent.
 
 use std::collections::BTreeSet;
 
@@ -30,15 +30,15 @@ use quorum::partition::PartitionVerdict;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Device {
     None,
-    /// Declared to be outside the cluster.
+    /// The qdevice is declared to be outside the cluster.
     External,
-    /// At an unknown location.
+    /// The qdevice's location is unknown.
     Somewhere,
-    /// Declared to be on this node.
+    /// The qdevice is declared to be on this node.
     On(u32),
-    /// Detected in a guest of this node.
+    /// The qdevice was detected in a guest of this node.
     FoundOn(u32),
-    /// Configured, but not voting.
+    /// The qdevice is configured, but does not vote.
     Mute,
 }
 
@@ -47,13 +47,13 @@ pub(super) enum Collector {
     Somewhere,
     External,
     On(u32),
-    /// Declared to be in the first guest of this node.
+    /// The collector is declared to be in the first guest of this node.
     InGuestOf(u32),
-    /// Detected by this node's boot id.
+    /// The collector was detected on this node, by the node's boot id.
     FoundOn(u32),
 }
 
-/// Corosync's options.
+/// The quorum option that is set in corosync.conf.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Rules {
     Plain,
@@ -88,7 +88,7 @@ pub(super) fn id_of(name: &NodeName) -> u32 {
     name.as_str().strip_prefix("pve-").unwrap().parse().unwrap()
 }
 
-/// The first guest of this node.
+/// Returns the id of the first guest on node `id`.
 pub(super) fn guest_of(id: u32) -> u32 {
     100 + id
 }
@@ -299,7 +299,7 @@ impl Situation {
         site
     }
 
-    /// The transitions that create the acceptances and the lease.
+    /// Returns the lease log entries that set up this situation's accepted problems and its lease.
     pub(super) fn transitions(&self, fixture: &ClusterFixture) -> Vec<LeaseTransition> {
         let accepted = |id: &u32| LeaseTransition {
             number: 0,

@@ -1,4 +1,4 @@
-//! Spoils a reading: removes it, ages it, or makes it contradict the other nodes.
+//! Corrupts data in a node's report: removes it, ages it, or makes it contradict the other nodes.
 
 use fastrand::Rng;
 
@@ -81,7 +81,8 @@ impl Spoiling {
         }
     }
 
-    /// Spoils the report of the reporting node `id`. Contradictions are about the node `other`.
+    /// Corrupts the report of node `id`. If the corruption is a false statement, it is about node
+    /// `other`.
     pub(super) fn spoil(self, random: &mut Rng, fixture: &mut ClusterFixture, id: u32, other: u32) {
         let name = node_name(id);
         match self {
