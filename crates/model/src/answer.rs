@@ -1,4 +1,4 @@
-//! The four answers that a verdict can give.
+//! The four answers to a maintenance request: GO, WARN, UNKNOWN and NO-GO.
 
 use std::fmt;
 
@@ -34,7 +34,7 @@ impl Answer {
     }
 }
 
-/// The part of a verdict that is stored with a lease that overrode it.
+/// A negative verdict that an operator overrode to begin maintenance, as stored with the lease.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OverriddenVerdict {
     pub answer: Answer,

@@ -1,4 +1,4 @@
-//! Findings: a rule's text about one subject, with its evidence.
+//! Findings: the problems that rules detect, each with its subject, description and evidence.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -103,7 +103,7 @@ impl Thing {
         }
     }
 
-    /// Whether losing `self` loses `other` with it.
+    /// Whether `self` is or contains `other`, so that losing `self` also loses `other`.
     pub fn holds(&self, other: &Self) -> bool {
         if self == other || *self == Self::Cluster {
             return true;
@@ -127,24 +127,26 @@ pub struct Evidence {
     pub words: String,
 }
 
-/// A rule's current statement about one subject.
+/// A problem that a rule currently detects on one subject.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
     pub rule: RuleId,
     pub severity: Severity,
-    /// Identifies the finding, together with `rule`. It does not change when the measured values
-    /// do.
+    /// What the finding is about, such as a node or an interface. Together with `rule`, it
+    /// identifies the finding, so it must not depend on measured values.
     pub subject: Thing,
     /// The affected nodes.
     pub nodes: BTreeSet<NodeName>,
-    /// Numbers that tell two faults of one subject apart, such as an MTU or VLAN ids. An acceptance ends when they change.
+    /// Numbers that distinguish two faults of the same subject, such as an MTU or VLAN ids. If an
+    /// operator has accepted the finding, it warns again when they change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<u32>,
     pub text: Text,
     pub evidence: Vec<Evidence>,
-    /// The things that are lost or impaired; a cause that takes all of them hides this finding.
+    /// The cluster components that this finding reports as lost or impaired. Another finding counts
+    /// as its cause if that finding's `takes` covers all of them.
     pub symptoms: BTreeSet<Thing>,
-    /// The things that are lost as a result of this fault.
+    /// The cluster components that are lost as a result of this fault.
     pub takes: BTreeSet<Thing>,
     /// The steps that fix the problem.
     pub remedy: Vec<String>,
@@ -156,19 +158,20 @@ pub struct Finding {
     /// The time for which the finding must persist before it is reported. This hides transient
     /// states.
     pub settles_ms: u64,
-    /// Whether the finding is known to be younger than `settles_ms`. Set by
-    /// [`crate::incident::IncidentWatch`], which has the history.
+    /// Whether the finding is known to be younger than `settles_ms`, and so may be transient. Set
+    /// by [`crate::incident::IncidentWatch`], which has the history.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_settling: bool,
-    /// Whether a fresh reading of any of its evidence is enough to close it. Otherwise all are
-    /// needed.
+    /// Whether the incident can close once any one of the facts in `evidence` is read again. If
+    /// `false`, all of them must be.
     pub is_over_by_any: bool,
-    /// The remembered values that the current state was compared with.
+    /// The historical values that the rule compared the current state with, such as a port's best
+    /// speed.
     pub recalls: BTreeSet<(NodeName, RememberedValue)>,
 }
 
-/// The default settling time. Nodes report one event at different moments, and faults spread: one
-/// node loses a link before the other, and one pair before the next.
+/// The default time that a finding must persist before it is reported. Nodes report one event at
+/// different moments, and faults spread: one node loses a link before the other.
 pub const SETTLES_MS: u64 = 3_000;
 
 impl Finding {
@@ -194,7 +197,7 @@ impl Finding {
         }
     }
 
-    /// Overrides the default of [`SETTLES_MS`].
+    /// Sets how long the finding must persist before it is reported. The default is [`SETTLES_MS`].
     #[must_use]
     pub fn settles_in(mut self, settles_ms: u64) -> Self {
         self.settles_ms = settles_ms;
@@ -223,7 +226,7 @@ impl Finding {
         self
     }
 
-    /// Sets the symptoms, which default to the subject.
+    /// Sets the components that the finding reports as lost. The default is its subject.
     #[must_use]
     pub fn is_loss_of(mut self, things: impl IntoIterator<Item = Thing>) -> Self {
         self.symptoms = things.into_iter().collect();
@@ -267,14 +270,15 @@ impl Finding {
         self
     }
 
-    /// Sets [`Self::values`].
+    /// Sets [`Self::values`], the numbers that distinguish this fault from others of the subject.
     #[must_use]
     pub fn identified_by(mut self, values: impl IntoIterator<Item = u32>) -> Self {
         self.values = values.into_iter().collect();
         self
     }
 
-    /// The nodes of the subject. If it has none, the nodes that report the fault or lose something by it.
+    /// Returns the nodes that the subject belongs to. If there are none, returns the nodes that
+    /// report the fault or lose something by it.
     pub fn implied_nodes(&self) -> BTreeSet<NodeName> {
         let mut nodes = self.subject.nodes();
         if nodes.is_empty() {
@@ -317,7 +321,8 @@ impl Finding {
         self.takes.iter().any(|taken| taken.holds(thing))
     }
 
-    /// A finding without symptoms, such as a deliberate shutdown, is never taken.
+    /// Whether one entry of `self.takes` covers all symptoms of `other`. `false` if `other` has no
+    /// symptoms, as with a deliberate shutdown.
     fn takes_all_of(&self, other: &Self) -> bool {
         let holds_all = |taken: &Thing| other.symptoms.iter().all(|thing| taken.holds(thing));
         !other.symptoms.is_empty() && self.takes.iter().any(holds_all)
@@ -345,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn cause_explains_its_losses_but_not_itself() {
+    fn cause_explains_its_effects_but_not_itself() {
         let ports = [iface("pve-01", "eno1"), iface("pve-02", "eno1")];
         let switch = finding(Thing::Switch("a".to_owned())).takes(ports.clone());
         let bond = finding(iface("pve-01", "bond0")).is_loss_of([ports[0].clone()]);
@@ -370,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn mutual_causes_hide_neither() {
+    fn findings_that_cause_each_other_do_not_explain_each_other() {
         let one = finding(iface("pve-01", "bond0")).takes([iface("pve-01", "eno1")]);
         let other = finding(iface("pve-01", "eno1")).takes([iface("pve-01", "bond0")]);
         assert!(!one.explains(&other));

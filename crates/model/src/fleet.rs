@@ -1,5 +1,5 @@
-//! Problems of Quorate's own fleet: agents, their streams and their clocks. Problems of the nodes
-//! are found by rules instead.
+//! Problems of the monitoring itself: the agents, their connections and their clocks. Problems of
+//! the monitored nodes are found by rules instead.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use facts::name::NodeName;
 
-/// The state of a node's connection.
+/// The state of the connection from a node's agent to the collector.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Hearing {
@@ -21,7 +21,7 @@ pub enum Hearing {
     Revoked,
 }
 
-/// A problem of the fleet that needs a person's attention.
+/// A problem with the agents or the collector that needs a person's attention.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FleetFinding {
     /// The spool reuses event numbers that the collector already has.
@@ -30,17 +30,18 @@ pub enum FleetFinding {
         next: u64,
         kept_up_to: u64,
     },
-    /// The agent reports an authority that contradicts this collector.
+    /// The agent contradicts this collector about which collector is in charge of the cluster.
     OtherAuthority {
         node: NodeName,
         collector: String,
         epoch: u64,
         own_collector: String,
         own_epoch: u64,
-        /// No other node has confirmed the claim for so long that this collector decides anyway.
+        /// Whether no other node has confirmed the agent's claim for so long that this collector
+        /// stays in charge.
         is_alone: bool,
     },
-    /// Another collector wrote to the ledger with a higher epoch.
+    /// Another collector has taken over: it wrote to the event log with a higher epoch.
     Superseded {
         epoch: u64,
         own_epoch: u64,
@@ -65,7 +66,8 @@ pub enum FleetFinding {
     },
     NotHeardSinceStart {
         node: NodeName,
-        /// The time at which its last report was saved to disk. That copy is not used as evidence.
+        /// When the node's last report was saved to disk. That saved report is not used as
+        /// evidence.
         before: Option<jiff::Timestamp>,
     },
     Skewed {
@@ -82,7 +84,7 @@ pub enum FleetFinding {
         version: String,
         count: u32,
     },
-    /// The agent's spool dropped events, or announcements came too fast.
+    /// Events were dropped by the agent's queue on disk, or because announcements came too fast.
     Dropped {
         node: NodeName,
         events: u64,
@@ -96,7 +98,8 @@ pub enum FleetFinding {
     EndsSoon {
         sentence: String,
     },
-    /// Events were rejected because the ledger could not be written. They will be requested again.
+    /// Events were rejected because the collector could not write its event log. They will be
+    /// requested again.
     EventsNotTaken {
         node: NodeName,
         count: u64,

@@ -1,5 +1,5 @@
-//! Readable history lines for agent events and incident steps. The terminal, the page and chats
-//! share these sentences.
+//! Formats agent events and incident changes as readable history lines. The terminal, the web UI
+//! and chat messages share this wording.
 
 use jiff::Timestamp;
 use serde::Deserialize;
@@ -11,7 +11,7 @@ use crate::incident::{CloseReason, IncidentDetails, IncidentStep, IncidentTransi
 pub struct HistoryLine {
     /// The time, by the node's own clock. `None` if the event has none.
     pub at: Option<Timestamp>,
-    /// The program that logged the line, the family of facts, or `incident`.
+    /// The line's origin: the program that logged it, the kind of fact that changed, or `incident`.
     pub source: String,
     pub sentence: String,
 }
@@ -71,7 +71,7 @@ impl HistoryLine {
         }
     }
 
-    /// Parses a gap of unread journal entries from the agent's JSON.
+    /// Parses the agent's JSON notice that some journal entries were not read.
     pub fn of_journal_gap(json: &str) -> Self {
         let gap: Gap = match serde_json::from_str(json) {
             Ok(gap) => gap,
@@ -95,7 +95,7 @@ impl HistoryLine {
         }
     }
 
-    /// Describes events that the agent's spool had to drop.
+    /// Builds the line that says that the agent had to drop `count` queued events.
     pub fn of_missing(count: u64) -> Self {
         let what = if count == 1 {
             "1 event was".to_owned()
@@ -117,7 +117,8 @@ impl HistoryLine {
         }
     }
 
-    /// Describes a step of an incident. `opening` is from its first step, if that is still stored.
+    /// Builds the line for a change of an incident. `opening` holds the details that the incident
+    /// opened with, if they are still stored.
     pub fn of_step(step: &IncidentTransition, opening: Option<&IncidentDetails>) -> Self {
         Self {
             at: Timestamp::from_millisecond(step.at_unix_ms).ok(),
@@ -127,7 +128,8 @@ impl HistoryLine {
     }
 }
 
-/// `#7 opened, warning: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down`
+/// Describes a change of an incident:
+/// `#7 opened, warning: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down`.
 fn sentence(number: Number, step: &IncidentStep, opening: Option<&IncidentDetails>) -> String {
     let describe = |what: &str, details: &IncidentDetails| {
         format!(
@@ -240,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn step_names_the_change_and_the_incident() {
+    fn incident_line_contains_the_number_and_the_change() {
         let details = IncidentDetails {
             severity: Severity::Warning,
             text: "bond0 runs on 1 of 2 ports".into(),

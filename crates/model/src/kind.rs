@@ -1,4 +1,5 @@
-//! The kinds of reasons in a verdict. Acceptances and leases store reasons by these names.
+//! The kinds of reasons that a maintenance verdict can give. Accepted warnings and leases store
+//! reasons by these names.
 
 use serde::{Deserialize, Serialize};
 
@@ -58,7 +59,7 @@ kinds! {
     TasksUnknown = "tasks-unknown",
     GuestHeld = "guest-held",
     ServiceStuck = "service-stuck",
-    /// A service that must move fits on no other node.
+    /// An HA service that must move fits on no other node.
     FitsNowhere = "fits-nowhere",
     ServiceMoves = "service-moves",
     HaMaster = "ha-master",
@@ -74,14 +75,14 @@ kinds! {
     CollectorHere = "collector-here",
     CollectorPlaceUnknown = "collector-place-unknown",
     QdeviceHere = "qdevice-here",
-    /// An open fault has cost a path or a vote.
+    /// An open fault has taken away a network path or a vote.
     Redundancy = "redundancy",
-    /// Any other open fault.
+    /// An open fault that no other kind covers.
     Fault = "fault",
     /// A weakness of the setup.
     WeakPoint = "weak-point",
     ReadingMissing = "reading-missing",
-    /// The verdict comes from the node's own agent alone.
+    /// The verdict is based only on the data of the node's own agent.
     OwnWordAlone = "own-word-alone",
     GuestsStop = "guests-stop",
     NoBackupSeen = "no-backup-seen",

@@ -4,7 +4,7 @@
 //! Unknown is a value, and never counts as good news. `docs/architecture.md` lists the invariants,
 //! and `cargo xtask test` rejects code that breaks them.
 
-// From facts to findings, incidents and alerts.
+// Monitoring: modules that turn the nodes' facts into findings, incidents and alerts.
 pub mod cluster;
 pub mod fleet;
 pub mod topology;
@@ -21,7 +21,7 @@ pub mod incident;
 pub mod alert;
 pub mod pattern;
 
-// From requests to verdicts and leases.
+// Maintenance: modules that judge requests and track the resulting leases.
 pub mod answer;
 pub mod kind;
 pub mod lookup;

@@ -1,6 +1,7 @@
 //! Checks the names in a request against the cluster, before anything is judged.
 //!
-//! A mistyped name is an error with a suggestion. It is never judged as if it were a node that does not report.
+//! A mistyped name is an error with a suggestion. It is never judged as if it were a node that does
+//! not report.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +17,7 @@ use crate::whatif::Part;
 /// The prefixes of the names of Ceph's daemons.
 const CEPH_DAEMONS: [&str; 4] = ["osd.", "mon.", "mgr.", "mds."];
 
-/// Checks that a node or a switch exists. Other parts pass.
+/// Checks that the named node or switch exists. Other kinds of `Part` are not checked.
 pub fn check_part(scene: &Scene<'_>, part: &Part) -> Result<(), UnknownName> {
     let lease = scene.leases.and_then(|leases| leases.current());
     match part {
@@ -28,9 +29,10 @@ pub fn check_part(scene: &Scene<'_>, part: &Part) -> Result<(), UnknownName> {
     }
 }
 
-/// Checks the node or switch in a subject that a person typed: `pve-03`, `pve-03/bond0`, `switch sw-a`.
+/// Checks that the node or switch exists that a person typed as a subject: `pve-03`,
+/// `pve-03/bond0`, `switch sw-a`.
 ///
-/// Patterns and other kinds of subjects pass.
+/// Glob patterns and other kinds of subjects are not checked.
 pub fn check_subject(scene: &Scene<'_>, typed: &str) -> Result<(), UnknownName> {
     if typed.contains(['*', '?', '[']) {
         return Ok(());
@@ -49,7 +51,8 @@ pub fn check_subject(scene: &Scene<'_>, typed: &str) -> Result<(), UnknownName> 
     NodeName::new(node).map_or(Ok(()), |node| check_part(scene, &Part::Node(node)))
 }
 
-/// A node of the nodelist exists even without an agent. As long as no node is known, no name is wrong.
+/// Checks that the node exists. A node in corosync's nodelist exists even without an agent. While
+/// no node is known, every name is accepted.
 fn check_node(scene: &Scene<'_>, node: &NodeName) -> Result<(), UnknownName> {
     if scene.cluster.nodes.contains_key(node) {
         return Ok(());
@@ -99,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn known_names_patterns_and_other_subjects_pass() {
+    fn known_names_patterns_and_other_subjects_are_accepted() {
         let fixture = ClusterFixture::healthy();
         let names = ["pve-03", "pve-03/bond0", "switch sw-a", "pve-3*"];
         let others = [
@@ -116,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_of_the_nodelist_and_of_the_lease_exist() {
+    fn node_known_only_from_nodelist_or_lease_is_accepted() {
         let mut fixture = ClusterFixture::with_nodes(3);
         let part = Part::Node(name("pve-02"));
         take(&mut fixture, "pve-02");

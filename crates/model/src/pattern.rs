@@ -5,7 +5,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The longest pattern. Matching time is bounded by the pattern's length times the name's.
+/// The maximum length of a pattern. Matching time is bounded by the pattern's length times the
+/// name's.
 pub const MAX_CHARS: usize = 200;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

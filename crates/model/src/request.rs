@@ -1,4 +1,5 @@
-//! A request: an action and its targets.
+//! A maintenance request: an action, such as a reboot, and the nodes or switches that it applies
+//! to.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -13,7 +14,8 @@ use facts::name::{NodeName, enumerated};
 pub enum Action {
     Reboot,
     Shutdown,
-    /// Judged like a reboot, because it restarts corosync and pve-cluster and usually ends in one.
+    /// A package upgrade. It is judged like a reboot, because it restarts corosync and pve-cluster
+    /// and usually ends in one.
     Upgrade,
     /// A change of the node's network, which may cut it off.
     Network,
@@ -71,7 +73,7 @@ impl Request {
         enumerated(nodes.chain(self.things.iter().map(ToString::to_string)))
     }
 
-    /// `reboot pve-03`, `take down switch sw-a`
+    /// The request as an imperative phrase: `reboot pve-03`, `take down switch sw-a`.
     pub(crate) fn command(&self) -> String {
         let verb = if self.things.is_empty() {
             self.action.verb()

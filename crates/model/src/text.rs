@@ -1,7 +1,8 @@
 //! Structured, human-readable text for findings, reasons, incidents and messages.
 //!
-//! Each part is written where the facts are known. Terminal, page and chats put the parts together; no code takes them apart.
-//! Names of people, and whatever they typed, are only ever in an [`Attribution`]: a screen hides people by dropping those.
+//! Each field is written where the facts are known. Terminal, web UI and chats combine the fields;
+//! no code parses them. Names of people, and whatever they typed, are only ever in an
+//! [`Attribution`], so a view can hide personal data by dropping those.
 
 use std::fmt;
 
@@ -67,7 +68,8 @@ impl Text {
         self
     }
 
-    /// Moves all of this into the detail of another headline.
+    /// Returns a text with the given headline, and with this text's headline and detail as its
+    /// detail.
     #[must_use]
     pub fn under(&self, headline: impl Into<String>) -> Self {
         Self::new(headline, self.to_string()).by(self.people.clone())
@@ -78,14 +80,14 @@ impl Text {
         Self::new(&self.headline, self.body()).to_string()
     }
 
-    /// Everything but the headline, for a reader who sees that above it.
+    /// Formats the detail and the people, for views that show the headline separately.
     pub fn body(&self) -> String {
         let people = self.people.iter().map(ToString::to_string);
         people.fold(self.clone(), |text, one| text.and(&one)).detail
     }
 }
 
-/// A headline that needs no detail.
+/// Converts a string into a text that has only a headline.
 impl From<String> for Text {
     fn from(headline: String) -> Self {
         Self::new(headline, "")
@@ -146,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn people_are_printed_only_on_request() {
+    fn people_are_printed_by_attributed_but_not_by_display() {
         let anna = Attribution {
             action: PersonAction::Began,
             name: "anna".to_owned(),
@@ -161,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn only_several_steps_are_numbered() {
+    fn remedy_steps_are_numbered_only_if_there_are_several() {
         let steps = ["a".to_owned(), "b".to_owned()];
         assert_eq!(numbered(&steps), ["1. a", "2. b"]);
         assert_eq!(numbered(&steps[..1]), ["a"]);

@@ -4,7 +4,8 @@ use std::fmt;
 
 use facts::name_list::listed;
 
-/// With more equally close names than this, the error lists them as ranges.
+/// The maximum number of names suggested one by one. If more are equally close, the error lists
+/// them as ranges.
 const MAX_SUGGESTIONS: usize = 3;
 /// The maximum edit distance between a name and a suggestion.
 const MAX_TYPOS: usize = 2;
@@ -12,9 +13,9 @@ const MAX_TYPOS: usize = 2;
 /// A name that matches nothing: `cannot find node pve-3; did you mean pve-03?`
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnknownName {
-    /// `node`, `switch`, ...
+    /// What was looked up, such as `node` or `switch`.
     kind: &'static str,
-    /// Empty for a kind without names, such as the qdevice.
+    /// The name that was not found. Empty for a kind without names, such as the qdevice.
     name: String,
     /// All names of this kind.
     known: Vec<String>,
@@ -38,7 +39,7 @@ impl UnknownName {
         let typed = normalized(&self.name);
         let typos = |known: &str| strsim::osa_distance(&typed, &normalized(known));
         let known = self.known.iter().map(String::as_str);
-        // In a very short name, every letter could be a typo.
+        // Allow fewer typos in a short name, or any other short name would match.
         let limit = MAX_TYPOS.min(typed.len() / 2);
         let fewest = known
             .clone()

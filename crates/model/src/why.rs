@@ -10,9 +10,10 @@ use crate::rule::listed;
 
 /// The period before the end of a journal that is searched for a cause.
 const BEFORE_THE_END: SignedDuration = SignedDuration::from_secs(180);
-/// The next boot logs a kernel crash dump within this time.
+/// How long after a boot its journal is searched for the crash dump of the previous kernel.
 const AFTER_THE_BOOT: SignedDuration = SignedDuration::from_secs(300);
-/// Nodes that went down within this time of each other, for the same reason, share a line.
+/// Nodes that went down within this time of each other, for the same reason, are reported in one
+/// line.
 const TOGETHER: SignedDuration = SignedDuration::from_secs(120);
 /// A node that logs this long after the last line of one that reset itself was not reset with it.
 const SURVIVED: SignedDuration = SignedDuration::from_secs(45);
@@ -31,7 +32,7 @@ pub enum Cause {
     /// A person or an update requested the restart.
     Asked,
     Kernel,
-    /// The journal ends abruptly.
+    /// The journal ends abruptly, as after a power loss.
     Power,
 }
 
@@ -39,7 +40,7 @@ pub enum Cause {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Restart {
     pub node: NodeName,
-    /// The time of the last line before the boot.
+    /// When the node went down: the time of its last journal line before the boot.
     pub down_at: Timestamp,
     pub up_at: Timestamp,
     pub cause: Cause,
@@ -274,7 +275,7 @@ mod tests {
     const NEAR: (i64, &str, &str) = (34, "watchdog-mux", "client watchdog is about to expire");
 
     #[test]
-    fn last_lines_determine_the_cause() {
+    fn last_journal_lines_determine_the_restart_cause() {
         check(&[NO_QUORUM, NEAR], Cause::NoQuorum);
         check(&[NEAR], Cause::HaStuck);
         check(&[(0, "systemd", "Shutting down.")], Cause::Asked);
@@ -306,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn restarts_with_one_cause_share_a_line() {
+    fn restarts_with_the_same_cause_are_reported_in_one_line() {
         let of = |node: &str, second: i64, cause| Restart {
             node: name(node),
             down_at: Timestamp::from_second(second).unwrap(),

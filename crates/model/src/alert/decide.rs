@@ -1,4 +1,5 @@
-//! Decides the next messages by comparing, for each receiver, the desired state with past messages.
+//! Decides which alert messages to create, by comparing what each receiver should know with what it
+//! was already sent.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +10,8 @@ use super::weekly::weekly;
 use super::{AlertStep, AlertTransition, Alerts, Owed};
 use crate::incident::{Number, RETURN_MS, is_recent};
 
-/// Returns the new transitions. Folding them can lead to more, so call this until it returns none.
+/// Returns the next changes to the alert state. Applying them can make more changes due, so call
+/// this until it returns none.
 pub fn decide(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -> Vec<AlertTransition> {
     if alerts.needs_clock(input.unix_ms) {
         let (at_unix_ms, step) = (input.unix_ms, AlertStep::ClockRead);
@@ -36,7 +38,7 @@ pub fn decide(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -> Vec<A
     steps.into_iter().map(transition).collect()
 }
 
-/// Adds an update. Identical updates for several receivers become one message.
+/// Adds `word` to the pending messages. Identical updates for several receivers become one message.
 fn add(pending: &mut Vec<Owed>, receiver: &str, word: Update) {
     let is_same = |other: &&mut Owed| {
         (other.head, &other.members, &other.group) == (word.head, &word.members, &word.group)

@@ -7,7 +7,7 @@ use crate::incident::Number;
 
 /// The number of incidents whose deliveries are remembered. The newest are kept.
 const MAX_INCIDENTS: usize = 500;
-/// The limit of deliveries per incident. The first and the newest are kept.
+/// The maximum number of deliveries stored per incident. The first and the newest are kept.
 const MAX_MESSAGES: usize = 50;
 
 /// The final result of one message about an incident to one receiver.

@@ -1,4 +1,4 @@
-//! Decides when an incident is sent: at once, after a delay, or never.
+//! Decides when an alert about an incident is sent: at once, after a delay, or never.
 
 use std::sync::Arc;
 
@@ -7,12 +7,13 @@ use crate::finding::Severity;
 use crate::incident::{Incident, is_recent};
 use crate::rule::Urgency;
 
-/// The time that a critical incident must last before it is sent; `WARNING_LASTS_MS` applies to the
-/// rest. Half of all faults are over by then.
+/// How long a critical incident must last before an alert is sent. The delay filters out short
+/// faults.
 const CRITICAL_LASTS_MS: i64 = 15_000;
+/// How long an incident below critical severity must last before an alert is sent.
 const WARNING_LASTS_MS: i64 = 60_000;
 
-/// Whether the incident has lasted long enough to be sent.
+/// Whether the incident has been open long enough for an alert to be sent.
 pub(super) fn lasts(open: &Incident, now: i64) -> bool {
     let waits_ms = match (open.rule.urgency, open.said.severity) {
         (Urgency::AtOnce, _) => 0,
@@ -23,7 +24,8 @@ pub(super) fn lasts(open: &Incident, now: i64) -> bool {
     !is_recent(open.since_unix_ms(), waits_ms, now)
 }
 
-/// Gives up messages that have been pending for too long, even if their receiver no longer exists.
+/// Returns a step that gives up each message that has been pending for too long, even if its
+/// receiver no longer exists.
 pub(super) fn too_old(alerts: &Alerts, now: i64) -> impl Iterator<Item = AlertStep> {
     let is_old = move |pending: &&Arc<Owed>| {
         now > pending.message.at_unix_ms.saturating_add(GIVEN_UP_AFTER_MS)

@@ -1,6 +1,8 @@
-//! Selects the incident that leads a receiver's message about each group of incidents.
+//! Selects the *lead* of each incident group (a cause and its effects): the incident that the alert
+//! message is mainly about.
 //!
-//! Every unplanned member of a group can make its message due, so a cause never hides something worse.
+//! Any member that is not caused by planned maintenance can trigger the message, so a mild cause
+//! never hides a worse effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,32 +13,32 @@ use crate::finding::Finding;
 use crate::incident::{Incident, IncidentGroup, Number};
 use crate::rule::{RuleInput, Urgency};
 
-/// The incident that leads a receiver's message about one group.
+/// The incident that a receiver's message about one incident group is mainly about.
 pub(super) struct Lead<'a> {
     pub(super) incident: &'a Incident,
     pub(super) route: &'a Route,
-    /// The root cause, if an effect leads.
+    /// The root cause of the group. `None` if `incident` is itself the root cause.
     pub(super) cause: Option<&'a Incident>,
     /// The number of effects in the group.
     pub(super) effects: usize,
-    /// The members that are sent at once and are not silenced, including the lead.
+    /// The group's unsilenced incidents with `Urgency::AtOnce`. Can include `incident`.
     pub(super) alarms: Vec<&'a Incident>,
 }
 
 #[derive(Default)]
 pub(super) struct Leads<'a> {
     pub(super) by_number: BTreeMap<Number, Lead<'a>>,
-    /// Maps every other open incident to its representative: its group's lead, or else its root
-    /// cause.
+    /// Maps each open incident that is not a lead to the incident that represents it in messages:
+    /// its group's lead, or else its root cause.
     pub(super) represented_by: BTreeMap<Number, Number>,
 }
 
-/// One receiver's view of the incidents.
+/// Selects the main incident of each group for one receiver, given its routes and the silences.
 pub(super) struct LeadSelector<'a> {
     pub(super) routes: &'a [&'a Route],
     /// The silences in force.
     pub(super) silences: Vec<&'a Silence>,
-    /// The incidents in the receiver's open threads.
+    /// The incidents that the receiver was alerted about, in message threads that are still open.
     pub(super) in_threads: BTreeSet<Number>,
     pub(super) findings: &'a [Finding],
     /// The name and the id of the cluster.
@@ -48,7 +50,8 @@ impl<'a> LeadSelector<'a> {
     pub(super) fn select(&self, groups: &[IncidentGroup<'a>]) -> Leads<'a> {
         let mut leads = Leads::default();
         let found: BTreeSet<_> = self.findings.iter().map(Finding::key).collect();
-        // An incident stays open for a while after its last finding. That is no reason to wake anybody.
+        // An incident stays open for a while after its problem has disappeared. It must not trigger
+        // an alert during that time.
         let is_there = |one: &Incident| {
             one.rule.input == RuleInput::LateEvents || found.contains(&(one.rule, &one.subject))
         };
@@ -90,7 +93,7 @@ impl<'a> LeadSelector<'a> {
         if !routed().any(is_due) {
             return None;
         }
-        // Once a message is due anyway, it can name a cause that is too young to be sent alone.
+        // If a message is sent anyway, it can be about a cause that is too recent to trigger one.
         let is_named_cause = |one: &Incident| {
             one.number == cause.number && is_there(one) && one.rule.urgency > Urgency::WeakPoint
         };
@@ -105,7 +108,8 @@ impl<'a> LeadSelector<'a> {
         })
     }
 
-    /// A silence of the cause includes its effects, except those that are more severe or are sent at once.
+    /// Whether a silence matches `incident` or its `cause`. Silencing the cause does not silence
+    /// effects that are more severe than it or have `Urgency::AtOnce`.
     fn is_silenced(&self, incident: &Incident, cause: &Incident) -> bool {
         let fits = |one: &Incident| self.silences.iter().any(|silence| silence.fits(one));
         let is_minor = incident.rule.urgency < Urgency::AtOnce

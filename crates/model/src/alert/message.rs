@@ -12,9 +12,9 @@ use crate::glance::PartitionVotes;
 use crate::incident::Number;
 use crate::text::{Text, numbered};
 
-/// The limit of evidence lines in one message.
+/// The maximum number of evidence lines in one message.
 pub const MAX_EVIDENCE: usize = 3;
-/// The limit of other incidents that a message lists. The rest are only counted.
+/// The maximum number of other incidents that a message lists. The rest are only counted.
 pub const MAX_OTHERS: usize = 5;
 
 /// The reason for a message.
@@ -27,7 +27,7 @@ pub enum MessageKind {
     Changed,
     /// The incident has become worse.
     Worse,
-    /// Another incident joined the same group.
+    /// Another incident was added to the ones that this message thread covers.
     More,
     /// The incident was over and has come back.
     Again,
@@ -35,7 +35,8 @@ pub enum MessageKind {
     Reminder,
     /// The incident is over.
     Over,
-    /// The incident is an effect of another one. Further messages go to the thread of the cause.
+    /// The incident turned out to be an effect of another one. Further messages go to the thread of
+    /// that cause.
     Joined,
     /// The incident is over, but nobody is to be notified. Only for services that show open
     /// incidents.
@@ -66,7 +67,7 @@ impl MessageKind {
     }
 }
 
-/// One message, the same for all chats.
+/// The content of one alert message, independent of the service that delivers it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {
     pub kind: MessageKind,
@@ -79,7 +80,7 @@ pub struct Message {
     pub severity: Severity,
     pub rule: String,
     pub subject: String,
-    /// The same text as in the terminal and on the page.
+    /// The description of the incident, as also shown in the terminal and the web UI.
     pub text: Text,
     pub began_unix_ms: i64,
     /// The time of the state that this message describes.
@@ -88,13 +89,13 @@ pub struct Message {
     pub quorum: String,
     /// At most [`MAX_EVIDENCE`] lines of evidence.
     pub evidence: Vec<String>,
-    /// The number of findings that this one explains.
+    /// The number of other findings that this incident is the cause of.
     pub explains: usize,
-    /// The incidents in this message that are sent at once. A new one notifies the receiver again.
+    /// The incidents in this message with `Urgency::AtOnce`. A new one notifies the receiver again.
     pub alarms: BTreeSet<Number>,
-    /// The root cause, if the message leads with an effect.
+    /// The root cause's incident number, if the message is mainly about one of its effects.
     pub cause: Option<Number>,
-    /// The sentences of the other incidents in this message: at most [`MAX_OTHERS`], then a count
+    /// One sentence for each other incident in this message: at most [`MAX_OTHERS`], then a count
     /// of the rest.
     pub others: Vec<String>,
     /// The steps that fix the problem.
@@ -130,12 +131,13 @@ impl Message {
         }
     }
 
-    /// `CRITICAL pve: switch sw-b is down`, for chats that show a title above the rest.
+    /// Formats the title, for chats that show one above the body:
+    /// `CRITICAL pve: switch sw-b is down`.
     pub fn title(&self) -> String {
         self.labelled(&self.text.headline)
     }
 
-    /// The title, the detail and the people in one line.
+    /// Formats the title, the detail and the people involved as one line.
     pub fn summary(&self) -> String {
         self.labelled(&self.text.attributed())
     }
@@ -171,7 +173,7 @@ impl Message {
             moment(self.began_unix_ms),
         );
         line("quorum", self.quorum.clone());
-        // A final message needs no evidence and no remedy.
+        // A message that ends its thread needs no evidence and no repair steps.
         if !self.kind.is_end() {
             let label = match self.kind {
                 MessageKind::Weekly => "note",
@@ -223,7 +225,7 @@ pub(super) fn evidence_lines(found: &Finding) -> Vec<String> {
     lines.take(MAX_EVIDENCE).collect()
 }
 
-/// The votes of all partitions in one line.
+/// Formats the vote counts of all cluster partitions as one line.
 pub(super) fn quorum_line(votes: &[PartitionVotes]) -> String {
     let partitions: Vec<String> = votes.iter().map(ToString::to_string).collect();
     partitions.join("; ")
@@ -236,7 +238,7 @@ fn counted(explained: usize) -> String {
     }
 }
 
-/// `2026-11-22 14:03:22 UTC`
+/// Formats a Unix time in milliseconds as `2026-11-22 14:03:22 UTC`.
 pub fn moment(unix_ms: i64) -> String {
     Timestamp::from_millisecond(unix_ms).map_or_else(
         |_| "an invalid time".to_owned(),
@@ -269,7 +271,7 @@ pub fn cut_bytes(text: &str, bytes: usize) -> String {
     format!("{}…", text.get(..end.unwrap_or(0)).unwrap_or_default())
 }
 
-/// Keeps the first `most` items and appends a count of the rest.
+/// Keeps the first `limit` items and appends a count of the rest.
 pub(super) fn first_of(mut others: Vec<String>, limit: usize) -> Vec<String> {
     let more = others.len().saturating_sub(limit);
     others.truncate(limit);
@@ -285,7 +287,7 @@ pub(super) fn one_line(text: &str) -> String {
     text.replace(is_unprintable, " ")
 }
 
-/// Applies [`one_line`] to every part.
+/// Replaces unprintable characters in every field of `text`, using [`one_line`].
 pub(super) fn printable(text: &Text) -> Text {
     let mut text = text.clone();
     let people = text.people.iter_mut();

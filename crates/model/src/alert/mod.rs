@@ -1,10 +1,10 @@
 //! Alerts about incidents: one message per cause, never lost and never repeated.
 //!
-//! Decisions are a list of [`AlertTransition`]s, which fold into [`Alerts`]: pending messages, each
-//! receiver's threads, silences and acknowledgements. [`decide()`] computes the next transitions
-//! from the incidents and the operator's [`Policy`]. It is stateless and compares the desired state
-//! with past messages. A route that begins at eight, a silence that ends and a new receiver
-//! therefore need no special case.
+//! The state is event-sourced: applying a list of [`AlertTransition`]s builds [`Alerts`], which
+//! holds the pending messages, each receiver's message threads, silences and acknowledgements.
+//! [`decide()`] computes the next transitions from the incidents and the operator's [`Policy`]. It
+//! is stateless and compares what each receiver should know with what it was sent. A route whose
+//! hours begin, a silence that ends and a new receiver therefore need no special case.
 
 mod clock;
 mod decide;
@@ -45,9 +45,9 @@ pub use silence::{Acknowledgement, Silence, SilenceRefusal, SilenceRequest};
 /// The limit of pending messages per receiver. More are created once some have been delivered.
 /// Critical messages have the same limit of their own, so that warnings cannot keep them out.
 pub const MAX_OWED: usize = 1_000;
-/// The limit of active silences.
+/// The maximum number of active silences.
 pub const MAX_SILENCES: usize = 500;
-/// The age at which an undelivered message is given up. It is no longer worth waking anybody.
+/// The age at which an undelivered message is dropped as too old to be useful.
 pub const GIVEN_UP_AFTER_MS: i64 = 7 * 86_400_000;
 /// The time for which an expired silence is still listed.
 pub const SILENCE_SHOWN_MS: i64 = 86_400_000;
@@ -57,7 +57,7 @@ pub type MessageId = u64;
 /// A silence's sequence number within its cluster.
 pub type SilenceId = u64;
 
-/// One decision about alerts. Times are the collector's wall clock.
+/// One timestamped change to the alert state. Times are the collector's wall clock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AlertTransition {
     pub at_unix_ms: i64,
@@ -81,7 +81,8 @@ impl AlertTransition {
         }
     }
 
-    /// The first incident of the thread, if the step names it.
+    /// The number of the incident that started the affected message thread, if the step contains
+    /// it.
     pub fn head(&self) -> Option<Number> {
         match &self.step {
             AlertStep::Owed(pending) => Some(pending.head),
@@ -107,7 +108,8 @@ pub enum AlertStep {
         receiver: String,
         why: String,
     },
-    /// A newer message about the same cause is pending for the same receiver.
+    /// The message is dropped because a newer one about the same cause is pending for the same
+    /// receiver.
     Overtaken {
         id: MessageId,
         receiver: String,
@@ -118,11 +120,11 @@ pub enum AlertStep {
         by: String,
     },
     Acknowledged(Acknowledgement),
-    /// The acknowledged incident is over and can no longer come back.
+    /// Removes an acknowledgement, because its incident is closed and can no longer reopen.
     AcknowledgementOver {
         incident: Number,
     },
-    /// The cluster is new to this collector. Its first weekly message covers the time from now on.
+    /// Starts the period that the cluster's first weekly summary covers.
     WeekBegins,
     /// Only records the time, so that a clock that is set back can be recognized.
     ClockRead,
@@ -133,11 +135,12 @@ pub enum AlertStep {
 pub struct Owed {
     pub id: MessageId,
     pub to: BTreeSet<String>,
-    /// The first incident of the thread, which identifies the thread.
+    /// The number of the incident that started the message thread. It identifies the thread.
     pub head: Number,
     /// All incidents that the thread covers.
     pub members: BTreeSet<Number>,
-    /// Incidents with the same group share a thread. Empty if the thread is not grouped.
+    /// The grouping key: incidents with the same key share a thread. Empty if the route does not
+    /// group incidents.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub group: String,
     /// Whether the thread ends without a notification.
@@ -146,7 +149,7 @@ pub struct Owed {
     pub message: Message,
 }
 
-/// The messages about one cause that a receiver got.
+/// The state of a message thread: the messages about one cause that one receiver got.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Thread {
     pub members: BTreeSet<Number>,
@@ -165,7 +168,7 @@ pub struct Thread {
     pub receipt: Option<String>,
 }
 
-/// All pending and sent alerts of a cluster, folded from its transitions.
+/// All pending and sent alerts of a cluster, built by applying [`AlertTransition`]s in order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Alerts {
     last_message: MessageId,
@@ -175,7 +178,7 @@ pub struct Alerts {
     deliveries: Deliveries,
     silences: BTreeMap<SilenceId, Silence>,
     acknowledged: BTreeMap<Number, Acknowledgement>,
-    /// `None` if the weekly message has never been enabled.
+    /// The alerts since the last weekly summary. `None` if the summary has never been enabled.
     week: Option<Week>,
     /// The time of the last transition.
     clock_unix_ms: i64,
@@ -185,8 +188,8 @@ pub struct Alerts {
 
 impl Owed {
     /// The idempotency key of this message for one receiver. It is stable across retries and
-    /// collector restarts. It includes the time, because a ledger restored from a backup reuses
-    /// message ids.
+    /// collector restarts. It includes the time, because message ids are reused after the database
+    /// is restored from a backup.
     pub fn key(&self, receiver: &str) -> String {
         let at = self.message.at_unix_ms;
         format!("{}-{at}-{}-{receiver}", self.thread(), self.id)
@@ -226,7 +229,7 @@ impl Alerts {
         self.owed.values()
     }
 
-    /// Whether exactly this message is still pending for `receiver`.
+    /// Whether the message with this id and timestamp is still pending for `receiver`.
     pub fn owes(&self, id: MessageId, at_unix_ms: i64, receiver: &str) -> bool {
         self.owed.get(&id).is_some_and(|pending| {
             pending.message.at_unix_ms == at_unix_ms && pending.to.contains(receiver)
@@ -269,12 +272,12 @@ impl Alerts {
         self.deliveries.of(incident)
     }
 
-    /// A receiver's thread about one cause.
+    /// Returns the receiver's message thread that was started by incident `head`.
     pub fn thread(&self, receiver: &str, head: Number) -> Option<&Thread> {
         self.threads.get(&(receiver.to_owned(), head))
     }
 
-    /// A receiver's threads, each with its first incident.
+    /// Returns a receiver's message threads, each with the number of the incident that started it.
     pub fn threads_of<'a>(
         &'a self,
         receiver: &'a str,
@@ -377,7 +380,8 @@ impl Alerts {
         });
     }
 
-    /// Starts a new week. Incidents in open threads count as already reported.
+    /// Starts the period of the next weekly summary. Incidents in open threads count as already
+    /// reported.
     fn week_begins(&mut self, at: i64) {
         let open = self.threads.values().filter(|thread| !thread.is_over);
         self.week = Some(Week {
@@ -438,6 +442,6 @@ impl Alerts {
     }
 }
 
-/// The time for which an ended thread is kept. It exceeds both the time in which an incident can
-/// come back and the delay of its final message.
+/// How long an ended message thread is kept. It exceeds both the time in which an incident can
+/// reopen and the delay of its final message.
 const FORGOTTEN_AFTER_MS: i64 = 2 * RETURN_MS;

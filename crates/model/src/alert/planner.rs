@@ -1,4 +1,5 @@
-//! Plans the messages of one receiver, by comparing what it should know with its threads.
+//! Plans the next messages for one receiver, by comparing what it should know with what it was
+//! already sent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,13 +16,13 @@ use crate::incident::{Incident, IncidentGroup, Incidents, Number, RETURN_MS, is_
 use crate::rule::{InMaintenance, RuleInput};
 use crate::text::Text;
 
-/// An incident that has come back before is resolved in a chat only after staying away this long. A
-/// fault that comes and goes every few minutes thus causes one message, not many.
+/// How long an incident that has reopened before must stay closed until it is announced as
+/// resolved. A fault that comes and goes every few minutes thus causes one message, not many.
 const HELD_BACK_MS: i64 = 300_000;
-/// A message is edited at most this often.
+/// The minimum interval between two edits of a message.
 const CHANGES_EVERY_MS: i64 = 30_000;
 
-/// The state of a cluster that alerts are decided on.
+/// The cluster state from which alert messages are computed.
 #[derive(Debug, Clone, Copy)]
 pub struct AlertInput<'a> {
     pub incidents: &'a Incidents,
@@ -31,12 +32,12 @@ pub struct AlertInput<'a> {
     pub cluster_id: &'a str,
     /// The votes of each partition, the quorate one first. Empty if no node reports them.
     pub votes: &'a [PartitionVotes],
-    /// Sentences about things that expire soon and do not renew themselves.
+    /// Descriptions of what expires soon and is not renewed automatically, for the weekly summary.
     pub endings: &'a [String],
     pub unix_ms: i64,
 }
 
-/// One more message of a thread.
+/// A message to be added to one receiver's message thread.
 pub(super) struct Update {
     pub(super) head: Number,
     pub(super) members: BTreeSet<Number>,
@@ -119,7 +120,7 @@ pub(super) fn updates(
 struct ReceiverPlanner<'a> {
     alerts: &'a Alerts,
     threads: &'a BTreeMap<Number, &'a Thread>,
-    /// The latest thread that covers each incident.
+    /// Maps each incident number to the id of the latest message thread that covers it.
     thread_by_incident: BTreeMap<Number, Number>,
     represented_by: &'a BTreeMap<Number, Number>,
     wanted: &'a BTreeMap<Number, Lead<'a>>,
@@ -164,7 +165,8 @@ impl ReceiverPlanner<'_> {
         Some(self.update(kind, *head, members, thread, lead))
     }
 
-    /// Opens a thread for an incident, and for all others of its group that have no thread yet.
+    /// Builds the first message of a new thread for an incident, and for all others of its group
+    /// that have no thread yet.
     fn opens(&self, one: &Lead<'_>, group: String, notified: &BTreeSet<Number>) -> Option<Update> {
         let number = one.incident.number;
         let is_notified = |number: &Number| self.thread_by_incident.contains_key(number);
@@ -217,7 +219,7 @@ impl ReceiverPlanner<'_> {
         if self.has_worst_effect_ended(thread, lead) {
             return (!self.is_held_back(thread)).then(|| self.over(head, thread));
         }
-        // Compare without building a message, because this runs on every evaluation.
+        // Detect a change without building the message, because this runs on every evaluation.
         let is_other = last.severity != severity
             || last.incident != lead.incident.number
             || last.cause != lead.cause.map(|cause| cause.number)
@@ -233,7 +235,8 @@ impl ReceiverPlanner<'_> {
         is_repeated.then(|| word(MessageKind::Reminder))
     }
 
-    /// Ends a thread that has no lead any more: its incidents are over, or effects of another one.
+    /// Builds the final message of a thread whose incidents are all over, or have become effects of
+    /// another incident.
     fn of_ended(&self, head: Number, thread: &Thread) -> Option<Update> {
         if thread.is_over {
             return None;
@@ -258,7 +261,7 @@ impl ReceiverPlanner<'_> {
         });
         let is_effect =
             represented.all(|by| by.is_some()) && open.iter().all(|open| open.under.is_some());
-        // A cause that is due to be sent takes over this thread.
+        // Send no final message if the cause's own alert is due: that alert takes over this thread.
         if !is_effect || (self.wanted.contains_key(&cause) && !is_notified_there) {
             return None;
         }
@@ -274,8 +277,8 @@ impl ReceiverPlanner<'_> {
             let mut others = self.threads.iter().filter(|(other, _)| **other != head);
             others.any(|(_, other)| !other.is_over && other.members.contains(number))
         };
-        // One event reaches several nodes within seconds. The first one notifies, and an edit lists
-        // the rest.
+        // One event can open incidents on several nodes within seconds. Only the first one
+        // notifies; the others are added by editing the message.
         let is_same_event = |alarm: &Incident| {
             let mut sent = sent
                 .iter()
@@ -287,7 +290,8 @@ impl ReceiverPlanner<'_> {
                 })
         };
         lead.alarms.iter().any(|alarm| {
-            // Finding the cause of an alarm is not worse news, unless that is a loss of quorum itself.
+            // The cause of an urgent incident that was already sent does not notify again, unless
+            // that cause is itself a loss of quorum.
             let explains_sent = alarm.under.is_none()
                 && !sent.is_empty()
                 && alarm.rule.maintenance != InMaintenance::NeverExpected;
@@ -299,7 +303,8 @@ impl ReceiverPlanner<'_> {
         })
     }
 
-    /// Acknowledging a cause includes the effects that were open at that time.
+    /// Whether the incident is acknowledged. Acknowledging a cause also covers the effects that
+    /// were open at that time.
     fn is_acknowledged(&self, incident: &Incident, lead: &Lead<'_>) -> bool {
         let cause = lead.cause.unwrap_or(lead.incident).number;
         let own = self.alerts.acknowledged(incident.number);
@@ -311,7 +316,8 @@ impl ReceiverPlanner<'_> {
             || of_cause.is_some_and(|known| incident.since_unix_ms() < known.at_unix_ms)
     }
 
-    /// Whether the last message led with an effect that is over, and only something milder remains.
+    /// Whether the last message was mainly about an effect that has since closed, and only a milder
+    /// incident remains.
     fn has_worst_effect_ended(&self, thread: &Thread, lead: &Lead<'_>) -> bool {
         let last = self.input.incidents.get(thread.last.incident);
         thread.group.is_empty()
@@ -376,7 +382,7 @@ impl ReceiverPlanner<'_> {
             .any(|closed| is_recent(closed, HELD_BACK_MS, now))
     }
 
-    /// The most severe lead among a thread's incidents.
+    /// Returns the `Lead` of the most severe incident among `members`.
     fn lead(&self, members: &BTreeSet<Number>) -> Option<&Lead<'_>> {
         let stand = members.iter().filter_map(|number| self.wanted.get(number));
         stand.max_by_key(|one| {
@@ -387,7 +393,7 @@ impl ReceiverPlanner<'_> {
         })
     }
 
-    /// Builds the next message of a thread. Drops members that can no longer come back.
+    /// Builds the next message of a thread. Drops incidents from it that can no longer reopen.
     fn update(
         &self,
         kind: MessageKind,
@@ -434,7 +440,8 @@ impl ReceiverPlanner<'_> {
         message
     }
 
-    /// The text that a changed message would have. It follows the stored incidents, which change less often than findings.
+    /// Returns the text for an edit of the message. It uses the stored incidents, which change less
+    /// often than findings.
     fn text(&self, lead: &Lead<'_>) -> Text {
         match lead.cause {
             Some(cause) => lead.incident.described_with(cause, &[]).0,
@@ -449,7 +456,8 @@ impl ReceiverPlanner<'_> {
         alarms.map(|alarm| alarm.number).collect()
     }
 
-    /// The other leads of a thread, and the urgent effects in the group of its lead.
+    /// Describes the incidents that the message lists besides `lead`: the main incidents of the
+    /// thread's other groups, and the urgent effects in `lead`'s own group.
     fn others(&self, members: &BTreeSet<Number>, lead: &Lead<'_>) -> Vec<String> {
         let others = members.iter().filter_map(|number| self.wanted.get(number));
         let alarms = lead

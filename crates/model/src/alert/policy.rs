@@ -16,7 +16,7 @@ use facts::name::NodeName;
 pub struct Policy {
     pub receivers: BTreeSet<String>,
     pub routes: Vec<Route>,
-    /// The base URL of the pages, without a trailing `/`. Empty if there are none.
+    /// The base URL of the web UI, without a trailing `/`. Empty if none is configured.
     pub page: String,
     /// The time zone for Monday's weekly message. `None` disables the message.
     pub weekly: Option<TimeZone>,
@@ -101,7 +101,8 @@ impl Route {
                 .is_none_or(|times| times.hold_at(unix_ms))
     }
 
-    /// The name of the incident's group. Empty if it is not grouped.
+    /// Returns the key by which this route groups the incident with others. Empty if it does not
+    /// group.
     pub fn group_of(&self, incident: &Incident) -> String {
         match self.grouping {
             Grouping::Incident => String::new(),
@@ -153,7 +154,7 @@ impl Policy {
         routes.flat_map(|route| route.to.clone()).collect()
     }
 
-    /// The routes that lead to each receiver.
+    /// Maps each receiver's name to the routes that send to it.
     pub fn by_receiver(&self) -> BTreeMap<&str, Vec<&Route>> {
         let routes_to = |receiver: &String| {
             let routes = self.routes.iter();

@@ -1,4 +1,4 @@
-//! Silences and acknowledgements.
+//! Silences, which pause alerts for a time, and acknowledgements, which stop reminders.
 
 use serde::{Deserialize, Serialize};
 
@@ -58,7 +58,7 @@ pub enum SilenceRefusal {
     NoSilence { id: SilenceId },
 }
 
-/// A request for a silence, its end, or an acknowledgement.
+/// A request to create a silence, to end one, or to acknowledge an incident.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SilenceRequest {
     /// Creates a silence. Its id and start time are assigned when it is accepted.
@@ -75,7 +75,7 @@ pub enum SilenceRequest {
 }
 
 impl SilenceRequest {
-    /// Returns the step to store, or the reason for refusing the request.
+    /// Validates the request and returns the resulting state change, or why it is refused.
     pub fn step(
         &self,
         alerts: &Alerts,
@@ -127,7 +127,8 @@ fn open(incidents: &Incidents, number: Number) -> Result<&Incident, SilenceRefus
 }
 
 impl Acknowledgement {
-    /// `#12 was acknowledged by anna at 2026-11-22 14:03:22 UTC: the new switch comes tomorrow`
+    /// Describes the acknowledgement: `#12 was acknowledged by anna at 2026-11-22 14:03:22 UTC: the
+    /// new switch comes tomorrow`.
     pub fn sentence(&self) -> String {
         format!(
             "#{} was acknowledged by {} at {}: {}",
@@ -139,7 +140,7 @@ impl Acknowledgement {
     }
 }
 
-/// The longest silence.
+/// The maximum duration of a silence.
 const MAX_SILENCE_MS: i64 = 366 * 86_400_000;
 
 impl Silence {
@@ -175,7 +176,8 @@ impl Silence {
         (holding >= super::MAX_SILENCES).then_some(SilenceRefusal::TooMany { count: holding })
     }
 
-    /// `rule bond-*, subject pve-03: until 2026-11-23 08:00:00 UTC, by anna: new cables`
+    /// Describes the silence:
+    /// `rule bond-*, subject pve-03: until 2026-11-23 08:00:00 UTC, by anna: new cables`.
     pub fn sentence(&self) -> String {
         let named = [
             self.incident.map(|number| format!("incident #{number}")),

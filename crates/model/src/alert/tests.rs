@@ -105,7 +105,7 @@ impl AlertHarness {
         });
     }
 
-    /// One finding for each open incident.
+    /// Builds one finding for each open incident.
     fn findings(&self) -> Vec<Finding> {
         let of = |open: &incident::Incident| {
             let details = &open.said;
@@ -245,7 +245,7 @@ fn new_details(severity: Severity, sentence: &str) -> IncidentDetails {
 }
 
 #[test]
-fn opening_and_end_are_sent_once() {
+fn opened_and_resolved_messages_are_each_sent_once() {
     let mut harness = AlertHarness::one();
     harness.degrades(1, "pve-01");
     harness
@@ -296,7 +296,7 @@ fn deliveries_outlive_the_incident() {
 }
 
 #[test]
-fn returning_incident_delays_its_next_end() {
+fn resolved_message_is_delayed_for_a_reopened_incident() {
     let mut harness = AlertHarness::one();
     harness.degrades(1, "pve-01");
     harness.after(0);
@@ -319,7 +319,7 @@ fn returning_incident_delays_its_next_end() {
 }
 
 #[test]
-fn later_cause_takes_over_the_thread() {
+fn cause_found_later_takes_over_the_message_thread() {
     let mut harness = AlertHarness::one();
     harness.degrades(1, "pve-01");
     harness.degrades(2, "pve-02");
@@ -347,7 +347,7 @@ fn later_cause_takes_over_the_thread() {
 }
 
 #[test]
-fn worse_cause_notifies_again() {
+fn cause_worse_than_its_sent_effect_notifies_again() {
     let mut harness = AlertHarness::one();
     harness.degrades(1, "pve-01");
     harness.after(0);
@@ -360,7 +360,7 @@ fn worse_cause_notifies_again() {
 }
 
 #[test]
-fn effect_of_maintenance_is_resent_if_it_remains() {
+fn fault_that_outlasts_maintenance_is_sent_again() {
     let mut harness = AlertHarness::one();
     harness.degrades(1, "pve-01");
     harness.after(0);
@@ -449,7 +449,7 @@ fn routes_filter_by_severity_rule_node_and_cluster() {
 }
 
 #[test]
-fn night_hours_use_their_zone_and_starting_day() {
+fn overnight_time_range_uses_its_time_zone_and_start_day() {
     let night = Times {
         days: vec![Weekday::Friday],
         from_min: 22 * 60,
@@ -499,7 +499,7 @@ fn grouped_incidents_share_a_message() {
 }
 
 #[test]
-fn late_history_closes_quietly() {
+fn incident_about_late_events_closes_without_notification() {
     let mut harness = AlertHarness::one();
     let rule = "late-history";
     harness.opens(1, rule, Thing::Cluster, Severity::Critical);
@@ -509,7 +509,7 @@ fn late_history_closes_quietly() {
 }
 
 #[test]
-fn only_a_new_receiver_gets_open_incidents() {
+fn adding_a_receiver_sends_open_incidents_only_to_it() {
     let mut harness = AlertHarness::one();
     harness.degrades(1, "pve-01");
     harness.after(0);
@@ -524,7 +524,7 @@ fn only_a_new_receiver_gets_open_incidents() {
 }
 
 #[test]
-fn pending_alerts_keep_order_and_coalesce_updates() {
+fn superseded_updates_are_skipped_in_pending_messages() {
     let mut harness = AlertHarness::one();
     harness.delivers = false;
     harness.degrades(1, "pve-01");
@@ -646,7 +646,8 @@ impl Dice {
     }
 }
 
-/// Asserts that each thread starts with `Opened`, and that only a reopening follows its end.
+/// Asserts that each message thread starts with `Opened`, and that an ended thread continues only
+/// by reopening.
 fn check_order(harness: &AlertHarness, seed: u64, received: &mut BTreeMap<(String, Number), bool>) {
     for pending in &harness.newly_pending {
         for receiver in &pending.to {
@@ -669,7 +670,7 @@ fn check_order(harness: &AlertHarness, seed: u64, received: &mut BTreeMap<(Strin
 }
 
 #[test]
-fn random_threads_open_and_end_in_order() {
+fn messages_stay_in_order_under_random_incident_changes() {
     for seed in 1..=400_u64 {
         let mut dice = Dice(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1);
         let grouped = Route {
@@ -778,7 +779,7 @@ fn weekly_message_is_sent_even_without_alerts() {
         note: weak point: corosync-single-link of the cluster
         note: ended by itself: bond0 of pve-02 has 1 of 2 ports"#]]
     .assert_eq(&week.text());
-    // The next week repeats nothing.
+    // The next weekly summary does not repeat what this one reported.
     harness.after(7 * DAY).check(&[(MessageKind::Weekly, 0)]);
     expect!["WEEKLY pve: all was well for 7 days"].assert_eq(&sentence(&harness));
 }

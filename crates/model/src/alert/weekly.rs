@@ -1,5 +1,5 @@
-//! The weekly message: short faults that caused no alert, new weak points, and upcoming expiries.
-//! It is also sent if all was well.
+//! The weekly summary message: short faults that caused no alert, new weaknesses of the setup, and
+//! upcoming expiries. It is also sent if all was well.
 
 use std::collections::BTreeSet;
 
@@ -16,8 +16,8 @@ use crate::text::Text;
 /// The hour on Monday at which the message is sent, in the collector's local time.
 const HOUR: i8 = 8;
 const DAY_MS: i64 = 86_400_000;
-/// The shortest period to report. A cluster that joins on Sunday gets its first message a week
-/// later.
+/// The shortest period that a weekly summary covers. A cluster that is added on Sunday skips the
+/// next day's summary.
 const SHORTEST_MS: i64 = 2 * DAY_MS;
 const MAX_LINES: usize = 12;
 
@@ -25,7 +25,7 @@ const MAX_LINES: usize = 12;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Week {
     pub(super) since_unix_ms: i64,
-    /// The first incident of each thread.
+    /// The message threads of this week, each identified by the incident that started it.
     pub(super) heads: BTreeSet<Number>,
     pub(super) told: BTreeSet<Number>,
 }
@@ -51,7 +51,8 @@ pub(super) fn weekly(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -
     })
 }
 
-/// The time of this week's message. Returns `None` on Monday before `HOUR`.
+/// Returns the Unix time in milliseconds at which this week's summary is due. Returns `None` on
+/// Monday before `HOUR`.
 fn last_monday(zone: &TimeZone, unix_ms: i64) -> Option<i64> {
     let now = Timestamp::from_millisecond(unix_ms).ok()?;
     let today = now.to_zoned(zone.clone()).date();
@@ -106,7 +107,8 @@ fn message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
     }
 }
 
-/// `all was well for 7 days`, or `7 days: 2 alerts, 1 short fault that ended by itself`
+/// Builds the summary's text: `all was well for 7 days`, or
+/// `7 days: 2 alerts, 1 short fault that ended by itself`.
 fn text(days: i64, alerts: usize, quiet: usize, open: usize) -> Text {
     let alerts = match alerts {
         0 => None,
@@ -126,7 +128,8 @@ fn text(days: i64, alerts: usize, quiet: usize, open: usize) -> Text {
     }
 }
 
-/// `ended by itself: eth1 of pve-03 has no link (3 times)`
+/// Describes a fault that ended without an alert:
+/// `ended by itself: eth1 of pve-03 has no link (3 times)`.
 fn short(over: &Incident) -> String {
     let times = match over.returns_unix_ms.len() {
         0 => String::new(),

@@ -1,8 +1,8 @@
 //! The collector's view of one cluster: each node's facts, their age, and their history.
 //!
-//! Only [`Cluster::apply`] and [`Cluster::forget`] change the facts. Rules and hypotheses read the
-//! cluster and [`Now`]; nothing here reads a clock. They see only fresh facts: a reading that is
-//! too old, or comes from a silent node, counts as unknown.
+//! Only [`Cluster::apply`] and [`Cluster::forget`] change the facts. Rules and failure simulations
+//! read the cluster and [`Now`]; nothing here reads a clock. They see only fresh facts: a reading
+//! that is too old, or comes from a silent node, counts as unknown.
 
 mod freshness;
 mod identities;
@@ -34,10 +34,10 @@ use facts::report::{Fact, Facts, Family, NodeReport};
 /// The maximum number of nodes stored. A corosync cluster has far fewer.
 pub const MAX_NODES: usize = 256;
 
-/// A moment on the collector: `mono_ms` for ages and deadlines, `unix_ms` for people.
+/// The collector's current time: `mono_ms` for ages and deadlines, `unix_ms` for display.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Now {
-    /// Monotonic, since the collector started.
+    /// Milliseconds since the collector started, on a monotonic clock.
     pub mono_ms: u64,
     /// Milliseconds since 1970.
     pub unix_ms: i64,
@@ -45,9 +45,9 @@ pub struct Now {
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Cluster {
-    /// The name that the nodes report. Empty until the first one does.
+    /// The cluster's name, as the nodes report it. Empty until the first one does.
     pub name: String,
-    /// Shared with copies of the cluster until they change.
+    /// The state of each node. Copy-on-write, so that cloning the cluster is cheap.
     pub nodes: BTreeMap<NodeName, Arc<Node>>,
     /// Nodes that were explicitly removed from the cluster, as opposed to not known yet.
     pub gone: BTreeSet<NodeName>,
@@ -55,7 +55,8 @@ pub struct Cluster {
     pub identities: NodeIdentities,
     /// Counts the node updates dropped because there were already [`MAX_NODES`] nodes.
     pub nodes_not_kept: u64,
-    /// Baselines restored from open incidents, for nodes that have not reported yet.
+    /// Historical values, such as a port's best speed, that were restored from open incidents for
+    /// nodes that have not reported yet.
     pub recalled: BTreeMap<NodeName, BTreeSet<RememberedValue>>,
 }
 
@@ -103,7 +104,8 @@ impl Cluster {
         kept.apply(seen, now);
     }
 
-    /// Restores the baselines of open incidents after a collector restart.
+    /// Restores historical values, such as a port's best speed, from open incidents after a
+    /// collector restart.
     pub fn recall<'a>(
         &mut self,
         recalls: impl IntoIterator<Item = &'a (NodeName, RememberedValue)>,

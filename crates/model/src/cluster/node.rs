@@ -8,7 +8,7 @@ use crate::fleet::Hearing;
 use facts::name::NodeName;
 use facts::report::{Fact, Family};
 
-/// A fact that the collector holds.
+/// A fact that a node reported, with the time at which it was read.
 #[derive(Debug, Clone, PartialEq)]
 pub struct HeldFact {
     pub fact: Arc<Fact>,
@@ -34,12 +34,13 @@ pub struct NodeFacts {
     pub boot_id: String,
     /// The offset of the node's wall clock from the collector's. Positive if the node is ahead.
     pub skew_ms: Option<i64>,
-    /// Shared until a fact or its age changes: most heartbeats change neither.
+    /// The latest fact of each kind. Copy-on-write, because most heartbeats change neither a fact
+    /// nor its read time.
     pub facts: Arc<BTreeMap<Family, HeldFact>>,
 }
 
 impl NodeFacts {
-    /// Returns whether hearing, boot id and facts are the same, as after a heartbeat.
+    /// Returns whether connection state, boot id and facts are equal, ignoring the facts' ages.
     pub fn is_same_but_ages(&self, other: &Self) -> bool {
         let [own, others] =
             [self, other].map(|node| node.facts.values().map(|held| Arc::as_ptr(&held.fact)));
@@ -59,15 +60,15 @@ impl NodeFacts {
     }
 }
 
-/// Agents send a message every two seconds. After this much silence a node may be off, so its facts
-/// are stale and its peers know better.
+/// How long a node can go without a message before all its facts count as stale. Agents send one
+/// every two seconds, so the node may be off by then.
 const REPORTS_WITHIN_MS: u64 = 8_000;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Node {
     pub name: NodeName,
     pub seen: NodeFacts,
-    /// Shared with copies of the node until it changes.
+    /// The node's history. Copy-on-write, so that cloning the node is cheap.
     pub past: Arc<NodePast>,
 }
 
@@ -81,7 +82,8 @@ impl Node {
     }
 
     pub(super) fn apply(&mut self, seen: NodeFacts, now: Now) {
-        // A shutdown restored by `recall` may already be over.
+        // Update the history also if a shutdown is recorded: one restored by `recall` may already
+        // be over.
         if !self.seen.is_same_but_ages(&seen) || self.past.going_down.is_some() {
             let past = Arc::make_mut(&mut self.past);
             past.learn(&self.seen, &seen, now);
@@ -91,7 +93,7 @@ impl Node {
         self.seen = seen;
     }
 
-    /// Returns the fact of a family, whatever its age.
+    /// Returns the latest fact of this kind, even if it is stale.
     pub fn held(&self, family: Family) -> Option<&HeldFact> {
         self.seen.facts.get(&family)
     }

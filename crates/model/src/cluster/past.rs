@@ -24,9 +24,10 @@ use facts::read_error::ReadErrorKind;
 use facts::reading::Reading;
 use facts::report::{Fact, Family};
 
-/// The limit for each of interfaces, bonds and corosync keys. Guest interfaces come and go.
+/// The maximum number of interfaces, of bonds and of corosync keys in a node's history. A limit is
+/// needed because guest interfaces come and go.
 pub(super) const MAX_REMEMBERED: usize = 1_024;
-/// The maximum number of transitions stored per item.
+/// The maximum number of state changes stored per port, bond or link.
 pub(super) const MAX_TRANSITIONS: usize = 32;
 /// The maximum number of samples stored per counter.
 pub(super) const MAX_SAMPLES: usize = 16;
@@ -102,7 +103,7 @@ impl TransitionTimes {
         self.at_ms.push_back(now.mono_ms);
     }
 
-    /// At most [`MAX_TRANSITIONS`] are counted.
+    /// Counts the state changes in the last `window_ms`, up to [`MAX_TRANSITIONS`].
     pub fn within(&self, window_ms: u64, now: Now) -> usize {
         let since = now.mono_ms.saturating_sub(window_ms);
         self.at_ms.iter().filter(|at| **at >= since).count()
@@ -121,7 +122,7 @@ pub struct PortPast {
     pub lost_carrier_ms: Option<u64>,
     /// When the carrier last came back.
     pub got_carrier_ms: Option<u64>,
-    /// Carrier losses and returns.
+    /// The times at which the carrier was lost or came back.
     pub carrier: TransitionTimes,
     /// Damaged frames received: `rx_crc_errors`, or `rx_errors` if the driver reports only that.
     pub damaged: Counter,
@@ -129,7 +130,8 @@ pub struct PortPast {
     pub carrier_changes: Counter,
 }
 
-/// A value from a node's history that a finding was compared with.
+/// A value from a node's history that a rule compared the current state with, such as a port's best
+/// speed.
 ///
 /// It is stored with the incident, so that a restarted collector produces the same finding.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -178,7 +180,7 @@ pub struct SwitchChassis {
 pub struct BondPast {
     /// The active port, in modes that use one port at a time.
     pub active: Option<IfaceName>,
-    /// Changes from one active port to another.
+    /// The times at which the bond switched from one active port to another.
     pub active_changes: TransitionTimes,
     /// The highest number of ports observed.
     pub most_ports: usize,
@@ -188,9 +190,10 @@ pub struct BondPast {
 pub struct NodePast {
     pub ports: BTreeMap<IfaceName, PortPast>,
     pub bonds: BTreeMap<IfaceName, BondPast>,
-    /// Transitions of each corosync link to a peer, by cmap key (`stats.knet.node2.link0`).
+    /// The up and down times of each corosync link to a peer, by corosync's statistics key
+    /// (`stats.knet.node2.link0`).
     pub knet: BTreeMap<String, TransitionTimes>,
-    /// Messages that totem retransmitted: `stats.srp.mcast_retx`.
+    /// The number of messages that corosync retransmitted (`stats.srp.mcast_retx`).
     pub retransmits: Counter,
     /// When the node went silent. `None` while it is not silent.
     pub silent_since_ms: Option<u64>,
@@ -211,13 +214,14 @@ pub struct NodePast {
     pub latency: BTreeMap<String, LatencyPast>,
     /// The wall-clock times at which pmxcfs stopped answering and (below) the LRM lost its lock.
     pub lost_pmxcfs_unix_ms: Option<i64>,
+    /// The wall-clock time at which the node's HA resource manager (LRM) lost its lock.
     pub lost_lock_unix_ms: Option<i64>,
     /// The nodes in HA maintenance according to this node's `/etc/pve`, and when each was first
     /// seen in it.
     pub maintenance_since_ms: BTreeMap<NodeName, u64>,
-    /// When the HA manager was first seen disarmed.
+    /// When HA was first seen disarmed, that is, with fencing switched off.
     pub disarmed_since_ms: Option<u64>,
-    /// Set until the node reports another power state or boots again.
+    /// The shutdown in progress. Set until the node reports another power state or boots again.
     pub going_down: Option<GoingDown>,
     /// Set while the node shuts down.
     pub shutdown_progress: Option<ShutdownProgress>,
@@ -233,7 +237,8 @@ pub struct ShutdownProgress {
 }
 
 impl NodePast {
-    /// Restores a remembered value. Values observed since the collector started take precedence.
+    /// Restores a historical value after a collector restart. Values observed since the restart
+    /// take precedence.
     pub(super) fn recall(&mut self, recall: &RememberedValue) {
         match recall {
             RememberedValue::Speed { port, best_mbps } => {

@@ -1,4 +1,5 @@
-//! A test cluster of eight healthy nodes for rules and hypotheses, with methods to break it.
+//! A test cluster of eight healthy nodes for rules and failure simulations, with methods to inject
+//! faults.
 //!
 //! Each node has eno1 and eno2 in bond0 (LACP, to the MLAG pair sw-a and sw-b), vmbr0 on bond0 with
 //! the address 10.0.0.N, and eno3 with 10.1.0.N at sw-b. Corosync uses the first network as link 0
@@ -44,10 +45,10 @@ pub struct ClusterFixture {
     pub site: Site,
     pub now: Now,
     pub leases: Option<Leases>,
-    /// Ceph's answers to ok-to-stop questions.
+    /// Ceph's answers to `ok-to-stop` queries, which ask whether daemons are safe to stop.
     pub ceph_answers: Vec<CephAnswer>,
     reports: BTreeMap<NodeName, NodeReport>,
-    /// The reports as the facts that an agent sends.
+    /// Each node's report, split into the individual facts that its agent would send.
     facts: BTreeMap<NodeName, Vec<(Family, Arc<Fact>)>>,
     hearing: BTreeMap<NodeName, Hearing>,
     boot_ids: BTreeMap<NodeName, String>,
@@ -203,8 +204,8 @@ impl ClusterFixture {
             .collect()
     }
 
-    /// Like `found`, with the text of each finding, one per line. Only for snapshots of the
-    /// wording.
+    /// Like `found`, but returns the text of each finding, one per line. Use it only in snapshot
+    /// tests of the wording.
     pub fn sentences(&self, rule: RuleId) -> String {
         let findings = self.findings(rule).into_iter();
         let lines = findings.map(|found| {
@@ -239,7 +240,8 @@ impl ClusterFixture {
         self.mark_seen(name);
     }
 
-    /// Applies the node's hearing state and, if it is connected, its latest facts.
+    /// Updates the cluster with the node's connection state and, if it is connected, its latest
+    /// facts.
     fn mark_seen(&mut self, name: &NodeName) {
         let before = self.cluster.nodes.get(name);
         let mut seen = before.map_or_else(NodeFacts::never_heard, |node| node.seen.clone());

@@ -11,14 +11,14 @@ use facts::report::{Fact, Facts as _, Family};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NodeBonds {
-    /// Empty if the node has no bonds.
+    /// The node's bonds. Empty if it has none.
     Known(Vec<BondState>),
     Unknown {
         why: String,
     },
 }
 
-/// One bond.
+/// The summary of one network bond.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BondState {
     pub name: String,
@@ -27,11 +27,12 @@ pub struct BondState {
     pub up: usize,
     /// The number of ports whose state is unknown.
     pub unknown: usize,
-    /// Ports that are not up (`eno2 down`), and rules with other findings (`bond-partners-differ`).
+    /// The bond's problems: ports that are not up (`eno2 down`), and the names of rules that found
+    /// something else (`bond-partners-differ`).
     pub wrong: Vec<String>,
 }
 
-/// `bond0 1/2 802.3ad: eno2 down, bond-partners-differ`
+/// Formats the bond as `bond0 1/2 802.3ad: eno2 down, bond-partners-differ`.
 impl fmt::Display for BondState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mode = self.mode.as_deref().unwrap_or("mode unknown");
@@ -133,7 +134,8 @@ fn state<'a>(
     state
 }
 
-/// Returns the rules whose findings about a bond go beyond the state of its ports.
+/// Returns the names of the rules that found a problem with the bond other than the state of its
+/// ports.
 fn rules(node: &FreshNode<'_>, state: &BondState, found: &[Finding]) -> Vec<String> {
     let is_bond = |thing: &Thing| matches!(thing, Thing::Iface(of, iface) if of == node.name() && iface.as_str() == state.name);
     let ports = || {
@@ -188,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn names_down_and_unknown_ports() {
+    fn summary_lists_ports_that_are_down_or_unknown() {
         let mut fixture = ClusterFixture::healthy();
         fixture.edit("pve-01", |report| {
             let ports = &mut value(&mut report.bonds)[0].slaves;
@@ -206,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn names_rules_with_findings_on_the_bond() {
+    fn summary_lists_rules_with_findings_on_the_bond() {
         let mut fixture = ClusterFixture::healthy();
         fixture.edit("pve-01", |report| {
             value(&mut report.bonds)[0].slaves[1].aggregator_id = Some(2);

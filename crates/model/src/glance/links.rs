@@ -63,7 +63,8 @@ impl LinkMatrix {
 }
 
 impl LinkRows {
-    /// Returns `None` if a node does not exist, or if `from` and `to` are the same node.
+    /// Returns the link state that the node at index `from` reports for the node at index `to`.
+    /// `None` if an index is out of range, or if both are equal.
     pub fn way(&self, from: usize, to: usize) -> Option<LinkState> {
         *self.rows.get(from)?.get(to)?
     }
@@ -151,8 +152,8 @@ mod tests {
     use super::*;
     use crate::cluster::testing::{ClusterFixture, value};
 
-    /// One character per entry: `+` connected, `-` disconnected, `?` unknown, a space if not
-    /// configured, `.` the node itself.
+    /// Asserts the matrix of `link`. `expect` has one character per entry: `+` connected, `-`
+    /// disconnected, `?` unknown, a space if not configured, `.` the node itself.
     #[track_caller]
     fn check(fixture: &ClusterFixture, link: LinkNumber, expect: &[&str]) {
         let matrix = LinkMatrix::from_cluster(&fixture.cluster, fixture.now);
@@ -198,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn old_reading_is_unknown() {
+    fn stale_reading_gives_unknown_link_states() {
         let mut fixture = ClusterFixture::with_nodes(2);
         fixture.now.mono_ms += crate::cluster::limit_ms(facts::report::Family::Corosync) + 1;
         // The agents still send heartbeats.

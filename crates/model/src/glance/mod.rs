@@ -1,4 +1,4 @@
-//! A cluster overview for the terminal and the page: votes, links between all nodes, and bonds.
+//! A cluster overview for the terminal and the web UI: votes, links between all nodes, and bonds.
 //!
 //! Stale facts are shown as unknown. The overview only describes the state; rules judge it.
 
@@ -19,7 +19,7 @@ use facts::name::NodeName;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Glance {
-    /// The quorate partition comes first. Empty if no node reports its votes.
+    /// The votes of each partition, the quorate one first. Empty if no node reports its votes.
     pub votes: Vec<PartitionVotes>,
     /// The number of enrolled nodes.
     pub nodes: usize,
@@ -33,7 +33,7 @@ pub fn votes(cluster: &Cluster, now: Now) -> Vec<PartitionVotes> {
 }
 
 impl Glance {
-    /// `found` holds the current findings of the rules.
+    /// Builds the overview. `found` holds the current findings of the rules.
     pub fn from_cluster(cluster: &Cluster, found: &[Finding], now: Now) -> Self {
         let enrolled = cluster
             .nodes

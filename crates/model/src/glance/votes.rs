@@ -9,7 +9,7 @@ use facts::name::NodeName;
 use facts::name_list::listed;
 use facts::report::Facts as _;
 
-/// Up to this many nodes are listed by name. More are only counted.
+/// The maximum number of nodes listed by name. More are only counted.
 const MAX_NAMED: usize = 4;
 
 /// The votes of one partition, as its nodes agree on them. Two halves of the same size are separate
@@ -21,9 +21,10 @@ pub struct PartitionVotes {
     pub needed: Option<u32>,
     pub expected: Option<u32>,
     members: Vec<u32>,
-    /// Some member has several votes.
+    /// Whether some member has more than one vote.
     has_heavy_member: bool,
-    /// While pmxcfs hangs, no node can leave safely, whatever the votes.
+    /// Whether the cluster file system (pmxcfs) hangs. No node can then leave safely, whatever the
+    /// votes.
     is_pmxcfs_hanging: bool,
     /// The nodes that report these numbers.
     pub nodes: Vec<NodeName>,
@@ -57,8 +58,8 @@ impl PartitionVotes {
         self.quorate.then_some(left)
     }
 
-    /// Describes who reports this: `all 8 nodes agree`, `reported by pve-07, pve-08`. `of` is the
-    /// total number of nodes.
+    /// Describes which nodes report these votes: `all 8 nodes agree`, `reported by pve-07, pve-08`.
+    /// `of` is the total number of nodes.
     pub fn whose(&self, of: usize) -> String {
         match self.nodes.as_slice() {
             nodes if of > 1 && nodes.len() >= of => format!("all {of} nodes agree"),
@@ -68,7 +69,7 @@ impl PartitionVotes {
     }
 }
 
-/// `OK, 8 of 8 votes, 5 needed, can lose 3 nodes`
+/// Formats the votes as `OK, 8 of 8 votes, 5 needed, can lose 3 nodes`.
 impl fmt::Display for PartitionVotes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if self.quorate { "OK, " } else { "lost, " })?;
@@ -147,7 +148,7 @@ mod tests {
         expect.assert_eq(&reported.collect::<String>());
     }
 
-    /// Makes these nodes a partition of their own.
+    /// Makes the nodes in `ids` a partition of their own.
     fn part(fixture: &mut ClusterFixture, ids: std::ops::RangeInclusive<u32>, quorate: bool) {
         for id in ids.clone() {
             fixture.edit(&format!("pve-{id:02}"), |report| {
@@ -179,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_each_partition_quorate_first() {
+    fn quorate_partition_is_listed_first() {
         let mut fixture = ClusterFixture::healthy();
         part(&mut fixture, 1..=5, true);
         part(&mut fixture, 6..=8, false);
@@ -221,7 +222,7 @@ mod tests {
     const COROSYNC_AGE_MS: u64 = crate::cluster::limit_ms(facts::report::Family::Corosync) + 1;
 
     #[test]
-    fn reports_enough_votes_without_quorum() {
+    fn missing_quorum_despite_enough_votes_is_pointed_out() {
         let mut fixture = ClusterFixture::healthy();
         part(&mut fixture, 1..=8, false);
         check(

@@ -7,7 +7,7 @@ use super::{Incidents, Number};
 use crate::finding::{Finding, Thing};
 use crate::rule::RuleId;
 
-/// The limit of steps from a finding to its root, through causes that are themselves hidden.
+/// The maximum number of intermediate causes followed from a finding to its root cause.
 const MAX_STEPS: usize = 4;
 
 /// The incident number of every finding that has one.
@@ -31,10 +31,11 @@ impl<'a> Causes<'a> {
         Self { roots, hidden }
     }
 
-    /// The root cause of a finding. Among several, the one that takes the most things wins. A
-    /// finding that only a hidden cause explains gets the root of that cause.
+    /// Returns the root cause of a finding. Among several, the one that takes down the most
+    /// components wins. If only an intermediate cause explains the finding, returns the root of
+    /// that cause.
     pub(crate) fn cause_of(&self, finding: &Finding) -> Option<&'a Finding> {
-        // Planned work covers only what it predicts itself.
+        // Planned maintenance counts as the cause only of findings that it explains directly.
         self.root(finding)
             .filter(|root| !root.is_plan() || root.explains(finding))
     }
@@ -42,7 +43,7 @@ impl<'a> Causes<'a> {
     fn root(&self, finding: &Finding) -> Option<&'a Finding> {
         let mut hides = strongest(&self.hidden, finding);
         let mut root = strongest(&self.roots, finding);
-        // Causes that explain each other in a cycle have no root.
+        // The loop is bounded because causes can explain each other in a cycle, which has no root.
         for _ in 0..MAX_STEPS {
             if root.is_some() {
                 return root;
@@ -65,7 +66,7 @@ pub(super) struct Move {
     pub(super) cause: Option<Number>,
 }
 
-/// The incidents whose cause changes now.
+/// Returns the incidents that must be assigned a different cause, or none.
 ///
 /// An open cause that is not in `found` keeps its effects, because its data may only be missing.
 pub(super) fn moves(
@@ -90,10 +91,12 @@ pub(super) fn moves(
         };
         let cause = cause_of(finding).or_else(before);
         let is_to_go = match cause {
-            // The incident and its cause are already under the same parent.
+            // No move is needed: the incident and its cause are already effects of the same
+            // incident.
             Some(cause) if was.is_some() && places.under(cause) == was => false,
             Some(_) => cause != was,
-            // An open cause that is not found now may only lack data, so its effects stay hidden.
+            // A cause that is still open but not found now may only lack data, so it keeps its
+            // effects.
             None => {
                 was.is_some_and(|was| !incidents.open.contains_key(&was) || found.contains(&was))
             }
@@ -108,7 +111,7 @@ pub(super) fn moves(
     now.chain(before).collect()
 }
 
-/// The cause of every incident. The tree never contains a cycle.
+/// Maps each incident to the incident that causes it. The tree never contains a cycle.
 pub(super) struct CauseTree(BTreeMap<Number, Number>);
 
 impl CauseTree {
@@ -128,7 +131,7 @@ impl CauseTree {
         self.0.contains_key(&number)
     }
 
-    /// Moves an incident under `cause`. Returns `false` and does nothing if that would create a
+    /// Sets the cause of incident `number`. Returns `false` and does nothing if that would create a
     /// cycle.
     pub(super) fn go(&mut self, number: Number, cause: Option<Number>) -> bool {
         let Some(cause) = cause else {

@@ -1,6 +1,7 @@
 //! Open incidents, grouped under their root cause.
 //!
-//! Grouping is presentation. A group is as severe and as urgent as its worst unplanned member.
+//! Grouping only affects presentation. A group is as severe and as urgent as its worst member, not
+//! counting the expected effects of maintenance.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -10,13 +11,13 @@ use crate::finding::{Finding, Severity};
 use crate::rule::{InMaintenance, Urgency};
 use crate::text::Text;
 
-/// A root cause with all incidents below it.
+/// A root cause with all incidents that it causes, directly or indirectly.
 #[derive(Debug, Clone)]
 pub struct IncidentGroup<'a> {
     pub cause: &'a Incident,
-    /// The effects that no planned work predicts.
+    /// The effects that are not expected results of planned maintenance.
     pub effects: Vec<&'a Incident>,
-    /// The predicted effects of the cause, if that is planned work.
+    /// The expected effects, if the cause is planned maintenance.
     pub planned: Vec<&'a Incident>,
 }
 
@@ -43,7 +44,8 @@ impl Incidents {
         groups.into_values().collect()
     }
 
-    /// For each cause, the worst of its direct effects that are over, if that was worse than the cause.
+    /// Maps each cause to the worst of its closed direct effects, if that effect was worse than the
+    /// cause.
     pub fn worst_past_effects(&self) -> BTreeMap<Number, &Incident> {
         let mut worst: BTreeMap<Number, &Incident> = BTreeMap::new();
         for effect in self
@@ -62,7 +64,8 @@ impl Incidents {
         worst
     }
 
-    /// An incident in a cycle of causes is its own root, so that nothing hides it.
+    /// Returns the root cause of `incident`. An incident in a cycle of causes is its own root, so
+    /// that nothing hides it.
     fn root_of<'a>(&'a self, incident: &'a Incident) -> &'a Incident {
         let cause_of = |one: &&Incident| self.open.get(&one.under?);
         let mut chain = std::iter::successors(Some(incident), cause_of).take(self.open.len());
@@ -73,12 +76,12 @@ impl Incidents {
 }
 
 impl<'a> IncidentGroup<'a> {
-    /// The cause and its unplanned effects.
+    /// Returns the cause and its effects, except the expected effects of maintenance.
     pub fn members(&self) -> impl Iterator<Item = &'a Incident> {
         std::iter::once(self.cause).chain(self.effects.iter().copied())
     }
 
-    /// The member that represents the group.
+    /// Returns the worst incident of the group, which represents it in lists.
     pub fn worst(&self) -> &'a Incident {
         let faults = self
             .members()
@@ -86,7 +89,8 @@ impl<'a> IncidentGroup<'a> {
         self.worst_of(faults).unwrap_or(self.cause)
     }
 
-    /// The most severe, then the most urgent. Among equals the cause wins, then the oldest.
+    /// Returns the most severe of `members`, then the most urgent. Among equals the cause wins,
+    /// then the oldest.
     pub fn worst_of(&self, members: impl Iterator<Item = &'a Incident>) -> Option<&'a Incident> {
         members.max_by_key(|one| {
             (
@@ -122,7 +126,8 @@ impl Incident {
         self.finding(findings).map_or(&[], |found| &found.remedy)
     }
 
-    /// Text and remedy of an effect that is worse than its cause: the news is the effect, the first step repairs the cause.
+    /// Returns the text and repair steps for an effect that is worse than its `cause`. The headline
+    /// is about the effect, and the first step repairs the cause.
     pub fn described_with(&self, cause: &Self, findings: &[Finding]) -> (Text, Vec<String>) {
         let (text, cause_text) = (self.text(findings).clone(), cause.text(findings));
         let text = text
@@ -141,7 +146,7 @@ fn is_predicted(cause: &Incident, effect: &Incident, findings: &[Finding]) -> bo
     {
         return false;
     }
-    // While either one is ending, the stored grouping stands.
+    // If either incident has no current finding, keep treating the effect as expected.
     let both = cause.finding(findings).zip(effect.finding(findings));
     both.is_none_or(|(plan, effect)| plan.explains(effect))
 }

@@ -14,12 +14,14 @@ use facts::name::NodeName;
 
 /// A journal line that is older than this when it arrives is history.
 pub const LATE_MS: i64 = 300_000;
-/// The limit on recorded lines. Beyond it, only a node's first line of each kind is recorded.
+/// The number of late lines that an incident records. Beyond it, only a node's first line of each
+/// kind is recorded.
 const MAX_RECORDED: u64 = 40;
-/// The limit of node names in one sentence.
+/// The maximum number of node names in one sentence.
 const MAX_NAMED: usize = 4;
 
-/// The phrase that follows the node names. `None` if the event is not worth reporting late.
+/// Returns the phrase that follows the node names in the summary, such as `lost quorum`. `None` if
+/// the event is not worth reporting late.
 fn words(meaning: &Meaning) -> Option<&'static str> {
     Some(match meaning {
         Meaning::WatchdogRanOut => "let the HA watchdog expire",
@@ -48,7 +50,7 @@ pub struct LateLine {
     /// The time of the line, by the collector's wall clock.
     pub at_unix_ms: i64,
     pub what: Meaning,
-    /// `corosync: [QUORUM] This node is …`
+    /// The line's program and message: `corosync: [QUORUM] This node is …`.
     pub words: String,
 }
 
@@ -62,7 +64,7 @@ pub fn worth_telling(line: &JournalEvent) -> Option<(Meaning, i64)> {
     Some((meaning, line.time?.as_millisecond()))
 }
 
-/// A summary of the late events.
+/// A summary of the journal events that arrived late.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct History {
     who: BTreeMap<Meaning, BTreeSet<NodeName>>,
@@ -97,7 +99,8 @@ impl History {
         }
     }
 
-    /// `at 2026-11-21 10:02:11 UTC, reported late: pve-01 and pve-02 lost quorum; …`
+    /// Builds the summary text:
+    /// `at 2026-11-21 10:02:11 UTC, reported late: pve-01 and pve-02 lost quorum; …`.
     pub(super) fn text(&self) -> Text {
         let clauses = self.who.iter();
         let clauses =
@@ -141,7 +144,8 @@ fn named(nodes: &BTreeSet<NodeName>) -> String {
     }
 }
 
-/// The transitions to store, in order.
+/// Returns the incident transitions that record the `late` journal lines, in the order to store
+/// them.
 pub fn steps(
     incidents: &Incidents,
     late: &[LateLine],
@@ -244,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn closes_when_no_more_events_arrive() {
+    fn incident_closes_when_no_more_late_events_arrive() {
         let mut fixture = ClusterFixture::healthy();
         let (mut incidents, mut watch) = (Incidents::default(), IncidentWatch::default());
         let steps = super::steps(&incidents, &[late_line("pve-01", 0, Meaning::Started)], AT);
@@ -269,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn flood_is_capped_but_names_every_node() {
+    fn capped_flood_of_late_events_still_lists_every_node() {
         let flood: Vec<LateLine> = (0..10_000)
             .map(|number| late_line("pve-01", number, Meaning::PortLost))
             .chain([late_line("pve-08", 0, Meaning::PortLost)])

@@ -1,7 +1,8 @@
-//! Findings over time. An incident keeps its number across flaps and collector restarts. A cause
-//! hides its symptoms. Missing data never closes an incident.
+//! Incidents, which track findings over time. An incident keeps its number across flaps and
+//! collector restarts. Effects are grouped under their cause. Missing data never closes an
+//! incident.
 //!
-//! Decisions are a list of [`IncidentTransition`]s, which fold deterministically into
+//! The state is event-sourced: applying a list of [`IncidentTransition`]s deterministically builds
 //! [`Incidents`]. [`IncidentWatch`] decides the next transitions. Its state need not be persisted:
 //! after a restart nothing is known about any node, so nothing closes.
 
@@ -82,7 +83,7 @@ pub enum IncidentStep {
         #[serde(default)]
         impact: Impact,
     },
-    /// An event that was reported late.
+    /// Records a journal event that a node reported late.
     Told {
         happened_unix_ms: i64,
         node: NodeName,
@@ -91,7 +92,7 @@ pub enum IncidentStep {
     },
 }
 
-/// The rule's statement about an incident.
+/// The part of a finding that is stored with its incident.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IncidentDetails {
     pub severity: Severity,
@@ -103,10 +104,11 @@ pub struct IncidentDetails {
     pub nodes: BTreeSet<NodeName>,
     /// The facts that must be known before the incident can close.
     pub rests_on: BTreeSet<(NodeName, Family)>,
-    /// Whether any one of `rests_on` is enough.
+    /// Whether the incident can close once any one fact in `rests_on` is known, rather than all.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_over_by_any: bool,
-    /// The remembered values that it was compared with. A restarted collector has no other history.
+    /// The historical values that the rule compared with, such as a port's best speed. They are
+    /// stored here because the collector loses its history on restart.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub recalls: BTreeSet<(NodeName, RememberedValue)>,
 }
@@ -146,7 +148,7 @@ pub struct Outage {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CloseReason {
-    /// All of its facts were read, and the rule finds nothing.
+    /// All facts behind the incident were read again, and the rule no longer finds the problem.
     NotFoundAnyMore,
     /// None of the nodes that its evidence came from is part of the cluster any more.
     NodeGone,
@@ -180,7 +182,7 @@ pub struct Incident {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IncidentLine {
     pub at_unix_ms: i64,
-    /// Names no people; the incident itself does.
+    /// The text of the line. It contains no names of people; the incident holds those separately.
     pub sentence: String,
 }
 
@@ -230,7 +232,7 @@ impl Incident {
         returns.filter(|at| window.contains(*at)).count()
     }
 
-    /// Inserts a late line in chronological order.
+    /// Inserts a journal line that arrived late into the history, in chronological order.
     fn add_past_line(&mut self, node: &NodeName, what: &Meaning, at_unix_ms: i64, words: &str) {
         self.history.add(node, what, at_unix_ms);
         self.said.nodes.insert(node.clone());
@@ -252,7 +254,7 @@ impl Incident {
     }
 }
 
-/// All incidents of a cluster, folded from its transitions.
+/// All incidents of a cluster, built by applying [`IncidentTransition`]s in order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Incidents {
     last: Number,
@@ -270,7 +272,7 @@ impl Incidents {
         }
     }
 
-    /// The highest number assigned.
+    /// The highest incident number assigned so far.
     pub fn last(&self) -> Number {
         self.last
     }
@@ -289,12 +291,13 @@ impl Incidents {
         self.open.get(&number).or_else(closed)
     }
 
-    /// The remembered values of all open incidents, for [`crate::cluster::Cluster::recall`].
+    /// The historical values stored with all open incidents, for
+    /// [`crate::cluster::Cluster::recall`].
     pub fn recalls(&self) -> impl Iterator<Item = &(NodeName, RememberedValue)> {
         self.open().flat_map(|open| &open.said.recalls)
     }
 
-    /// The open incidents that `cause` hides.
+    /// The open incidents that are direct effects of `cause`.
     pub fn under(&self, cause: Number) -> impl Iterator<Item = &Incident> {
         self.open().filter(move |open| open.under == Some(cause))
     }
@@ -316,7 +319,7 @@ impl Incidents {
             } => self.opened(number, at, *rule, subject, details),
             IncidentStep::Changed { said: details } => {
                 if let Some(open) = self.open.get_mut(&number) {
-                    // Add no line if only the evidence changed.
+                    // Add no history line if only the evidence changed.
                     let is_news = open.said.text != details.text;
                     open.said = details.clone();
                     if is_news {

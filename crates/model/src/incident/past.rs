@@ -1,7 +1,9 @@
-//! The last findings of open incidents.
+//! Remembers the last finding of each open incident, to link causes and effects after that finding
+//! is gone.
 //!
-//! A rule describes one loss differently as it grows or heals: first all links of a node, then some
-//! pairs. A cause can also disappear before all of its effects have recovered.
+//! A rule can report one failure as different findings while it spreads or heals: first for all
+//! links of a node, then for some node pairs. A cause can also disappear before all of its effects
+//! have recovered.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,11 +16,11 @@ use crate::rule::RuleId;
 pub(super) struct FindingPast {
     /// The last finding of each open incident, and its time.
     last: BTreeMap<Number, (Finding, u64)>,
-    /// The lost things by the rule that reports them, regardless of the finding.
+    /// For each rule, the components that it currently reports as lost, in any of its findings.
     lost: BTreeMap<RuleId, BTreeMap<Thing, LossTimes>>,
 }
 
-/// The times at which a loss was first and last seen.
+/// The times at which a component was first and last reported as lost.
 #[derive(Debug, Clone)]
 struct LossTimes {
     since_ms: u64,
@@ -26,7 +28,7 @@ struct LossTimes {
 }
 
 impl FindingPast {
-    /// Records the things that are lost now, and forgets the others.
+    /// Records the components that `findings` report as lost, and forgets all others.
     pub(super) fn see(&mut self, findings: &[Finding], now_ms: u64) {
         for finding in findings {
             let things = self.lost.entry(finding.rule).or_default();
@@ -69,7 +71,8 @@ impl FindingPast {
         }
     }
 
-    /// The open incident that is no longer found, but explained `finding` when that began.
+    /// Returns an open incident that is no longer detected, but was the cause of `finding` when the
+    /// finding's symptoms began.
     pub(super) fn cause(
         &self,
         finding: &Finding,
@@ -101,7 +104,7 @@ impl FindingPast {
             .map(|(number, (last, _))| (number, last))
     }
 
-    /// The open incidents that have no cause and are not found now.
+    /// The open incidents that have no cause and no current finding.
     fn alone<'a>(
         &'a self,
         incidents: &'a Incidents,

@@ -5,7 +5,7 @@ use crate::fleet::Hearing;
 use crate::rule;
 use facts::bond::MiiStatus;
 
-/// A fixture whose incidents are watched.
+/// A test cluster together with the incidents that its findings produce.
 struct Watched {
     fixture: ClusterFixture,
     watch: IncidentWatch,
@@ -27,7 +27,8 @@ impl Watched {
         }
     }
 
-    /// Evaluates the rules twice, three seconds apart, so that findings settle.
+    /// Evaluates the rules twice, three seconds apart, so that new findings get old enough to open
+    /// incidents.
     fn look(&mut self) -> Vec<IncidentTransition> {
         let mut steps = self.look_once();
         self.fixture.advance_s(3);
@@ -35,7 +36,7 @@ impl Watched {
         steps
     }
 
-    /// Evaluates the rules and folds the resulting transitions.
+    /// Evaluates the rules and applies the resulting incident transitions.
     fn look_once(&mut self) -> Vec<IncidentTransition> {
         // Other findings on eight healthy nodes are irrelevant here.
         let mut found = rule::findings(&self.fixture.scene());
@@ -90,7 +91,7 @@ impl Watched {
 }
 
 #[test]
-fn incident_opens_once_and_closes_after_calm() {
+fn incident_opens_once_and_closes_after_the_fault_stays_away() {
     let mut watched = Watched::healthy();
     assert!(watched.look().is_empty());
     watched.port(MiiStatus::Down);
@@ -105,7 +106,7 @@ fn incident_opens_once_and_closes_after_calm() {
 }
 
 #[test]
-fn only_fresh_data_without_the_fault_means_recovering() {
+fn incident_is_recovering_only_if_fresh_data_shows_no_fault() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);
     watched.look();
@@ -130,7 +131,7 @@ fn only_fresh_data_without_the_fault_means_recovering() {
 }
 
 #[test]
-fn silent_node_never_closes_an_incident() {
+fn incident_stays_open_while_its_node_is_silent() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);
     watched.look();
@@ -140,7 +141,7 @@ fn silent_node_never_closes_an_incident() {
 }
 
 #[test]
-fn unreadable_family_keeps_the_incident_open() {
+fn unreadable_fact_keeps_the_incident_open() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);
     watched.look();
@@ -260,7 +261,7 @@ fn recently_closed_incidents_keep_their_numbers() {
 }
 
 #[test]
-fn unsettled_finding_opens_no_incident() {
+fn short_lived_finding_opens_no_incident() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);
     assert!(watched.look_once().is_empty());
@@ -272,7 +273,7 @@ fn unsettled_finding_opens_no_incident() {
     assert!(watched.look_once().is_empty(), "it began anew");
 }
 
-/// A switch that takes two ports, and the bonds that have them.
+/// Builds a finding for a failed switch, and findings for the two bonds that lose a port with it.
 fn switch_and_bonds() -> (Finding, [Finding; 2]) {
     let port = |of: &str| Thing::Iface(name(of), iface("eno1"));
     let bond = |of: &str| {
@@ -295,7 +296,7 @@ fn switch_and_bonds() -> (Finding, [Finding; 2]) {
 }
 
 #[test]
-fn reworded_effect_stays_under_its_ending_cause() {
+fn effect_with_a_new_subject_keeps_its_cause_until_that_closes() {
     let mut watched = Watched::healthy();
     let (switch, [one, other]) = switch_and_bonds();
     let both = one.symptoms.union(&other.symptoms).cloned();
@@ -320,7 +321,7 @@ fn reworded_effect_stays_under_its_ending_cause() {
 }
 
 #[test]
-fn fault_after_its_cause_ended_stands_alone() {
+fn fault_that_begins_after_a_cause_ended_is_not_its_effect() {
     let mut watched = Watched::healthy();
     let (switch, [one, other]) = switch_and_bonds();
     watched.found_for_s(5, &[switch, one]);
@@ -330,7 +331,7 @@ fn fault_after_its_cause_ended_stands_alone() {
 }
 
 #[test]
-fn earlier_reworded_effect_moves_under_its_cause() {
+fn replaced_incident_gets_the_cause_of_its_replacement() {
     let mut watched = Watched::healthy();
     let (switch, [one, _]) = switch_and_bonds();
     let again = Finding {
@@ -356,7 +357,7 @@ fn ended_fault_is_not_attributed_to_later_cause() {
     assert!(watched.placed().contains(&(1, "bond-degraded", None)));
 }
 
-/// Random findings about guests that cause each other at random.
+/// Generates findings about guests, with random cause-and-effect relations between them.
 fn by_chance(chance: &mut fastrand::Rng) -> Vec<Finding> {
     const GUESTS: u32 = 5;
     let found = |guest| {

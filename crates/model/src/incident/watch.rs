@@ -19,22 +19,24 @@ use facts::report::Facts as _;
 
 /// The time for which a finding must be absent before its incident closes.
 const CALM_MS: u64 = 30_000;
-/// An incident that reopens this often within [`RETURN_MS`] is flapping. It closes only after an
-/// absence of that same length.
+/// The number of reopenings within [`RETURN_MS`] at which an incident counts as flapping. It then
+/// closes only after its finding has been absent for [`RETURN_MS`].
 const FLAPS: usize = 3;
-/// The minimum interval between stored text changes. A new severity is exempt.
+/// The minimum interval between two stored changes of an incident's text. A change of severity is
+/// stored at once.
 const CHANGES_EVERY_MS: u64 = 600_000;
 
-/// The longest time that a symptom waits for its cause to settle.
+/// The longest time that an effect's incident is delayed while its cause is too new to open an
+/// incident.
 const CAUSE_SETTLES_MS: u64 = 60_000;
 
-/// Like `CAUSE_SETTLES_MS`, for a symptom that is sent at once.
+/// Replaces `CAUSE_SETTLES_MS` for effects whose alerts are sent without delay.
 const URGENT_CAUSE_SETTLES_MS: u64 = 5_000;
-/// The longest time that a cause waits for its effects to close. It closes after them so that no
-/// symptom is left on its own.
+/// The longest time that a cause stays open waiting for its effects to close. It closes after them
+/// so that no effect shows up as a separate problem.
 const OUTLIVES_MS: u64 = 150_000;
 
-/// The time for which a symptom must be without its cause before it stands alone.
+/// How long an incident must no longer be explained by its cause before it is detached from it.
 const LEAVES_MS: u64 = 12_000;
 
 type Key = (RuleId, Thing);
@@ -43,11 +45,12 @@ type Key = (RuleId, Thing);
 /// time.
 pub const WINDOW_MS: u64 = 300;
 
-/// The state between two evaluations. Losing it in a restart is harmless.
+/// Decides when incidents open, change and close. It holds the timers between two evaluations;
+/// losing them in a restart is harmless.
 #[derive(Debug, Clone)]
 pub struct IncidentWatch {
     window_ms: u64,
-    /// The time at which the next new finding settles.
+    /// The monotonic time at which the next new finding becomes old enough to open an incident.
     settled_ms: Option<u64>,
     /// The time since which each finding has been found continuously.
     found_ms: BTreeMap<Key, u64>,
@@ -59,11 +62,12 @@ pub struct IncidentWatch {
     extra_ms: BTreeMap<Number, i64>,
     costs: CostWatch,
     changed_ms: BTreeMap<Number, u64>,
-    /// Each incident's current text that is not stored yet, and the time it appeared.
+    /// For each incident, the new text that is not stored yet, and when that text appeared.
     pending_text: BTreeMap<Number, (Text, u64)>,
-    /// The incidents that are about to leave their cause, and since when.
+    /// The incidents that are about to be detached from their cause, and since when.
     leaves_ms: BTreeMap<Number, u64>,
-    /// The number of late lines in each incident, and the time that number last changed.
+    /// For each incident, the number of journal lines that arrived late, and when that number last
+    /// changed.
     late_counts: BTreeMap<Number, (u64, u64)>,
     /// The number of findings that could not open an incident because their share was full.
     pub not_opened: u64,
@@ -99,9 +103,11 @@ impl IncidentWatch {
         self.settled_ms
     }
 
-    /// The open incidents that fresh data no longer shows. They close unless they come back.
+    /// Returns the open incidents whose problem no longer appears in fresh data. They will close
+    /// unless it comes back.
     ///
-    /// A fault can turn into another one, as a dead link into a one-way link. So none recovers while a newer fault is found.
+    /// One fault can turn into another, such as a dead link into a one-way link. An incident is
+    /// therefore left out while a newer fault is found.
     pub fn recovering(&self, incidents: &Incidents, findings: &[Finding]) -> BTreeSet<Number> {
         let began_ms = |found: &Finding| {
             let open = incidents
@@ -122,7 +128,7 @@ impl IncidentWatch {
             .collect()
     }
 
-    /// Evaluates all rules, and marks the findings that have not settled yet.
+    /// Evaluates all rules, and sets `is_settling` on the findings that are too new to report.
     pub fn findings(&self, incidents: &Incidents, scene: &Scene<'_>) -> Vec<Finding> {
         let mut findings = rule::findings(scene);
         for finding in &mut findings {
@@ -138,7 +144,8 @@ impl IncidentWatch {
         since.map_or(0, |since| scene.now.mono_ms.saturating_sub(*since))
     }
 
-    /// Returns the transitions to store, in order. The caller folds them once they are stored.
+    /// Returns the next incident transitions, in order. The caller stores them and then applies
+    /// them.
     pub fn update(
         &mut self,
         incidents: &Incidents,
@@ -151,7 +158,7 @@ impl IncidentWatch {
         let (mut steps, numbers) = self.opened(incidents, findings, &causes, scene);
         self.past.see(findings, now_ms);
         let found = numbers.values().copied().collect();
-        // Planned work that cannot be seen any more must not go on covering its effects.
+        // A maintenance incident whose facts are no longer known must stop hiding its effects.
         let is_lapsed = |open: &&Incident| {
             open.rule.maintenance == InMaintenance::Plan && !is_known(open, scene)
         };

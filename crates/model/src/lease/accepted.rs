@@ -1,7 +1,8 @@
-//! Acceptances: known problems that an operator has turned into notes, until a given day.
+//! Acceptances: known problems that an operator has accepted until a given date, so that
+//! maintenance verdicts only note them.
 //!
 //! Only an observed problem can be accepted: one of [`CONDITIONS`], or a finding of a rule that
-//! declares it. Missing evidence, votes and another lease never can.
+//! allows it. Missing evidence, missing votes and another person's lease never can.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,18 +16,19 @@ use crate::rule_spec::RuleId;
 use crate::text::{Attribution, PersonAction, Text};
 use facts::name::NodeName;
 
-/// The gate's own reasons that can be accepted.
+/// The verdict reasons that an operator can accept, apart from the findings of rules.
 pub const CONDITIONS: [ReasonKind; 2] = [ReasonKind::NodeDown, ReasonKind::NoBackupSeen];
-/// The longest acceptance. A lasting problem must be reviewed once a year.
+/// The maximum duration of an acceptance. A lasting problem must be reviewed once a year.
 pub const MAX_ACCEPTED_S: i64 = 366 * 86_400;
-/// The limit of active acceptances.
+/// The maximum number of active acceptances.
 pub const MAX_ACCEPTED: usize = 100;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Acceptance {
     pub kind: ReasonKind,
     pub subject: Thing,
-    /// The findings about the subject and their effects, when they were accepted. Empty for [`CONDITIONS`].
+    /// The findings about the subject and their effects, as they were when the operator accepted
+    /// them. Empty for [`CONDITIONS`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<AcceptedFinding>,
     pub by: String,
@@ -70,7 +72,7 @@ impl AcceptedFinding {
 }
 
 impl Acceptance {
-    /// Adds to the text of a reason that it is accepted, until when and by whom.
+    /// Extends `text` to say that the problem is accepted, until when and by whom.
     pub fn annotate(&self, text: Text) -> Text {
         let until = format!("accepted until {}", clock(self.until_unix_ms));
         text.and(&until).by([Attribution {
@@ -80,7 +82,7 @@ impl Acceptance {
         }])
     }
 
-    /// `node-down of pve-08 is accepted until …`
+    /// Describes the acceptance: `node-down of pve-08 is accepted until …`.
     pub fn sentence(&self) -> String {
         let Self { kind, subject, .. } = self;
         format!(
@@ -112,7 +114,8 @@ impl From<Acceptances> for Vec<Acceptance> {
 }
 
 impl Acceptances {
-    /// The acceptance in force for one of [`CONDITIONS`].
+    /// Returns the unexpired acceptance for `key`. Always `None` unless its kind is in
+    /// [`CONDITIONS`].
     pub fn covering(&self, key: &(ReasonKind, Thing), now_unix_ms: i64) -> Option<&Acceptance> {
         let acceptance = self.0.get(key).filter(|_| CONDITIONS.contains(&key.0));
         acceptance.filter(|one| one.until_unix_ms > now_unix_ms)
@@ -130,7 +133,8 @@ impl Acceptances {
         all.filter(move |one| one.until_unix_ms > now_unix_ms)
     }
 
-    /// Whether this acceptance would exceed the limit. Replacing an existing one never does.
+    /// Whether adding an acceptance would exceed [`MAX_ACCEPTED`]. Replacing an existing one never
+    /// does.
     pub fn is_full_for(&self, kind: ReasonKind, subject: &Thing, now_unix_ms: i64) -> bool {
         let is_there = self.0.contains_key(&(kind, subject.clone()));
         !is_there && self.at(now_unix_ms).count() >= MAX_ACCEPTED
@@ -173,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn covers_its_subject_until_it_expires() {
+    fn acceptance_covers_its_subject_until_it_expires() {
         let key = node_down("pve-08");
         let accepted = accepted(&key);
         assert!(accepted.covering(&key, 1_999).is_some());
@@ -182,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn other_kinds_are_never_covered() {
+    fn kinds_not_listed_in_conditions_are_never_covered() {
         for kind in ReasonKind::ALL
             .iter()
             .filter(|kind| !CONDITIONS.contains(kind))

@@ -1,5 +1,5 @@
-//! The state at the time a lease was taken. Its nodes, or the ports on its switch, must return to
-//! it.
+//! The health of nodes when a maintenance lease was taken. The leased nodes, or the ports on the
+//! leased switch, must return to this state.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ pub struct HealthBefore {
     pub signs: BTreeSet<Sign>,
 }
 
-/// One thing that is known to be healthy.
+/// A sign of health: one part of a node that is known to work, such as an interface with a carrier.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Sign {
@@ -43,17 +43,18 @@ pub enum Sign {
     },
     LrmActive,
     ClockSynchronised,
-    /// HA managed this service on the node and had not given it up.
+    /// HA managed this service on the node, and the service was not in the error state.
     Service(String),
     /// A Ceph monitor on this node was in quorum.
     CephMonitor(String),
     /// The number of running OSDs in the cluster.
     CephOsds(u64),
-    /// The number of placement groups that were not clean.
+    /// The number of Ceph placement groups that were not clean.
     CephUnclean(u64),
 }
 
-/// A switch as it was when the lease was taken. A port without link no longer reveals its switch.
+/// A switch as it was when the lease was taken. It is stored because the switch behind a port
+/// cannot be detected while the port is down.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeasedSwitch {
     /// The display name.

@@ -1,7 +1,7 @@
 //! A cluster's single maintenance lease: the exclusive right to take down some nodes or a switch.
 //!
-//! Decisions are a list of [`LeaseTransition`]s, which fold into [`Leases`]. `crate::maintenance`
-//! derives transitions from observations, and `crate::gate` judges requests.
+//! The state is event-sourced: applying a list of [`LeaseTransition`]s builds [`Leases`].
+//! `crate::maintenance` derives transitions from observations, and `crate::gate` judges requests.
 
 pub mod accepted;
 mod before;
@@ -30,15 +30,15 @@ pub use before::{HealthBefore, LeasedSwitch, Sign};
 /// A lease's sequence number within its cluster.
 pub type Number = u64;
 
-/// The number of finished leases that are still shown. The ledger has them all.
+/// The number of finished leases kept in memory for display. The database has them all.
 const MAX_OVER: usize = 50;
-/// The default planned duration.
+/// The default planned duration of a maintenance.
 pub const PLANNED_S: u32 = 3_600;
 /// The longest planned duration: one week.
 pub const MAX_PLANNED_S: u32 = 604_800;
-/// The limit of notes on one lease. Each is a row of the ledger.
+/// The maximum number of notes on one lease. Each takes a row in the database.
 pub const MAX_NOTES: u32 = 8;
-/// The limit of characters in a reason.
+/// The maximum length, in characters, of the reason that an operator gives.
 pub const MAX_REASON: usize = 500;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -52,7 +52,7 @@ pub enum LeaseState {
     Departed,
     /// All nodes report and are in the membership again.
     Back,
-    /// Everything has been as healthy as before for the settling time.
+    /// Everything has been as healthy as before the lease for [`Lease::settles_ms`].
     Settled,
     Ended,
     Broken,
@@ -79,36 +79,37 @@ impl LeaseState {
     }
 }
 
-/// The request for a lease, and the state of its nodes then.
+/// The request that a lease was granted for, and the state of its nodes at that time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
-    /// Empty if the lease covers a switch.
+    /// The nodes that can be taken down. Empty if the lease covers a switch.
     pub nodes: BTreeSet<NodeName>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub switch: Option<LeasedSwitch>,
     pub action: Action,
-    /// The operator, or root on a node.
+    /// Who holds the lease: an operator, or root on a node.
     pub owner: String,
     pub reason: String,
     pub planned_s: u32,
-    /// The NO-GO or UNKNOWN that the owner overrode.
+    /// The NO-GO or UNKNOWN verdict that the owner overrode to get the lease.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overrode: Option<OverriddenVerdict>,
-    /// The blocking reasons about other nodes that were known at the grant. They do not withdraw
-    /// the lease.
+    /// The objections about other nodes that were already known when the lease was granted. They do
+    /// not cause it to be withdrawn later.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub stood_against: BTreeSet<(ReasonKind, Thing)>,
     /// Whether the lease must be ended explicitly, even when all is healthy again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub waits_for_end: bool,
-    /// Lets a client that got no answer recognise its lease. Can be empty.
+    /// The client's id for its request, so that it can recognise its lease if the reply was lost.
+    /// Can be empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub request_id: String,
     /// The health of the leased nodes, or of the nodes plugged into the leased switch.
     pub before: BTreeMap<NodeName, HealthBefore>,
 }
 
-/// One decision about one lease. Times are the collector's wall clock.
+/// One timestamped change to one lease. Times are the collector's wall clock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseTransition {
     pub number: Number,
@@ -128,8 +129,8 @@ pub enum LeaseStep {
     Settled,
     /// The planned time is over. The lease still blocks others.
     Overdue,
-    /// `by` is `None` if the lease ended by itself: all was healthy again, or the nodes were
-    /// removed from the cluster.
+    /// The lease has ended. `by` is `None` if it ended by itself: all was healthy again, or the
+    /// nodes were removed from the cluster.
     Ended {
         by: Option<String>,
         words: String,
@@ -142,10 +143,11 @@ pub enum LeaseStep {
     NoteAdded {
         text: String,
     },
-    /// Belongs to no lease, so the transition's number is 0.
+    /// An operator accepted a known problem. This belongs to no lease, so the transition's number
+    /// is 0.
     Accepted(Box<Acceptance>),
-    /// Belongs to no lease, so the transition's number is 0. `by` is `None` if the accepted problem
-    /// has ended.
+    /// An acceptance was revoked. `by` is `None` if that happened because the problem ended. This
+    /// belongs to no lease, so the transition's number is 0.
     AcceptanceRevoked {
         kind: ReasonKind,
         subject: Thing,
@@ -210,10 +212,10 @@ pub struct Lease {
     /// The time at which the lease entered `state`.
     pub since_unix_ms: i64,
     pub is_overdue: bool,
-    /// The latest remark, for the list of leases: the owner's note, or why it was withdrawn, ended or broken.
-    /// It can name people, so it must not become part of a [`Text`].
+    /// The latest remark, for the list of leases: the owner's note, or why the lease was withdrawn,
+    /// ended or ended by force. It can name people, so it must not become part of a [`Text`].
     pub words: String,
-    /// Empty if it was never withdrawn.
+    /// Why the lease was withdrawn. Empty if it never was.
     pub withdrawn_because: String,
     pub broken_by: Option<Attribution>,
     /// The number of notes that its owner added.
@@ -352,8 +354,8 @@ impl Lease {
         }
     }
 
-    /// The subject by which rules and pages group the lease. For several nodes, this is the
-    /// cluster.
+    /// Returns the leased node or switch as the subject of a finding. For several nodes, the
+    /// subject is the cluster.
     pub fn subject(&self) -> Thing {
         let mut nodes = self.grant.nodes.iter();
         match (&self.grant.switch, nodes.next(), nodes.next()) {
@@ -373,12 +375,14 @@ impl Lease {
         }
     }
 
-    /// `pve-02: reserved for a reboot, planned 2026-11-21 14:02 to 15:02 UTC; begun by anna (new kernel)`
+    /// Describes the lease: `pve-02: reserved for a reboot, planned 2026-11-21 14:02 to 15:02 UTC;
+    /// begun by anna (new kernel)`.
     pub fn sentence(&self) -> String {
         self.describe(self.names(), "").attributed()
     }
 
-    /// A text about this lease. Its detail is `cause`, which can be empty, and then the plan.
+    /// Builds a text about this lease. Its detail is `cause`, which can be empty, followed by the
+    /// planned action and period.
     pub(crate) fn describe(&self, headline: String, cause: &str) -> Text {
         let text = Text::new(headline, cause).and(&self.plan());
         text.by([self.owner()]).by(self.broken_by.clone())
@@ -392,7 +396,8 @@ impl Lease {
         }
     }
 
-    /// `reserved for a reboot, planned 2026-11-21 14:02 to 15:02 UTC`
+    /// Describes the planned action and period:
+    /// `reserved for a reboot, planned 2026-11-21 14:02 to 15:02 UTC`.
     fn plan(&self) -> String {
         let answer = self.grant.overrode.as_ref().map(|verdict| verdict.answer);
         let despite = answer.map_or_else(String::new, |answer| format!(" despite {answer}"));
@@ -410,7 +415,7 @@ impl Lease {
     }
 }
 
-/// `2026-11-21 14:02 to 15:02 UTC`. The second date appears only if it differs.
+/// Formats a period as `2026-11-21 14:02 to 15:02 UTC`. The second date appears only if it differs.
 fn period(from_unix_ms: i64, to_unix_ms: i64) -> String {
     let [Ok(from), Ok(to)] = [from_unix_ms, to_unix_ms].map(Timestamp::from_millisecond) else {
         return "for an unknown time".to_owned();
@@ -420,7 +425,7 @@ fn period(from_unix_ms: i64, to_unix_ms: i64) -> String {
     format!("{} to {} UTC", from.strftime("%F %R"), to.strftime(end))
 }
 
-/// `2026-11-21 14:02 UTC`
+/// Formats a Unix time in milliseconds as `2026-11-21 14:02 UTC`.
 pub fn clock(unix_ms: i64) -> String {
     let at = Timestamp::from_millisecond(unix_ms).ok();
     at.map_or_else(
@@ -429,8 +434,8 @@ pub fn clock(unix_ms: i64) -> String {
     )
 }
 
-/// All leases and acceptances of a cluster, folded from its transitions. At most one lease is held
-/// at a time.
+/// All maintenance leases and accepted problems of a cluster, built by applying
+/// [`LeaseTransition`]s in order. At most one lease is held at a time.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Leases {
     last: Number,

@@ -4,7 +4,7 @@ use super::*;
 use crate::cluster::testing::{ClusterFixture, name};
 use crate::gate;
 
-/// Part of every name, reason and note below.
+/// A marker in every name, reason and note in these tests, to detect where personal data ends up.
 const PRIVATE: &str = "private";
 
 fn steps() -> Vec<LeaseStep> {
@@ -39,7 +39,8 @@ fn steps() -> Vec<LeaseStep> {
     ]
 }
 
-/// The output of the rules and the gate after these steps, as (attributions, everything else).
+/// Applies `steps` to a lease and returns the resulting findings and verdict texts, split into
+/// (mentions of people, everything else).
 fn people_and_rest(steps: &[&LeaseStep], is_forced: bool) -> (String, String) {
     let mut fixture = ClusterFixture::with_nodes(3);
     fixture.edit_all(|_, report| report.guests = crate::cluster::testing::known(one_guest()));
@@ -88,7 +89,7 @@ fn one_guest() -> facts::guests::Guests {
 }
 
 #[test]
-fn people_appear_only_in_attributions() {
+fn personal_data_appears_only_in_attribution_fields() {
     let steps = steps();
     let mut named = String::new();
     for is_forced in [false, true] {

@@ -1,5 +1,5 @@
-//! Compares the lease with the observed cluster: its next steps, and nodes that are down without
-//! one.
+//! Compares the maintenance lease with the observed cluster, to advance the lease's state and to
+//! find nodes that are down without a lease.
 
 #[cfg(test)]
 mod tests;

@@ -25,7 +25,7 @@ fn fixture() -> ClusterFixture {
     fixture
 }
 
-/// Updates the watch, folds its transitions, and returns the names of their steps.
+/// Runs `LeaseWatch::update`, applies the resulting transitions, and returns their names.
 fn look(fixture: &mut ClusterFixture, watch: &mut LeaseWatch) -> Vec<&'static str> {
     let leases = fixture.leases.clone().unwrap();
     let scene = fixture.scene();
@@ -90,7 +90,7 @@ fn new_blocker_withdraws_an_unused_lease() {
 }
 
 #[test]
-fn only_blockers_new_since_the_grant_withdraw() {
+fn only_blockers_that_appear_after_the_grant_withdraw_the_lease() {
     let mut fixture = fixture();
     let mut watch = LeaseWatch::default();
     fixture.leave(4);
@@ -112,7 +112,7 @@ fn only_blockers_new_since_the_grant_withdraw() {
 }
 
 #[test]
-fn automatic_end_needs_all_nodes_rebooted() {
+fn lease_ends_by_itself_only_after_all_nodes_rebooted() {
     let mut fixture = fixture();
     let mut watch = LeaseWatch::default();
     let (first, second) = (
@@ -218,7 +218,7 @@ fn second_lease_is_ignored() {
 }
 
 #[test]
-fn only_an_unused_grant_can_be_repeated() {
+fn repeated_request_matches_only_an_unused_lease() {
     let mut fixture = fixture();
     take(&mut fixture, "pve-02");
     let awaits = |fixture: &ClusterFixture, owner: &str, node: &str, action| {

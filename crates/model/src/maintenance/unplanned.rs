@@ -1,6 +1,6 @@
 //! Nodes that went down, or are about to, without a lease.
 //!
-//! The list is derived from incidents, which are in the ledger. It therefore survives a collector
+//! The list is derived from incidents, which are persisted. It therefore survives a collector
 //! restart while the node is down.
 
 use crate::cluster::{Cluster, GoingDown, Now, RememberedValue};
@@ -20,7 +20,8 @@ pub struct UnplannedShutdown {
 }
 
 impl UnplannedShutdown {
-    /// Lists each node until it reports a new boot, cancels the shutdown, or leaves the cluster.
+    /// Returns the nodes that shut down without a lease. Each is listed until it reports a new
+    /// boot, cancels the shutdown, or leaves the cluster.
     pub fn all(incidents: &Incidents, leases: &Leases, cluster: &Cluster, now: Now) -> Vec<Self> {
         let open = incidents
             .open()

@@ -1,5 +1,5 @@
-//! Decides the next lease steps from observations. A restart resets the timers here, which can end
-//! a lease later but never sooner.
+//! Decides the next state changes of the maintenance lease from the observed cluster. A collector
+//! restart resets the timers here, which can end a lease later but never sooner.
 
 use std::collections::BTreeMap;
 
@@ -16,15 +16,15 @@ const RECHECK_MS: u64 = 6_000;
 /// The time for which an accepted finding must be absent before its acceptance ends. A flapping
 /// fault comes back, and a short gap in reports is not a fix.
 const ABSENT_MS: u64 = 600_000;
-/// The interval between checks for withdrawal. Running the whole gate on every report costs too
-/// much.
+/// The interval between checks whether the lease must be withdrawn. Judging the request again on
+/// every report would cost too much.
 const RECHECK_EVERY_MS: u64 = 1_000;
 
 #[derive(Debug, Clone, Default)]
 pub struct LeaseWatch {
     /// The lease that the timers below belong to.
     lease: Number,
-    /// The time since which no sign of health has been missing.
+    /// The time since which everything has been as healthy as before the lease.
     well_ms: Option<u64>,
     /// The time since which a reason has blocked the lease, while its nodes are still up.
     against_ms: Option<u64>,
@@ -35,7 +35,7 @@ pub struct LeaseWatch {
 }
 
 impl LeaseWatch {
-    /// Returns the transitions to store, in order. The caller folds them once they are stored.
+    /// Returns the next lease transitions, in order. The caller stores them and then applies them.
     pub fn update(
         &mut self,
         leases: &Leases,
@@ -65,7 +65,7 @@ impl LeaseWatch {
         steps.into_iter().map(transition).chain(over).collect()
     }
 
-    /// Resets the state that belongs to a lease.
+    /// Resets the timers of the current lease, and keeps those of accepted findings.
     fn forget(&mut self) {
         let absent_since_ms = std::mem::take(&mut self.absent_since_ms);
         *self = Self {
@@ -108,7 +108,7 @@ impl LeaseWatch {
         over
     }
 
-    /// The time for which no sign of health has been missing.
+    /// Returns how long everything has been as healthy as before the lease.
     pub fn well_for_ms(&self, now_ms: u64) -> Option<u64> {
         self.well_ms.map(|since| now_ms.saturating_sub(since))
     }
@@ -147,8 +147,8 @@ impl LeaseWatch {
         }
     }
 
-    /// Withdraws the lease once a new reason about other nodes has blocked it for a while. Reasons
-    /// about its own nodes and their guests are expected, and those known at the grant are ignored.
+    /// Withdraws the lease once a new objection about other nodes has lasted `RECHECK_MS`. Ignores
+    /// objections about the leased nodes and their guests, and those already known at the grant.
     fn recheck(
         &mut self,
         lease: &Lease,
@@ -180,11 +180,11 @@ impl LeaseWatch {
 /// The observed state of the leased nodes or switch.
 struct LeasedPlace {
     is_away: bool,
-    /// The target is down, or has been.
+    /// Whether a leased node or the leased switch is down, or a node has rebooted.
     has_left: bool,
     is_back: bool,
-    /// All targets did the planned work. This cannot be known for a node that was silent when the
-    /// lease was taken.
+    /// Whether all leased nodes have rebooted; always `true` for a switch. A reboot cannot be
+    /// detected for a node that was silent when the lease was taken.
     is_done: bool,
 }
 
@@ -217,7 +217,8 @@ impl LeasedPlace {
     }
 }
 
-/// Settles the lease. Also ends it if the work is done and it does not wait for an explicit end.
+/// Returns the step that marks the lease as healthy again. Adds a step that ends it if the work is
+/// done and no explicit end is required.
 fn settled(lease: &Lease, is_done: bool) -> Vec<LeaseStep> {
     let mut steps = vec![LeaseStep::Settled];
     if is_done && !lease.grant.waits_for_end {

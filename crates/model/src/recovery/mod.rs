@@ -27,7 +27,7 @@ pub struct MissingSign {
     pub sentence: String,
 }
 
-/// Records the node's current signs of health.
+/// Records what currently works on the node, for comparison after the maintenance.
 pub fn before(scene: &Scene<'_>, name: &NodeName) -> HealthBefore {
     let Some(node) = scene.node(name) else {
         return HealthBefore::default();
@@ -161,7 +161,8 @@ fn is_made_for_guests(bridge: &IfaceName) -> bool {
     numbers.is_some_and(|(bridge, tag)| is_number(bridge) && is_number(tag))
 }
 
-/// Excludes guest interfaces. They return only with their guests, sometimes under other names.
+/// Whether the interface belongs to the node rather than to a guest. Guest interfaces return only
+/// with their guests, sometimes under other names.
 fn is_of_the_node(name: &IfaceName) -> bool {
     let of_guests = ["tap", "veth", "fwbr", "fwpr", "fwln"];
     !of_guests
@@ -230,7 +231,7 @@ pub(crate) fn has_rebooted(scene: &Scene<'_>, lease: &Lease, name: &NodeName) ->
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reboot {
     AsPlanned,
-    /// The owner decided not to reboot.
+    /// No reboot is required, because the owner decided against it.
     NotDone,
 }
 
@@ -295,7 +296,8 @@ fn of_node(scene: &Scene<'_>, lease: &Lease, name: &NodeName, reboot: Reboot) ->
     sentences.into_iter().map(missing).collect()
 }
 
-/// A switch is back once the network signs of all its nodes are healthy again.
+/// Returns what prevents a switch lease from ending: the network of all its nodes must be as
+/// healthy as before.
 fn missing_for_switch(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<MissingSign> {
     let has_left = !matches!(lease.state, LeaseState::Granted | LeaseState::Withdrawn);
     if reboot == Reboot::NotDone && !has_left {
@@ -316,7 +318,7 @@ fn missing_for_switch(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<M
             }
         };
         for sentence in sentences {
-            // All nodes report the same about Ceph.
+            // Skip duplicates: all nodes report the same problems of Ceph.
             if all.iter().all(|one| one.sentence != sentence) {
                 let node = name.clone();
                 all.push(MissingSign { node, sentence });
@@ -345,7 +347,7 @@ fn not_as_before(scene: &Scene<'_>, lease: &Lease, node: &FreshNode<'_>) -> Vec<
         services(node).any(|(one, service)| one == id && service.state == Some(ServiceState::Error))
     };
     let is_demanded = |sign: &&Sign| match sign {
-        // The service can be on another node by now.
+        // The HA service can be on another node by now, so only its error state counts.
         Sign::Service(id) => has_given_up(id),
         sign => sign.is_demanded(scene, lease.grant.action, &now),
     };
@@ -355,9 +357,9 @@ fn not_as_before(scene: &Scene<'_>, lease: &Lease, node: &FreshNode<'_>) -> Vec<
 }
 
 impl Sign {
-    /// Whether the absence of this sign counts against the node. It does not if the peer is down or
-    /// silent (reported separately), if the VLANs are only listed in other ranges, or if a planned
-    /// network change affects the port.
+    /// Whether this sign of health must return before the lease can end. It need not if the peer is
+    /// down or silent (reported separately), if the VLANs are only listed in other ranges, or if a
+    /// planned network change affects the port.
     fn is_demanded(&self, scene: &Scene<'_>, action: Action, now: &BTreeSet<Self>) -> bool {
         let is_there = |peer| is_member(scene, peer) == Some(true);
         match self {
@@ -386,7 +388,7 @@ impl Sign {
         }
     }
 
-    /// Whether the loss of a switch can remove this sign.
+    /// Whether this sign of health depends on the network, so that a switch failure can remove it.
     fn is_of_network(&self) -> bool {
         match self {
             Self::Link(_)
@@ -402,7 +404,7 @@ impl Sign {
         }
     }
 
-    /// Describes this sign as missing.
+    /// Returns the sentence that tells the user that this sign of health has not returned.
     fn missing(&self, node: &NodeName, now: &BTreeSet<Self>) -> String {
         match self {
             Self::Service(id) => format!("HA has given up on {id}, which ran on {node}"),
@@ -480,7 +482,7 @@ mod tests {
     }
 
     #[test]
-    fn only_previously_healthy_signs_are_required() {
+    fn only_what_was_healthy_before_must_recover() {
         let mut fixture = fixture();
         fixture.edit("pve-02", |report| {
             let bonds = crate::cluster::testing::value(&mut report.bonds);
@@ -575,7 +577,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_reading_is_not_a_sign() {
+    fn unknown_reading_does_not_count_as_recovered() {
         let mut fixture = fixture();
         let lease = held(&fixture, "pve-02");
         fixture.reboot("pve-02");

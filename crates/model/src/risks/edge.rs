@@ -1,25 +1,27 @@
 //! The failure margin: the smallest number of failures that cost the cluster its quorum.
 //!
 //! A failed port, bond or bridge does no more harm than its failed node, so the search covers only
-//! nodes and shared parts. It tries every combination of a few shared parts and adds nodes to it,
-//! those with the most votes first.
+//! nodes and shared parts (switches, VLANs, networks, the qdevice). It tries every combination of a
+//! few shared parts and adds nodes to it, those with the most votes first.
 
 use std::fmt;
 
 use crate::whatif::{FailureMode, Part, Rank, WhatIf};
 
-/// The maximum number of shared parts in one combination.
+/// The maximum number of shared parts, such as switches, that the search lets fail together.
 const MAX_SHARED: usize = 3;
-/// The maximum number of shared parts considered.
+/// The maximum number of shared parts, such as switches, that the search chooses from.
 const MAX_TRIED: usize = 24;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailureMargin {
-    /// Zero without quorum. `None` if no failure of known parts costs quorum.
+    /// The fewest failures that cost quorum. Zero if it is already lost, `None` if no failure of
+    /// known parts costs it.
     pub failures: Option<usize>,
     /// The parts that would have to fail.
     pub parts: Vec<Part>,
-    /// The result depends on something unknown: fewer failures may be enough, or these may not be.
+    /// Whether `failures` is uncertain because it depends on something unknown, such as the switch
+    /// behind a port.
     pub at_most: bool,
     /// The number of ports whose switch is unknown.
     pub unknown_ports: usize,
@@ -42,7 +44,8 @@ impl fmt::Display for FailureMargin {
     }
 }
 
-/// Returns the fewest failures that certainly cost quorum everywhere, or fewer if those might.
+/// Computes the fewest failures that certainly cost quorum on all nodes. If a smaller set might do
+/// so, returns that one and sets `at_most`.
 pub fn edge(what_if: &mut WhatIf) -> FailureMargin {
     let unknown_ports = what_if.unknown_ports();
     let nodes = what_if.nodes_by_votes();

@@ -12,13 +12,13 @@ pub use edge::{FailureMargin, edge};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Risks {
-    /// Sorted worst first.
+    /// The simulated failures with their consequences, worst first.
     pub risks: Vec<Risk>,
     pub singles_played: usize,
     pub pairs_played: usize,
 }
 
-/// The number of failures at once.
+/// How many simultaneous failures to simulate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Depth {
     Singles,

@@ -42,7 +42,7 @@ fn eight_ordinary_nodes_survive_every_single_failure() {
 }
 
 #[test]
-fn two_networks_give_a_margin_of_two() {
+fn two_failures_are_needed_to_lose_quorum_with_two_networks() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
     let site = declared(&[
@@ -75,7 +75,7 @@ fn unknown_switches_make_the_margin_an_upper_bound() {
 }
 
 #[test]
-fn one_network_gives_a_margin_of_one() {
+fn one_failure_can_cost_quorum_with_one_network() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
     corosync_only_over_link_0(&mut fixture);

@@ -1,4 +1,4 @@
-//! The questions that Ceph is asked for a verdict, and its answers.
+//! The `ok-to-stop` queries that are sent to Ceph to judge a maintenance request, and its answers.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -36,12 +36,12 @@ impl CephDaemons {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct CephQuestion {
     pub what: CephDaemons,
-    /// Never empty.
+    /// The ids of the daemons to stop. Never empty.
     pub ids: BTreeSet<String>,
 }
 
 impl fmt::Display for CephQuestion {
-    /// `OSDs 3 and 4`, `monitor pve-03`
+    /// Names the daemons: `OSDs 3 and 4`, `monitor pve-03`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (one, several) = match self.what {
             CephDaemons::Mon => ("monitor", "monitors"),

@@ -1,4 +1,5 @@
-//! The input of the rules and the gate: a cluster at one moment, with its settings.
+//! The input of the rules and of the maintenance checks: a snapshot of a cluster, with its
+//! settings.
 
 mod ceph;
 mod thresholds;
@@ -17,11 +18,11 @@ pub struct Scene<'a> {
     pub cluster: &'a Cluster,
     pub now: Now,
     pub thresholds: &'a Thresholds,
-    /// The operator's declarations.
+    /// The switches and service locations that the operator declared in the configuration.
     pub site: &'a Site,
-    /// `None` if the leases cannot be read.
+    /// The cluster's maintenance leases. `None` if they cannot be read.
     pub leases: Option<&'a Leases>,
-    /// Ceph's answers for this verdict.
+    /// Ceph's answers to the `ok-to-stop` queries for the request being judged.
     pub ceph_answers: &'a [CephAnswer],
 }
 

@@ -24,10 +24,10 @@ macro_rules! thresholds {
         }
 
         impl Thresholds {
-            /// The keys in collector.toml.
+            /// The names of the thresholds, as keys in `collector.toml`.
             pub const KEYS: &'static [&'static str] = &[$(stringify!($name)),+];
 
-            /// Returns `false` if there is no such threshold.
+            /// Sets the threshold named `key`. Returns `false` if there is no such threshold.
             pub fn set(&mut self, key: &str, value: u32) -> bool {
                 match key {
                     $(stringify!($name) => self.$name = value,)+
@@ -41,18 +41,19 @@ macro_rules! thresholds {
         #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
         #[serde(deny_unknown_fields)]
         pub struct Override {
-            /// `None` matches all nodes.
+            /// The node that the override applies to. `None` matches all nodes.
             pub node: Option<NodeName>,
-            /// `None` matches the whole node.
+            /// The interface that the override applies to. `None` matches the whole node.
             pub interface: Option<IfaceName>,
             $(pub $name: Option<$kind>,)+
         }
 
         impl Override {
-            /// The keys that select the scope, and those of all thresholds.
+            /// The configuration keys of an override: `node`, `interface`, and the name of each
+            /// threshold.
             pub const KEYS: &'static [&'static str] = &["node", "interface", $(stringify!($name)),+];
 
-            /// Returns `false` if there is no such threshold.
+            /// Sets the threshold named `key`. Returns `false` if there is no such threshold.
             pub fn set(&mut self, key: &str, value: u32) -> bool {
                 match key {
                     $(stringify!($name) => self.$name = Some(value),)+
@@ -77,23 +78,26 @@ macro_rules! thresholds {
 }
 
 thresholds! {
-    /// The number of transitions within the window that counts as flapping.
+    /// The number of up or down changes within `flap_window_s` that counts as flapping.
     flaps: u32 = 6;
     flap_window_s: u32 = 600;
     /// The corosync link latency that raises a warning.
     latency_warning_us: u32 = 2_000;
     latency_critical_us: u32 = 5_000;
-    /// Totem retransmits within ten minutes.
+    /// The number of corosync retransmits within ten minutes that counts as a problem.
     retransmits: u32 = 100;
-    /// Damaged frames or carrier changes of a port within ten minutes.
+    /// The number of damaged frames or carrier changes of a port within ten minutes that counts as
+    /// a problem.
     port_errors: u32 = 10;
     /// How long a NIC hang that the kernel logged stays reported.
     nic_hang_window_s: u32 = 1_800;
-    /// How long the cluster can take to regroup before it gets close to the watchdog timeout.
+    /// The time to form a new membership above which a warning is raised, because it gets close to
+    /// the watchdog timeout.
     reforming_warning_ms: u32 = 25_000;
     clock_skew_ms: u32 = 1_000;
     certificate_days: u32 = 14;
-    /// How long HA can be disarmed, or a node in maintenance, without a lease.
+    /// How long HA fencing can be switched off, or a node in HA maintenance, without a lease before
+    /// that is reported.
     maintenance_without_lease_s: u32 = 3_600;
 }
 

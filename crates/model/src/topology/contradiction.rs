@@ -9,17 +9,17 @@ use facts::report::Facts as _;
 /// A switch declaration that conflicts with LLDP or with another declaration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Contradiction {
-    /// The declared name.
+    /// The switch's name in the configuration.
     pub switch: String,
     /// A complete sentence that describes the conflict, without advice.
     pub sentence: String,
-    /// The ports involved, with the chassis behind each.
+    /// The ports involved, each with the switch chassis that LLDP shows behind it.
     pub seen: Vec<(PortId, String)>,
 }
 
 type Ports<'a> = BTreeMap<String, BTreeSet<&'a PortId>>;
 
-/// Returns all contradictions.
+/// Returns all conflicts between the declared switches and LLDP, or among the declarations.
 pub fn contradictions(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradiction> {
     if site.switches.is_empty() {
         return Vec::new();
@@ -63,8 +63,8 @@ fn chassis_of_ports(cluster: &Cluster, now: Now) -> BTreeMap<PortId, String> {
     chassis_by_port
 }
 
-/// Reports one declared switch with several chassis. The smallest group of ports is most likely the
-/// miscabled one.
+/// Reports a declared switch whose ports lead to several chassis according to LLDP. The smallest
+/// group of ports is most likely the miscabled one.
 fn several(name: &str, ports: &Ports<'_>) -> Contradiction {
     let mut groups: Vec<(&String, &BTreeSet<&PortId>)> = ports.iter().collect();
     groups.sort_by_key(|(chassis, ports)| (std::cmp::Reverse(ports.len()), *chassis));

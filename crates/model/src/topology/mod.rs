@@ -2,7 +2,7 @@
 //!
 //! The path comes from the links, bonds and bridges that the nodes report. A switch is identified
 //! by the operator's declaration ([`Site`]), else by LLDP, else by its LACP system. Gaps are
-//! reported as unknown: a stack that leads to no port, or a port without a switch.
+//! reported as unknown: an address that leads to no port, or a port without a switch.
 
 mod contradiction;
 mod pattern;
@@ -32,7 +32,7 @@ pub use switch::{Switch, SwitchBasis, SwitchId, SwitchOf};
 /// A port of a node: a NIC, or an interface that takes its place.
 pub type PortId = (NodeName, IfaceName);
 
-/// The state of an element of a path.
+/// Whether an element of a network path, such as a port or a bond, is working.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PathState {
     Down,
@@ -46,7 +46,7 @@ pub struct Port {
     pub switch: SwitchOf,
 }
 
-/// The way in which traffic uses the ports of a stack.
+/// How the physical ports below an address are combined.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PortGrouping {
     /// One port.
@@ -61,7 +61,7 @@ pub enum PortGrouping {
 pub struct BondRequirement {
     pub bond: IfaceName,
     pub failover: Failover,
-    /// The bond carries no traffic with fewer ports than this.
+    /// The minimum number of working ports that the bond needs to carry traffic.
     pub at_least: u32,
 }
 
@@ -89,7 +89,7 @@ pub struct Stack {
     pub gathered: PortGrouping,
 }
 
-/// The reason why the stack of an address is unknown.
+/// The reason why the interfaces below a corosync address are unknown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NoStack {
     #[error("{node} is silent, so the ports of its corosync link {link} are unknown")]
@@ -110,10 +110,10 @@ pub enum NoStack {
 
 #[derive(Debug, Clone, Default)]
 pub struct Topology {
-    /// The stack of each corosync link of each node in the nodelist.
+    /// The interfaces below each corosync address, for each node in the nodelist.
     pub stacks: BTreeMap<(NodeName, LinkNumber), Result<Stack, NoStack>>,
-    /// The stacks of all addresses of a node, corosync's or not. Any of them may lead to the
-    /// qdevice.
+    /// The interfaces below every address of each node, whether corosync uses it or not. Any of
+    /// them may lead to the qdevice.
     pub others: BTreeMap<NodeName, Vec<Stack>>,
     pub ports: BTreeMap<PortId, Port>,
     pub switches: BTreeMap<SwitchId, Switch>,
@@ -176,7 +176,8 @@ impl Topology {
     }
 }
 
-/// Returns the stack of each running corosync link of a node, or `None` if any is unknown.
+/// Returns the interfaces below each running corosync link of a node, or `None` if they are unknown
+/// for any link.
 pub fn stacks_of_links(fresh: &FreshNode<'_>) -> Option<Vec<Stack>> {
     let links = fresh.corosync()?.links.as_ref()?;
     let stack = |link: &LinkStatus| {
@@ -201,7 +202,7 @@ pub(crate) fn dark_ports(fresh: &FreshNode<'_>, link: &LinkStatus) -> Option<Vec
     (!ports.is_empty() && ports.iter().all(is_dark)).then_some(ports)
 }
 
-/// Returns the stacks of all global addresses of a node.
+/// Returns each global IP address of a node with the interfaces below it.
 pub fn stacks_of_addresses(fresh: &FreshNode<'_>) -> Vec<Stack> {
     stack::of_all_addresses(fresh)
 }

@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn matches_literals_sets_and_wildcards() {
+    fn pattern_matches_literals_sets_and_wildcards() {
         check(
             "pve-0[1-8]/eno1",
             &[("pve-01", "eno1"), ("pve-08", "eno1")],

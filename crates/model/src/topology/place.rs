@@ -1,4 +1,5 @@
-//! Locates the qdevice and the collector, by declaration or by detection.
+//! Determines which node hosts the qdevice's server (qnetd) and the collector, by declaration or by
+//! detection.
 //!
 //! A qnetd is found by its address, which belongs to a node or to a guest; the guest's node checks
 //! for that (`Guests::with_qnetd`). The collector is found by its boot id, which equals a node's if
@@ -24,7 +25,8 @@ pub fn place(
     if let Some(place @ (ServicePlace::External | ServicePlace::Node(_))) = site.place_of(service) {
         return Some(place.clone());
     }
-    // Two claims are ambiguous: the guest is migrating, or was cloned.
+    // If several nodes appear to host it, the place is unknown: the guest is migrating, or was
+    // cloned.
     match claims(cluster, now, site, service).as_slice() {
         [one] => Some(ServicePlace::Node(one.clone())),
         _ => None,
@@ -53,7 +55,7 @@ fn those(cluster: &Cluster, now: Now, is_one: impl Fn(&FreshNode<'_>) -> bool) -
     those.map(|fresh| fresh.name().clone()).collect()
 }
 
-/// Returns the nodes that are this machine or run it as a guest.
+/// Returns the nodes that are the collector's `machine` or run it as a guest.
 fn hosts_of(cluster: &Cluster, now: Now, machine: &CollectorMachine) -> Vec<NodeName> {
     if *machine == CollectorMachine::default() {
         return Vec::new();
@@ -128,7 +130,7 @@ mod tests {
         }
     }
 
-    /// A guest with this network card.
+    /// Builds a guest whose network card has the MAC address `card`.
     fn guest(id: u32, card: &str) -> Guest {
         let net = format!("net0: virtio={card},bridge=vmbr0\n");
         Guest {
@@ -152,7 +154,7 @@ mod tests {
     const CARD: &str = "02:00:00:00:00:07";
 
     #[test]
-    fn locates_declared_guest_unless_on_two_nodes() {
+    fn declared_guest_is_located_unless_two_nodes_report_it() {
         let mut fixture = ClusterFixture::healthy();
         let site = Site {
             dependencies: vec![Dependency {
@@ -172,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn locates_qnetd_guest_unless_on_two_nodes() {
+    fn qnetd_guest_is_located_unless_two_nodes_report_it() {
         let mut fixture = ClusterFixture::healthy();
         qnetd_at(&mut fixture, "192.0.2.7");
         has(&mut fixture, "pve-02", guest(105, CARD), Some(105));

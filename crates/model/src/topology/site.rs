@@ -60,7 +60,7 @@ impl fmt::Display for SharedService {
     }
 }
 
-/// `"external"`, `"guest 105"`, or the name of a node.
+/// Where a service runs. Configured as `"external"`, `"guest 105"`, or the name of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum ServicePlace {

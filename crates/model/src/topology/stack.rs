@@ -1,4 +1,4 @@
-//! Follows an address down to its ports.
+//! Follows an IP address down through VLANs, bridges and bonds to its physical ports.
 
 use core::net::IpAddr;
 
@@ -38,7 +38,7 @@ pub(super) fn of_address(
     })
 }
 
-/// Returns the stacks of all global addresses.
+/// Returns each global IP address of the node with the interfaces below it.
 pub(super) fn of_all_addresses(fresh: &FreshNode<'_>) -> Vec<Stack> {
     let links = fresh.links().into_iter().flatten();
     let reaching = links.flat_map(|link| {
@@ -84,11 +84,11 @@ struct StackSearch {
     vlans: Vec<VlanId>,
     ports: Vec<IfaceName>,
     bonds: Vec<BondRequirement>,
-    /// Some interface has several lower interfaces that do not form a known bond.
+    /// Whether some interface has several lower interfaces that do not form a known bond.
     forks: bool,
 }
 
-/// Returns the stack below `top`, or `None` if it leads to no port.
+/// Collects the interfaces below `top`. Returns `None` if they lead to no physical port.
 fn below(fresh: &FreshNode<'_>, address: &str, top: &Link) -> Option<Stack> {
     let mut found = StackSearch::default();
     descend(fresh, top, &mut found, 0);
@@ -270,7 +270,7 @@ fn ovs_gathering(name: &IfaceName, bond: Option<&OvsBond>) -> BondRequirement {
     let speaks_lacp =
         bond.and_then(|bond| bond.lacp_status.as_ref()) == Some(&OvsLacpStatus::Negotiated);
     let failover = match mode {
-        // The database does not report the rate, and slow is the default.
+        // Open vSwitch does not report the LACP rate, and slow is the default.
         _ if speaks_lacp => Failover::LacpSlow,
         Some(OvsBondMode::ActiveBackup) => {
             let active = bond.and_then(|bond| bond.active_member.clone());

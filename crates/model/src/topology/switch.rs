@@ -12,7 +12,7 @@ use facts::lldp::chassis_on;
 use facts::name::IfaceName;
 use facts::report::Facts as _;
 
-/// A declared name, an LLDP chassis or an LACP system.
+/// The identity of a switch: its declared name, LLDP chassis id or LACP system id.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SwitchId(pub String);
 
@@ -22,7 +22,7 @@ impl fmt::Display for SwitchId {
     }
 }
 
-/// The source that a switch is known from.
+/// How a switch was identified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SwitchBasis {
     Declared,
@@ -36,11 +36,11 @@ pub struct Switch {
     /// The display name: the declared name, the LLDP name, or the id.
     pub label: String,
     pub basis: SwitchBasis,
-    /// Every port that is certainly plugged into it, or into its LACP system.
+    /// The node ports that are certainly plugged into this switch, or into its LACP system.
     pub ports: BTreeSet<PortId>,
 }
 
-/// The switch of one port.
+/// What is known about the switch that a port is plugged into.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SwitchOf {
     Known(SwitchId),

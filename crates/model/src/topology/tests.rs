@@ -1,4 +1,4 @@
-//! Tests of stacks and switches, on ordinary and unusual nodes.
+//! Tests the detection of interfaces and switches below an address, on ordinary and unusual nodes.
 
 use super::*;
 use crate::cluster::testing::{ClusterFixture, iface, name, value};
@@ -28,7 +28,7 @@ fn known(id: &str) -> SwitchOf {
 }
 
 #[test]
-fn stack_has_bridge_bond_and_ports() {
+fn address_is_traced_through_bridge_and_bond_to_ports() {
     let topology = topology(&ClusterFixture::healthy());
     let stack = topology.stacks[&(name("pve-03"), 0)].as_ref().unwrap();
     assert_eq!(stack.through, [iface("vmbr0"), iface("bond0")]);
@@ -122,7 +122,7 @@ fn contradicted(fixture: &ClusterFixture, site: &Site) -> Vec<String> {
 }
 
 #[test]
-fn reports_each_contradiction_once() {
+fn each_contradiction_is_reported_once() {
     let fixture = ClusterFixture::healthy();
     let site = declared(&[("left", "*/eno[12]"), ("right", "*/eno3")]);
     expect!["switch left is declared as one, but LLDP shows 2 chassis behind its ports: 00:1c:73:aa:01:10 at pve-01/eno1 and 7 more, 00:1c:73:aa:01:11 at pve-01/eno2 and 7 more"].assert_eq(&contradicted(&fixture, &site).join("\n"));
@@ -154,7 +154,7 @@ fn miscabled_port_is_reported_under_its_declared_switch() {
 }
 
 #[test]
-fn unassigned_address_and_silent_node_have_no_stack() {
+fn path_is_unknown_for_unassigned_address_or_silent_node() {
     let mut fixture = ClusterFixture::healthy();
     fixture.edit("pve-01", |report| {
         value(&mut report.links).retain(|link| link.name != iface("eno3"));

@@ -1,4 +1,5 @@
-//! Asks the quorum machine about a subset of a membership, and caches the answers.
+//! Asks the model of corosync's votequorum whether a subset of a membership has quorum, and caches
+//! the answers.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use quorum::event::{Event, QdeviceState};
 use quorum::forecast::Forecast;
 use quorum::partition::QuorumReason;
 
-/// The cache size. Further answers are computed each time.
+/// The maximum number of cached answers. Further ones are computed each time.
 const MAX_KEPT: usize = 100_000;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,9 +21,9 @@ pub(crate) struct Vote {
     pub(crate) expected: u32,
     pub(crate) needed: u32,
     pub(crate) quorate: Certainty,
-    /// `7 of 8 votes, 5 needed`, without a full stop.
+    /// The explanation for display, without a full stop: `7 of 8 votes, 5 needed`.
     pub(crate) reason: Arc<str>,
-    /// The typed reason, if the quorum machine gave one that is certain.
+    /// The explanation as a typed value, if the quorum model gave one that is certain.
     pub(crate) cause: Option<QuorumReason>,
 }
 
@@ -32,8 +33,8 @@ pub(crate) struct Ballot {
 }
 
 impl Ballot {
-    /// Returns the vote if only `members` remain of the membership at this index, with or without
-    /// the qdevice's votes.
+    /// Returns the vote count and quorum state if only `members` remain of the membership at index
+    /// `membership`.
     pub(crate) fn ask(
         &mut self,
         present: &Present,

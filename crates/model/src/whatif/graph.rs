@@ -27,7 +27,7 @@ pub(crate) struct GraphItem {
 #[derive(Debug, Clone)]
 enum Plug {
     Into(ItemId),
-    /// One of these switches, or another one of the same LACP system.
+    /// The port is plugged into one of these switches, or another one of the same LACP system.
     OneOf(Vec<ItemId>),
     System(ItemId),
     Unknown,
@@ -53,9 +53,9 @@ pub(crate) enum EndpointKind {
 pub(crate) struct Endpoint {
     pub(crate) node: usize,
     pub(crate) way: EndpointKind,
-    /// The items that must all work, in addition to the ports.
+    /// The graph items that must all work for this address to work, in addition to its ports.
     needs: Vec<ItemId>,
-    /// The ports. Empty if the stack is unknown.
+    /// The physical ports below the address. Empty if they are unknown.
     legs: Vec<Leg>,
     gathered: PortGrouping,
 }
@@ -65,20 +65,21 @@ pub(crate) struct Graph {
     pub(crate) items: Vec<GraphItem>,
     index: BTreeMap<Part, ItemId>,
     pub(crate) endpoints: Vec<Endpoint>,
-    /// Fast-rate LACP times out before totem's token does.
+    /// Whether fast-rate LACP detects a dead port before corosync's token times out.
     pub(crate) fast_is_in_time: bool,
 }
 
-/// The endpoints that a hypothesis affects.
+/// The node addresses that a set of simulated failures affects.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct AffectedEndpoints {
-    /// Indexed by link.
+    /// For each corosync link, the nodes whose address on it is down.
     pub(crate) down: [NodeMask; MAX_LINKS],
     pub(crate) unknown: [NodeMask; MAX_LINKS],
-    /// Nodes with an address that is down, or may be.
+    /// The nodes with an address that is down.
     pub(crate) ways_down: NodeMask,
+    /// The nodes with an address that may be down.
     pub(crate) ways_unknown: NodeMask,
-    /// Nodes with an endpoint that stays up with less redundancy.
+    /// The nodes with an address that stays up, but with less redundancy.
     pub(crate) thinner: NodeMask,
 }
 
@@ -146,7 +147,8 @@ impl Graph {
         id
     }
 
-    /// Builds an endpoint of this node that depends on its stack and on `needs`.
+    /// Builds the graph endpoint for one address of a node. It depends on the interfaces below the
+    /// address and on `needs`.
     pub(crate) fn endpoint(
         &mut self,
         topology: &Topology,

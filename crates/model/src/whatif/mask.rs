@@ -1,6 +1,6 @@
 //! A set of nodes, as a bit mask. A node's place is its index in the order of node ids.
 
-/// Holds up to 256 nodes ([`crate::cluster::MAX_NODES`]). Higher places are ignored.
+/// A set of up to 256 node indices ([`crate::cluster::MAX_NODES`]). Higher indices are ignored.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct NodeMask([u64; 4]);
 
@@ -73,7 +73,7 @@ impl NodeMask {
         })
     }
 
-    /// Returns the `many` lowest places of the set.
+    /// Returns the subset with the `many` lowest node indices.
     #[must_use]
     pub(crate) fn lowest(&self, many: usize) -> Self {
         Self::from_places(self.iter().take(many))

@@ -1,10 +1,10 @@
 //! Simulates failures: which nodes stay together, which have quorum, and which fence themselves.
 //!
-//! The topology is compiled once ([`graph`]). A [`Hypothesis`] takes addresses down
-//! ([`graph::Graph::strike`]), the nodes split into groups ([`reach`]), and the quorum machine
-//! decides for each group ([`ballot`]), starting from the current state. An empty hypothesis gives
-//! the current state. Parts that are down stay down, and an unknown input makes the results that
-//! depend on it unknown.
+//! The topology is compiled once ([`graph`]). A [`Hypothesis`], which is a set of failures, takes
+//! addresses down ([`graph::Graph::strike`]), the nodes split into groups ([`reach`]), and the
+//! quorum model decides for each group ([`ballot`]), starting from the current state. An empty
+//! hypothesis gives the current state. Parts that are down stay down, and an unknown input makes
+//! the results that depend on it unknown.
 //!
 //! The simulation assumes that switches stay connected to each other, and that all named parts fail
 //! at once.
@@ -38,10 +38,10 @@ pub use rank::{Risk, RiskEffect};
 use graph::{EndpointKind, Graph, ItemId};
 use present::Present;
 
-/// The earliest time at which an armed node resets itself after corosync reports the loss, if the
-/// report takes at most 15 s.
+/// The minimum time from corosync reporting a loss of quorum until a node with an active HA
+/// watchdog resets itself, if the report takes at most 15 s.
 pub const FENCES_AFTER_S: u32 = 45;
-/// The watchdog expires after this long without a renewal.
+/// The timeout of the HA watchdog: it resets the node after this long without a renewal.
 pub const WATCHDOG_MS: u64 = 60_000;
 /// The timeout of fast-rate LACP.
 const LACP_FAST_MS: u64 = 3_000;
@@ -67,7 +67,8 @@ pub enum Certainty {
 }
 
 impl WhatIf {
-    /// Regrouping that takes longer than `reforming_warning_ms` is reported as dangerous.
+    /// Creates a simulator from the cluster's current state. It reports forming a new membership as
+    /// dangerous if that takes longer than `reforming_warning_ms`.
     pub fn new(
         cluster: &Cluster,
         now: Now,
@@ -96,12 +97,12 @@ impl WhatIf {
         &self.topology
     }
 
-    /// Returns all parts that a hypothesis can name.
+    /// Returns all parts of the cluster whose failure can be simulated.
     pub fn parts(&self) -> impl Iterator<Item = &Part> {
         self.graph.items.iter().map(|item| &item.part)
     }
 
-    /// Simulates a hypothesis. Fails if it names a part that does not exist.
+    /// Simulates the failures in `hypothesis`. Fails if it names a part that does not exist.
     pub fn play(&mut self, hypothesis: &Hypothesis) -> Result<Outcome, UnknownName> {
         let failed = self.failed(hypothesis)?;
         let result = self.simulate_failures(&failed);

@@ -1,4 +1,4 @@
-//! The outcome of a hypothesis, with node names and complete sentences.
+//! The result of a failure simulation, with node names and complete sentences.
 
 use super::mask::NodeMask;
 use super::play::PlayResult;
@@ -18,11 +18,11 @@ pub enum Rank {
     QuorumLostEverywhere,
 }
 
-/// Nodes that are in one membership afterwards.
+/// Nodes that are in one corosync membership after the simulated failures.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Partition {
     pub nodes: Vec<NodeName>,
-    /// Includes the qdevice's votes.
+    /// The votes that the partition has, including the qdevice's.
     pub votes: u32,
     pub expected: u32,
     pub needed: u32,
@@ -31,15 +31,16 @@ pub struct Partition {
     pub reason: String,
 }
 
-/// A node that would reset itself.
+/// A node that its HA watchdog would reset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fencing {
     pub node: NodeName,
     pub armed: Armed,
-    /// The earliest time, counted from when corosync reports the loss.
+    /// The minimum number of seconds until the reset, counted from when corosync reports the
+    /// failure.
     pub after_s: u32,
-    /// The node is known to be armed and certain to lose quorum. Otherwise it only might be fenced,
-    /// for example because regrouping takes too long.
+    /// Whether the node is known to have an active watchdog and is certain to lose quorum. If
+    /// `false`, it only might be reset, for example because regrouping takes too long.
     pub is_certain: bool,
 }
 
@@ -48,18 +49,19 @@ pub struct Fencing {
 pub struct NetworkLoss {
     pub link: LinkNumber,
     pub nodes: Vec<NodeName>,
-    /// The nodes that might lose it.
+    /// The nodes that might lose this network.
     pub perhaps: Vec<NodeName>,
 }
 
 /// The time that corosync needs to regroup after a node fails without notice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Reforming {
-    /// The token and consensus timeouts together. Nobody can write to `/etc/pve` during this time.
+    /// The sum of corosync's token and consensus timeouts. Nobody can write to `/etc/pve` during
+    /// this time.
     pub ms: u64,
-    /// Regrouping takes so long that armed nodes may reset themselves although quorum is kept.
+    /// Whether regrouping takes so long that HA watchdogs may reset nodes although quorum is kept.
     pub is_dangerous: bool,
-    /// Two losses in a row take longer than the watchdog timeout.
+    /// Whether regrouping twice in a row takes longer than the watchdog timeout.
     pub twice_outlasts_the_watchdog: bool,
 }
 
@@ -67,20 +69,23 @@ pub struct Reforming {
 pub struct Outcome {
     /// The outcome in one sentence.
     pub sentence: String,
-    /// The first part of the sentence: `switch sw-a dies`, or `nothing fails`.
+    /// The first part of `sentence`, which names the failures: `switch sw-a dies`, or
+    /// `nothing fails`.
     pub premise: String,
-    /// The second part of the sentence: `quorum is kept: 8 of 8 votes, 5 needed`.
+    /// The second part of `sentence`, which gives the result:
+    /// `quorum is kept: 8 of 8 votes, 5 needed`.
     pub consequence: String,
-    /// The rank that is certain.
+    /// The severity that the outcome has for certain.
     pub rank: Rank,
-    /// The rank if every unknown turns out badly.
+    /// The severity if everything unknown turns out badly.
     pub worst: Rank,
     pub camps: Vec<Partition>,
     /// The nodes that no longer run.
     pub gone: Vec<NodeName>,
     pub networks: Vec<NetworkLoss>,
     pub fencing: Vec<Fencing>,
-    /// `None` if no membership changes, or if no node reports the timeouts.
+    /// The time that corosync needs to form a new membership. `None` if no membership changes, or
+    /// if no node reports the timeouts.
     pub reforming: Option<Reforming>,
     /// The explanation, in complete sentences.
     pub trace: Vec<String>,
@@ -192,15 +197,17 @@ impl WhatIf {
         fencing
     }
 
-    /// The watchdog expires a minute after the network failed, but corosync reports the failure
-    /// only after it has regrouped.
+    /// Returns the minimum seconds from corosync reporting a failure until the watchdog resets a
+    /// node. The watchdog expires a minute after the network failed, but corosync reports the
+    /// failure only after it has regrouped.
     pub(super) fn fences_after_s(&self) -> u32 {
         let reported_ms = self.present.reforming_ms.unwrap_or_default();
         let left_s = WATCHDOG_MS.saturating_sub(reported_ms) / 1_000;
         u32::try_from(left_s).map_or(FENCES_AFTER_S, |left_s| left_s.min(FENCES_AFTER_S))
     }
 
-    /// Returns `None` unless a surviving membership loses a member.
+    /// Returns the time that corosync needs to regroup. `None` unless a surviving membership loses
+    /// a member.
     pub(super) fn reforming(&self, result: &PlayResult) -> Option<Reforming> {
         let loses_members = result.camps.iter().any(|camp| {
             let before = self.present.memberships.get(camp.membership);

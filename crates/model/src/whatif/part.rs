@@ -15,7 +15,7 @@ pub enum Part {
     Iface(NodeName, IfaceName),
     /// A switch, by its id or its label.
     Switch(String),
-    /// All switches that answer LACP as this one system.
+    /// All switches that share this LACP system id, such as an MLAG pair.
     System(String),
     /// All unknown switches, treated as one.
     UnknownSwitches,

@@ -1,4 +1,5 @@
-//! Simulates one hypothesis on node indices and masks. Names and sentences are added later.
+//! Simulates one set of failures, using node indices and bit masks. Names and sentences are added
+//! later.
 
 use std::collections::BTreeSet;
 
@@ -14,17 +15,18 @@ use facts::ha::Armed;
 use facts::name::NodeId;
 use quorum::qnetd;
 
-/// Nodes that end up in one partition, and their vote.
+/// Nodes that end up in one partition, with their vote count and quorum state.
 #[derive(Debug, Clone)]
 pub(crate) struct RawPartition {
     pub(crate) membership: usize,
     pub(crate) nodes: NodeMask,
     pub(crate) vote: Vote,
-    /// The membership has changed, or the qdevice's vote may have.
+    /// Whether the failures changed the membership, or may have changed the qdevice's vote.
     pub(crate) is_changed: bool,
     /// Whether the membership had quorum before the failures.
     pub(crate) had_quorum: Option<bool>,
-    /// The reason why the vote is unknown, unless the quorum machine itself is uncertain.
+    /// Why the partition's quorum is unknown. `None` if it is known, or if the uncertainty comes
+    /// from the quorum model itself.
     pub(crate) doubt: Option<UnknownReason>,
 }
 
@@ -41,9 +43,9 @@ pub(crate) struct PlayResult {
     pub(crate) removed: NodeMask,
     pub(crate) affected: AffectedEndpoints,
     pub(crate) camps: Vec<RawPartition>,
-    /// The rank that is certain.
+    /// The severity that the result has for certain.
     pub(crate) rank: Rank,
-    /// The rank if every unknown turns out badly.
+    /// The severity if everything unknown turns out badly.
     pub(crate) worst: Rank,
 }
 
@@ -105,7 +107,8 @@ impl WhatIf {
         };
         let (members, had_quorum) = (together.members, together.quorate);
         let device_now = !together.with_qdevice.is_empty();
-        // Without a tie breaker, a subset of nodes never does better than the whole set.
+        // Without `auto_tie_breaker`, a subset of nodes cannot have quorum if the whole set has
+        // none.
         let counts_votes_alone = self.present.config.auto_tie_breaker.is_none();
         let mut camp = |nodes: NodeMask, vote: Vote, doubt: Option<UnknownReason>| {
             let device_changes = device
@@ -260,7 +263,7 @@ impl WhatIf {
         }
     }
 
-    /// Returns the certain rank and the worst possible rank.
+    /// Returns the result's severity as (certain, worst possible).
     fn rank(&self, result: &PlayResult) -> (Rank, Rank) {
         let mut rank = Rank::Nothing;
         let had = self

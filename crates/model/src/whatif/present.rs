@@ -1,5 +1,5 @@
-//! The current state that hypotheses start from: memberships, connectivity per link, armed
-//! watchdogs and the time to regroup.
+//! The current state that failure simulations start from: memberships, connectivity per link,
+//! active HA watchdogs and the time that corosync needs to regroup.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,8 @@ use quorum::cluster::Voters;
 use quorum::config::{BadQuorumConfig, QuorumConfig};
 use quorum::observed::ObservedMembership;
 
-/// An LRM writes every 10 s or so as long as its node is quorate.
+/// The age at which the status of a node's HA resource manager (LRM) is stale. An LRM writes it
+/// about every 10 s while its node is quorate.
 const LRM_IS_OLD_S: i64 = 60;
 
 /// The maximum number of links in corosync.
@@ -41,12 +42,12 @@ pub(crate) struct Membership {
     pub(crate) votes: u32,
     pub(crate) expected: u32,
     pub(crate) needed: u32,
-    /// `None` if the members disagree or do not report it.
+    /// Whether the membership has quorum. `None` if the members disagree or do not report it.
     pub(crate) quorate: Option<bool>,
     pub(crate) with_qdevice: NodeMask,
-    /// The quorum machine in this state, or the reason why it cannot reach this state.
+    /// The quorum model, initialised to this membership, or the reason why it cannot reproduce it.
     pub(crate) voters: Result<Voters, String>,
-    /// All members are alike for the quorum machine, so that only their number counts.
+    /// Whether all members are interchangeable for quorum, so that only their number counts.
     pub(crate) is_uniform: bool,
 }
 
@@ -61,13 +62,13 @@ pub(crate) struct Reachability {
 #[derive(Debug, Clone)]
 pub(crate) struct Present {
     pub(crate) config: QuorumConfig,
-    /// Sorted in ascending order. `names` and `armed` use the same order.
+    /// The corosync node ids, in ascending order. `names` and `armed` use the same order.
     pub(crate) ids: Vec<NodeId>,
     pub(crate) names: Vec<NodeName>,
     pub(crate) memberships: Vec<Membership>,
     pub(crate) links: Vec<Reachability>,
     pub(crate) armed: Vec<Armed>,
-    /// The sum of the token and consensus timeouts.
+    /// The time that corosync needs to regroup: the sum of the token and consensus timeouts.
     pub(crate) reforming_ms: Option<u64>,
     /// The shortest token timeout that any node reports. When it expires, the membership regroups.
     pub(crate) token_ms: Option<u64>,
@@ -262,8 +263,8 @@ impl Present {
         }
     }
 
-    /// Computes the reachability. A link is up if one end reports that and the other does not deny
-    /// it.
+    /// Computes which nodes reach each other on each link. A connection is up if one end reports
+    /// that and the other does not deny it.
     fn read_links(&mut self, cluster: &Cluster, now: Now, configured: BTreeSet<LinkNumber>) {
         let many = self.names.len();
         let none = |link| (link, Vec::<(usize, usize, bool)>::new());

@@ -16,18 +16,18 @@ pub(crate) type Known = (usize, FailureMode);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Risk {
     pub failures: Vec<Failure>,
-    /// The rank that is certain.
+    /// The severity that the consequence has for certain.
     pub rank: Rank,
-    /// The rank if every unknown turns out badly.
+    /// The severity if everything unknown turns out badly.
     pub worst: Rank,
     /// The failures and their consequence in one sentence.
     pub sentence: String,
-    /// The consequence alone.
+    /// The consequence in words, without the failures.
     pub consequence: String,
     pub effect: RiskEffect,
 }
 
-/// The facts behind a consequence. Risks with equal effects can share a row.
+/// The consequence of a failure as comparable data. Risks with equal effects can share a table row.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RiskEffect {
     networks: Vec<NetworkLoss>,
@@ -41,8 +41,8 @@ struct PartitionEffect {
     votes: u32,
     needed: u32,
     doubt: Option<UnknownReason>,
-    /// Empty if it keeps quorum: the survivors differ for each node that fails, but the effect is
-    /// the same.
+    /// The partition's nodes. Empty if it keeps quorum, so that failures of different nodes compare
+    /// as the same effect.
     nodes: Vec<NodeName>,
 }
 
@@ -51,7 +51,7 @@ impl WhatIf {
         self.graph.find(part)
     }
 
-    /// Returns the worst possible rank and the certain rank.
+    /// Simulates the failures and returns their severity as (worst possible, certain).
     pub(crate) fn rank_of(&mut self, failed: &[Known]) -> (Rank, Rank) {
         let result = self.simulate_failures(failed);
         (result.worst, result.rank)

@@ -1,24 +1,27 @@
-//! Who still reaches whom once some addresses are dead. knet does not relay: members of one membership must all reach each
-//! other, and where they do not, what totem makes of it cannot be foretold.
+//! Computes which nodes still reach each other once some addresses are down. Corosync's transport
+//! (knet) does not relay, so all members of a membership must reach each other directly. If they do
+//! not, the resulting membership cannot be predicted.
 
 use super::graph::AffectedEndpoints;
 use super::mask::NodeMask;
 use super::present::{Membership, Reachability};
 
-/// Nodes that may be together afterwards.
+/// A group of nodes that may form a membership after the failures.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ReachableGroup {
-    /// They reach each other, and nobody else.
+    /// All of these nodes reach each other, and no other node.
     Whole(NodeMask),
-    /// The core reaches each other; whether the others are with it is not known. If one is, it reaches all of the core.
+    /// The nodes in `core` reach each other. Each node in `perhaps` reaches either all of `core` or
+    /// none of it; which is unknown.
     Around { core: NodeMask, perhaps: NodeMask },
-    /// Some reach each other and some do not.
+    /// Some pairs of these nodes reach each other, and some do not.
     Broken(NodeMask),
-    /// Who reaches whom is not known.
+    /// It is unknown which of these nodes reach each other.
     Unknown(NodeMask),
 }
 
-/// The groups into which one membership falls when these nodes and addresses are gone.
+/// Splits a membership into the groups that remain when the `removed` nodes and the `affected`
+/// addresses fail.
 pub(crate) fn groups(
     together: &Membership,
     removed: &NodeMask,
@@ -75,7 +78,8 @@ impl Rows {
                     perhaps = perhaps.or(&linked.minus(&down));
                 }
             }
-            // Those that nothing happens to are together now, which is the best of evidence.
+            // Peers whose connections the failures do not touch stay reachable: they are in the
+            // same membership now.
             let left_alone = alive.minus(&touched);
             let own = NodeMask::from_places([node]);
             let row = |mask: NodeMask| mask.or(&left_alone).and(alive).or(&own);
@@ -135,7 +139,8 @@ impl Rows {
                 }
             }
         }
-        // Whoever stays, stays over a link that reaches everybody; two that stay must do so over the same one.
+        // An uncertain node can join the core only over a link that reaches all of the core.
+        // Several uncertain nodes must use the same link, so that they also reach each other.
         let reaches_all = over.iter().all(|(_, _, up)| up.holds(&core));
         let one_link = over
             .iter()

@@ -1,4 +1,4 @@
-//! The wording of an outcome, shared by the terminal, the page and chat messages.
+//! The wording of a simulation result, shared by the terminal, the web UI and chat messages.
 
 use super::mask::NodeMask;
 use super::outcome::Outcome;
@@ -16,8 +16,8 @@ const MAX_NAMES: usize = 4;
 const MAX_REASONS: usize = 8;
 
 impl WhatIf {
-    /// `If switch sw-a dies, all eight nodes lose corosync link 0; quorum is kept: 8 of 8 votes, 5
-    /// needed.`
+    /// Describes the failures and their consequence: `If switch sw-a dies, all eight nodes lose
+    /// corosync link 0; quorum is kept: 8 of 8 votes, 5 needed.`
     pub(crate) fn sentence(&self, result: &PlayResult) -> String {
         let consequence = self.consequence(result);
         match result.failed.is_empty() {
@@ -26,7 +26,8 @@ impl WhatIf {
         }
     }
 
-    /// `all eight nodes lose corosync link 0; quorum is kept: 8 of 8 votes, 5 needed`
+    /// Describes the consequence:
+    /// `all eight nodes lose corosync link 0; quorum is kept: 8 of 8 votes, 5 needed`.
     pub(super) fn consequence(&self, result: &PlayResult) -> String {
         let mut clauses = vec![self.losses(result)];
         clauses.extend(self.quorum(result));
@@ -35,7 +36,7 @@ impl WhatIf {
         clauses.join("; ")
     }
 
-    /// `switch sw-a dies and node pve-01 fails`
+    /// Describes the failures: `switch sw-a dies and node pve-01 fails`.
     pub(super) fn premise(&self, result: &PlayResult) -> String {
         if result.failed.is_empty() {
             return "nothing fails".to_owned();
@@ -200,7 +201,7 @@ impl WhatIf {
         clauses
     }
 
-    /// `all eight nodes`, `pve-01 and pve-02`, `five nodes (pve-01, …)`.
+    /// Names a set of nodes: `all eight nodes`, `pve-01 and pve-02`, `five nodes (pve-01, …)`.
     pub(super) fn who(&self, nodes: &NodeMask) -> String {
         let all = self.present.memberships.iter();
         let all = all.fold(NodeMask::default(), |all, it| all.or(&it.members));
@@ -216,7 +217,7 @@ impl WhatIf {
         }
     }
 
-    /// Explains a partition's vote: the quorum machine's reason, or why the result is unknown.
+    /// Explains why a partition has or lacks quorum, or why that is unknown.
     pub(super) fn reason(&self, camp: &RawPartition) -> String {
         match camp.doubt {
             None => camp.vote.reason.to_string(),
@@ -436,7 +437,7 @@ fn what_fails(part: &Part, label: &str, mode: FailureMode) -> String {
     }
 }
 
-/// The votes of a partition and the rule that decides, as one clause.
+/// Formats a partition's votes, and the quorum rule that applies, as one clause.
 fn numbers(camp: &RawPartition) -> String {
     match &camp.vote.cause {
         // wait_for_all makes no difference while there are too few votes.
@@ -474,7 +475,7 @@ fn no_stack(why: &NoStack) -> String {
             link,
             address,
         } => format!("No interface of {node} has the address {address} of corosync link {link}."),
-        // These start with a name, which keeps its spelling.
+        // These messages start with a name, so they are not capitalised.
         NoStack::Silent { .. } | NoStack::NoPort { .. } => format!("{why}."),
     }
 }

@@ -1,4 +1,4 @@
-//! Tests of hypotheses, on ordinary and unusual clusters.
+//! Tests of failure simulations, on ordinary and unusual clusters.
 
 use std::collections::BTreeMap;
 
@@ -156,7 +156,7 @@ fn cut(fixture: &mut ClusterFixture, one: u32, other: u32, link: usize) {
 }
 
 #[test]
-fn empty_hypothesis_gives_the_current_state() {
+fn simulating_no_failure_gives_the_current_state() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
     let outcome = play(&fixture, []);
@@ -169,7 +169,7 @@ fn empty_hypothesis_gives_the_current_state() {
 }
 
 #[test]
-fn one_mlag_switch_takes_only_unbonded_links() {
+fn losing_one_mlag_switch_cuts_only_unbonded_links() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
     let outcome = play(&fixture, [Failure::dark(switch("sw-a"))]);
@@ -182,7 +182,7 @@ fn one_mlag_switch_takes_only_unbonded_links() {
 }
 
 #[test]
-fn losing_both_switches_fences_armed_nodes() {
+fn losing_both_switches_fences_nodes_with_an_active_watchdog() {
     let mut fixture = ClusterFixture::healthy();
     armed(&mut fixture, 6);
     let both = [Failure::dark(switch("sw-a")), Failure::dark(switch("sw-b"))];
@@ -226,7 +226,7 @@ fn losing_half_the_nodes_to_a_switch_costs_quorum() {
 }
 
 #[test]
-fn switch_carrying_both_links_costs_quorum() {
+fn losing_a_switch_that_carries_both_links_costs_quorum() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
     let site = declared(&[("core", &["*/*"])]);
@@ -251,7 +251,7 @@ fn partial_connectivity_is_unknown_unless_votes_are_too_few() {
 }
 
 #[test]
-fn with_two_node_one_node_is_enough() {
+fn two_node_option_keeps_quorum_with_one_node() {
     let mut fixture = ClusterFixture::with_nodes(2);
     without_ha(&mut fixture);
     fixture.edit_all(|_, report| {
@@ -306,7 +306,7 @@ fn unlocated_qdevice_is_not_relied_on() {
 }
 
 #[test]
-fn switch_known_only_by_lacp_gives_unknown() {
+fn outcome_is_unknown_for_a_switch_known_only_by_lacp() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
     corosync_only_over_link_0(&mut fixture);
@@ -345,7 +345,7 @@ fn only_the_node_without_lldp_is_uncertain() {
 }
 
 #[test]
-fn only_lacp_detects_a_mute_port() {
+fn only_lacp_detects_a_port_with_carrier_but_no_traffic() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
     corosync_only_over_link_0(&mut fixture);
@@ -416,7 +416,7 @@ fn slow_regrouping_may_fence_despite_quorum() {
 }
 
 #[test]
-fn unknown_watchdog_counts_as_armed() {
+fn watchdog_in_unknown_state_counts_as_active() {
     let mut fixture = ClusterFixture::healthy();
     corosync_only_over_link_0(&mut fixture);
     let outcome = play(&fixture, [Failure::dark(port("pve-01", "bond0"))]);
@@ -439,7 +439,7 @@ fn silent_member_keeps_its_vote() {
 }
 
 #[test]
-fn down_node_is_not_lost_twice() {
+fn failing_a_node_that_is_already_down_changes_nothing() {
     let mut fixture = ClusterFixture::with_nodes(4);
     without_ha(&mut fixture);
     fixture.hearing("pve-04", Hearing::Silent);

@@ -1,4 +1,5 @@
-//! From findings through incidents to messages: a cause never hides something worse.
+//! Tests the path from findings through incidents to alert messages: grouping under a cause must
+//! never hide a worse effect.
 
 use fastrand::Rng;
 
@@ -11,7 +12,7 @@ use crate::rule::{self, InMaintenance, RuleId, RuleInput, Urgency};
 const EFFECT: &str = "the effect";
 const CAUSE: &str = "the cause";
 
-/// The collector's loop in virtual time, with one receiver.
+/// Runs findings through incidents to alert messages, in virtual time and with one receiver.
 struct AlertPipeline {
     cluster: testing::ClusterFixture,
     watch: IncidentWatch,
@@ -29,7 +30,8 @@ impl AlertPipeline {
         }
     }
 
-    /// Evaluates after each of these pauses, and returns the messages that notify a person.
+    /// Advances the clock by each of `pauses_s` and evaluates `findings` after each. Returns the
+    /// messages that notify a person.
     fn run(&mut self, findings: &[Finding], pauses_s: &[u64]) -> Vec<Message> {
         for pause_s in pauses_s {
             self.cluster.advance_s(*pause_s);
@@ -78,7 +80,7 @@ impl AlertPipeline {
     }
 }
 
-/// A cause on pve-02, and its effect on pve-01, which stays.
+/// Builds two findings: a cause on pve-02, and its effect on pve-01.
 fn cause_and_effect(cause: (RuleId, Severity), effect: (RuleId, Severity)) -> [Finding; 2] {
     let (going, staying) = (Thing::Node(node("pve-02")), Thing::Node(node("pve-01")));
     let link = Thing::Knet {
@@ -132,7 +134,7 @@ fn urgent_finding_is_sent_under_any_cause() {
 }
 
 #[test]
-fn critical_effect_leads_the_message_under_any_milder_fault() {
+fn message_is_about_the_critical_effect_if_its_cause_is_milder() {
     let cluster = testing::ClusterFixture::with_nodes(2);
     let mut random = Rng::with_seed(41);
     let faults = rules_with_findings().filter(|rule| rule.maintenance != InMaintenance::Plan);
@@ -202,7 +204,7 @@ fn end_of_the_worst_effect_is_sent_while_its_cause_remains() {
 }
 
 #[test]
-fn silence_of_a_cause_includes_its_minor_effects() {
+fn silencing_a_cause_also_silences_its_minor_effects() {
     let cause = rule::switch_down::RULE;
     let effect = (rule::corosync_network_down::RULE, Severity::Critical);
     let both = cause_and_effect((cause, Severity::Critical), effect);
@@ -228,7 +230,7 @@ fn silenced_effect_does_not_escalate_its_cause() {
 }
 
 #[test]
-fn quorum_loss_of_all_is_sent_after_that_of_a_part() {
+fn cluster_wide_quorum_loss_notifies_again_after_partial_loss() {
     let lost = (rule::corosync_quorum_lost::RULE, Severity::Critical);
     let mut both = cause_and_effect(lost, lost);
     both[0].subject = Thing::Cluster;
@@ -243,7 +245,7 @@ fn quorum_loss_of_all_is_sent_after_that_of_a_part() {
 }
 
 #[test]
-fn acknowledged_cause_that_returns_with_an_alarm_is_sent() {
+fn acknowledged_cause_is_sent_if_it_reopens_with_an_urgent_effect() {
     let cause = (rule::switch_down::RULE, Severity::Critical);
     let both = cause_and_effect(
         cause,

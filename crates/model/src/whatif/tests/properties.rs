@@ -1,4 +1,4 @@
-//! Property tests over random clusters and hypotheses, with fixed seeds.
+//! Property tests over random clusters and random sets of failures, with fixed seeds.
 
 use fastrand::Rng;
 
@@ -85,7 +85,7 @@ fn some_parts(what_if: &WhatIf, rng: &mut Rng) -> Vec<Part> {
 }
 
 #[test]
-fn empty_hypothesis_matches_corosync() {
+fn simulating_no_failure_matches_what_corosync_reports() {
     let mut rng = Rng::with_seed(1);
     for _ in 0..ROUNDS {
         let fixture = draw(&mut rng);
@@ -131,7 +131,7 @@ fn missing_reading_never_improves_the_outcome() {
             continue;
         };
         for (hypothesis, before) in asked.iter().zip(before) {
-            // A part that is no longer reported cannot be named in a hypothesis.
+            // Skip failures of parts that are no longer known without the removed reading.
             if let Ok(after) = less.play(hypothesis) {
                 assert!(
                     after.is_quorum_kept() != Certainty::Yes
