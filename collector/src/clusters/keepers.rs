@@ -1,4 +1,4 @@
-//! The collector's keepers: one per cluster, started on first use.
+//! The registry of keepers: one task per cluster that owns its state, started on first use.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, RandomState};
@@ -49,12 +49,14 @@ impl From<KeepersError> for Status {
     }
 }
 
-/// Long enough for another member to take over a dead member's clusters.
+/// How long to wait for a live collector to be in charge of a cluster. Long enough for a takeover
+/// from a dead one.
 const DECIDER_TIMEOUT: Duration = Duration::from_secs(10);
 const SPREAD_MS: u64 = 10_000;
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Returns this collector's role for a cluster. Called when the cluster's keeper starts.
+/// A callback that returns this collector's id and epochs for a cluster. Called when the cluster's
+/// task starts.
 pub type OwnOf = dyn Fn(&ClusterId) -> CollectorRole + Send + Sync;
 
 pub struct Keepers {
@@ -62,7 +64,8 @@ pub struct Keepers {
     last_heard: Option<LastHeardFiles>,
     version: &'static str,
     own: Box<OwnOf>,
-    /// `None` for a standalone collector, which handles all clusters.
+    /// Which collector of the group handles which cluster. `None` for a standalone collector, which
+    /// handles all.
     placement: Option<watch::Sender<Arc<ClusterPlacement>>>,
     writer: u64,
     declared: Declarations,
@@ -70,13 +73,13 @@ pub struct Keepers {
     policy: Mutex<Arc<Policy>>,
     /// Signals that a cluster's pending alerts changed.
     alert_news: watch::Sender<ClustersWithPendingAlerts>,
-    /// Signals that this member gained or lost a cluster.
+    /// Signals that this collector took over or lost a cluster.
     moves: watch::Sender<()>,
     pub(crate) redirects: Mutex<RedirectCounts>,
-    /// Announces that a member was added or removed.
+    /// Signals that a collector was added to or removed from the group.
     other_members: watch::Sender<()>,
-    /// Not a mutex: if thousands of agents connected at once, each would wait a full scheduler
-    /// round.
+    /// The handle to each running cluster. Not behind a mutex: if thousands of agents connected at
+    /// once, each would wait a full scheduler round.
     keepers: RwLock<BTreeMap<ClusterId, Keeper>>,
     /// The time of the collector's newest backup.
     newest_backup: watch::Sender<Option<Timestamp>>,
@@ -91,7 +94,8 @@ impl std::fmt::Debug for Keepers {
 }
 
 impl Keepers {
-    /// `writer` is a random number, generated at each start of the collector.
+    /// Creates an empty registry. `writer` is a random number, generated at each start of the
+    /// collector.
     pub fn new(
         ledger: Arc<dyn Ledger>,
         last_heard: Option<LastHeardFiles>,
@@ -119,7 +123,7 @@ impl Keepers {
         }
     }
 
-    /// Sets the operator's declarations.
+    /// Sets what the operator declared in the configuration, such as switches and thresholds.
     #[must_use]
     pub fn declaring(self, declared: Declarations) -> Self {
         Self { declared, ..self }
@@ -131,7 +135,8 @@ impl Keepers {
         Self { verdicts, ..self }
     }
 
-    /// Sets whether this collector is a member. A member has no cluster until it takes one over.
+    /// Sets whether this collector is one of a group (a member). A member has no cluster until it
+    /// takes one over.
     #[must_use]
     pub fn with_member_mode(self, is_member: bool) -> Self {
         let store_error = Some("it has not answered yet".to_owned());
@@ -181,7 +186,7 @@ impl Keepers {
         self.keepers.read().await.get(cluster).cloned()
     }
 
-    /// Returns the keeper of an enrolled cluster, and starts it if necessary.
+    /// Returns the handle to an enrolled cluster, and starts its task if necessary.
     pub async fn keeper(&self, cluster: &ClusterId) -> Result<Keeper, KeepersError> {
         if let Some(keeper) = self.running(cluster).await {
             return Ok(keeper);
@@ -293,7 +298,8 @@ impl Keepers {
         }
     }
 
-    /// Updates the placement, and stops the keepers of clusters that this member has lost.
+    /// Updates which collector handles which cluster, and stops the tasks of clusters that this one
+    /// has lost.
     pub(crate) async fn place(&self, change: impl FnOnce(&mut ClusterPlacement)) {
         let Some(placement) = &self.placement else {
             return;
@@ -317,8 +323,8 @@ impl Keepers {
         }
     }
 
-    /// Asks the store whether this keeper still decides. A stalled member may have missed leases
-    /// that others granted.
+    /// Asks the database whether this collector is still in charge of the cluster. After a stall it
+    /// may have missed leases that another collector granted.
     pub(crate) async fn confirm(&self, view: &ClusterView) -> Result<(), &'static str> {
         const AWAY: &str = "the collector's database does not answer";
         let Some(placement) = self.placement() else {
@@ -336,7 +342,8 @@ impl Keepers {
 
     /// Sets the alert policy of all clusters.
     pub async fn alert_by(&self, policy: Arc<Policy>) {
-        // Lock in the same order as `keeper`, so that a starting keeper cannot miss the new policy.
+        // Lock in the same order as `keeper()`, so that a cluster task that is starting cannot miss
+        // the new policy.
         let keepers = self.keepers.read().await;
         *self.policy.lock().await = Arc::clone(&policy);
         for keeper in keepers.values() {
@@ -357,12 +364,12 @@ impl Keepers {
         self.alert_news.subscribe()
     }
 
-    /// Resolves a random few seconds after the members change, so that streams do not all react at
-    /// once.
+    /// Resolves after the set of collectors changes, with a random delay so that streams do not all
+    /// react at once.
     pub(crate) fn members_change(&self) -> impl Future<Output = ()> + use<> {
         let mut changes = self.other_members.subscribe();
         async move {
-            // The sender lives as long as any stream.
+            // This cannot fail: the sender outlives every stream.
             let _ = changes.changed().await;
             let spread_ms = RandomState::new().hash_one(()) % SPREAD_MS;
             tokio::time::sleep(Duration::from_millis(spread_ms)).await;
@@ -373,7 +380,7 @@ impl Keepers {
         self.moves.subscribe()
     }
 
-    /// Returns the running keepers, ordered by cluster id.
+    /// Returns the handles to all running clusters, ordered by cluster id.
     pub async fn all(&self) -> Vec<(ClusterId, Keeper)> {
         let keepers = self.keepers.read().await;
         let all = keepers.iter();
@@ -381,8 +388,8 @@ impl Keepers {
             .collect()
     }
 
-    /// Like `all`, but returns `None` instead of waiting while a keeper starts, which can take as
-    /// long as the disk does.
+    /// Like `all`, but returns `None` instead of waiting for the lock. A starting cluster task can
+    /// hold it while the disk is slow.
     pub fn try_list(&self) -> Option<Vec<(ClusterId, Keeper)>> {
         let keepers = self.keepers.try_read().ok()?;
         let all = keepers.iter();

@@ -24,7 +24,7 @@ use crate::clusters::keepers::Keepers;
 use crate::identity::{Identities, IdentityError};
 use crate::keeper::Now;
 
-/// How often the votes are counted.
+/// How often the nodelists that nodes report are compared.
 const COUNT_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a result must stay unchanged before it is acted on or logged.
 const SETTLED_AFTER_MS: u64 = 60_000;

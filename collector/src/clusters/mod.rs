@@ -1,4 +1,5 @@
-//! The collector's clusters: their keepers, their deciders and their nodes.
+//! The clusters that this collector serves: the task of each, the collector in charge of it, and
+//! its nodes.
 
 pub mod keepers;
 pub mod membership;

@@ -1,4 +1,5 @@
-//! This member's latest view of which member decides for which cluster.
+//! Which collector of a group (a member) is in charge of which cluster, as last read from the
+//! database.
 
 use std::collections::BTreeMap;
 
@@ -30,14 +31,15 @@ pub(crate) struct ClusterPlacement {
 pub(crate) struct MemberState {
     pub(crate) member: CollectorMember,
     pub(crate) is_alive: bool,
-    /// The member incremented its counter after this instant.
+    /// An instant after which this collector is known to have been alive, because it incremented
+    /// its heartbeat counter.
     pub(crate) lived_after: Option<Instant>,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PlacedCluster {
     pub(crate) name: String,
-    /// The deciding member's name; empty until a member takes the cluster.
+    /// The name of the collector in charge of the cluster; empty until one takes it over.
     pub(crate) decider: String,
     pub(crate) epoch: u64,
     /// Whether this process took the cluster at this epoch.
@@ -50,7 +52,7 @@ impl ClusterPlacement {
         placed.is_own.then_some(placed.epoch)
     }
 
-    /// Returns the cluster's decider, if that is another member.
+    /// Returns the collector in charge of the cluster, unless it is this one.
     pub(crate) fn decider(&self, cluster: &ClusterId) -> Option<&MemberState> {
         let name = &self.clusters.get(cluster)?.decider;
         self.members.get(name).filter(|_| *name != self.own)

@@ -1,4 +1,4 @@
-//! Detects nodes that keep returning after a redirect to the deciding member.
+//! Detects nodes that keep returning after a redirect to the collector in charge of their cluster.
 //!
 //! These nodes cannot reach that member, although it may reach the store.
 
@@ -10,7 +10,8 @@ use facts::name::NodeName;
 use tokio::time::Instant;
 
 const TIMES: u32 = 3;
-/// An agent retries at least every 30 seconds. If it stays away longer, it has reached the decider.
+/// How long a redirect is remembered. An agent retries at least every 30 seconds, so one that stays
+/// away longer has reached the other collector.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(75);
 
 /// The number of redirects and the time of the last one, by cluster, epoch and node.

@@ -1,4 +1,5 @@
-//! Sends the keepers each node's standing and the trusted CAs whenever identity.db changes.
+//! Sends each cluster's task the enrolment status of its nodes and the trusted CAs whenever
+//! identity.db changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,10 +21,11 @@ use crate::identity::rotation::Trust;
 use crate::identity::{Identities, IdentityError};
 use crate::keeper::handle::Keeper;
 
-/// The refresh interval without changes: expiry warnings depend on time alone.
+/// The refresh interval while identity.db is unchanged. Needed because expiry warnings depend on
+/// time alone.
 const EVERY: Duration = Duration::from_hours(1);
-/// The pause after a round, per cluster. Each round lists all nodes, so the pause batches changes
-/// while thousands enrol.
+/// The pause after each update, multiplied by the number of clusters. Each update lists all nodes,
+/// so the pause batches changes while thousands enrol.
 const REST_PER_CLUSTER: Duration = Duration::from_millis(2);
 
 #[derive(Debug, thiserror::Error)]
@@ -45,7 +47,7 @@ type Known = (
 );
 type Records = BTreeMap<ClusterId, IdentityRecords>;
 
-/// The state last sent to the keepers.
+/// Forwards changes in identity.db to the clusters' tasks, and remembers what it last sent.
 #[derive(Debug)]
 pub struct Roster {
     identities: Arc<Identities>,
@@ -54,7 +56,7 @@ pub struct Roster {
     moves: watch::Receiver<()>,
 }
 
-/// The state last sent to one keeper.
+/// The state last sent to one cluster's task.
 #[derive(Debug, Default)]
 struct ClusterRoster {
     keeper: Option<Keeper>,
@@ -75,7 +77,7 @@ impl Roster {
         }
     }
 
-    /// Updates the keepers after each change, until `changes` is closed.
+    /// Updates the clusters' tasks after each change, until `changes` is closed.
     pub async fn run(mut self, mut changes: watch::Receiver<u64>) {
         loop {
             tokio::select! {
@@ -92,13 +94,13 @@ impl Roster {
         }
     }
 
-    /// Sends the keepers what has changed. Call this once before serving, so that revocations are
-    /// known.
+    /// Sends the clusters' tasks what has changed. Call this once before serving, so that
+    /// revocations are known.
     pub async fn update_keepers(&mut self) -> Result<(), RosterError> {
         let (nodes, trust, endings, backup, records) = self.known().await?;
         self.keepers.was_backed_up(backup);
         for node in nodes {
-            // Another member decides for this cluster.
+            // Skip clusters that another collector is in charge of.
             let Ok(keeper) = self.keepers.keeper(&node.cluster.id).await else {
                 self.rosters.remove(&node.cluster.id);
                 continue;

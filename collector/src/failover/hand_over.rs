@@ -1,4 +1,4 @@
-//! Hands clusters over to another member while this one cannot reach the store.
+//! Hands clusters over to another collector while this one cannot reach the shared database.
 //!
 //! Such a member cannot tell if the store is down, or if it alone is cut off and others have taken
 //! its clusters. So it has its agents ask another member. It releases a cluster when more than half

@@ -1,7 +1,8 @@
 //! Several collectors that act as one, on a shared PostgreSQL.
 //!
-//! Each cluster has one decider: the member that last raised its epoch. Clocks only determine when
-//! to try a takeover. Every append and every verdict checks the epoch in the store.
+//! Each cluster has one collector in charge (its decider): the one that last raised the cluster's
+//! epoch. Clocks only determine when to try a takeover. Every append and every verdict checks the
+//! epoch in the database.
 
 pub(crate) mod hand_over;
 pub(crate) mod pulse;

@@ -1,5 +1,5 @@
-//! A member's pulse: once a second it syncs the identities, raises its counter, and takes over the
-//! clusters that fall to it.
+//! The pulse of a collector in a failover group: once a second it syncs the identities, increments
+//! its heartbeat counter, and takes over the clusters that it should handle.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,8 +22,8 @@ use crate::sql_backend::postgres::Postgres;
 use crate::sql_backend::sql::SqlAccess;
 
 const EVERY: Duration = Duration::from_secs(1);
-/// The most clusters taken over in one pulse, so that the next pulse is not late. Healthy clusters
-/// move only a few at a time.
+/// The most clusters taken over in one pulse, so that the next pulse is not late. Rebalancing has
+/// the lower limit `MAX_TAKEN_FOR_BALANCE`.
 const MAX_TAKEN: usize = 256;
 const MAX_TAKEN_FOR_BALANCE: usize = 4;
 /// The minimum time between attempts to rebalance one cluster. If its nodes cannot reach this
@@ -35,7 +35,7 @@ struct MemberPulse {
     liveness: Liveness,
     run: u64,
     stranded: StrandedNodes,
-    /// The time at which each cluster was taken from a live member.
+    /// When each cluster was taken over from a live collector for load balancing.
     balanced: BTreeMap<ClusterId, Instant>,
     last_began: Option<Instant>,
     placement: ClusterPlacement,
@@ -126,8 +126,8 @@ impl MemberPulse {
         let (own, store) = identities
             .membership()
             .context("this collector is not a member")?;
-        // This comes first: a member that may have missed a revocation must not decide for any
-        // cluster.
+        // Sync the identities first: a collector that may have missed a revocation must not be in
+        // charge of any cluster.
         identities.catch_up()?;
         let (members, ca_key) = (identities.members()?, identities.newest_ca_key()?);
         ensure!(
@@ -196,7 +196,8 @@ impl MemberPulse {
         Ok(())
     }
 
-    /// Whether most nodes of a cluster connect here because they cannot reach its decider.
+    /// Whether most nodes of a cluster connect here because they cannot reach the collector in
+    /// charge of it.
     fn is_stranded(&self, cluster: &ClusterId, epoch: u64) -> Result<bool> {
         let Some(nodes) = self.stranded.get(&(cluster.clone(), epoch)) else {
             return Ok(false);

@@ -1,4 +1,4 @@
-//! The members' own tables in PostgreSQL, and the queries on them.
+//! The PostgreSQL tables that coordinate a group of collectors (members), and the queries on them.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,8 @@ use rusqlite::params;
 use crate::ledger::postgres_schema;
 use crate::sql_backend::sql::{Sql, SqlResult, SqlRow, number};
 
-/// The schema version of all tables, including those of `identity.db`, which the change log names.
+/// The schema version of all shared tables. It also covers the tables of `identity.db`, because the
+/// shared change log refers to them by name.
 pub(crate) const FORMAT: u64 = 1;
 
 const TABLES: &str = include_str!("../../schema/postgres/members.sql");
@@ -36,8 +37,8 @@ pub(crate) fn owner(sql: &dyn Sql) -> SqlResult<Option<(String, u64)>> {
     row.map(|row| Ok((row.get(0)?, row.count(1)?))).transpose()
 }
 
-/// Raises a member's counter and returns its run number. Pass 0 as `run` on the first call. Returns
-/// 0 if a later run has started.
+/// Increments a collector's heartbeat counter and returns the number of its current run (process
+/// start). Pass 0 as `run` on the first call. Returns 0 if a later run has started.
 pub(super) fn raise_counter(sql: &dyn Sql, member: &str, run: u64, ca_key: u32) -> SqlResult<u64> {
     sql.count(
         "INSERT INTO pulse VALUES (?1, 1, 1, ?3) ON CONFLICT (member) DO UPDATE

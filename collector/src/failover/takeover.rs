@@ -1,19 +1,22 @@
-//! Decides which members are alive and which clusters this member should take over.
+//! Decides which collectors of the group (members) are alive and which clusters this one should
+//! take over.
 //!
-//! This module uses no I/O and no clock. Time is measured in this member's own pulses.
+//! This module uses no I/O and no clock. Time is measured in pulses, this collector's once-a-second
+//! heartbeats.
 
 use std::collections::BTreeMap;
 
 use proto::token::fingerprint;
 
-/// A member is dead when its counter has not changed for this many local pulses.
+/// The number of local heartbeats after which a collector with an unchanged counter counts as dead.
 const DEAD_AFTER: u32 = 5;
-/// Clusters are rebalanced only after the set of live members was stable for this many pulses.
+/// The number of heartbeats for which the set of live collectors must be stable before clusters are
+/// rebalanced.
 const STEADY_AFTER: u32 = 120;
 
 #[derive(Debug, Default)]
 pub(super) struct Liveness {
-    /// Each member's counter, and for how many pulses it has been the same.
+    /// Each collector's heartbeat counter, and for how many local heartbeats it has not changed.
     counters: BTreeMap<String, (u64, u32)>,
     steady_for: u32,
 }
@@ -26,7 +29,7 @@ pub(super) enum TakeReason {
 }
 
 impl Liveness {
-    /// Records the counters of one pulse and returns the members that raised theirs.
+    /// Records the latest heartbeat counters and returns the collectors whose counter advanced.
     pub(super) fn see(&mut self, counters: BTreeMap<String, u64>) -> Vec<String> {
         let living: Vec<String> = self.living().cloned().collect();
         let before = std::mem::take(&mut self.counters);
@@ -50,8 +53,8 @@ impl Liveness {
         raised
     }
 
-    /// Restarts the timeout of all live members, because the store outage may have affected them
-    /// too.
+    /// Restarts the timeout of all live collectors after a database outage, which may have stopped
+    /// their heartbeats too.
     pub(super) fn store_was_away(&mut self) {
         let waiting = self
             .counters
@@ -72,8 +75,9 @@ impl Liveness {
         living.map(|(name, _)| name)
     }
 
-    /// Returns why `own` should take over the cluster, if it should. With rendezvous hashing all
-    /// members pick the same decider, and a member's death moves only its own clusters.
+    /// Returns why the collector `own` should take over the cluster, if it should. With rendezvous
+    /// hashing all collectors pick the same one, and a collector's death moves only its own
+    /// clusters.
     pub(super) fn reason_to_take(
         &self,
         cluster: &str,
@@ -81,7 +85,7 @@ impl Liveness {
         own: &str,
     ) -> Option<TakeReason> {
         if decider == own {
-            // The cluster belonged to an earlier run of this member.
+            // This collector was in charge of the cluster before it restarted.
             return Some(TakeReason::NoDecider);
         }
         let best = self
@@ -101,7 +105,7 @@ impl Liveness {
 mod tests {
     use super::*;
 
-    /// `a` and `b` raise their counters, and `c` does not.
+    /// Simulates heartbeats in which `a` and `b` increment their counters, and `c` does not.
     fn pulses(liveness: &mut Liveness, counters: std::ops::Range<u64>) {
         for counter in counters {
             let all = [("a", counter), ("b", counter), ("c", 7)];
@@ -117,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn only_clusters_of_dead_member_move_at_once() {
+    fn only_clusters_of_a_dead_collector_move_immediately() {
         let mut liveness = Liveness::default();
         pulses(&mut liveness, 0..5);
         assert_eq!(taken(&liveness, "c", "a"), 0);

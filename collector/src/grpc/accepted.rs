@@ -1,4 +1,4 @@
-//! Converts requests about acceptances from messages, and acceptances to messages.
+//! Protobuf conversions for acceptances: warnings that an operator accepts until a date.
 
 use model::gate::AcceptRequest;
 use model::lease::accepted::Acceptance;

@@ -1,6 +1,6 @@
 //! The Alerts service: silences and acknowledgements.
 //!
-//! The gate authorizes each request, and the cluster's keeper stores the result.
+//! The Gate service authorizes each request, and the task that owns the cluster stores the result.
 
 use std::fmt;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ impl AlertsService {
         AlertsServer::new(Self { gate }).max_decoding_message_size(MESSAGE_BYTES)
     }
 
-    /// Passes a request to the cluster's keeper, and logs the request and its result.
+    /// Passes a request to the task that owns the cluster, and logs the request and its result.
     async fn ask(
         &self,
         asker: &Asker,
@@ -103,7 +103,8 @@ impl Alerts for AlertsService {
         self.ask(&asker, &cluster, "acknowledge", ask).await
     }
 
-    /// Fails if this collector does not serve the cluster, because an empty list would mislead.
+    /// Lists a cluster's silences. Fails if this collector does not serve the cluster, because an
+    /// empty list would mislead.
     async fn list_silences(
         &self,
         request: Request<v1::ListSilencesRequest>,

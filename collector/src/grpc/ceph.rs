@@ -81,7 +81,7 @@ async fn asking(
     }
     let (now, declared, request) = (keeper.now(), declared.clone(), request.clone());
     let asking = spawn_blocking(move || ceph_asking(&declared.scene(&view.seen, now), &request));
-    // If this fails, nothing is asked and the verdict reports that.
+    // On failure, Ceph is not queried, and the verdict says so.
     asking.await.ok().flatten()
 }
 

@@ -146,7 +146,8 @@ impl Enrolment for Enrol {
             ..
         }) = &issued
         {
-            // The witnesses are connected to the cluster's decider, so redirect the client there.
+            // The nodes that can confirm the join are connected to the collector in charge of the
+            // cluster, so redirect the client there.
             if let Err(ref error @ KeepersError::Elsewhere(ref member)) =
                 self.keepers.member_epoch(&applicant.cluster.id)
             {

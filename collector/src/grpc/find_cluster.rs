@@ -1,4 +1,5 @@
-//! Finds the clusters that a request refers to, including those of other members.
+//! Finds the clusters that a request refers to, including those that other collectors of the group
+//! (members) handle.
 
 use facts::identity::ClusterId;
 use proto::v1;
@@ -8,7 +9,7 @@ use crate::authorization::role::Asker;
 use crate::clusters::keepers::Keepers;
 use crate::keeper::handle::Keeper;
 
-/// Returns the keeper of the only cluster with this id or name that the caller can see.
+/// Returns the handle to the only cluster with this id or name that the caller can see.
 pub(super) async fn cluster(
     keepers: &Keepers,
     asker: &Asker,
@@ -31,8 +32,8 @@ pub(super) async fn cluster(
     }
 }
 
-/// Returns the members and the matching clusters that other members decide for. If exactly one
-/// cluster matches there and none `here`, redirects the caller.
+/// Returns the group's collectors and the matching clusters that the other collectors handle. If
+/// exactly one cluster matches there and none `here`, redirects the caller.
 pub(super) fn elsewhere(
     keepers: &Keepers,
     asker: &Asker,
@@ -62,7 +63,7 @@ pub(super) fn elsewhere(
 }
 
 pub(super) async fn clusters(keepers: &Keepers, asker: &Asker, wanted: &str) -> Vec<Keeper> {
-    // The keepers of clusters that this member just took over may not be running yet.
+    // Include clusters that this collector just took over, whose tasks may not be running yet.
     for (id, placed) in keepers
         .placement()
         .iter()

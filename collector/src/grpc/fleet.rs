@@ -1,7 +1,7 @@
 //! The Fleet service: the network side of the agents' streams.
 //!
-//! Each stream has a task here that reads and decodes messages and applies patches. The keeper
-//! makes all decisions.
+//! Each stream has a task here that reads and decodes messages and applies patches. All decisions
+//! are made by the task that owns the cluster (the keeper).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -234,19 +234,20 @@ impl AgentStream {
         match greeted {
             Ok((keeper, greeting)) => {
                 let intake = Intake::new(greeting.version.clone(), greeting.spool);
-                // Do not keep a copy of `to_agent`: it would hold the stream open after the keeper
-                // ends it.
+                // Do not keep a copy of `to_agent`: it would hold the stream open after the
+                // cluster's task ends it.
                 if let Some(mailbox) = Box::pin(keeper.open(greeting, to_agent)).await {
                     tokio::select! {
                         () = self.read(intake, &keeper, &mailbox) => {}
-                        // The next Welcome has the new addresses.
+                        // The set of collectors changed. Make the agent reconnect, so that it gets
+                        // their new addresses.
                         () = members => mailbox.end(Status::unavailable("the collector's members changed")).await,
                     }
                 }
             }
             Err(why) => {
                 let why = self.log(why);
-                // The agent may have disconnected.
+                // Ignore the error: the agent may have disconnected.
                 let _ = to_agent.try_send(Err(why));
             }
         }
@@ -351,7 +352,8 @@ impl AgentStream {
     }
 }
 
-/// Returns the reason to count in the log, or `None` if this is not a refusal of the client.
+/// Returns the category under which a refusal is counted and logged, or `None` if the stream ends
+/// for another reason.
 fn reason(refusal: &StreamRefusal) -> Option<RefusalReason> {
     match refusal {
         StreamRefusal::NoHello

@@ -116,7 +116,8 @@ impl GateService {
         Ok(cluster)
     }
 
-    /// The keeper of a cluster that this collector serves, even if its claim is contested.
+    /// Returns the handle to a cluster that this collector serves, even if another collector also
+    /// claims it.
     pub(crate) async fn serving_keeper(
         &self,
         cluster: &KnownCluster,
@@ -149,7 +150,8 @@ impl GateService {
         Ok(keeper)
     }
 
-    /// The keeper that gives verdicts and leases for the cluster, or why this collector gives none.
+    /// Returns the handle to the cluster if this collector can give verdicts and leases for it, or
+    /// else the reason why not.
     pub(crate) async fn judging_keeper(
         &self,
         cluster: &KnownCluster,
@@ -256,7 +258,8 @@ impl GateService {
         log_request(&self.identities, asker, what, cluster, things, outcome).await;
     }
 
-    /// Passes a request to the cluster's keeper, and logs the result as `verb` of `named`.
+    /// Passes a lease request to the cluster's task and logs the result. `verb` and `named` are the
+    /// action and its objects in the log line.
     async fn change(
         &self,
         asker: &Asker,
@@ -284,7 +287,7 @@ impl GateService {
     ) -> Result<v1::LeaseResponse, Status> {
         let declared = self.keepers.declared();
         lookup::check_lease_request(&keeper, declared, &ask).await?;
-        // Ask the nodes first: the keeper decides in a single step and cannot wait for them.
+        // Ask the nodes first: the cluster's task decides synchronously and cannot wait for them.
         if let LeaseRequest::Begin(begin) = &mut ask {
             begin.fresh_answers = node_questions::ask(&keeper, declared, &begin.request).await;
         }
@@ -469,7 +472,8 @@ impl Gate for GateService {
         Ok(Response::new(list))
     }
 
-    /// Fails if another collector grants the leases, because an empty list would mislead.
+    /// Lists a cluster's leases. Fails if another collector grants them, because an empty list
+    /// would mislead.
     async fn list_leases(
         &self,
         request: Request<v1::ListLeasesRequest>,

@@ -1,4 +1,4 @@
-//! Converts the model's overview of a cluster (`Glance`) to messages.
+//! Converts the model's overview of a cluster (`Glance`) to protobuf messages.
 
 use facts::name::NodeName;
 use model::glance::{

@@ -1,4 +1,5 @@
-//! Streams a cluster's history: agent events and incident steps, merged by storage time.
+//! Streams a cluster's history: agent events and incident changes ("steps"), merged by storage
+//! time.
 //!
 //! Both are read from the ledger in pages, so memory use does not depend on the length of the
 //! history. Each entry has a cursor, from which a client can resume without duplicates or gaps.
@@ -69,7 +70,8 @@ impl HistoryReader {
         let mut place = self.start().await?;
         self.send(Item::Start(place)).await?;
         loop {
-            // Take these before reading, so that a later decision is not missed.
+            // Note the ledger's position before reading, so that entries written meanwhile are not
+            // missed.
             let (revision, last_place) = {
                 let view = views.borrow_and_update();
                 (view.revision, view.last_place)
@@ -113,7 +115,8 @@ impl HistoryReader {
             }
             Some(place) => Ok(v1::HistoryCursor {
                 event: place.event,
-                // Retention deletes the steps of old incidents, possibly including the last step.
+                // Clamp the cursor: retention deletes old incidents, possibly including the last
+                // stored change.
                 step: place.step.min(newest.last_step),
             }),
         }
@@ -169,7 +172,7 @@ impl HistoryReader {
     }
 }
 
-/// The paging state for either events or steps.
+/// The paging state for reading either events or incident changes.
 struct Pages<T> {
     page: VecDeque<T>,
     read_up_to: u64,
@@ -198,13 +201,14 @@ impl<T> Pages<T> {
     }
 }
 
-/// Whether the event comes before the step. On a tie it does, because events explain incidents.
+/// Whether the event sorts before the incident change. On a tie it does, because events explain
+/// incidents.
 fn is_before(event: &KeptEvent, step: &KeptStep) -> bool {
     event.event.kept_unix_ms <= step.step.at_unix_ms
 }
 
-/// Returns the cursor before the newest `last` events and steps combined. With `None`, returns the
-/// cursor before all entries in `newest`.
+/// Returns the cursor before the newest `last` entries, counting events and incident changes
+/// together. With `None`, returns the cursor before all entries in `newest`.
 fn cursor_for_last(newest: &Newest, last: Option<usize>) -> v1::HistoryCursor {
     let mut events = newest.events.as_slice();
     let mut steps = newest.steps.as_slice();
@@ -219,7 +223,7 @@ fn cursor_for_last(newest: &Newest, last: Option<usize>) -> v1::HistoryCursor {
             (None, Some(_)) => Ordering::Less,
             (Some(event), Some(step)) => event.kept_unix_ms.cmp(&step.kept_unix_ms),
         };
-        // At equal times, the step counts as newer.
+        // At equal times, the incident change counts as newer than the event.
         if order == Ordering::Greater {
             place.event = take(&mut events, place.event);
         } else {

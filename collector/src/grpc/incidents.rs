@@ -1,4 +1,4 @@
-//! Converts incidents to messages, combining their stored state with the current findings.
+//! Converts incidents to protobuf messages, combining their stored state with the current findings.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +36,8 @@ pub(crate) fn incidents(view: &ClusterView, with_closed: bool, now: Now) -> Vec<
     open.chain(closed).map(presented).collect()
 }
 
-/// `worst` is the effect that the incident is presented by, if one is worse than the incident itself.
+/// Converts an incident to its protobuf message. `worst` is a more severe incident that this one
+/// caused, if any; the message then leads with it.
 fn message(
     view: &ClusterView,
     incident: &Incident,

@@ -1,4 +1,4 @@
-//! Prepares the request and the basis for a verdict, and stores the verdict.
+//! Parses a check request, collects the data that its verdict is based on, and stores the verdict.
 
 use std::sync::Arc;
 
@@ -42,7 +42,8 @@ fn action(action: i32) -> Result<Action, Status> {
     })
 }
 
-/// Builds the basis of a verdict from the published view, without waiting for the keeper.
+/// Collects the input data of a verdict from the published view, without waiting for the cluster's
+/// task.
 pub(crate) fn basis(
     view: &ClusterView,
     declared: &Declarations,

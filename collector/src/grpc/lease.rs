@@ -1,4 +1,4 @@
-//! Converts lease requests from messages, and leases to messages.
+//! Protobuf conversions for lease requests and leases.
 
 use std::collections::BTreeSet;
 
@@ -124,7 +124,8 @@ fn overrides(typed: &str, check: &v1::CheckRequest) -> Result<bool, Status> {
     ))
 }
 
-/// `lease` is the message for the lease of the answer: [`LeaseView::message`].
+/// Builds the response to a lease request. `lease` is the answer's lease, already converted with
+/// [`LeaseView::message`].
 pub(crate) fn response(answer: LeaseAnswer, lease: Option<v1::Lease>) -> v1::LeaseResponse {
     v1::LeaseResponse {
         outcome: Some(answer.outcome.into()),

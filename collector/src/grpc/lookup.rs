@@ -11,7 +11,8 @@ use crate::declarations::Declarations;
 use crate::keeper::handle::Keeper;
 use crate::keeper::state::LeaseRequest;
 
-/// Fails with NOT_FOUND and a suggestion for the first part that does not exist.
+/// Checks that the named nodes and switches exist. Fails with `NOT_FOUND` and a suggestion for the
+/// first that does not.
 pub(crate) async fn check_parts(
     keeper: &Keeper,
     declared: &Declarations,
@@ -24,7 +25,7 @@ pub(crate) async fn check_parts(
     .await
 }
 
-/// Like `check_parts`, for the names in a request to the keeper.
+/// Checks that the nodes or the switch named in a lease request exist.
 pub(crate) async fn check_lease_request(
     keeper: &Keeper,
     declared: &Declarations,
@@ -42,7 +43,7 @@ pub(crate) async fn check_lease_request(
     check_parts(keeper, declared, parts).await
 }
 
-/// Like `check_parts`, for the subject of a silence or an acceptance.
+/// Checks that the subject of a silence or of an accepted warning exists.
 pub(crate) async fn check_subject(
     keeper: &Keeper,
     declared: &Declarations,
@@ -57,7 +58,8 @@ pub(crate) async fn check_subject(
     .await
 }
 
-/// An open incident or an acceptance can outlive its node or switch.
+/// Whether an open incident or an accepted warning has the subject `typed`. Both can outlive their
+/// node or switch.
 fn is_in_use(keeper: &Keeper, typed: &str) -> bool {
     let (view, now_unix_ms) = (keeper.view(), keeper.now().unix_ms);
     let accepted = view.leases.iter();
@@ -67,7 +69,8 @@ fn is_in_use(keeper: &Keeper, typed: &str) -> bool {
     subjects.any(|subject| subject.to_string() == typed)
 }
 
-/// Runs on a blocking thread, because finding a switch needs the whole topology.
+/// Looks up names in the cluster. Runs on a blocking thread, because finding a switch needs the
+/// whole topology.
 async fn check(
     keeper: &Keeper,
     declared: &Declarations,

@@ -20,7 +20,8 @@ use crate::keeper::fresh_answers::FreshAnswers;
 use crate::keeper::handle::Keeper;
 use crate::keeper::state::QuestionError;
 
-/// The agent waits up to 2 s for `/etc/pve`, and up to 1.5 s more to report the changes there.
+/// The timeout for a node's `/etc/pve` check. The agent waits up to 2 s for `/etc/pve`, and up to
+/// 1.5 s more to report the changes there.
 const ETC_PVE_WITHIN: Duration = Duration::from_secs(4);
 
 pub(crate) async fn ask(
@@ -68,13 +69,14 @@ async fn hanging(keeper: &Keeper) -> Vec<Finding> {
                 {
                     Some(pmxcfs_hangs_on(&node, &error))
                 }
-                // Every other failure shows in the node's facts.
+                // Other errors need no finding here: they show in the node's regular reports.
                 Ok(_) => None,
             }
         });
     }
     let found: Vec<Finding> = asked.join_all().await.into_iter().flatten().collect();
-    // After this, the view includes everything that the nodes reported before they answered.
+    // Wait for the cluster's task, so that its view includes everything that the nodes reported
+    // before they answered.
     keeper.is_responsive().await;
     *last = Some((asked_at_ms, found.clone()));
     found

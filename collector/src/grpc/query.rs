@@ -1,4 +1,4 @@
-//! The Query service: read-only access to the keepers' views and the ledger.
+//! The Query service: read-only access to the clusters' current state and the ledger.
 
 use std::fmt;
 use std::sync::Arc;
@@ -282,14 +282,15 @@ impl EventListing {
     async fn run(mut self, keeper: Keeper, follow: bool) {
         let mut views = keeper.views();
         loop {
-            // Take this before reading, so that later events are not missed.
+            // Note the last event's position before reading, so that events stored meanwhile are
+            // not missed.
             let last_place = views.borrow_and_update().last_place;
             loop {
                 match self.some().await {
                     Ok(0) => break,
                     Ok(_) => {}
                     Err(why) => {
-                        // The caller may have disconnected.
+                        // Ignore the error: the caller may have disconnected.
                         let _ = self.events.send(Err(why)).await;
                         return;
                     }

@@ -12,7 +12,7 @@ use crate::keeper::view::ClusterView;
 pub struct ReceiverHealth {
     /// The name from the configuration.
     pub name: String,
-    /// `slack`, as in `[[receiver.slack]]`.
+    /// The kind of service, such as `slack` for `[[receiver.slack]]`.
     pub kind: String,
     /// The time since which deliveries fail, or 0 if they succeed.
     pub failing_since_unix_ms: i64,
@@ -40,7 +40,8 @@ pub(crate) fn undelivered(view: &ClusterView) -> Option<u64> {
     alerts(view).map(|alerts| alerts.given_up)
 }
 
-/// Leases and alerts are read from the ledger together, so they are unknown together.
+/// Returns the alerts, or `None` if the ledger could not be read. `view.leases` shows that, because
+/// both are read together.
 fn alerts(view: &ClusterView) -> Option<&Alerts> {
     view.leases.as_ref().map(|_| &*view.alerts)
 }

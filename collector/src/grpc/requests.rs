@@ -14,7 +14,7 @@ use crate::identity::node::KnownCluster;
 /// The result of a request, which ends its log line.
 #[derive(Debug)]
 pub(crate) struct LoggedResult {
-    /// Only changes go into the audit log.
+    /// Whether the request changed something. Only such requests go into the audit log.
     is_done: bool,
     sentence: String,
 }
@@ -43,7 +43,8 @@ impl From<&v1::Outcome> for LoggedResult {
 }
 
 impl From<&v1::LeaseResponse> for LoggedResult {
-    /// Adds the verdict, which an override goes against, and the lease, which has the reason for a break.
+    /// Builds the log text from the outcome, the verdict and the changed lease. The last two show
+    /// what was overridden and why a lease was broken.
     fn from(response: &v1::LeaseResponse) -> Self {
         let mut logged = Self::from(&response.outcome.clone().unwrap_or_default());
         let verdict = response.verdict.iter().map(|it| it.sentence.clone());

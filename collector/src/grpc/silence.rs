@@ -1,4 +1,4 @@
-//! Converts requests for silences and acknowledgements from messages, and their results to messages.
+//! Protobuf conversions for silences and acknowledgements: their requests and results.
 
 use model::alert::{Acknowledgement, AlertStep, SILENCE_SHOWN_MS, Silence, SilenceRequest};
 use model::gate::RequestOutcome;
@@ -15,7 +15,7 @@ pub(crate) fn parse_request(
     by: String,
 ) -> Result<SilenceRequest, Status> {
     Ok(SilenceRequest::Silence(Silence {
-        // The keeper sets these two fields when it accepts the silence.
+        // Placeholders: the cluster's task sets the next two fields when it accepts the silence.
         id: 0,
         from_unix_ms: 0,
         rule: pattern("rule", &request.rule)?,
@@ -50,7 +50,7 @@ fn pattern(field: &str, text: &str) -> Result<Option<Pattern>, Status> {
     Ok(Some(pattern))
 }
 
-/// Describes the request's objects for the log.
+/// Describes what the request refers to, for the log.
 pub(crate) fn named(ask: &SilenceRequest) -> Vec<String> {
     match ask {
         SilenceRequest::Silence(asked) => {
@@ -64,7 +64,8 @@ pub(crate) fn named(ask: &SilenceRequest) -> Vec<String> {
     }
 }
 
-/// Converts the keeper's answer. `None` means that the keeper did not answer.
+/// Converts the answer of the cluster's task to a response. `None` means that the task did not
+/// answer.
 pub(crate) fn answer(known: &LeaseView<'_>, answer: Option<AlertAnswer>) -> v1::AlertResponse {
     response(match answer {
         Some(AlertAnswer::Done(step)) => return done(known, *step),
@@ -94,7 +95,7 @@ fn done(known: &LeaseView<'_>, step: AlertStep) -> v1::AlertResponse {
             acknowledgement: Some(acknowledgement(&new)),
             ..response(RequestOutcome::done(new.sentence()))
         },
-        // No request leads to these steps.
+        // A client's request never results in these changes.
         AlertStep::Overtaken { .. }
         | AlertStep::Owed(_)
         | AlertStep::Delivered { .. }
@@ -124,7 +125,7 @@ pub(crate) fn response(outcome: RequestOutcome) -> v1::AlertResponse {
 
 /// Lists the active silences, followed by the recently ended ones, newest first.
 pub(crate) fn list(known: &LeaseView<'_>) -> Result<v1::ListSilencesResponse, Status> {
-    // Leases and silences are read together, so they are unknown together.
+    // Missing leases mean that the ledger could not be read, so the silences are unknown too.
     if known.view.leases.is_none() {
         return Err(Status::failed_precondition(
             "cannot read the silences; the collector's log says why",

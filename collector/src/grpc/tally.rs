@@ -1,10 +1,11 @@
-//! Counts the gate's answers since the collector started.
+//! Counts the verdicts given since the collector started.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use proto::v1::Answer;
 
-/// The count of each answer. Repeated checks from watching clients are not counted.
+/// The number of GO, WARN, UNKNOWN and NO-GO verdicts. Repeated checks from watching clients are
+/// not counted.
 #[derive(Debug, Default)]
 pub(crate) struct AnswerCounts {
     go: AtomicU64,

@@ -1,4 +1,5 @@
-//! Answers what-if and risks by simulating failures on the current view of a cluster.
+//! Answers the `what-if` and `risks` queries by simulating failures on the current view of a
+//! cluster.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +14,7 @@ use crate::declarations::Declarations;
 use crate::keeper::Now;
 use crate::keeper::view::ClusterView;
 
-/// Simulates these failures.
+/// Predicts how the cluster reacts to the given failures.
 pub(crate) fn what_if(
     view: &ClusterView,
     declared: &Declarations,
@@ -82,14 +83,15 @@ pub(crate) fn risks(
     })
 }
 
-/// Fails if too little is known about the cluster to simulate anything.
+/// Builds the simulation of the cluster's current state. Fails if too little is known about the
+/// cluster.
 fn present(view: &ClusterView, declared: &Declarations, now: Now) -> Result<WhatIf, Status> {
     let warning_ms = declared.thresholds.reforming_warning_ms;
     WhatIf::new(&view.seen, now, &declared.site, warning_ms)
         .map_err(|error| Status::failed_precondition(error.to_string()))
 }
 
-/// Sorts the failures, so that their order in the request does not change the answer.
+/// Parses and sorts the failures, so that their order in the request does not change the answer.
 fn parse(failures: &[v1::Failure]) -> Result<Vec<Failure>, Status> {
     let sorted: Result<BTreeSet<_>, _> = failures.iter().map(Failure::try_from).collect();
     sorted.map(Vec::from_iter).map_err(|error| invalid(&error))

@@ -23,8 +23,9 @@ const WITHIN: Duration = Duration::from_secs(4);
 const AGAIN_AFTER: Duration = Duration::from_millis(300);
 const ATTEMPTS: u32 = 3;
 
-/// Asks the nodes that have a vote on the nodelist. A token alone gives no such vote. Returns
-/// `None` if the cluster is unknown.
+/// Asks the `voters` whether they see the joining node's request. Voters are the nodes in the
+/// agreed nodelist; enrolling with a token does not make a node one. Returns `None` if the cluster
+/// is unknown.
 pub(super) async fn ask(
     keepers: &Keepers,
     voters: BTreeSet<NodeName>,

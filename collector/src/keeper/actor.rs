@@ -1,7 +1,7 @@
 //! The task that owns a cluster's state.
 //!
-//! It feeds the state with messages (round-robin), time and ledger responses, carries out its
-//! outputs, and publishes its view.
+//! The task passes agents' messages (round-robin), the time and ledger responses to the state
+//! machine. It carries out the resulting actions and publishes a read-only view of the state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -36,14 +36,14 @@ pub const LEDGER_IS_BACK: &str = "the ledger can be written again";
 
 /// The number of messages handled before commands, timers and the ledger are checked again.
 const MESSAGES_PER_ROUND: usize = 64;
-/// The timeout for an append or a read.
+/// The timeout for one append to the ledger or one read from it.
 const LEDGER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a deadline can be postponed while messages are queued.
+/// The longest time that a due timer is postponed while agents' messages are still queued.
 const TICK_LATE_MS: u64 = 500;
 
-/// Heartbeats only refresh ages, so they are batched into one view for this long, unless something
-/// else happens first.
+/// The longest delay before a heartbeat shows in the published view. Heartbeats only refresh the
+/// age of data, so many of them share one update.
 const HEARTBEATS_WAIT_MS: u64 = 1_000;
 
 enum LedgerAnswer {
@@ -85,7 +85,8 @@ pub(super) fn begin(
 struct StreamHandle {
     mailbox: Mailbox,
     to_agent: mpsc::Sender<ToAgent>,
-    /// A reserved slot for the status that ends the stream, even if the channel is full.
+    /// A reserved channel slot, so that the final gRPC status can be sent even if the channel is
+    /// full.
     last_word: mpsc::OwnedPermit<ToAgent>,
 }
 
@@ -121,7 +122,7 @@ impl Actor {
         mut line: mpsc::UnboundedReceiver<StreamId>,
         mut answers: mpsc::Receiver<LedgerAnswer>,
     ) {
-        // Reuse one timer: postponing it is almost free.
+        // Reuse one timer, because moving its deadline later is almost free.
         let mut timer = std::pin::pin!(sleep_until(self.clock.start));
         loop {
             let (mut is_busy, mut is_routine) = (false, false);
@@ -153,8 +154,9 @@ impl Actor {
                 }
                 () = &mut timer, if wake.is_some() => {}
             }
-            // Handle queued messages first, so that they are not mistaken for silence. Under a
-            // flood the queue never empties, so the delay is bounded.
+            // Handle queued messages before timeouts, so that their nodes are not mistaken for
+            // silent. Under a flood the queue never empties, so the timeouts wait at most
+            // `TICK_LATE_MS`.
             let now = self.clock.now();
             let patience_ms = if line.is_empty() { 0 } else { TICK_LATE_MS };
             if self
@@ -201,7 +203,7 @@ impl Actor {
                 answer,
             } => match self.state.ask(&node, question, now) {
                 Ok(id) => drop(self.asked.insert(id, answer)),
-                // The caller may have gone.
+                // Sending fails only if the caller has stopped waiting.
                 Err(error) => drop(answer.send(Err(error))),
             },
             KeeperCommand::Lease { ask, answer } => self.lease(&ask, answer, now),
@@ -216,7 +218,7 @@ impl Actor {
             KeeperCommand::IdentityRecords(records) => self.state.set_identity_records(records),
             KeeperCommand::EndsSoon(sentences) => self.state.ends_soon(sentences),
             KeeperCommand::NewTrust(trust) => self.state.new_trust(*trust),
-            // The caller may have gone.
+            // Sending fails only if the caller has stopped waiting.
             KeeperCommand::Turn(taken) => drop(taken.send(())),
             KeeperCommand::Refresh(done) => {
                 self.state.refresh(now);
@@ -231,7 +233,7 @@ impl Actor {
         self.questions = self.questions.wrapping_add(1);
         match self.state.lease(self.questions, ask, now) {
             Ok(()) => drop(self.leases_asked.insert(self.questions, answer)),
-            // The caller may have gone.
+            // Sending fails only if the caller has stopped waiting.
             Err(rejection) => drop(answer.send(*rejection)),
         }
     }
@@ -240,7 +242,7 @@ impl Actor {
         self.questions = self.questions.wrapping_add(1);
         match self.state.ask_alerts(self.questions, ask, now) {
             None => drop(self.alerts_asked.insert(self.questions, answer)),
-            // The caller may have gone.
+            // Sending fails only if the caller has stopped waiting.
             Some(answered) => drop(answer.send(answered)),
         }
     }
@@ -287,7 +289,7 @@ impl Actor {
         match line.mailbox.take() {
             MailboxItem::Message { arrived, has_more } => {
                 if has_more && line.mailbox.lines_up() {
-                    // The receiver lives as long as this actor.
+                    // Sending cannot fail: this actor owns the receiver.
                     let _ = self.line.send(stream);
                 }
                 let is_heartbeat = matches!(arrived.decoded, DecodedMessage::Heartbeat(_));
@@ -329,7 +331,7 @@ impl Actor {
                 Output::Ledger(request) => self.ask_ledger(request),
                 Output::Answered { question, answer } => {
                     if let Some(asked) = self.asked.remove(&question) {
-                        // The caller may have gone.
+                        // Sending fails only if the caller has stopped waiting.
                         let _ = asked.send(answer);
                     }
                 }
@@ -393,7 +395,8 @@ impl Actor {
                 LedgerRequest::Read { after } => {
                     let look = async {
                         let records = match ledger.read(&cluster, after).await {
-                            // The snapshot has the full state, and repeating an append is harmless.
+                            // The missing records are not needed: the snapshot has the full state,
+                            // and repeating an append is harmless.
                             Err(LedgerError::TooOld { .. }) => Ok(Vec::new()),
                             read => read,
                         };
@@ -406,7 +409,7 @@ impl Actor {
                     })
                 }
             };
-            // The actor may have stopped.
+            // Sending fails only if the actor has stopped.
             let _ = answers.send(answer).await;
         });
     }
@@ -450,7 +453,8 @@ impl Actor {
         };
         let view = Arc::new(view);
         let before = self.publish.send_replace(Arc::clone(&view));
-        // The keeper that this one replaces may have removed the cluster from the list.
+        // A previous actor for this cluster may have removed it from the list of clusters with
+        // pending alerts.
         let is_unlisted = view.alerts.owed().next().is_some()
             && !self.alert_news.borrow().0.contains(&view.cluster);
         if is_unlisted
@@ -464,7 +468,7 @@ impl Actor {
         {
             self.copied = Instant::now();
             let now = self.clock.now();
-            // The ledger reports an unwritable disk.
+            // Ignore a write error: an unwritable disk is already reported by the ledger.
             tokio::task::spawn_blocking(move || drop(last_heard.write(&view, now)));
         }
     }

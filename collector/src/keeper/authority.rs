@@ -1,8 +1,8 @@
-//! Tracks the agents that know another collector for the cluster.
+//! Tracks agents that name a different collector (a rival) as responsible for their cluster.
 //!
-//! One agent is enough to contest the claim at first. So that a stolen key cannot block the gate
-//! for long, a second node must confirm it within ten minutes, if one is connected. Revoked nodes
-//! do not count.
+//! Such a report contests this collector's claim to the cluster, which stops verdicts and leases.
+//! One agent is enough at first. So that a stolen key cannot block verdicts for long, a second node
+//! must confirm the rival within ten minutes, if one is connected. Revoked nodes do not count.
 
 use std::collections::BTreeMap;
 
@@ -39,8 +39,8 @@ impl AuthorityTracker {
         self.rivals.remove(node);
     }
 
-    /// Checks again whether the claim is contested. `has_others` says whether another node is
-    /// connected.
+    /// Recomputes whether a rival contests this collector's claim to the cluster. `has_others`
+    /// returns whether any node other than the given one is connected.
     pub(super) fn update(&mut self, has_others: impl Fn(&NodeName) -> bool, now: Now) {
         let now_ms = now.mono_ms;
         self.began_ms.retain(|node, began_ms| {
@@ -65,7 +65,7 @@ impl AuthorityTracker {
         self.is_contested
     }
 
-    /// The rival that this node named, if any.
+    /// Returns the rival collector that this node named, if any.
     pub(super) fn rival_of(&self, node: &NodeName) -> Option<&v1::Authority> {
         self.rivals.get(node)
     }

@@ -5,7 +5,7 @@
 //! subtracted too, to cover the transit time of an undelayed message. So a message that sat in a
 //! socket for a minute does not look fresh. Clocks drift, so an offset expires after some minutes.
 
-/// An offset stays in use for one to two of these intervals.
+/// The length of one measuring interval. A clock offset stays in use for one to two intervals.
 const BUCKET_MS: u64 = 300_000;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -13,9 +13,10 @@ pub(super) struct BootClock {
     bucket_began_ms: u64,
     smallest_ms: i64,
     smallest_before_ms: i64,
-    /// An upper bound on the transit time; `None` until it is measured.
+    /// An upper bound on a message's network transit time; `None` until it is measured.
     max_transit_ms: Option<i64>,
-    /// When the last Welcome was sent, until the next message arrives.
+    /// When the last `Welcome` message was sent to the agent. Cleared when its next message
+    /// arrives.
     welcomed_ms: Option<u64>,
 }
 
@@ -58,7 +59,7 @@ impl BootClock {
         }
     }
 
-    /// Returns a message's delay relative to the fastest recent one.
+    /// Returns how much longer a message took to arrive than the fastest recent one.
     pub(super) fn waited_ms(&self, mono_ms: u64, boottime_ms: u64) -> i64 {
         let difference = mono_ms.cast_signed() - boottime_ms.cast_signed();
         difference - self.smallest_ms.min(self.smallest_before_ms)
@@ -81,14 +82,14 @@ mod tests {
         // The node booted when the collector's clock was at 1000; a message needs 2 ms.
         let mut clock = BootClock::new(6_002, 5_000);
         clock.round_trip(4_000);
-        // Read at 6000, sent at 6000, but it came 40 s late.
+        // This message is read and sent at uptime 6000, but arrives 40 s late.
         clock.came(47_000, 6_000);
         let read_at = clock.read_at_ms(6_000);
         assert!((6_990..=7_000).contains(&read_at), "{read_at}");
     }
 
     #[test]
-    fn welcome_delay_substitutes_for_first_round_trip() {
+    fn reply_to_welcome_bounds_transit_time_until_a_round_trip_is_known() {
         let mut clock = BootClock::new(6_500, 5_000);
         clock.welcomed(6_500);
         clock.came(7_500, 6_000);

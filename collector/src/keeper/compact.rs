@@ -1,6 +1,7 @@
 //! Shrinks facts before they are stored.
 //!
-//! Half of a report is corosync's map, whose keys and strings many nodes have in common.
+//! Half of a node's report is corosync's key-value map (cmap). Many nodes have the same keys and
+//! strings in it, so these are stored once.
 
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
@@ -10,7 +11,8 @@ use facts::report::{Fact, Family};
 
 static POOL: LazyLock<Mutex<CmapPool>> = LazyLock::new(Mutex::default);
 
-/// One shared absent fact per family: all nodes without Ceph, for example, report the same.
+/// One shared "absent" value for each kind of fact. Many nodes report the same one, for example all
+/// nodes without Ceph.
 static ABSENT: LazyLock<Vec<Arc<Fact>>> = LazyLock::new(|| {
     Family::ALL
         .iter()

@@ -1,8 +1,8 @@
 //! Writes each event to the ledger exactly once, and acknowledges it only when it is on disk.
 //!
-//! One decision is in flight at a time. After any response but `Ok`, the ledger is read again, and
-//! the decision's id shows whether it was written. A missing decision is appended again with the
-//! same id, so a delayed first attempt changes nothing.
+//! Events are written in atomic batches (`Decision`), one at a time. After any response but `Ok`,
+//! the ledger is read again, and the batch's id shows whether it was written. A missing batch is
+//! appended again with the same id, so a delayed first attempt changes nothing.
 
 mod steps;
 
@@ -31,17 +31,17 @@ use crate::ledger::{AppendOutcome, Snapshot};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
-    /// A request is in flight.
+    /// A ledger request was sent at `since_ms` and has no response yet.
     Asked { since_ms: u64 },
-    /// Read the ledger at this time.
+    /// The ledger is to be read at `at_ms`.
     Read { at_ms: u64 },
-    /// Append the decision at this time.
+    /// The pending batch is to be appended at `at_ms`.
     Append { at_ms: u64 },
 }
 
 #[derive(Debug)]
 struct PendingDecision {
-    /// `None` if only the initial read of the ledger is pending.
+    /// The batch to append. `None` if only a read of the ledger is pending.
     decision: Option<Arc<Decision>>,
     step: Phase,
 }
@@ -54,11 +54,11 @@ pub enum LedgerRequest {
         epoch: u64,
         decision: Arc<Decision>,
     },
-    /// Reads the decisions after `after`, and then the snapshot.
+    /// Reads the ledger records after revision `after`, and then the current snapshot.
     Read { after: Revision },
 }
 
-/// The steps that go to the ledger with the events.
+/// The changes to incidents, leases and alerts that are written in the same batch as the events.
 #[derive(Debug, Default)]
 struct DecidedSteps {
     transitions: Vec<IncidentTransition>,
@@ -74,7 +74,7 @@ pub(super) struct Events {
     revision: Revision,
     kept: LedgerState,
     queues: BTreeMap<StreamId, Queue>,
-    /// The stream that was served last.
+    /// The stream whose events were taken last, where the round-robin continues.
     last_turn: StreamId,
     in_flight: Option<PendingDecision>,
     write_error: Option<String>,
@@ -86,7 +86,7 @@ pub(super) struct Events {
 }
 
 impl Events {
-    /// `writer` is the random id of this run of the collector.
+    /// Continues from the ledger's `snapshot`. `writer` is the random id of this collector process.
     pub(super) fn new(writer: u64, epoch: u64, snapshot: Snapshot) -> Self {
         Self {
             writer,
@@ -183,13 +183,13 @@ impl Events {
         self.queues.insert(stream, queue);
     }
 
-    /// Drops the stream's queued events. The agent still has them.
+    /// Drops the queued events of a closed stream. The agent still has them and sends them again.
     pub(super) fn closed(&mut self, stream: StreamId) {
         self.queues.remove(&stream);
     }
 
-    /// Returns whether to read more from a stream. A full queue pauses it only while the ledger
-    /// works.
+    /// Returns whether to read more messages from a stream. A full event queue pauses the stream,
+    /// but only while the ledger is writable.
     pub(super) fn wants(&self, stream: StreamId, now: Now) -> bool {
         self.queues
             .get(&stream)
@@ -198,7 +198,8 @@ impl Events {
             || self.write_error(now).is_some()
     }
 
-    /// Queues a stream's events. If all are already persisted, returns the number to acknowledge.
+    /// Queues a stream's events. If all are already persisted, returns the event number to
+    /// acknowledge.
     pub(super) fn take(
         &mut self,
         stream: StreamId,
@@ -295,7 +296,8 @@ impl Events {
         })
     }
 
-    /// Builds the next decision. Takes events round-robin, starting after the stream served last.
+    /// Builds the next batch for the ledger. Takes events round-robin, starting after the stream
+    /// served last.
     fn next_decision(&mut self, now: Now) -> Option<Decision> {
         let (mut events, mut late, mut bytes) = (Vec::new(), Vec::new(), 0);
         let mut streams: Vec<StreamId> = self.queues.keys().copied().collect();
@@ -318,7 +320,8 @@ impl Events {
                 }
             }
         }
-        // The steps and their events share a decision, so they are persisted atomically.
+        // Incident changes go into the same batch as the late events that caused them, so both are
+        // persisted atomically.
         self.steps.add_late_lines(&late, now);
         let decided = DecidedSteps {
             transitions: self.steps.take(),
@@ -328,7 +331,7 @@ impl Events {
         self.decision(events, decided)
     }
 
-    /// Builds a decision, or returns `None` if it would be empty.
+    /// Builds a batch for the ledger, or returns `None` if it would be empty.
     fn decision(&mut self, events: Vec<TakenEvent>, decided: DecidedSteps) -> Option<Decision> {
         let DecidedSteps {
             transitions,
@@ -353,7 +356,8 @@ impl Events {
         })
     }
 
-    /// Handles the response to an append. Returns the spools with newly persisted events.
+    /// Handles the response to an append. Returns the event sources (node and spool) that have
+    /// newly persisted events.
     pub(super) fn appended(&mut self, appended: AppendOutcome, now: Now) -> Vec<Row> {
         let Some(PendingDecision {
             decision: Some(decision),
@@ -382,7 +386,8 @@ impl Events {
         Vec::new()
     }
 
-    /// Handles the response to a read. Returns the spools with newly persisted events.
+    /// Handles the response to a read. Returns the event sources (node and spool) that have newly
+    /// persisted events.
     pub(super) fn read(
         &mut self,
         read: Result<(Vec<LedgerRecord>, Snapshot), String>,
@@ -405,7 +410,8 @@ impl Events {
         let there = decision.as_ref().filter(is_there).cloned();
         if snapshot.epoch > self.epoch {
             if let Some(own) = there {
-                // The decision was written before the takeover, so its requests succeeded.
+                // The batch was written before the other writer took over, so the requests in it
+                // succeeded.
                 self.settled(&own);
             }
             self.give_up(snapshot.epoch);
@@ -446,8 +452,8 @@ impl Events {
 
     /// Handles another writer's change to incidents, leases or alerts.
     ///
-    /// An unwritten decision can no longer succeed, because its revision is outdated. Its events
-    /// are appended again, the rules decide about incidents again, and lease requests fail.
+    /// A batch that is not written yet can no longer succeed, because its revision is outdated. Its
+    /// events are appended again, the rules recompute the incidents, and lease requests fail.
     fn others_decided(&mut self, is_own_to_change: bool) {
         let (leases, alerts) = (self.steps.take_leases(), self.steps.take_alerts());
         self.lose(leases, alerts);

@@ -1,4 +1,4 @@
-//! Memory limits for facts, per family, node and cluster.
+//! Memory limits for the facts that agents report: per kind of fact ("family"), node and cluster.
 //!
 //! A family over a limit becomes `Failed` with the reason; other families and nodes are unaffected.
 //! By this estimate, a node with 500 guests and 2,500 interfaces takes 12 MiB, and its largest
@@ -11,18 +11,19 @@ use prost::Message as _;
 use proto::v1;
 use v1::fact::State;
 
-/// The limit for one family of a node.
+/// The memory limit for one kind of fact from one node.
 pub(super) const MAX_FAMILY_BYTES: usize = 16 << 20;
-/// The limit for all families of a node.
+/// The memory limit for all facts of one node.
 pub(super) const MAX_NODE_BYTES: usize = 32 << 20;
-/// The limit for all nodes of a cluster. Each node still gets its equal share, even beyond this.
+/// The memory limit for the facts of a whole cluster. A node can always use its equal share of it,
+/// even if the total is then exceeded.
 pub(super) const MAX_CLUSTER_BYTES: usize = 256 << 20;
-/// The limit of facts per message, well above the number of families.
+/// The most facts in one message, well above the number of kinds of fact.
 pub(super) const MAX_FACTS: usize = 256;
 
-/// The estimate per JSON object, whose text can be much shorter than the parsed value.
+/// The estimated memory use of one parsed JSON object, which can be much larger than its text.
 const OBJECT_BYTES: usize = 256;
-/// The estimate per string, number or list element.
+/// The estimated memory use of one parsed string, number or list element.
 const VALUE_BYTES: usize = 32;
 
 /// Estimates an upper bound on the memory that a parsed fact takes.
@@ -39,7 +40,7 @@ pub(super) fn memory_bytes(fact: &v1::Fact) -> usize {
     fact.encoded_len() + values + known.problems.len() * OBJECT_BYTES
 }
 
-/// The estimated memory of each family that one stream has reported.
+/// The estimated memory use of each kind of fact that one stream has reported.
 #[derive(Debug, Default)]
 pub(super) struct FactSizes(BTreeMap<Family, usize>);
 
@@ -49,7 +50,7 @@ impl FactSizes {
         self.0.clear();
     }
 
-    /// Records a family's size. If it is too large, forgets the family and returns the reason.
+    /// Records the size of a fact. If it exceeds a limit, removes its entry and returns the reason.
     pub(super) fn take(&mut self, family: Family, bytes: usize) -> Result<(), String> {
         self.0.remove(&family);
         if bytes > MAX_FAMILY_BYTES {

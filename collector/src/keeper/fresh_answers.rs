@@ -16,7 +16,8 @@ pub struct FreshAnswers {
 }
 
 impl FreshAnswers {
-    /// Adds the hanging nodes, which the rules will soon find too, to the findings.
+    /// Returns `found` plus the findings for nodes whose `/etc/pve` hangs, which the rules may not
+    /// have seen yet.
     pub(crate) fn with_found(&self, found: Arc<Vec<Finding>>) -> Arc<Vec<Finding>> {
         if self.hanging.is_empty() {
             return found;

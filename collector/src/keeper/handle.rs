@@ -1,4 +1,4 @@
-//! The handle to a cluster's keeper. The logic is in `state.rs`.
+//! The handle to the task that owns a cluster's state (the keeper). The logic is in `state.rs`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -94,7 +94,7 @@ pub(super) enum KeeperCommand {
         ask: Box<SilenceRequest>,
         answer: oneshot::Sender<AlertAnswer>,
     },
-    /// An alert was delivered, or never will be.
+    /// Reports that an alert was delivered or given up.
     Settled(Box<AlertStep>),
     AlertBy(Arc<Policy>),
     Called(String),
@@ -107,7 +107,7 @@ pub(super) enum KeeperCommand {
     NewTrust(Box<v1::NewTrust>),
     /// A liveness check.
     Turn(oneshot::Sender<()>),
-    /// Like `Turn`, but first runs the rules if their findings are outdated.
+    /// A liveness check that first runs the rules if their findings are outdated.
     Refresh(oneshot::Sender<()>),
     Stop,
 }
@@ -117,7 +117,7 @@ pub fn agent_channel() -> (mpsc::Sender<ToAgent>, mpsc::Receiver<ToAgent>) {
     mpsc::channel(MAX_UNSENT + 1)
 }
 
-/// The clusters with pending alerts. Workers scan only these, not thousands of quiet ones.
+/// The clusters with pending alerts. Delivery workers scan only these, not thousands of quiet ones.
 #[derive(Debug, Default)]
 pub struct ClustersWithPendingAlerts(pub(crate) std::collections::BTreeSet<ClusterId>);
 
@@ -145,7 +145,7 @@ pub struct ActorOptions {
     /// The random id of this run of the collector.
     pub writer: u64,
     pub declared: Declarations,
-    /// Updated whenever the view's alerts change.
+    /// Notifies the delivery workers whenever this cluster's alerts change.
     pub alert_news: watch::Sender<ClustersWithPendingAlerts>,
     /// The alert routing policy.
     pub policy: Arc<Policy>,
@@ -161,7 +161,8 @@ impl std::fmt::Debug for ActorOptions {
     }
 }
 
-/// A handle to the keeper of one cluster. The keeper stops when the last clone is dropped.
+/// A handle to the task that owns one cluster's state. The task stops when the last clone is
+/// dropped.
 #[derive(Debug, Clone)]
 pub struct Keeper {
     commands: mpsc::Sender<KeeperCommand>,
@@ -197,7 +198,8 @@ impl Keeper {
         for (node, before) in remembered {
             state.remembered(node, *before);
         }
-        // A new state always has a view.
+        // The `?` never returns early: the first call of `view` on a new state always yields a
+        // view.
         let (publish, view) = watch::channel(Arc::new(state.view(clock.now())?));
         let (commands, to_do) = mpsc::channel(MAX_COMMANDS);
         actor::begin(state, beginning, publish, to_do);
@@ -214,7 +216,7 @@ impl Keeper {
         Arc::clone(&self.view.borrow())
     }
 
-    /// Subscribes to new views.
+    /// Returns a receiver that gets each newly published view of the cluster.
     pub fn views(&self) -> watch::Receiver<Arc<ClusterView>> {
         self.view.clone()
     }
@@ -228,7 +230,8 @@ impl Keeper {
         &self.answer_cache
     }
 
-    /// Opens a stream whose Hello was validated. Returns `None` during shutdown.
+    /// Registers an agent's stream whose `Hello` message was validated. Returns `None` during
+    /// shutdown.
     pub async fn open(
         &self,
         greeting: Greeting,
@@ -333,7 +336,8 @@ impl Keeper {
         self.send(KeeperCommand::NewTrust(Box::new(trust))).await;
     }
 
-    /// Sets the notices about things that expire within a month and do not renew automatically.
+    /// Sets the warnings about items, such as certificates, that expire within a month and do not
+    /// renew automatically.
     pub async fn ends_soon(&self, sentences: Vec<String>) {
         self.send(KeeperCommand::EndsSoon(sentences)).await;
     }
@@ -345,11 +349,11 @@ impl Keeper {
         wait.await.is_ok()
     }
 
-    /// Waits until the view is recent enough for a verdict.
+    /// Waits until the published view of the cluster is recent enough to base a verdict on.
     pub async fn refresh(&self) {
         let (done, wait) = oneshot::channel();
         self.send(KeeperCommand::Refresh(done)).await;
-        // If the actor has stopped, its view just ages.
+        // Ignore the error: if the actor has stopped, the caller gets its last view.
         let _ = wait.await;
     }
 
@@ -369,7 +373,7 @@ impl Keeper {
     }
 
     async fn send(&self, command: KeeperCommand) {
-        // A stopped actor needs no commands.
+        // Sending fails only if the actor has stopped, and then the command no longer matters.
         let _ = self.commands.send(command).await;
     }
 }

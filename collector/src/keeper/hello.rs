@@ -9,20 +9,20 @@ use proto::v1;
 use super::refusal::StreamRefusal;
 use crate::ledger::decision::SpoolId;
 
-/// How many minor versions an agent can be behind the collector, and ahead of it.
+/// How many minor versions an agent can be behind the collector.
 const MINORS_OLDER: u64 = 2;
 const MINORS_NEWER: u64 = 1;
 const MAX_NAME_BYTES: usize = 255;
 const MAX_INSTANCE_BYTES: usize = 64;
 const MAX_VERSION_BYTES: usize = 64;
-/// An agent accepts no more CAs than this.
+/// The most CA certificates that an agent can trust at once.
 const MAX_CAS: usize = 8;
 /// The longest plausible uptime: a hundred years.
 pub(super) const MAX_BOOTTIME_MS: u64 = 100 * 366 * 86_400_000;
 /// The largest event number that the ledger can store.
 pub(super) const MAX_NUMBER: u64 = i64::MAX.unsigned_abs() - 1;
 
-/// A valid Hello that matches the agent's certificate.
+/// The contents of an agent's `Hello` message, validated against its certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Greeting {
     pub node: NodeName,
@@ -38,13 +38,14 @@ pub struct Greeting {
     pub trust: Vec<Fingerprint>,
     /// The CA that signed the stream's certificate, if the stream's handler has set it.
     pub ca: Option<Fingerprint>,
-    /// The addresses to send to the agent, set by the stream's handler.
+    /// The collector addresses to send to the agent, set by the stream's handler.
     pub addresses: Vec<String>,
     /// The node's uptime when it sent the Hello.
     pub boottime_ms: u64,
 }
 
-/// Checks the first message of a stream against the certificate and against this collector's version.
+/// Checks the first message of a stream against the certificate and against this collector's
+/// version.
 pub fn check(
     message: v1::AgentMessage,
     cluster: &ClusterId,
@@ -213,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn accepts_two_minors_older_and_one_newer() {
+    fn agent_may_be_two_minor_versions_older_or_one_newer() {
         for agent in ["1.4.0", "1.4.7", "1.3.0", "1.2.9", "1.5.0-rc.1"] {
             assert_eq!(check_version(agent, "1.4.0"), Ok(()));
         }

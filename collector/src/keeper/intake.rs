@@ -3,8 +3,8 @@
 //! This runs in the stream's task, not in the actor: parsing time grows with untrusted input, and
 //! other streams must not wait for it.
 //!
-//! A family that cannot be parsed becomes `Failed` with the reason, and the stream continues. A
-//! delta with the wrong base revision is dropped, and a full report is requested once.
+//! A fact that cannot be parsed becomes `Failed` with the reason, and the stream continues. A delta
+//! with the wrong base revision is dropped, and a full report is requested once.
 
 use std::error::Error as _;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ use super::refusal::StreamRefusal;
 use super::{MAX_EVENT_BYTES, MAX_EVENTS};
 use crate::ledger::decision::SpoolId;
 
-/// A decoded message, ready for the keeper's state.
+/// A decoded message from an agent, ready to be applied to the cluster's state.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ArrivedMessage {
     /// The arrival time, before any queueing.
@@ -58,9 +58,9 @@ pub struct FactsMessage {
     pub is_whole: bool,
     pub only_measures: bool,
     pub facts: Vec<DecodedFact>,
-    /// The number of unknown families.
+    /// The number of facts of a kind that this version does not know.
     pub unknown: u32,
-    /// The number of families over a limit.
+    /// The number of facts that exceed a size limit.
     pub too_large: u64,
 }
 
@@ -78,7 +78,8 @@ pub struct HeartbeatMessage {
     pub unix_ms: i64,
     pub round_trip_us: u32,
     pub unanswered_ms: u32,
-    /// Empty unless the collector has the same revision of the facts as the agent.
+    /// The age of each kind of fact, in seconds. Empty unless the collector has the same revision
+    /// of the facts as the agent.
     pub ages_s: Vec<(Family, u32)>,
     pub dropped: Option<v1::Dropped>,
 }
@@ -90,7 +91,7 @@ pub struct NewEvent {
     pub event: v1::Event,
     /// Set if the event should be reported when it arrives late.
     pub worth: Option<LateEventKind>,
-    /// If set, the event is stored as missing.
+    /// Whether the event exceeds the size limit. If so, only a "missing event" marker is stored.
     pub is_too_large: bool,
 }
 
@@ -99,7 +100,8 @@ pub struct NewEvent {
 pub struct Intake {
     version: String,
     spool: SpoolId,
-    /// `None` until a full report arrives.
+    /// The revision of the agent's facts that was received last. `None` until a full report
+    /// arrives.
     revision: Option<u64>,
     is_asked: bool,
     sizes: FactSizes,
@@ -141,8 +143,8 @@ impl Intake {
                     None => Err(malformed("the answer is empty")),
                 },
             },
-            // `TrustKept` is handled with the identities. A message that is still `Packed` was
-            // packed twice.
+            // Nothing to decode: `TrustKept` goes to the identity service instead, and a message
+            // that is still `Packed` here was compressed twice.
             Some(Message::TrustKept(_) | Message::Packed(_)) | None => DecodedMessage::Nothing,
         };
         Ok(ArrivedMessage {
@@ -263,7 +265,8 @@ impl Intake {
             return Err(StreamRefusal::field("heartbeat.unix_ms", why));
         }
         let is_same = self.revision == Some(wire.revision);
-        // Before the agent's first report, nothing can be missing.
+        // A different revision means a missed update, unless the agent has not sent its first
+        // report yet.
         if !is_same && self.revision.is_some() {
             let why = format!(
                 "a heartbeat is of revision {}, {}",

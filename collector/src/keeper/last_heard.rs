@@ -1,6 +1,6 @@
 //! Stores when each node last reported, in one small file per cluster.
 //!
-//! This is a hint for people after a restart, never evidence.
+//! The times are a hint for people after a restart. They are not evidence of the state of a node.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -16,7 +16,7 @@ use super::view::ClusterView;
 
 pub const WRITE_EVERY: Duration = Duration::from_mins(5);
 
-/// The directory of these files. All methods block.
+/// The directory that stores when each node last reported. All methods block.
 #[derive(Debug, Clone)]
 pub struct LastHeardFiles(pub PathBuf);
 
@@ -37,7 +37,8 @@ impl LastHeardFiles {
         )
     }
 
-    /// Returns an empty map if the file is missing or truncated.
+    /// Reads when each node last reported. Returns an empty map if the file is missing or
+    /// truncated.
     pub fn read(&self, cluster: &ClusterId) -> BTreeMap<NodeName, Timestamp> {
         let text = fs::read(self.0.join(cluster.as_str())).unwrap_or_default();
         serde_json::from_slice(&text).unwrap_or_default()

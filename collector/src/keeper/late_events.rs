@@ -15,7 +15,7 @@ use super::Now;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LateEventKind {
     what: Meaning,
-    /// On the node's wall clock.
+    /// When the event was logged, by the node's wall clock.
     written_unix_ms: i64,
     words: String,
 }
@@ -36,8 +36,8 @@ impl LateEventKind {
         })
     }
 
-    /// Returns `None` if the event is on time. `skew_ms` is how far the node's clock is ahead of
-    /// the collector's.
+    /// Describes the event if it arrived late, or returns `None` if it is on time. `skew_ms` is how
+    /// far the node's clock is ahead of the collector's.
     pub(super) fn late_line(&self, node: &NodeName, skew_ms: i64, now: Now) -> Option<LateLine> {
         let at_unix_ms = self.written_unix_ms.saturating_sub(skew_ms);
         let is_late = now.unix_ms.saturating_sub(at_unix_ms) > LATE_MS;

@@ -112,7 +112,7 @@ impl MailboxSender {
 
     fn enqueue(&self) {
         if !self.is_queued.swap(true, Ordering::AcqRel) {
-            // The actor may have stopped.
+            // Sending fails only if the actor has stopped.
             let _ = self.line.send(self.stream);
         }
     }

@@ -1,4 +1,5 @@
-//! The keeper of a cluster, which tracks its nodes' reports and persists their events.
+//! The keeper: the task that owns one cluster's state, tracks its nodes' reports and persists their
+//! events.
 //!
 //! Each stream has an [`intake`] that decodes messages into facts. Each cluster has one [`state`]
 //! that processes them round-robin. Neither does I/O or reads a clock, so a simulation can drive
@@ -44,13 +45,13 @@ pub struct CollectorRole {
     /// The collector's id, a UUID.
     pub collector: String,
     pub epoch: u64,
-    /// For a member, the epoch at which it took the cluster. The ledger uses it; agents never see
-    /// it.
+    /// With several collectors (members), the epoch at which this one took over the cluster. The
+    /// ledger uses it; agents never see it.
     pub member_epoch: Option<u64>,
 }
 
 impl CollectorRole {
-    /// The id and epoch that agents get.
+    /// Returns the collector id and epoch that are sent to agents.
     pub fn authority(&self) -> proto::v1::Authority {
         proto::v1::Authority {
             collector: self.collector.clone(),
@@ -63,20 +64,21 @@ impl CollectorRole {
 pub const HEARTBEAT_MS: u32 = 2_000;
 /// The number of missed heartbeats after which a node is silent.
 pub const MISSED_HEARTBEATS: u64 = 3;
-/// The interval between heartbeat answers; the first one is immediate. Answers are rare because
-/// each costs more than its payload.
+/// The interval at which an agent's heartbeats are answered; the first is answered at once. Answers
+/// are rare because their transport overhead exceeds their payload.
 pub const ANSWER_EVERY_MS: u64 = 10_000;
-/// A member answers more often. Its agents switch to another member after `MEMBER_SILENCE_MS`.
+/// The interval at which heartbeats are answered in a group of several collectors. It is shorter
+/// because agents switch to another collector after `MEMBER_SILENCE_MS` without an answer.
 pub const MEMBER_ANSWERS_EVERY_MS: u64 = 4_000;
 pub const MEMBER_SILENCE_MS: u32 = 8_000;
-/// After three missed answers, an agent is reported as receiving nothing.
+/// How long an agent's heartbeats can go unanswered before it is reported as receiving nothing.
 pub const NOT_RECEIVING_AFTER_MS: u64 = 3 * ANSWER_EVERY_MS;
-/// A stream is ended after this much silence, because the machine may be gone.
+/// How long a stream can be silent before it is closed, because the machine may be gone.
 pub const SILENT_STREAM_ENDS_MS: u64 = 30_000;
-/// A smaller clock skew is not reported.
+/// The smallest difference between a node's clock and the collector's that is reported.
 pub const MIN_REPORTED_SKEW_MS: i64 = 1_000;
 
-/// The maximum size of an encoded event. An agent's spool accepts at most 60 KiB.
+/// The maximum size of an encoded event. An agent stores events of at most 60 KiB.
 pub const MAX_EVENT_BYTES: usize = 64 << 10;
 /// The limit of events per message. An agent sends up to 256.
 pub const MAX_EVENTS: usize = 4_096;
@@ -84,12 +86,12 @@ pub const MAX_EVENTS: usize = 4_096;
 pub const MAX_WAITING_EVENTS: usize = 2_000;
 /// The limit of queued event bytes per stream.
 pub const MAX_WAITING_BYTES: usize = 8 << 20;
-/// The limit of events per decision.
+/// The most events in one append to the ledger.
 pub const MAX_EVENTS_APPENDED: usize = 1_000;
-/// The limit of event bytes per decision.
+/// The most bytes of events in one append to the ledger.
 pub const MAX_BYTES_APPENDED: usize = 8 << 20;
-/// A slower append counts as failing: streams are read again, but events beyond their queue's limit
-/// are dropped.
+/// How long an append can take before the ledger counts as failing. Paused streams are then read
+/// again, but events that do not fit into their queue are dropped.
 pub const LEDGER_SLOW_MS: u64 = 3_000;
 /// The delay before a failed append is retried.
 pub const LEDGER_AGAIN_MS: u64 = 1_000;
@@ -98,14 +100,14 @@ pub const ANSWER_WITHIN_MS: u64 = 30_000;
 /// How long a single node's report of a rival collector counts without confirmation by another
 /// node.
 pub const LONE_CONTEST_MS: u64 = 600_000;
-/// How long until the same node can start such a period again.
+/// How long until the same node's unconfirmed report of a rival collector counts again.
 pub const LONE_CONTEST_COOLDOWN_MS: u64 = 86_400_000;
 /// The limit of unanswered questions per node.
 pub const MAX_QUESTIONS: usize = 8;
 
 /// The maximum delay between a change and the next run of the rules, for any cluster size.
 pub const MAX_RULE_DELAY_MS: u64 = 100;
-/// The interval of the rules while a node is silent or in maintenance.
+/// The interval between runs of the rules while a node is silent or in maintenance.
 pub const URGENT_RULE_INTERVAL_MS: u64 = 500;
 /// The number of steps that can wait for the ledger. Beyond it, their history is dropped, and only
 /// the current state of incidents and alerts remains.

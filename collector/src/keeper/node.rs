@@ -1,4 +1,4 @@
-//! The keeper's state of one node.
+//! The state that the collector holds for one node.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -69,12 +69,13 @@ pub(super) struct NodeState {
     pub(super) cloned_ms: Option<u64>,
     went_back: Option<(u64, u64)>,
     pub(super) contests: Option<v1::Authority>,
-    /// Whether no other node confirms the rival, so that this collector still decides.
+    /// Whether this node names a rival collector that no other node confirms. This collector then
+    /// stays in charge.
     pub(super) is_alone_in_contest: bool,
     skew_ms: Option<i64>,
-    /// A less exact skew from full reports, which arrive before the first heartbeat.
+    /// A rough clock skew estimated from full reports, which arrive before the first heartbeat.
     reported_skew_ms: Option<i64>,
-    /// The skew at the last fast round trip of this boot; 0 until then.
+    /// The clock skew measured at the last fast round trip since the node booted; 0 until then.
     exact_skew_ms: i64,
     hears_nothing_s: Option<u64>,
     dropped: Option<v1::Dropped>,
@@ -161,8 +162,8 @@ impl NodeState {
         }
     }
 
-    /// Detects a spool that went backwards. `kept_up_to` is its last persisted event when the
-    /// stream opened.
+    /// Detects that the agent's event numbers went backwards. `kept_up_to` is the number of its
+    /// last persisted event when the stream opened.
     pub(super) fn compare_spool(&mut self, greeting: &Greeting, kept_up_to: u64) {
         let next = greeting.spool_next;
         self.went_back = (next <= kept_up_to).then_some((next, kept_up_to));
@@ -253,7 +254,8 @@ impl NodeState {
                 self.published = None;
             }
         }
-        // The transit time is half the round trip. Additional queueing delay is not skew.
+        // Assume that the transit time is half the round trip, and do not count queueing delay as
+        // clock skew.
         let waited = self
             .boot
             .as_ref()
@@ -446,7 +448,8 @@ impl NodeState {
     }
 }
 
-/// Estimates the skew from the newest reading, which has both a wall-clock time and an uptime.
+/// Estimates the node's clock skew from its newest reading, which has both a wall-clock time and an
+/// uptime.
 fn skew_ms(facts: &FactsMessage, now: Now, sent_boottime_ms: u64) -> Option<i64> {
     let last = facts.facts.iter().filter_map(|decoded| {
         let at = decoded.fact.fact.standing().at?;

@@ -1,4 +1,4 @@
-//! Steps of incidents, leases and alerts that are decided but not yet on disk.
+//! Changes ("steps") to incidents, leases and alerts that are decided but not yet on disk.
 //!
 //! Each step builds on all earlier ones, persisted or pending. A delayed append from an earlier run
 //! can change the ledger meanwhile. The pending steps are then discarded, because their numbers may
@@ -108,12 +108,12 @@ impl PendingSteps {
         self.waiting_leases.extend(steps);
     }
 
-    /// Takes the queued lease steps for the next decision.
+    /// Takes the queued lease changes for the next append to the ledger.
     pub(super) fn take_leases(&mut self) -> Vec<lease::LeaseTransition> {
         take(&mut self.waiting_leases)
     }
 
-    /// Returns the alerts including pending steps.
+    /// Returns the alerts including changes that are not on disk yet.
     pub(super) fn alerts_ahead(&self) -> &Arc<Alerts> {
         &self.alerts_ahead
     }
@@ -125,7 +125,7 @@ impl PendingSteps {
         self.compact();
     }
 
-    /// Takes the queued alert steps for the next decision.
+    /// Takes the queued alert changes for the next append to the ledger.
     pub(super) fn take_alerts(&mut self) -> Vec<alert::AlertTransition> {
         take(&mut self.waiting_alerts)
     }
@@ -153,7 +153,7 @@ impl PendingSteps {
         self.decide(steps);
     }
 
-    /// Takes the queued incident steps for the next decision.
+    /// Takes the queued incident changes for the next append to the ledger.
     pub(super) fn take(&mut self) -> Vec<IncidentTransition> {
         self.compact_at = MAX_WAITING_STEPS;
         take(&mut self.waiting)

@@ -1,4 +1,4 @@
-//! Questions to nodes that wait for their answers.
+//! Tracks the questions that were sent to nodes and are not answered yet.
 
 use std::collections::BTreeMap;
 

@@ -10,7 +10,7 @@ use super::intake::NewEvent;
 use super::{MAX_WAITING_BYTES, MAX_WAITING_EVENTS, Now};
 use crate::ledger::decision::{SpoolId, TakenEvent};
 
-/// The node and spool that events belong to.
+/// The source of a sequence of events: a node and the id of its event file (spool).
 pub(super) type Row = (NodeName, SpoolId);
 
 #[derive(Debug)]
@@ -19,8 +19,8 @@ pub(super) struct Queue {
     pub(super) events: VecDeque<TakenEvent>,
     /// The numbers of the late events, each with its description.
     late_lines: VecDeque<(u64, LateLine)>,
-    /// Whether the ledger had events of this spool before the stream began. Only then can events be
-    /// late: the history of a new spool was not missed.
+    /// Whether the ledger had events from this spool (the agent's event file) before the stream
+    /// began. If not, old events are expected and do not count as late.
     is_known: bool,
     bytes: usize,
     /// The number of events dropped while the ledger was unwritable. The agent still has them.

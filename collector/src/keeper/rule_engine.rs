@@ -24,7 +24,7 @@ use super::view::{ClusterView, NodeView};
 /// A larger change of skew between two heartbeats means that a clock was set.
 const CLOCK_JUMP_MS: u64 = 250;
 
-/// The steps that result from a run of the rules, to be written to the ledger.
+/// The incident and lease changes from one run of the rules, to be written to the ledger.
 #[derive(Debug)]
 pub(super) struct RuleDecisions {
     pub(super) incidents: Vec<IncidentTransition>,
@@ -69,7 +69,8 @@ impl RuleEngine {
         self.schedule.has_news |= before.is_some_and(|before| is_news(&before.seen, &seen, now));
         self.schedule.note_node_reported(now.mono_ms);
         self.cluster.apply(node, seen, now);
-        // A node beyond the cluster's node limit is not stored, so its messages are never news.
+        // A node beyond the cluster's node limit is not stored, so its messages must not trigger
+        // the rules.
         self.schedule.has_news |= !is_known && self.cluster.nodes.contains_key(node);
     }
 
@@ -104,7 +105,7 @@ impl RuleEngine {
         self.schedule.deadline_ms(self.cluster.nodes.len())
     }
 
-    /// Runs the rules if they are due, and returns the steps to write.
+    /// Runs the rules if they are due, and returns the changes to write to the ledger.
     ///
     /// `incidents` is `None` if another member decides about them. The rules still run.
     pub(super) fn evaluate(
@@ -159,21 +160,23 @@ impl RuleEngine {
         &self.declared
     }
 
-    /// Returns the current scene of the cluster.
+    /// Returns the input for the rules: the cluster's current state with thresholds and
+    /// declarations.
     pub(super) fn scene<'a>(&'a self, leases: &'a Leases, now: Now) -> Scene<'a> {
         self.declared
             .scene(&self.cluster, now)
             .with_leases(Some(leases))
     }
 
-    /// Returns how long the conditions for ending the lease have held.
+    /// Returns for how long the conditions for ending the current maintenance lease have been met.
     pub(super) fn well_for_ms(&self, now: Now) -> Option<u64> {
         self.lease_watch.well_for_ms(now.mono_ms)
     }
 
     /// Returns the cluster as the rules last saw it, so that verdicts use the same data.
     pub(super) fn cluster(&mut self) -> Arc<Cluster> {
-        // Without news, only the ages have changed.
+        // If no change is waiting for the rules, only the ages of facts differ, so a fresh copy
+        // matches what the rules saw.
         if !self.schedule.has_news {
             self.seen = Arc::new(self.cluster.clone());
         }
@@ -215,7 +218,8 @@ pub(crate) fn votes_of(view: &ClusterView, now: Now) -> Vec<glance::PartitionVot
 /// Returns whether an update should trigger the rules. A heartbeat that only refreshes ages does
 /// not: thousands of agents send one every two seconds.
 fn is_news(before: &NodeFacts, seen: &NodeFacts, now: Now) -> bool {
-    // This is the first Hello since the start, and a report will follow.
+    // Skip the agent's first `Hello` since the collector started: its report follows and triggers
+    // the rules.
     if before.heard_at_ms.is_none() && seen.hearing == Hearing::Connected && seen.facts.is_empty() {
         return false;
     }

@@ -6,22 +6,23 @@
 //! | a node has gone silent, or is in maintenance | twice a second | twice a second |
 //! | a node has not reported since the start | every 5 s | every 5 s |
 //! | for a minute after any finding or decision | every 10 s | every second |
-//! | otherwise, even with new measures | on a heartbeat every 30 s, and before verdicts | likewise
-//! |
+//! | otherwise, even with new measures | on a heartbeat every 30 s, and before verdicts | likewise |
 
 use super::{MAX_RULE_DELAY_MS, URGENT_RULE_INTERVAL_MS};
 
-/// After a change, the rules wait one millisecond per this many nodes.
+/// Scales the delay between a change and the next run of the rules: 1 ms per this many nodes.
 const NODES_PER_MS: usize = 4;
 
-/// Just over a minute, because a warning is sent once it has lasted a minute.
+/// How long the timer keeps running after a finding or state change. Just over a minute, because a
+/// warning is sent once it has lasted a minute.
 const AWAKE_FOR_MS: u64 = 62_000;
-/// The interval while a node has not reported yet. After a restart, this applies to all clusters at
-/// once.
+/// The interval between runs of the rules while a node has not reported yet. After a restart, this
+/// applies to all clusters at once.
 const WAITING_EVERY_MS: u64 = 5_000;
 const AWAKE_EVERY_MS: u64 = 1_000;
 const AWAKE_RULES_EVERY_MS: u64 = 10_000;
-/// The interval for time-based changes: expiring certificates and silences, and the weekly message.
+/// The interval between runs of the rules in a quiet cluster. It catches time-based changes:
+/// expiring certificates and silences, and the weekly message.
 const QUIET_EVERY_MS: u64 = 30_000;
 
 #[derive(Debug, Default)]
@@ -33,7 +34,7 @@ pub(super) struct RuleSchedule {
     pub(super) is_waiting: bool,
     /// When the next finding will have lasted long enough to open an incident.
     pub(super) settled_ms: Option<u64>,
-    /// Whether measures arrived since the rules last ran.
+    /// Whether updates that contain only measurements arrived since the rules last ran.
     has_measures: bool,
     turn_ms: u64,
     rules_ms: u64,
@@ -54,7 +55,7 @@ impl RuleSchedule {
         due.into_iter().flatten().min()
     }
 
-    /// Begins a turn and returns whether the rules should run in it.
+    /// Records a wake-up at `now_ms` and returns whether the rules should run now.
     pub(super) fn begin_turn(&mut self, now_ms: u64) -> bool {
         self.turn_ms = now_ms;
         let has_settled = self.settled_ms.is_some_and(|at_ms| at_ms <= now_ms);
@@ -69,13 +70,13 @@ impl RuleSchedule {
         runs
     }
 
-    /// Keeps the timer running after a finding or decision, because more may follow.
+    /// Keeps the timer running after a finding or state change, because more may follow.
     pub(super) fn stay_awake(&mut self, now_ms: u64) {
         self.awake_until_ms = now_ms + AWAKE_FOR_MS;
     }
 
-    /// Records new measures. They already waited a minute on the node, so they do not trigger a
-    /// run.
+    /// Records an update that contains only measurements. These already waited a minute on the
+    /// node, so they do not trigger the rules.
     pub(super) fn took_measures(&mut self, had_news: bool) {
         (self.has_news, self.has_measures) = (had_news, true);
     }

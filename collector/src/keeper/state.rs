@@ -62,7 +62,7 @@ pub enum Output {
         question: u64,
         response: Box<LeaseAnswer>,
     },
-    /// The answer to a request about alerts.
+    /// The answer to a request to silence or acknowledge alerts.
     Alerted { question: u64, answer: AlertAnswer },
 }
 
@@ -97,8 +97,8 @@ pub struct KeeperState {
 }
 
 impl KeeperState {
-    /// `version` is the collector's version, `writer` the random id of this run, and `snapshot` the
-    /// ledger's current state.
+    /// Creates the state from the ledger's `snapshot`. `version` is the collector's version, and
+    /// `writer` the random id of this collector process.
     pub fn new(
         cluster: ClusterId,
         own: CollectorRole,
@@ -133,7 +133,8 @@ impl KeeperState {
         }
     }
 
-    /// Sets the operator's declarations. Called at the start.
+    /// Sets what the operator declared in the configuration, such as switches and thresholds.
+    /// Called at startup.
     pub fn declare(&mut self, declared: Declarations) {
         self.rules = RuleEngine::new(declared);
     }
@@ -218,7 +219,8 @@ impl KeeperState {
         }
         match arrived.decoded {
             DecodedMessage::Facts(facts) if facts.only_measures => {
-                // Earlier messages may be news, so process them first.
+                // Process earlier messages first: unlike these measurements, they may have to
+                // trigger the rules.
                 self.see(now);
                 let had_news = self.rules.schedule.has_news;
                 self.take_facts(&name, facts, arrived.at, arrived.boottime_ms);
@@ -371,7 +373,7 @@ impl KeeperState {
         }
     }
 
-    /// Runs the rules if they are due, and queues the resulting steps for the ledger.
+    /// Runs the rules if they are due, and queues the resulting changes for the ledger.
     fn understand(&mut self, now: Now) {
         self.see(now);
         if self

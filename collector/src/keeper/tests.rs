@@ -1,4 +1,5 @@
-//! Tests of the state and the intake, driven as the actor does but with simulated time.
+//! Tests of the cluster's state machine and message decoding, driven as by the actor but with
+//! simulated time.
 
 pub(crate) mod actor;
 mod alerting;
@@ -124,7 +125,7 @@ fn events(numbers: impl IntoIterator<Item = u64>) -> FromAgent {
     })
 }
 
-/// A collector with its ledger. The test plays the agents.
+/// One cluster's state machine with an in-memory ledger. The test acts as the agents.
 struct KeeperHarness {
     state: KeeperState,
     ledger: Arc<Memory>,
@@ -335,7 +336,7 @@ impl KeeperHarness {
         asked.collect()
     }
 
-    /// Returns the first fleet finding that matches.
+    /// Returns the first finding about the agents or the collector that matches `is_it`.
     fn finding(&mut self, is_it: fn(&FleetFinding) -> bool) -> Option<FleetFinding> {
         self.view()
             .findings
@@ -360,7 +361,7 @@ fn refused_field(refusal: &StreamRefusal) -> Option<&str> {
 }
 
 #[test]
-fn invalid_hello_names_the_field() {
+fn error_for_invalid_hello_names_the_invalid_field() {
     assert!(check_hello(hello("pve-01")).is_ok());
     let other = refusal_of(|hello| hello.node = "pve-02".to_owned());
     assert!(matches!(other, StreamRefusal::OtherNode { .. }), "{other}");
@@ -449,7 +450,7 @@ fn invalid_message_ends_the_stream() {
 }
 
 #[test]
-fn malformed_family_fails_without_ending_the_stream() {
+fn malformed_fact_is_marked_failed_without_ending_the_stream() {
     let mut harness = KeeperHarness::new();
     let stream = harness.open(hello("pve-01"));
     let bad = known(v1::Family::Links, r#"[{"mtu_bytes":"big"}]"#, UP_MS);
@@ -481,7 +482,7 @@ fn malformed_family_fails_without_ending_the_stream() {
 }
 
 #[test]
-fn reading_from_the_future_is_rejected() {
+fn reading_dated_in_the_future_is_rejected() {
     let mut harness = KeeperHarness::new();
     let stream = harness.open(hello("pve-01"));
     harness.say(
@@ -517,7 +518,7 @@ fn ports(harness: &mut KeeperHarness) -> Option<Vec<String>> {
 }
 
 #[test]
-fn deltas_add_up() {
+fn consecutive_deltas_are_applied_in_order() {
     let mut harness = KeeperHarness::new();
     let stream = harness.open(hello("pve-01"));
     let fact = known(v1::Family::Lldp, &neighbours(&["a", "b"]), UP_MS);
@@ -529,7 +530,7 @@ fn deltas_add_up() {
 }
 
 #[test]
-fn mismatched_delta_requests_one_report() {
+fn mismatched_delta_triggers_one_request_for_a_full_report() {
     let mut harness = KeeperHarness::new();
     let stream = harness.open(hello("pve-01"));
     let fact = known(v1::Family::Lldp, &neighbours(&["a"]), UP_MS);
@@ -654,7 +655,7 @@ fn three_missed_heartbeats_make_a_node_silent() {
 }
 
 #[test]
-fn detects_agent_that_receives_nothing() {
+fn agent_that_receives_no_answers_is_reported() {
     let mut harness = KeeperHarness::new();
     let stream = harness.open(hello("pve-01"));
     let deaf = v1::Heartbeat {
@@ -816,7 +817,7 @@ fn sent_trust(harness: &KeeperHarness, stream: StreamId) -> Vec<v1::NewTrust> {
 }
 
 #[test]
-fn new_cas_reach_connected_and_outdated_agents() {
+fn new_ca_certificates_reach_connected_and_outdated_agents() {
     let (old, new) = (b"old".to_vec(), b"new".to_vec());
     let known_by = |ca: &[u8]| proto::token::fingerprint(ca);
     let trust = |cas: &[&Vec<u8>], signs: &[u8]| v1::NewTrust {
@@ -859,7 +860,7 @@ fn new_cas_reach_connected_and_outdated_agents() {
 }
 
 #[test]
-fn revoking_the_contesting_node_ends_the_contest() {
+fn rival_collector_is_ignored_once_the_reporting_node_is_revoked() {
     let mut harness = KeeperHarness::new();
     harness.open(hello("pve-01"));
     harness.open(hello_with_authority("pve-02", OTHER, 9));
@@ -903,7 +904,7 @@ fn resent_events_are_stored_once() {
 }
 
 #[test]
-fn missing_events_fill_gaps_and_new_spools_restart() {
+fn acknowledgements_cover_missing_events_and_restart_with_a_new_spool() {
     let mut harness = KeeperHarness::new();
     let mut late = hello("pve-01");
     late.spool_first = 40;
@@ -936,7 +937,7 @@ fn missing_events_fill_gaps_and_new_spools_restart() {
 }
 
 #[test]
-fn detects_spool_that_went_backwards() {
+fn event_numbers_that_went_backwards_are_detected() {
     let mut harness = KeeperHarness::new();
     let stream = harness.open(hello("pve-01"));
     harness.say(stream, events(1..=9));
@@ -957,7 +958,7 @@ fn detects_spool_that_went_backwards() {
 }
 
 #[test]
-fn unwritable_ledger_accepts_facts_but_acknowledges_nothing() {
+fn unwritable_ledger_stops_acknowledgements_but_not_facts() {
     let broken = Faults {
         unknown_lost: 1_000,
         ..Faults::default()
@@ -1013,7 +1014,7 @@ fn full_queue_pauses_only_its_stream() {
 }
 
 #[test]
-fn higher_ledger_epoch_supersedes_the_keeper() {
+fn writer_with_higher_ledger_epoch_takes_over_the_cluster() {
     let taken_over = Faults {
         not_leader: 1_000,
         ..Faults::default()

@@ -1,4 +1,4 @@
-//! The immutable view of a cluster that its keeper publishes. Facts are shared, not copied.
+//! The immutable snapshot of a cluster's state that other tasks read. Facts are shared, not copied.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::ledger::decision::Revision;
 #[derive(Debug, Clone, PartialEq)]
 pub struct ClusterView {
     pub cluster: ClusterId,
-    /// The name in identity.db, regardless of what agents report.
+    /// The cluster's name from identity.db, regardless of what agents report.
     pub name: String,
     pub own: CollectorRole,
     pub claim: Claim,
@@ -34,20 +34,21 @@ pub struct ClusterView {
     pub found: Arc<Vec<Finding>>,
     /// The persisted incidents. While the ledger is unwritable, includes pending steps.
     pub incidents: Arc<Incidents>,
-    /// The open incidents that fresh data no longer shows.
+    /// The incidents that are still open although their problem no longer shows in fresh data.
     pub recovering: BTreeSet<Number>,
     /// The persisted leases; `None` if unknown.
     pub leases: Option<Arc<Leases>>,
     /// Pending and sent alerts.
     pub alerts: Arc<Alerts>,
-    /// The persisted alerts. Delivery must remember each result until it appears here.
+    /// The alerts as they are on disk. A delivery worker must remember each result until it appears
+    /// here.
     pub alerts_kept: Arc<Alerts>,
-    /// `false` while the ledger is unwritable; `alerts` is then ahead of the disk.
+    /// Whether `alerts` is persisted. `false` while the ledger is unwritable.
     pub are_alerts_kept: bool,
     /// Since when the conditions for ending the lease have held, on the collector's monotonic
     /// clock.
     pub well_since_ms: Option<u64>,
-    /// The number of incident steps that are not on disk yet.
+    /// The number of incident changes that are not on disk yet.
     pub steps_waiting: usize,
     pub revision: Revision,
     /// The position of the last persisted event.
@@ -67,10 +68,9 @@ impl ClusterView {
     }
 }
 
-/// The number of things over a limit since the collector started.
+/// Counts the facts and events that exceeded a size limit since the collector started.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct TooLarge {
-    /// Families of facts.
     pub facts: u64,
     pub events: u64,
 }
@@ -82,9 +82,9 @@ pub struct NodeView {
     pub heard_at_ms: Option<u64>,
     pub agent_version: String,
     pub skew_ms: Option<i64>,
-    /// The id of the running kernel's boot; empty until the agent connects.
+    /// The node's kernel boot id; empty until the agent connects.
     pub boot_id: String,
-    /// When that kernel started, on the collector's monotonic clock.
+    /// When the node booted, on the collector's monotonic clock.
     pub booted_at_ms: i64,
     pub facts: Arc<BTreeMap<Family, HeldFact>>,
     pub events_kept: u64,

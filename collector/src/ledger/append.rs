@@ -1,4 +1,4 @@
-//! //! Writes one decision to the ledger's tables.
+//! Writes one atomic batch of changes (a `Decision`) to the ledger's tables.
 
 use std::collections::BTreeMap;
 
@@ -50,7 +50,7 @@ pub(super) fn append(
     Ok(AppendOutcome::Ok(revision))
 }
 
-/// Inserts the events that are new and returns the place of the last event.
+/// Inserts the events that are new and returns the ledger position of the last event.
 fn insert_events(
     sql: &dyn Sql,
     cluster: &str,
@@ -107,7 +107,7 @@ fn insert_events(
     Ok(kept.last_place)
 }
 
-/// Appends the steps of incidents, leases and alerts, each to its own table.
+/// Appends the changes to incidents, leases and alerts, each kind to its own table.
 fn insert_steps(sql: &dyn Sql, cluster: &str, decision: &Decision) -> SqlResult<()> {
     let into = |table: &str, values: &str| {
         format!(

@@ -1,4 +1,4 @@
-//! The contents of a ledger and the state that they add up to.
+//! The entries of a ledger, and the state that results from applying them in order.
 //!
 //! This module does no I/O, so every store and every reader computes the same state.
 
@@ -11,7 +11,7 @@ use model::alert::{self, Alerts};
 use model::incident::{IncidentDetails, IncidentStep, IncidentTransition, Incidents};
 use model::lease::{self, Leases};
 
-/// The number of decisions in a ledger, which is also the number of the last decision.
+/// A ledger's version: the number of batches (`Decision`) appended so far.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Revision(pub u64);
 
@@ -27,16 +27,18 @@ impl fmt::Display for Revision {
     }
 }
 
-/// An id that the writer chooses, to recognize its own decision after an unknown outcome.
+/// The id of an appended batch. The writer chooses it, so that it can find the batch again if the
+/// result of the append is unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DecisionId {
-    /// A random number for one run of a writer.
+    /// A random number that identifies the writing process.
     pub writer: u64,
-    /// A counter within that run.
+    /// A counter of the batches from that process.
     pub number: u64,
 }
 
-/// The id of a spool, chosen at random when the spool is created.
+/// The id of a spool, the file in which an agent buffers its events. Chosen at random when the file
+/// is created.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SpoolId(pub [u8; 16]);
 
@@ -58,33 +60,33 @@ pub struct TakenEvent {
     pub node: NodeName,
     pub spool: SpoolId,
     pub number: u64,
-    /// Equal to `number`, except for a range of missing events, where it can be greater.
+    /// The last event number covered. Equal to `number`, except for a range of missing events.
     pub last: u64,
-    /// The collector's wall clock time, for display and retention.
+    /// When the event was stored, by the collector's wall clock. Used for display and retention.
     pub kept_unix_ms: i64,
-    /// `quorate.v1.Event`, encoded.
+    /// The event, as a protobuf-encoded `quorate.v1.Event`.
     pub body: Vec<u8>,
 }
 
-/// Steps and events that are committed atomically.
+/// One atomic ledger entry: a batch of events and of changes to incidents, leases and alerts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Decision {
     pub id: DecisionId,
     pub events: Vec<TakenEvent>,
     pub transitions: Vec<IncidentTransition>,
     pub leases: Vec<lease::LeaseTransition>,
-    /// The alert steps that result from the other steps, committed together with them.
+    /// The alert changes that result from the incident and lease changes in this batch.
     pub alerts: Vec<alert::AlertTransition>,
 }
 
 impl Decision {
-    /// Whether the decision contains anything other than events.
+    /// Whether the batch contains changes to incidents, leases or alerts, and not only events.
     pub fn has_steps(&self) -> bool {
         !(self.transitions.is_empty() && self.leases.is_empty() && self.alerts.is_empty())
     }
 }
 
-/// The position and id of a stored decision, without its contents.
+/// The revision and id of a stored batch, without its contents.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LedgerRecord {
     pub revision: Revision,
@@ -95,18 +97,19 @@ pub struct LedgerRecord {
 /// A stored event and its position.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeptEvent {
-    /// The position within the cluster. Starts at 1 and has no gaps.
+    /// The position among the cluster's events. Starts at 1 and has no gaps.
     pub place: u64,
     pub event: TakenEvent,
 }
 
-/// A stored incident step and its position.
+/// A stored change to an incident, and its position.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeptStep {
-    /// The position within the cluster. Starts at 1; steps and events are counted separately.
+    /// The position among the cluster's incident changes. Starts at 1; events are counted
+    /// separately.
     pub place: u64,
     pub step: IncidentTransition,
-    /// The first step of the same incident.
+    /// The change that opened the same incident.
     pub opening: IncidentTransition,
 }
 
@@ -123,7 +126,7 @@ impl KeptStep {
         }
     }
 
-    /// Whether the incident affected this node when it opened, or does at this step.
+    /// Whether the incident affects this node, either when it opened or after this change.
     pub fn is_about(&self, node: &NodeName) -> bool {
         let affects = |step: &IncidentStep| match step {
             IncidentStep::Opened { said, .. }
@@ -136,28 +139,29 @@ impl KeptStep {
     }
 }
 
-/// The most spools per node. An agent starts a new spool only if it lost the old one, so an honest
-/// agent needs no more.
+/// The most spools (an agent's event files) tracked per node. An agent starts a new spool only if
+/// it lost the old one, so an honest agent needs no more.
 pub const MAX_SPOOLS: usize = 8;
 
-/// A summary of the stored events of one spool.
+/// A summary of the events stored from one spool (an agent's event file).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SpoolRow {
     /// All events up to this number are stored or were reported missing.
     pub up_to: u64,
     /// The number of real events, not counting ranges of missing ones.
     pub events: u64,
-    /// The place of the spool's last event.
+    /// The ledger position of the last event from this spool.
     pub last_place: u64,
 }
 
-/// The sum of all decisions of a cluster.
+/// A cluster's state after applying all entries of its ledger.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LedgerState {
     pub spools: BTreeMap<(NodeName, SpoolId), SpoolRow>,
-    /// The place of the last event.
+    /// The ledger position of the last event.
     pub last_place: u64,
-    /// In an `Arc`, like the next two fields, because readers share it.
+    /// The cluster's incidents. They, the leases and the alerts are in an `Arc` because readers
+    /// share them.
     pub incidents: Arc<Incidents>,
     pub leases: Arc<Leases>,
     pub alerts: Arc<Alerts>,
@@ -171,7 +175,7 @@ impl LedgerState {
             .unwrap_or_default()
     }
 
-    /// Applies the decision's steps of incidents, leases and alerts.
+    /// Applies the batch's changes to incidents, leases and alerts.
     pub fn fold(&mut self, decision: &Decision) {
         if !decision.transitions.is_empty() {
             let incidents = Arc::make_mut(&mut self.incidents);
@@ -188,7 +192,7 @@ impl LedgerState {
         }
     }
 
-    /// Records an event and returns its place, or `None` for a duplicate.
+    /// Records an event and returns its ledger position, or `None` for a duplicate.
     pub fn take(&mut self, event: &TakenEvent) -> Option<u64> {
         let row = self
             .spools

@@ -1,4 +1,4 @@
-//! History queries: the positions of the newest events, and the steps of incidents.
+//! History queries: the positions of the newest events, and the changes to incidents.
 //!
 //! Rows are read in pages, so memory use stays close to the size of the result.
 
@@ -10,7 +10,8 @@ use super::read::head;
 use super::{HistoryMark, MAX_STEPS_READ, Newest, NewestWanted};
 use crate::sql_backend::sql::{Sql, SqlResult, SqlRow, number};
 
-/// Selects each step together with the first step of its incident.
+/// The SQL query that selects each incident change together with the change that opened its
+/// incident.
 const STEPS: &str = "
     SELECT step.place, step.body,
            (SELECT body FROM transition AS opening
@@ -56,8 +57,8 @@ pub(super) fn newest(sql: &dyn Sql, wanted: &NewestWanted) -> SqlResult<Newest> 
     })
 }
 
-/// Scans the rows of `select` from newest to oldest. The first column must be the place. `time_of`
-/// returns the time of a matching row and `None` for any other.
+/// Scans the rows of `select` from newest to oldest. The first column must be the ledger position.
+/// `time_of` returns the time of a matching row and `None` for any other.
 fn marks(
     sql: &dyn Sql,
     wanted: &NewestWanted,

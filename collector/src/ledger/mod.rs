@@ -37,14 +37,14 @@ use decision::{Decision, KeptEvent, KeptStep, LedgerRecord, LedgerState, Revisio
 
 /// The name of the file in the state directory that holds all ledgers.
 pub const LEDGER: &str = "ledger.db";
-/// The most decisions that one read returns.
+/// The most ledger records that one read returns.
 pub const MAX_RECORDS_READ: usize = 500;
 /// The most events that one read returns.
 pub const MAX_EVENTS_READ: usize = 500;
 
-/// The most incident steps that one read returns.
+/// The most incident changes that one read returns.
 pub const MAX_STEPS_READ: usize = 500;
-/// The most events, and the most steps, in a `Newest`.
+/// The most events, and the most incident changes, that [`Ledger::newest`] returns.
 pub const MAX_NEWEST: usize = 10_000;
 
 /// The advice for a ledger that is lost.
@@ -53,13 +53,13 @@ const RECOVERY: &str = "put a copy back, or start a new one with `quorate-collec
 /// The result of an append.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AppendOutcome {
-    /// The decision is on disk, at this revision.
+    /// The batch is on disk, at this revision.
     Ok(Revision),
     /// Not stored: the ledger is not at the expected revision.
     Conflict,
     /// Not stored: a writer with a higher epoch has taken over.
     NotLeader { epoch: u64 },
-    /// The decision may be stored, lost, or stored later.
+    /// The batch may be stored, lost, or stored later.
     Unknown { why: String },
 }
 
@@ -115,7 +115,7 @@ pub enum LedgerError {
     TooOld { oldest: Revision },
 }
 
-/// The state of a cluster: the sum of all its decisions.
+/// The state of a cluster after applying all entries of its ledger.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Snapshot {
     pub revision: Revision,
@@ -127,27 +127,28 @@ pub struct Snapshot {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EventsWanted {
     pub cluster: ClusterId,
-    /// `None` selects all nodes.
+    /// Only events from this node. `None` selects all nodes.
     pub node: Option<NodeName>,
-    /// Only events after this place.
+    /// Only events after this ledger position.
     pub after: u64,
     /// The most events to return.
     pub limit: usize,
 }
 
-/// A query for the newest events and incident steps.
+/// A query for the newest events and incident changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewestWanted {
     pub cluster: ClusterId,
-    /// Only events from this node, and steps of incidents that affect it.
+    /// Only events from this node, and changes to incidents that affect it.
     pub node: Option<NodeName>,
     /// Excludes entries stored before this time, by the collector's wall clock.
     pub since_unix_ms: Option<i64>,
-    /// How many of each to return, at most [`MAX_NEWEST`]. `None` returns only the oldest match.
+    /// How many events and how many incident changes to return, at most [`MAX_NEWEST`] each. `None`
+    /// returns only the oldest match.
     pub last: Option<usize>,
 }
 
-/// The place and the time of an entry.
+/// The ledger position and the storage time of an event or incident change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HistoryMark {
     pub place: u64,
@@ -169,20 +170,21 @@ impl NewestWanted {
     }
 }
 
-/// The places of the newest entries, the newest first.
+/// The ledger positions of the newest events and incident changes, newest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Newest {
     pub events: Vec<HistoryMark>,
     pub steps: Vec<HistoryMark>,
-    /// The place of the last event, regardless of the query. `last_step` is the same for steps.
+    /// The position of the ledger's last event, whether or not it matches the query.
     pub last_event: u64,
     pub last_step: u64,
 }
 
-/// A store of ledgers.
+/// A storage backend that holds one ledger per cluster.
 #[tonic::async_trait]
 pub trait Ledger: Send + Sync + 'static {
-    /// Appends a decision after `expected`. The append continues if the future is dropped.
+    /// Appends a batch if the ledger is at revision `expected`. The append continues if the future
+    /// is dropped.
     async fn append(
         &self,
         cluster: &ClusterId,
@@ -191,7 +193,7 @@ pub trait Ledger: Send + Sync + 'static {
         decision: Arc<Decision>,
     ) -> AppendOutcome;
 
-    /// Returns the decisions after a revision, oldest first, at most [`MAX_RECORDS_READ`].
+    /// Returns the ledger records after a revision, oldest first, at most [`MAX_RECORDS_READ`].
     async fn read(
         &self,
         cluster: &ClusterId,
@@ -205,12 +207,13 @@ pub trait Ledger: Send + Sync + 'static {
         Ok(self.snapshot(cluster).await?.epoch)
     }
 
-    /// Events in the order of their places, at most [`MAX_EVENTS_READ`].
+    /// Returns the matching events in ledger order, at most [`MAX_EVENTS_READ`].
     async fn events(&self, wanted: &EventsWanted) -> Result<Vec<KeptEvent>, LedgerError>;
 
-    /// Returns the incident steps after a place, oldest first, at most [`MAX_STEPS_READ`].
+    /// Returns the incident changes after position `after`, oldest first, at most
+    /// [`MAX_STEPS_READ`].
     async fn steps(&self, cluster: &ClusterId, after: u64) -> Result<Vec<KeptStep>, LedgerError>;
 
-    /// Returns the positions of the newest events and steps.
+    /// Returns the positions of the newest events and incident changes.
     async fn newest(&self, wanted: &NewestWanted) -> Result<Newest, LedgerError>;
 }

@@ -28,7 +28,8 @@ pub(super) fn head(sql: &dyn Sql, cluster: &str) -> SqlResult<Head> {
     head_of(&sql.query(select, params![cluster])?)
 }
 
-/// Reads the cluster's head and locks out other writers until the transaction ends.
+/// Reads the cluster's row in the `head` table and locks out other writers until the transaction
+/// ends.
 pub(super) fn lock_head(sql: &dyn Sql, cluster: &str) -> SqlResult<Head> {
     let lock = "INSERT INTO head VALUES (?1, 0, 0, 0, 0) ON CONFLICT (cluster) DO UPDATE SET epoch = head.epoch
                 RETURNING revision, epoch, last_place, last_incident";
@@ -109,7 +110,7 @@ pub(super) fn spools(
         .collect()
 }
 
-/// Applies all steps in `table` to `sum`, in order.
+/// Applies all changes stored in `table` to the state `sum`, in order.
 fn fold<T, S: serde::de::DeserializeOwned>(
     sql: &dyn Sql,
     cluster: &str,

@@ -11,7 +11,7 @@ use rusqlite::{ToSql, params};
 use super::read::lock_head;
 use crate::sql_backend::sql::{Sql, SqlResult, number};
 
-/// How many of the newest decision records are retained.
+/// How many of the newest append records (revision and id) are retained.
 const KEPT_DECISIONS: u64 = 100_000;
 /// The most rows deleted in one batch, so that appends are not blocked for long.
 const MAX_REMOVED_AT_ONCE: u64 = 5_000;
@@ -25,8 +25,8 @@ const BELIEVED_MS: i64 = 86_400_000;
 pub struct Retention {
     pub max_age: Duration,
     pub max_events: u64,
-    /// The limit for all clusters together. Incident steps count towards it but are not deleted by
-    /// it.
+    /// The size limit for all clusters together. Incident changes count towards it, but only events
+    /// are deleted to meet it.
     pub max_bytes: u64,
 }
 
@@ -40,15 +40,15 @@ impl Default for Retention {
     }
 }
 
-/// Deletes all steps of incidents that were closed before the retention period.
+/// The SQL statement that deletes the incidents that were closed before the retention period.
 const FORGET_INCIDENTS: &str = "
     DELETE FROM transition WHERE cluster = ?1 AND incident IN (
         SELECT incident FROM transition AS last WHERE cluster = ?1 AND closes = 1 AND at_unix_ms < ?2
             AND place = (SELECT MAX(place) FROM transition
                          WHERE cluster = ?1 AND incident = last.incident))";
 
-/// Deletes messages about deleted incidents. The last message always stays, because the next one is
-/// numbered after it.
+/// The SQL statement that deletes alert messages about deleted incidents. The last message always
+/// stays, because the next one is numbered after it.
 const FORGET_MESSAGES: &str = "
     DELETE FROM alert_step WHERE cluster = ?1 AND at_unix_ms < ?2
         AND message < (SELECT MAX(message) FROM alert_step WHERE cluster = ?1)
@@ -72,7 +72,7 @@ impl EventShare {
         self.bytes += body as u64 + ROW_BYTES;
     }
 
-    /// Adds this share to the node's stored totals.
+    /// Adds these counts to the node's stored totals.
     pub(super) fn keep(&self, sql: &dyn Sql, cluster: &str, node: &NodeName) -> SqlResult<()> {
         sql.execute(
             "INSERT INTO event_share VALUES (?1, ?2, ?3, ?4, ?5)
@@ -149,7 +149,8 @@ fn remove_oldest(sql: &dyn Sql, cluster: &str, column: &str, limit: u64) -> SqlR
     )
 }
 
-/// Deletes the events that `places` selects and subtracts them from their nodes' shares.
+/// Deletes the events that the SQL query `places` selects and subtracts them from their nodes'
+/// totals.
 fn remove(sql: &dyn Sql, cluster: &str, places: &str, wanted: &[&dyn ToSql]) -> SqlResult<u64> {
     let delete = format!(
         "DELETE FROM event WHERE cluster = ?1 AND place IN ({places}) RETURNING node, CAST(LENGTH(body) AS BIGINT), place"

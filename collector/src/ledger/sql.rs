@@ -145,7 +145,8 @@ impl SqlLedger {
             match self.believed(now_unix_ms).await {
                 Ok(now_unix_ms) => {
                     let kept_small = self.keep_small(retention, now_unix_ms);
-                    // `keep_small` never returns, so this always times out.
+                    // Ignore the result: the size check runs forever, so this always ends by
+                    // timeout.
                     let _ = tokio::time::timeout(RETAIN_EVERY, kept_small).await;
                 }
                 Err(error) => {
@@ -196,7 +197,7 @@ impl SqlLedger {
             let done = engine
                 .transaction(SqlAccess::Write, work)
                 .map_err(|source| LedgerError::Read { source });
-            // The caller may have stopped waiting.
+            // Sending fails only if the caller has stopped waiting.
             let _ = answer.send(done);
         };
         let gone = || LedgerError::NoAnswer {

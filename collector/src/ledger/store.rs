@@ -63,7 +63,7 @@ impl LedgerStore {
         })
     }
 
-    /// Creates a store for the ledgers that all members share.
+    /// Creates a store on a PostgreSQL server that several collectors share.
     pub fn on_postgres(server: Arc<Postgres>) -> Result<Self, LedgerError> {
         let ledger = Arc::new(SqlLedger::on_postgres(server)?);
         Ok(Self {

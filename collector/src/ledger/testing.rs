@@ -19,7 +19,7 @@ use super::{
 /// The rate of each fault, per thousand operations.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Faults {
-    /// Another writer was there first.
+    /// The append is refused, as if another writer had appended first.
     pub conflict: u32,
     /// The append is stored, but the reply is lost.
     pub unknown_done: u32,
@@ -42,7 +42,8 @@ struct Cluster {
     late: Vec<(Revision, u64, Arc<Decision>)>,
 }
 
-/// The state that survives a power cut: the numbers of records, events and steps, and the snapshot.
+/// The state that survives a simulated power cut: the snapshot, and how many records, events and
+/// incident changes are on disk.
 #[derive(Debug, Clone, Default)]
 struct Synced {
     records: usize,
@@ -149,7 +150,7 @@ impl Memory {
         Ok(events.take(limit).cloned().collect())
     }
 
-    /// Returns all incident steps of a cluster in order, so that a test can fold them itself.
+    /// Returns all incident changes of a cluster in order, so that a test can replay them itself.
     pub fn all_steps(&self, cluster: &ClusterId) -> Vec<IncidentTransition> {
         let store = self.lock();
         let steps = store.clusters.get(cluster).into_iter();

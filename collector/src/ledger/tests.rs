@@ -1,4 +1,4 @@
-//! Tests of the ledger's rules, run on every store.
+//! Tests of the guarantees of the `Ledger` trait, run on every storage backend.
 
 mod as_root;
 mod history;
@@ -150,7 +150,7 @@ async fn numbers(ledger: &dyn Ledger, wanted: &EventsWanted) -> Vec<(u64, u64)> 
 }
 
 #[tokio::test]
-async fn append_assigns_revision_and_places() {
+async fn append_assigns_a_revision_and_event_positions() {
     on_each(async |ledger| {
         let one = decision(1, vec![event("pve-01", 1, 5), event("pve-02", 1, 6)]);
         let two = decision(2, vec![event("pve-01", 2, 7)]);
@@ -248,7 +248,8 @@ async fn concurrent_appends_are_serialized() {
     .await;
 }
 
-/// Retries an append until it is stored. Like a real writer, finds its own decision by id.
+/// Retries an append until it is stored. Like a real writer, looks for its batch by id after an
+/// unknown result.
 fn write_until_there(ledger: &Memory, number: u64, acknowledged: &mut BTreeSet<u64>) {
     let made = decision(number, vec![event("pve-01", number, 5)]);
     let mut epoch = 1;
@@ -301,7 +302,7 @@ fn faults_neither_duplicate_nor_lose_events() {
 }
 
 #[tokio::test]
-async fn newer_file_is_refused_with_reason() {
+async fn file_with_newer_schema_is_refused_with_a_reason() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("ledger.db");
     let newer = rusqlite::Connection::open(&path).unwrap();
@@ -324,7 +325,7 @@ async fn damaged_file_is_refused_with_reason() {
 }
 
 #[tokio::test]
-async fn unwritable_disk_makes_appends_unknown() {
+async fn append_to_unwritable_disk_returns_unknown() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("ledger.db");
     let ledger = SqlLedger::open(&path).unwrap();
@@ -357,7 +358,7 @@ async fn unwritable_disk_makes_appends_unknown() {
 /// The environment variable that passes the ledger's path to the child process.
 const KILLED: &str = "QUORATE_TEST_LEDGER";
 
-/// The child process of the test below. Appends and prints each acknowledgement until it is killed.
+/// The child process of the kill test. Appends and prints each acknowledgement until it is killed.
 fn append_until_killed(path: &Path) {
     use std::io::Write as _;
 
@@ -383,7 +384,7 @@ fn append_until_killed(path: &Path) {
 }
 
 #[test]
-fn what_was_acknowledged_is_there_after_the_process_is_killed() {
+fn acknowledged_appends_survive_a_killed_process() {
     use std::io::{BufRead as _, BufReader};
 
     if let Some(path) = std::env::var_os(KILLED) {
@@ -392,7 +393,7 @@ fn what_was_acknowledged_is_there_after_the_process_is_killed() {
     }
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("ledger.db");
-    let name = "ledger::tests::what_was_acknowledged_is_there_after_the_process_is_killed";
+    let name = "ledger::tests::acknowledged_appends_survive_a_killed_process";
     let mut last = 0;
     for round in 1..=10_u64 {
         let mut child = Command::new(std::env::current_exe().unwrap())
@@ -428,7 +429,7 @@ fn what_was_acknowledged_is_there_after_the_process_is_killed() {
 }
 
 #[tokio::test]
-async fn snapshot_folds_incident_steps() {
+async fn snapshot_reflects_appended_incident_changes() {
     on_each(async |ledger| {
         let first = steps(1, vec![opened(1), opened(2)]);
         ledger.append(&cluster(1), Revision(0), 1, first).await;
@@ -461,7 +462,7 @@ fn create_version_1(path: &Path) {
 }
 
 #[tokio::test]
-async fn snapshot_folds_lease_steps() {
+async fn snapshot_reflects_appended_lease_changes() {
     on_each(async |ledger| {
         let grant = lease::Grant {
             nodes: BTreeSet::from([NodeName::new("pve-01").unwrap()]),
@@ -511,7 +512,7 @@ async fn migration_saves_a_copy_and_keeps_data() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("ledger.db");
     create_version_1(&path);
-    // A partial copy from an earlier attempt must not count as the copy.
+    // A partial backup left by an earlier attempt must not be mistaken for the finished backup.
     let part = dir.path().join("ledger.db.form-1.part");
     std::fs::write(&part, "half").unwrap();
     let ledger = SqlLedger::open(&path).unwrap();

@@ -34,8 +34,8 @@ impl WriterProgress {
     }
 
     pub(super) fn standing(&self) -> Writer {
-        // Load in this order, so that a job that ends in between counts as running, never the
-        // reverse.
+        // Load `ended` before `begun`. A job that ends between the loads then counts as running,
+        // and a running job never counts as ended.
         let ended = self.ended.load(Ordering::SeqCst);
         let begun = self.begun.load(Ordering::SeqCst);
         if begun == ended {

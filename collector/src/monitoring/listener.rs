@@ -22,7 +22,7 @@ use crate::tls_listener::connections::Connections;
 use crate::tls_listener::handshakes::source;
 use crate::tls_listener::listener::{PAUSE, bind, is_connection_error};
 
-/// The connection limit in total. `MAX_PER_ADDRESS` is the limit per address.
+/// The most open connections, from all addresses together.
 const MAX_CONNECTIONS: usize = 64;
 const MAX_PER_ADDRESS: usize = 8;
 const MAX_HEAD_BYTES: usize = 8 << 10;

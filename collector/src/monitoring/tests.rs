@@ -63,7 +63,7 @@ async fn ask(can_write: bool, method: Method, path: &str, accept: &str) -> Answe
 }
 
 #[tokio::test]
-async fn unwritable_ledger_is_alive_but_not_ready() {
+async fn collector_with_unwritable_ledger_is_alive_but_not_ready() {
     let mut bodies = String::new();
     for (can_write, code) in [(true, 200), (false, 503)] {
         let ready = ask(can_write, Method::GET, "/readyz", "*/*").await;

@@ -26,7 +26,7 @@ use super::{
 
 const REPEAT: Duration = Duration::from_secs(60);
 const AHEAD_MS: i64 = 300_000;
-/// How long requests also include the end of the alert with the lower severity.
+/// How long after an escalation each request also ends the previous, less severe alert.
 const ENDING_MS: i64 = 600_000;
 const LABEL_BYTES: usize = 512;
 const ANNOTATION_BYTES: usize = 8_000;
@@ -176,7 +176,7 @@ fn alert(sending: &OutgoingMessage<'_>, severity: Severity, ends_unix_ms: i64) -
     alert
 }
 
-/// The identity of an alert. Alertmanager notifies again only if a label changes.
+/// Builds the labels, which identify an alert. Alertmanager notifies again only if a label changes.
 fn labels(message: &Message, severity: Severity) -> Json {
     let label = |text: &str| fitted(text, LABEL_BYTES, PLAIN_BYTES);
     let mut labels = json!({
@@ -187,7 +187,8 @@ fn labels(message: &Message, severity: Severity) -> Json {
             "subject": label(&message.subject),
             "incident": message.incident.to_string(),
     });
-    // Quorum can be lost under a dead switch, which is critical already.
+    // Put the number of alarms in a label, so that a new alarm notifies even at the same severity:
+    // for example, lost quorum after a dead switch.
     if message.alarms.len() > 1 {
         set(
             &mut labels,

@@ -7,11 +7,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const FIRST: Duration = Duration::from_secs(1);
-/// The interval stays short however long the outage lasts. An alert must arrive within 15 s of the
-/// receiver's return, and an HTTP request that hangs takes 10 s of that.
+/// The longest interval between retries. An alert must arrive within 15 s after the receiver
+/// recovers, and an HTTP request that hangs takes 10 s of that.
 const MAX_INTERVAL: Duration = Duration::from_secs(4);
 const MAX_RETRY_AFTER: Duration = Duration::from_hours(1);
-/// Messages stay in strict order during a failure that is shorter than this.
+/// How long deliveries can fail before other messages may overtake the failing one.
 const BRIEF_FAILURE: Duration = Duration::from_secs(5);
 
 /// The failures of one receiver since its last delivery.
@@ -37,8 +37,8 @@ impl DeliveryBackoff {
             .is_some_and(|since| now >= since + BRIEF_FAILURE)
     }
 
-    /// Counts a failed attempt and returns the time of the next one. The interval runs from the start of the attempt, so a timeout
-    /// is not followed by a pause.
+    /// Counts a failed attempt and returns the time of the next one. The interval runs from the
+    /// start of the attempt, so a timeout is not followed by a pause.
     pub(super) fn failed(
         &mut self,
         started: Instant,
@@ -58,7 +58,7 @@ impl DeliveryBackoff {
     }
 }
 
-/// Doubles with each failure, with 20 % of jitter.
+/// Returns the retry interval, which doubles with each failure and has 20 % of jitter.
 fn interval(failures: u32, random: u64) -> Duration {
     let interval = FIRST
         .saturating_mul(1 << failures.min(16))

@@ -19,7 +19,7 @@ use super::{
 };
 
 const MAX_ARGUMENTS: usize = 64;
-/// An environment variable is limited to 128 KiB. Headlines need much less.
+/// The size limit for each environment variable passed to the program. Linux allows 128 KiB.
 const VARIABLE_BYTES: usize = 4_000;
 
 config_file::keys! {
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_program_is_detected_on_open() {
+    fn missing_program_is_detected_when_the_receiver_is_opened() {
         let row = CommandRow {
             name: "page".to_owned(),
             program: Some(PathBuf::from("/no/such")),

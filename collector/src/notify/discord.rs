@@ -22,7 +22,8 @@ use super::{
 };
 
 const CONTENT_CHARS: usize = 1_900;
-/// Fields and title together must stay within 6,000 characters.
+/// The length limit for all embed fields. With the title, they must stay within Discord's 6,000
+/// characters.
 const FIELDS_CHARS: usize = 4_000;
 const FIELD_CHARS: usize = 1_024;
 const UNKNOWN_MESSAGE: u64 = 10_008;
@@ -116,14 +117,14 @@ impl Chat for Discord {
         }
     }
 
-    /// Discord allows five requests in two seconds per webhook.
+    /// Returns the minimum time between requests. Discord allows five in two seconds per webhook.
     fn pause(&self) -> Duration {
         Duration::from_millis(500)
     }
 
     fn secrets(&self) -> Vec<&str> {
         let mut secrets = self.url.secrets();
-        // The URL for editing a message also starts with the base URL.
+        // Mask the base URL too, because the URL for editing a message starts with it.
         secrets.push(self.parts().0);
         secrets
     }
@@ -140,7 +141,8 @@ fn payload(sending: &OutgoingMessage<'_>) -> Json {
         set(&mut embed, "url", json!(link));
     }
     json!({
-        // Notifications show the content. For an embed alone, some clients show nothing.
+        // Set `content` because notifications show it. For an embed alone, some clients show
+        // nothing.
         "content": fitted(&message.summary(), CONTENT_CHARS, MARKDOWN),
         "embeds": [embed],
         "allowed_mentions": {"parse": []},
@@ -204,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn thread_query_is_preserved() {
+    fn thread_parameter_in_webhook_url_is_preserved() {
         let ask = Try::<DiscordRow>::new(ROW);
         let Some(ChatRequest::Http(new)) = ask.request(MessageKind::Opened, None) else {
             panic!()

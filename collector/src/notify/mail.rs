@@ -23,10 +23,11 @@ use super::{
     OutgoingMessage, Receiver, Secret, SecretError, later, secret, summary,
 };
 
-/// Mail servers lock accounts after many failed logins. A reload with a new password does not wait for this.
+/// The delay after a failed login, because mail servers lock accounts after many failures. A reload
+/// with a new password skips it.
 const AFTER_FAILED_LOGIN: Duration = Duration::from_secs(300);
 
-/// A header line is limited to 998 bytes, and phones show less.
+/// The size limit of the subject. A header line allows 998 bytes, but phones show less.
 const SUBJECT_BYTES: usize = 200;
 const HEADLINE_BYTES: usize = 4_000;
 const LINES_BYTES: usize = 32_000;
@@ -240,7 +241,7 @@ impl MailChat {
         builder.multipart(parts)
     }
 
-    /// `<quorate.message.KEY@DOMAIN>`
+    /// Builds a message id of the form `<quorate.WHAT.KEY@DOMAIN>`.
     fn id(&self, what: &str, of: &str) -> String {
         format!("<quorate.{what}.{}@{}>", safe(of), self.from.email.domain())
     }

@@ -19,7 +19,8 @@ use super::{
     SecretText, by_status, later, secret, summary,
 };
 
-/// The limits are low because an edit contains the text twice and JSON escapes double its size.
+/// The size limit of the headline. It is low because an edit contains the text twice, and JSON
+/// escaping can double its size.
 const HEADLINE_BYTES: usize = 2_000;
 const LINES_BYTES: usize = 4_000;
 

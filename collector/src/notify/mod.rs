@@ -56,7 +56,7 @@ mod teams;
 mod telegram;
 mod webhook;
 
-/// Generates the `[[receiver.NAME]]` tables of the configuration, one for each chat.
+/// Generates the `[[receiver.NAME]]` tables of the configuration, one for each service.
 macro_rules! chats {
     ($($name:literal in $file:ident: $row:ident;)+) => {
         config_file::keys! {
@@ -66,7 +66,7 @@ macro_rules! chats {
         }
 
         impl ReceiverTables {
-            /// Grouped by service, in the order of the file.
+            /// Returns all configured receivers, grouped by service and otherwise in file order.
             pub(crate) fn named(&self) -> Vec<ReceiverRow<'_>> {
                 let mut named = Vec::new();
                 $(for (row, receiver) in self.$file.iter().enumerate() {
@@ -109,9 +109,10 @@ pub(crate) struct OutgoingMessage<'a> {
     pub(crate) key: &'a str,
     /// The key that all messages of one incident share.
     pub(crate) thread: &'a str,
-    /// The receipt that [`Chat::read`] returned for the thread's first message, if any.
+    /// The service's id for the first message about this incident, as returned by [`Chat::read`],
+    /// if any.
     pub(crate) first: Option<&'a str>,
-    /// False if the ledger cannot be written. A restart then loses the record of this message.
+    /// Whether the message is recorded in the ledger. If not, a restart loses the record of it.
     pub(crate) is_recorded: bool,
     /// The collector's wall clock.
     pub(crate) now_unix_ms: i64,
@@ -220,8 +221,8 @@ pub(crate) trait Chat: Send + Sync + std::fmt::Debug {
         Duration::from_millis(100)
     }
 
-    /// Whether the service lists open incidents. If so, it needs even the end messages that would
-    /// otherwise be suppressed.
+    /// Whether the service lists open incidents. If so, it gets a closing message for every
+    /// incident, even when other services get none.
     fn shows_what_is_open(&self) -> bool {
         false
     }
@@ -242,7 +243,7 @@ pub(crate) trait Chat: Send + Sync + std::fmt::Debug {
     fn secrets(&self) -> Vec<&str>;
 }
 
-/// One row of the configuration.
+/// The configuration of one receiver: a `[[receiver.NAME]]` table.
 pub(crate) trait Receiver: std::fmt::Debug {
     fn name(&self) -> &str;
 

@@ -114,7 +114,7 @@ impl Ntfy {
     }
 }
 
-/// Returns the priority (1 to 5) and ntfy's name for the emoji before the title.
+/// Returns ntfy's priority (1 to 5) and its name for the emoji shown before the title.
 fn looks(tone: Tone) -> (u8, &'static str) {
     match tone {
         Tone::Critical => (5, "red_circle"),

@@ -4,9 +4,9 @@
 //! Nothing here needs to survive a restart: a message is pending until the ledger records its
 //! delivery.
 //!
-//! A settled message is remembered until its result is on *disk*. While the ledger is slow, a view
-//! can run ahead of the disk and fall back after a partial write. Relying on the view alone would
-//! send a message twice.
+//! A delivered or abandoned message is remembered until its result is on *disk*. While the ledger
+//! is slow, a view can run ahead of the disk and fall back after a partial write. Relying on the
+//! view alone would send a message twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -63,9 +63,10 @@ pub(crate) struct Outbox {
 
 #[derive(Debug, Default)]
 struct Demotion {
-    /// Threads with a lower turn go first. Those that are not demoted have turn 0.
+    /// The position in the retry order; lower goes first. Threads that are not demoted have 0.
     turn: u64,
-    /// The thread got its place back once. If it fails again although others get through, its message is poisoned.
+    /// Whether the thread already got its normal position back once. If it fails again while others
+    /// get through, its message is at fault.
     was_restored: bool,
 }
 

@@ -62,7 +62,7 @@ impl Chat for PagerDuty {
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
         let message = sending.message;
         let is_end = match message.kind {
-            // These would only add a line to the alert's log.
+            // Skip these kinds: in PagerDuty they would only add a line to the alert's log.
             MessageKind::Changed | MessageKind::Weekly => return None,
             MessageKind::Over | MessageKind::Joined | MessageKind::Closed => true,
             MessageKind::Opened
@@ -144,7 +144,7 @@ fn payload(sending: &OutgoingMessage<'_>) -> Json {
             }
         }
     }
-    // The source must not be empty, and a cluster's name may be.
+    // PagerDuty rejects an empty `source`, so use the cluster's id if it has no name.
     let source = if message.cluster.is_empty() {
         &message.cluster_id
     } else {

@@ -32,7 +32,7 @@ impl Tone {
         }
     }
 
-    /// Red, amber, blue, green.
+    /// Returns the colour as `0xRRGGBB`: red, amber, blue or green.
     pub(super) fn rgb(self) -> u32 {
         match self {
             Self::Critical => 0xd3_2f_2f,
@@ -42,7 +42,7 @@ impl Tone {
         }
     }
 
-    /// `#d32f2f`
+    /// Returns the colour in CSS notation, such as `#d32f2f`.
     pub(super) fn hex(self) -> String {
         format!("#{:06x}", self.rgb())
     }
@@ -66,7 +66,7 @@ pub(super) fn lines(sending: &OutgoingMessage<'_>) -> Vec<MessageLine> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum SendMode<'a> {
     New,
-    /// Edit the message with this receipt.
+    /// Edit the earlier message that has this id at the service.
     Edit(&'a str),
 }
 
@@ -244,7 +244,8 @@ pub(super) fn plain_lines(lines: &[MessageLine], room: usize, format: Format) ->
     rendered.join("\n")
 }
 
-/// The title within `room`, and the first line of the body: the detail, or the whole summary if the title did not fit.
+/// Returns the title, truncated to `room`, and the first line of the body. That line is the detail,
+/// or the whole summary if the title did not fit.
 pub(super) fn title(message: &Message, room: usize, format: Format) -> (String, Option<String>) {
     let title = message.title();
     let fits = (format.size)(&fitted(&title, usize::MAX, format)) <= room;
@@ -308,7 +309,7 @@ pub(super) fn set(json: &mut Json, name: &str, value: Json) {
     }
 }
 
-/// Builds a `Delivered` outcome. After an edit, the receipt is that of the edited message.
+/// Builds a `Delivered` outcome. After an edit, it carries the id of the edited message.
 pub(super) fn delivered(sending: &OutgoingMessage<'_>, receipt: Option<String>) -> DeliveryOutcome {
     let receipt = match way(sending) {
         Some(SendMode::Edit(first)) => Some(first.to_owned()),

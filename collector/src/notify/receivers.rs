@@ -15,14 +15,14 @@ pub(crate) struct OpenReceiver {
     pub(crate) kind: &'static str,
     pub(crate) chat: Box<dyn Chat>,
     /// A hash of the receiver's configuration. It changes with the service, server or channel,
-    /// because a receipt is valid only where it was issued.
+    /// because a stored message id is valid only where it was issued.
     pub(crate) place: String,
 }
 
-/// One row of the configuration.
+/// One configured receiver, with its kind and its position in the configuration.
 pub(crate) struct ReceiverRow<'a> {
     pub(crate) kind: &'static str,
-    /// `receiver.slack.name`
+    /// The configuration key of the receiver's name, such as `receiver.slack.name`.
     pub(crate) name_key: &'static str,
     /// The index among the receivers of the same kind.
     pub(crate) row: usize,
@@ -54,7 +54,8 @@ impl ReceiverRow<'_> {
 }
 
 impl ReceiverTables {
-    /// Adds mail to root if no receiver is configured and this machine has a mail server.
+    /// Adds a default receiver that mails root, if none is configured and this machine has a mail
+    /// server.
     pub(crate) fn or_root(&mut self) {
         if self.named().is_empty() && TcpStream::connect(LOCAL).is_ok() {
             self.proxmox.push(ProxmoxRow::default());

@@ -5,7 +5,7 @@ use model::finding::Severity;
 use model::rule::{self, RuleId};
 use model::text::Text;
 
-/// 2026-11-22 14:03:22 UTC
+/// The start time of every sample incident: 2026-11-22 14:03:22 UTC.
 #[cfg(test)]
 pub(super) const BEGAN_UNIX_MS: i64 = 1_795_356_202_000;
 
@@ -24,7 +24,7 @@ pub(crate) const KINDS: [MessageKind; 8] = [
     MessageKind::Joined,
 ];
 
-/// The samples, by rule.
+/// The sample incidents, each named after the rule that would report it.
 pub(crate) const SAMPLES: &[Sample] = &[
     (rule::switch_down::RULE, switch_down),
     (rule::corosync_node_left::RULE, node_down),

@@ -35,7 +35,7 @@ pub(crate) enum Secret {
     /// The key is not set.
     #[default]
     Unset,
-    /// In the configuration itself.
+    /// The secret is written directly in the configuration file.
     Written(String),
     File(PathBuf),
     Environment(String),

@@ -38,7 +38,8 @@ const MRKDWN: Format = Format {
     size: utf16,
 };
 
-/// Slack does not parse plain text. Mentions are disabled anyway, in case that changes.
+/// The format of `plain_text` fields. Slack does not parse them, but mentions are disabled anyway
+/// in case that changes.
 const PLAIN_TEXT: Format = Format {
     escape: |c| (c == '<').then_some("<\u{200b}"),
     size: utf16,
@@ -289,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn webhook_skips_minor_updates() {
+    fn incoming_webhook_does_not_get_minor_updates() {
         let hook = Try::<SlackRow>::new("url = 'https://hooks.slack.com/services/T0/B0/abcdefgh'");
         assert_eq!(hook.request(MessageKind::Changed, None), None);
         assert_eq!(hook.request(MessageKind::Joined, None), None);

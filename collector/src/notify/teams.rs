@@ -17,7 +17,7 @@ use super::{
     by_status, later, secret,
 };
 
-/// JSON escaping at most doubles the size, because control characters are removed first.
+/// The size limit of the headline before JSON escaping, which at most doubles it.
 const HEADLINE_BYTES: usize = 2_000;
 const LINES_BYTES: usize = 8_000;
 
@@ -69,7 +69,7 @@ impl Chat for Teams {
         }
     }
 
-    /// A flow accepts 100 requests per minute.
+    /// Returns the minimum time between requests. A Teams workflow accepts 100 per minute.
     fn pause(&self) -> std::time::Duration {
         std::time::Duration::from_secs(1)
     }

@@ -19,7 +19,8 @@ use super::{
 };
 
 const HEADLINE_CHARS: usize = 1_000;
-/// Lines, headline and markup together must stay within 4,096 characters.
+/// The length limit for the detail lines. With headline and markup, they must stay within
+/// Telegram's 4,096 characters.
 const LINES_CHARS: usize = 3_000;
 
 config_file::keys! {
@@ -163,7 +164,7 @@ impl Chat for Telegram {
     }
 }
 
-/// Converts a receipt back to the numeric message id.
+/// Converts a stored message id back to the number that Telegram expects.
 fn id(receipt: &str) -> Json {
     receipt
         .parse::<i64>()

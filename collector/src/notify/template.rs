@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn json_values_include_their_quotes() {
+    fn values_in_json_templates_are_rendered_as_json() {
         let text = r#"{"text": {{ summary ~ " (" ~ quorum ~ ")" }}, "seen": {{ evidence }}, "loud": {{ incident.severity == "critical" }}}"#;
         let body = made(text, "application/json; charset=utf-8").unwrap();
         let body: Json = serde_json::from_str(&body).unwrap();
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_are_detected_on_load() {
+    fn template_errors_are_detected_on_load() {
         let json = "application/json";
         for (text, why) in [
             ("{\n{{ headlin }}", "undefined value (in sms.json:2)"),

@@ -10,7 +10,7 @@ use super::{Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Rec
 pub(super) const KEY: &str = "01jd8q7w3f-7-opened/ops";
 pub(super) const THREAD: &str = "0f8e-7";
 
-/// An open receiver. The TOML row is given without its name.
+/// A receiver under test, built from a TOML table without the `name` key.
 pub(super) struct Try<R> {
     pub(super) chat: Box<dyn Chat>,
     _row: std::marker::PhantomData<R>,

@@ -315,7 +315,7 @@ fn requests_respect_service_limits() {
 }
 
 #[test]
-fn headline_appears_once_per_view() {
+fn headline_is_repeated_only_in_parts_never_shown_together() {
     for (name, ..) in ROWS {
         let message = message(MessageKind::Opened);
         let request = open(name).request(&sending(&message, None)).unwrap();
@@ -341,7 +341,7 @@ fn headline_appears_once_per_view() {
 }
 
 #[test]
-fn unrecorded_message_includes_a_note() {
+fn message_missing_from_the_ledger_includes_a_note() {
     for (name, ..) in ROWS {
         let message = message(MessageKind::Opened);
         let sending = OutgoingMessage {
@@ -384,14 +384,15 @@ fn secrets_are_never_printed() {
 }
 
 #[test]
-fn minor_updates_are_edited_or_skipped() {
+fn minor_updates_edit_the_first_message_or_are_skipped() {
     for (name, _, first) in ROWS {
         let chat = open(name);
         let can_edit = !first.is_empty();
         for kind in [MessageKind::Changed, MessageKind::Joined] {
             let message = message(kind);
             let blind = chat.request(&sending(&message, None));
-            // These services identify the thread by its key and need no receipt.
+            // These services group an incident's messages by a key that we send, so they need no
+            // stored message id.
             let by_key = ["alertmanager", "pagerduty", "webhook", "command"].contains(name);
             assert_eq!(
                 blind.is_some(),
@@ -446,7 +447,7 @@ fn samples_are_marked_as_tests() {
 }
 
 #[test]
-fn every_service_has_a_test_row() {
+fn every_service_has_a_test_configuration() {
     for chat in ReceiverTables::TABLES {
         assert!(
             ROWS.iter().any(|(name, ..)| *name == chat.name),

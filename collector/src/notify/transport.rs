@@ -15,7 +15,7 @@ use std::time::Duration;
 use super::{ChatAnswer, ChatRequest, HttpRequest};
 
 const HTTP_TIMEOUT: Duration = Duration::from_secs(10);
-/// The rest of a longer response is not read.
+/// The most bytes of a response body that are read.
 const MAX_ANSWER_BYTES: usize = 256 * 1_024;
 
 /// Returns how long a request takes, and its result.
@@ -116,8 +116,8 @@ impl Transport {
             match came.chunk().await {
                 Ok(Some(chunk)) => body.extend_from_slice(&chunk),
                 Ok(None) => break,
-                // The status is enough, even if the body never completes. At worst there is no
-                // receipt.
+                // Ignore an incomplete body, because the status is enough. At worst the message's
+                // id is missing.
                 Err(error) => {
                     tracing::debug!(
                         "{}",

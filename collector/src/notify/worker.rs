@@ -1,7 +1,8 @@
 //! Delivers the messages of one receiver, one at a time and the critical ones first, and retries each until it arrives.
 //!
-//! A failure does not tell whether the receiver is down or only this message is poisoned. So the worker never stops trying, and when
-//! the failure persists, the threads take turns ([`Outbox::demote`]). The messages of one thread always stay in order.
+//! A failure does not show whether the receiver is down or only this one message is undeliverable
+//! ("poisoned"). So the worker never stops trying, and when the failure persists, the incidents
+//! take turns ([`Outbox::demote`]). The messages about one incident always stay in order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -26,7 +27,7 @@ use crate::clusters::keepers::Keepers;
 use crate::keeper::handle::ClustersWithPendingAlerts;
 use crate::keeper::view::ClusterView;
 
-/// With more clusters pending than this, all of them are scanned only once per this many messages.
+/// The most messages delivered between two scans of all clusters with pending alerts.
 const BATCH: usize = 32;
 /// The longest time between two such scans, which find new critical alerts.
 const BATCH_TIME: Duration = Duration::from_secs(1);
@@ -120,14 +121,14 @@ impl<S: RequestSender> Worker<S> {
         every.map(|every| Instant::now() + every)
     }
 
-    /// Returns the time of the next repetition.
+    /// Resends the open alerts of all clusters and returns when to do so again.
     async fn repeat_all(&self) -> Option<Instant> {
         self.repeat(&self.views().await).await;
         self.next_repeat()
     }
 
-    /// Delivers up to `BATCH` messages. Stops at a failure, because the next turn may belong to a
-    /// cluster outside the batch.
+    /// Delivers up to `BATCH` messages. Stops at a failure, because the next message to try may
+    /// then belong to a cluster outside the batch.
     async fn deliver_batch(&self, state: &mut WorkerState, owing: &BTreeSet<ClusterId>) {
         let next = state
             .outbox
@@ -279,7 +280,8 @@ impl<S: RequestSender> Worker<S> {
         if !is_for {
             return None;
         }
-        // This processes untrusted text. A message that causes a panic must not stop all others.
+        // Catch panics: building the request processes untrusted text, and one bad message must not
+        // stop all others.
         let made = catch_unwind(AssertUnwindSafe(|| chat.request(sending)));
         let Ok(request) = made else {
             return Some(worker_crashed());
@@ -427,7 +429,8 @@ impl<S: RequestSender> Worker<S> {
                 if thread.is_over {
                     continue;
                 }
-                // New messages have priority.
+                // Stop repeating on shutdown or when alerts have changed, because new messages have
+                // priority.
                 if *self.stops.borrow() || self.news.has_changed().unwrap_or(true) {
                     return;
                 }
@@ -459,8 +462,8 @@ impl<S: RequestSender> Worker<S> {
         }
     }
 
-    /// Extracts the service's own id from a stored receipt. Returns `None` if the receipt dates
-    /// from when the receiver was another channel or service.
+    /// Extracts the service's own message id from a stored receipt. Returns `None` if the receiver
+    /// has since been reconfigured to another channel or service.
     fn of_here<'a>(&self, receipt: &'a str) -> Option<&'a str> {
         let (place, receipt) = receipt.split_once(' ')?;
         (place == self.receiver.place).then_some(receipt)

@@ -1,4 +1,4 @@
-//! Either database, for code that works on both.
+//! An enum over SQLite and PostgreSQL, for code that works with both.
 
 use std::sync::Arc;
 

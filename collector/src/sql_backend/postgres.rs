@@ -28,8 +28,8 @@ use super::sql::{DatabaseError, Sql, SqlAccess, SqlResult, SqlRow};
 const TIMEOUT: Duration = Duration::from_secs(6);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_IDLE: usize = 4;
-/// Session settings. A member that stalls in a transaction loses its locks before the others take
-/// over its clusters.
+/// The SQL that configures each session. Its timeouts make a collector that stalls in a transaction
+/// lose its locks before others take over its clusters.
 const SESSION: &str = "SET synchronous_commit = on; SET statement_timeout = 0;
     SET idle_in_transaction_session_timeout = '4s'; SET tcp_user_timeout = '4s'";
 const END_OF_READ: &str = "INSERT INTO barrier VALUES (1); DELETE FROM barrier; COMMIT";
@@ -93,7 +93,7 @@ impl Postgres {
         let done = done.and_then(|done| connection.script(end).map(|()| done));
         let mut idle = self.idle();
         if done.is_err() {
-            // The idle connections lead to the same server.
+            // Drop the idle connections too: they lead to the same server, which may have failed.
             idle.clear();
         } else if idle.len() < MAX_IDLE {
             idle.push(connection);

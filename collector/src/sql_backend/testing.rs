@@ -1,11 +1,12 @@
-//! Three instances of Debian's PostgreSQL for tests: a primary that waits for `ANY 1` of two standbys. Needs root.
+//! Three instances of Debian's PostgreSQL for tests: a primary that waits for `ANY 1` of two
+//! standbys. Needs root.
 
 use std::io;
 use std::process::Command;
 
 const SCRIPT: &str = include_str!("testing.sh");
 
-/// The instances, numbered from 1. Dropping this destroys them.
+/// A test cluster of three PostgreSQL instances, numbered from 1. Dropping it destroys them.
 #[derive(Debug)]
 pub struct PostgresTrio {
     shell: Command,
@@ -62,7 +63,7 @@ impl PostgresTrio {
 
 impl Drop for PostgresTrio {
     fn drop(&mut self) {
-        // Their container may be gone already.
+        // Ignore errors: the instances' container may already be gone.
         let _ = self.run("destroy");
     }
 }

@@ -1,7 +1,7 @@
 //! Stores verdicts in one SQLite file.
 //!
 //! Readings, leases and declarations rarely change between verdicts. Each is therefore stored once
-//! as a *piece*, keyed by its hash, and a verdict refers to the pieces of its basis.
+//! as a *piece*, keyed by its hash, and a verdict refers to the pieces that it is based on.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -26,10 +26,11 @@ const MAX_BYTES: i64 = 512 << 20;
 /// How many verdicts are deleted at once if the file is too large. The size is also checked after
 /// this many new verdicts.
 const REMOVAL_BATCH: u32 = 1_000;
-/// The minimum interval between updates of a piece's time of last use.
+/// The minimum interval between updates of the last-used time of a deduplicated value (a piece).
 const MARKED_EVERY_MS: i64 = HOUR_MS;
 
-/// The value that a piece was made from. Holding the `Arc` prevents reuse of its address.
+/// The in-memory value behind a stored piece of verdict input. Pieces are cached by address, and
+/// holding the `Arc` prevents reuse of that address.
 #[derive(Debug)]
 enum PieceSource {
     Fact(Arc<facts::report::Fact>),
@@ -61,7 +62,7 @@ impl PieceSource {
     }
 }
 
-/// A piece that is in the file.
+/// A deduplicated piece of verdict input that is already in the file.
 #[derive(Debug)]
 struct StoredPiece {
     _source: PieceSource,
@@ -69,7 +70,8 @@ struct StoredPiece {
     marked_unix_ms: i64,
 }
 
-/// The pieces of a cluster's last verdict, by memory address. The next verdict reuses most of them.
+/// The stored inputs of a cluster's last verdict, by memory address. The next verdict reuses most
+/// of them.
 type Pieces = HashMap<usize, StoredPiece>;
 
 #[derive(Debug)]
@@ -82,7 +84,7 @@ pub(super) struct VerdictFile {
     new: u32,
 }
 
-/// The stored JSON form of a verdict and its basis.
+/// The stored JSON form of a verdict and the data that it is based on.
 #[derive(Serialize)]
 struct VerdictBody<'a> {
     id: &'a str,
@@ -93,7 +95,7 @@ struct VerdictBody<'a> {
     version: &'a str,
     revision: u64,
     epoch: u64,
-    /// In the form of `quorate check --json`.
+    /// The verdict, in the format of `quorate check --json`.
     verdict: proto::v1::Verdict,
     basis: Value,
 }
@@ -224,7 +226,7 @@ impl VerdictFile {
     /// Deletes the oldest verdicts, and the pieces that no verdict refers to.
     pub(super) fn tidy(&mut self, now_unix_ms: i64, max_bytes: i64) -> Result<(), VerdictsError> {
         (self.tidied_unix_ms, self.new) = (now_unix_ms, 0);
-        // The cached pieces may be deleted.
+        // Clear the cache, because the cleanup can delete the rows that it refers to.
         self.pieces.clear();
         let tidied = tidy(&mut self.connection, now_unix_ms, max_bytes);
         tidied.map_err(|source| failed(&self.path, source))
@@ -244,7 +246,7 @@ enum NotWritten {
     Json(#[from] JsonError),
 }
 
-/// Writes a verdict and returns its pieces.
+/// Writes a verdict and returns the deduplicated inputs that it refers to.
 fn write(
     transaction: &Transaction<'_>,
     id: &str,
@@ -335,7 +337,8 @@ fn put(
         .query_row(params![hash.as_ref(), at_unix_ms, body], |row| row.get(0))
 }
 
-/// Returns the positions of the pieces in the output of [`model::gate::Basis::to_json`].
+/// Returns the values in the output of [`model::gate::Basis::to_json`] that are stored separately,
+/// as deduplicated pieces.
 fn places(basis: &mut Value) -> Vec<&mut Value> {
     let mut places = Vec::new();
     for (key, value) in basis.as_object_mut().into_iter().flatten() {
@@ -364,8 +367,8 @@ fn tidy(
     loop {
         forget_pieces(connection, now_unix_ms)?;
         let bytes = bytes(connection)?;
-        // If the size no longer drops, only recent pieces remain. They are deleted in the next
-        // hours.
+        // Also stop if the size no longer drops. Only recently used pieces remain then, and later
+        // cleanups delete them.
         if bytes <= max_bytes || bytes >= before {
             return Ok(());
         }

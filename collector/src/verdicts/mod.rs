@@ -1,5 +1,5 @@
-//! Stores every verdict with its basis, so that `quorate replay` can judge it again and a wrong GO
-//! can be investigated.
+//! Stores every verdict with its input data (its basis), so that `quorate replay` can judge it
+//! again and a wrong GO can be investigated.
 //!
 //! Writes happen in the background. No verdict waits for them or depends on them, and a power cut
 //! can lose the latest ones. A verdict that cannot be queued is counted and logged, and has no id.
@@ -62,7 +62,7 @@ pub enum VerdictRequest {
     Begin,
 }
 
-/// A verdict with its basis and origin.
+/// A verdict with its input data and who requested it.
 #[derive(Debug)]
 pub struct GivenVerdict {
     pub cluster: ClusterId,
@@ -99,7 +99,7 @@ enum VerdictJob {
     },
 }
 
-/// The files of verdicts.
+/// The verdict storage: one SQLite file for lease requests and one for plain checks.
 #[derive(Debug, Default)]
 pub struct Verdicts {
     begun: VerdictStore,
@@ -125,7 +125,7 @@ impl Verdicts {
         }
     }
 
-    /// Returns a verdict as JSON, with all pieces inlined.
+    /// Returns a stored verdict as JSON, including all its input data.
     pub async fn read(
         &self,
         cluster: ClusterId,
@@ -251,7 +251,7 @@ fn work(mut file: VerdictFile, waiting: &Receiver<VerdictJob>) {
                 }
                 is_failing = kept.is_err();
             }
-            // The caller may have stopped waiting.
+            // Replies ignore send errors, because the caller may have stopped waiting.
             VerdictJob::Read {
                 cluster,
                 id,

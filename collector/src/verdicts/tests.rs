@@ -105,7 +105,7 @@ fn stored_verdict_replays_identically() {
 }
 
 #[test]
-fn pieces_are_deduplicated_across_restarts() {
+fn verdict_inputs_are_deduplicated_across_restarts() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("v");
     let mut file = VerdictFile::open(&path).unwrap();
@@ -129,7 +129,7 @@ fn pieces_are_deduplicated_across_restarts() {
 }
 
 #[test]
-fn cleanup_keeps_pieces_still_in_use() {
+fn cleanup_keeps_verdict_inputs_that_are_still_in_use() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("v");
     let mut file = VerdictFile::open(&path).unwrap();
@@ -191,7 +191,7 @@ async fn verdict_is_readable_immediately() {
 }
 
 #[tokio::test]
-async fn checks_do_not_evict_lease_verdicts() {
+async fn plain_checks_do_not_evict_verdicts_on_lease_requests() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("verdicts.db");
     let verdicts = Verdicts::open(&path);

@@ -175,7 +175,7 @@ fn too_few(first: NodeReport, second: NodeReport) -> TooFew {
     counted.too_few.unwrap()
 }
 
-/// Only pve-01 says that pve-03 has left.
+/// Returns the result when only pve-01 reports that pve-03 has left.
 fn one_vote() -> TooFew {
     too_few(node_report(4, &LEFT), node_report(3, &ALL))
 }
@@ -246,7 +246,7 @@ fn malformed_config_has_no_vote() {
     assert_eq!(after(nobody.clone(), nobody), NodelistVotes::default());
 }
 
-/// One node lies or has an outdated agent. The others decide regardless.
+/// One node lies or has an outdated agent. The majority still determines the nodelist.
 #[test]
 fn one_liar_cannot_remove_or_retain_nodes() {
     const FOUR: [&str; 4] = ["pve-01", "pve-02", "pve-03", "pve-04"];
@@ -272,7 +272,7 @@ fn one_liar_cannot_remove_or_retain_nodes() {
 }
 
 #[test]
-fn liar_among_silent_nodes_changes_nothing() {
+fn one_lying_node_among_silent_nodes_cannot_change_the_nodelist() {
     let mut silent = node_report(3, &ALL);
     silent.hearing = Hearing::Silent;
     for others in [&["pve-02"][..], &["pve-02", "pve-03"]] {
@@ -302,13 +302,13 @@ fn unlisted_names_have_no_vote() {
 }
 
 #[test]
-fn voter_must_be_in_its_own_list() {
+fn node_missing_from_its_own_nodelist_has_no_vote() {
     let others = node_report(4, &["pve-07", "pve-08"]);
     assert_eq!(after(others.clone(), others), NodelistVotes::default());
 }
 
 #[test]
-fn result_settles_after_a_minute() {
+fn result_takes_effect_after_a_minute_without_change() {
     let at = |seconds: u64| Now {
         mono_ms: seconds * 1_000,
         ..now()

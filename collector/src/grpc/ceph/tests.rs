@@ -28,7 +28,7 @@ enum Reply {
     Nonsense,
 }
 
-/// A monitor and two OSDs on each of three nodes.
+/// Builds a Ceph cluster with a monitor and two OSDs on each of three nodes.
 fn ceph() -> Ceph {
     let nodes = ["pve-01", "pve-02", "pve-03"];
     let daemon = |kind, id: String, node: &str| Daemon {
@@ -237,7 +237,7 @@ async fn cluster_without_ceph_is_not_queried() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn silent_node_falls_back_to_another() {
+async fn query_falls_back_to_another_node_if_the_first_is_silent() {
     let cluster = FakeCephCluster::of(Reply::Nothing, Reply::Yes).await;
     let before = Instant::now();
     let answers = cluster.ask().await;
@@ -296,7 +296,7 @@ fn of_ceph(response: &LeaseAnswer) -> Vec<ReasonKind> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn lease_verdict_uses_attached_answers_and_their_age() {
+async fn lease_verdict_uses_only_fresh_and_complete_ceph_answers() {
     use ReasonKind::{CephHealth, CephNoAnswer, CephNotAsked, CephOk};
     let cluster = FakeCephCluster::of(Reply::Yes, Reply::Yes).await;
     let answers = cluster.ask().await;

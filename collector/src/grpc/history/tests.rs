@@ -19,7 +19,7 @@ fn node(name: &str) -> NodeName {
     NodeName::new(name).unwrap()
 }
 
-/// A ledger that grows by one decision at a time.
+/// An in-memory ledger that a test fills one append at a time.
 struct HistoryFixture {
     ledger: Arc<Memory>,
     revision: u64,
@@ -164,7 +164,7 @@ async fn entries_are_ordered_by_storage_time() {
 }
 
 #[tokio::test]
-async fn last_counts_events_and_steps_together() {
+async fn limit_counts_events_and_incident_changes_together() {
     let fixture = two_nodes();
     for last in 0..=6 {
         let wanted = HistoryRequest {
@@ -190,7 +190,7 @@ async fn node_filter_selects_its_events_and_incidents() {
 }
 
 #[tokio::test]
-async fn since_excludes_older_entries() {
+async fn start_time_excludes_older_entries() {
     let fixture = two_nodes();
     let since = |unix_ms| HistoryRequest {
         since_unix_ms: Some(unix_ms),

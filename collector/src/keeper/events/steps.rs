@@ -1,4 +1,5 @@
-//! Access to the pending and persisted steps of incidents, leases and alerts, and their outcomes.
+//! Access to incidents, leases and alerts, with or without the changes ("steps") that are not on
+//! disk yet.
 
 use std::sync::Arc;
 
@@ -9,12 +10,12 @@ use model::lease::{self, Leases};
 use super::Events;
 use crate::keeper::Now;
 
-/// The outcome of a requested step.
+/// Whether a requested change to a lease or an alert was persisted.
 #[derive(Debug, Clone, PartialEq)]
 pub(in crate::keeper) enum StepOutcome<S> {
-    /// The step is on disk.
+    /// The change is on disk.
     Kept(S),
-    /// The step was not written and never will be.
+    /// The change was not written and never will be.
     Lost(S),
 }
 
@@ -48,7 +49,8 @@ impl Events {
         self.steps.decide(steps);
     }
 
-    /// Returns the leases including pending steps, or `None` if no more steps can be decided.
+    /// Returns the leases including unwritten changes, or `None` if no more changes can be made
+    /// now.
     pub(in crate::keeper) fn leases(&self) -> Option<&Leases> {
         self.is_known_and_own().then(|| self.steps.leases_ahead())
     }
@@ -73,8 +75,8 @@ impl Events {
         self.steps.decide_alerts(steps);
     }
 
-    /// Records and returns whether the ledger is unwritable. After this, a slow ledger needs no
-    /// timer.
+    /// Records and returns whether the ledger is unwritable. Once a slow ledger is recorded as
+    /// unwritable, no timer is needed to detect that.
     pub(in crate::keeper) fn record_error(&mut self, now: Now) -> bool {
         self.write_error = self.write_error(now);
         self.write_error.is_some()
@@ -85,7 +87,7 @@ impl Events {
         !self.is_unread && self.superseded.is_none()
     }
 
-    /// Reports these steps as lost.
+    /// Records that these lease and alert changes will never be written.
     pub(super) fn lose(
         &mut self,
         leases: impl IntoIterator<Item = lease::LeaseTransition>,
@@ -101,14 +103,14 @@ impl Events {
         self.steps.decide_leases(steps);
     }
 
-    /// Returns and clears the outcomes of lease steps.
+    /// Takes the lease changes that were persisted or lost since the last call.
     pub(in crate::keeper) fn take_lease_news(
         &mut self,
     ) -> Vec<StepOutcome<lease::LeaseTransition>> {
         std::mem::take(&mut self.lease_news)
     }
 
-    /// Returns and clears the outcomes of alert steps.
+    /// Takes the alert changes that were persisted or lost since the last call.
     pub(in crate::keeper) fn take_alert_news(
         &mut self,
     ) -> Vec<StepOutcome<alert::AlertTransition>> {

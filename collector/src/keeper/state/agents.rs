@@ -1,4 +1,4 @@
-//! Messages to agents.
+//! Sends messages to agents, such as heartbeat answers and the CAs to trust.
 
 use std::collections::BTreeSet;
 

@@ -10,8 +10,8 @@ use super::{KeeperState, Output};
 use crate::keeper::Now;
 use crate::keeper::events::StepOutcome;
 
-/// The limit of decision rounds per run. One step can enable the next: a cause takes over, and then
-/// the incidents that it explains join it.
+/// The most passes over the alerts in one update. One pass can enable the next: first a root cause
+/// takes over an alert, then the incidents that it explains join it.
 const ROUNDS: usize = 3;
 /// The limit of requests about alerts that wait for the ledger.
 const MAX_PENDING_REQUESTS: usize = 64;
@@ -19,10 +19,10 @@ const MAX_PENDING_REQUESTS: usize = 64;
 /// The answer to a request for a silence or an acknowledgement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AlertAnswer {
-    /// The step is on disk.
+    /// The change is on disk.
     Done(Box<AlertStep>),
     Refused(SilenceRefusal),
-    /// The step was not written, for this reason.
+    /// The change was not written, for this reason.
     NotNow(String),
 }
 
@@ -33,13 +33,15 @@ impl KeeperState {
         self.rules.schedule.has_news = true;
     }
 
-    /// Sets the notices about things that expire within a month and do not renew automatically.
+    /// Sets the warnings about items, such as certificates, that expire within a month and do not
+    /// renew automatically.
     pub fn ends_soon(&mut self, sentences: Vec<String>) {
         self.endings = sentences;
         self.has_changed = true;
     }
 
-    /// Decides which alerts to send, together with their incidents. A contested claim changes nothing here.
+    /// Decides which alerts to send for the current incidents. Alerts continue even if another
+    /// collector claims the cluster.
     pub(super) fn alert(&mut self, now: Now) {
         self.follow_clock(now);
         let (name, found) = (self.cluster_name(), self.rules.findings());
@@ -135,7 +137,7 @@ impl KeeperState {
         }
     }
 
-    /// Answers the requests whose step was persisted or lost.
+    /// Answers the silence and acknowledgement requests whose change was persisted or lost.
     pub(super) fn answer_for_alerts(&mut self) {
         for news in self.events.take_alert_news() {
             let (step, is_kept) = match news {
@@ -157,7 +159,7 @@ impl KeeperState {
         }
     }
 
-    /// Returns the persisted alerts. While the ledger is unwritable, includes pending steps, so
+    /// Returns the persisted alerts. While the ledger is unwritable, includes unwritten changes, so
     /// that alerts still go out.
     pub(super) fn alerts_to_deliver(&self, now: Now) -> Arc<Alerts> {
         let ahead = self

@@ -38,7 +38,7 @@ pub struct BeginLease {
     pub owner: String,
     pub reason: String,
     pub planned_s: u32,
-    /// Whether to begin despite NO-GO or UNKNOWN.
+    /// Whether to begin even if the verdict is NO-GO or UNKNOWN.
     pub overrides: bool,
     pub waits_for_end: bool,
     /// Identifies retries of the same request. Can be empty.
@@ -47,7 +47,7 @@ pub struct BeginLease {
     pub fresh_answers: FreshAnswers,
 }
 
-/// A request about the lease.
+/// A request to change a cluster's maintenance lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LeaseRequest {
     Begin(BeginLease),
@@ -86,7 +86,7 @@ impl LeaseRequest {
         }
     }
 
-    /// The request to judge, if this begins a maintenance.
+    /// Returns the request that needs a verdict, or `None` unless this begins a maintenance.
     pub fn to_judge(&self) -> Option<&Request> {
         match self {
             Self::Begin(begin) => Some(&begin.request),
@@ -99,7 +99,7 @@ impl LeaseRequest {
 #[derive(Debug, Clone, PartialEq)]
 pub struct LeaseAnswer {
     pub outcome: RequestOutcome,
-    /// Only for a request to begin a maintenance.
+    /// The verdict, set only for a request to begin a maintenance.
     pub verdict: Option<Verdict>,
     /// The data behind a new verdict.
     pub basis: Option<Box<Basis>>,
@@ -108,7 +108,8 @@ pub struct LeaseAnswer {
 }
 
 impl LeaseAnswer {
-    /// The answer of a collector that cannot decide. `to_judge` is [`LeaseRequest::to_judge`].
+    /// Builds the UNKNOWN answer of a collector that cannot decide. `to_judge` is the result of
+    /// [`LeaseRequest::to_judge`].
     pub fn unknown(to_judge: Option<&Request>, why: Unavailable) -> Self {
         match to_judge {
             Some(request) => Self::of_begin(Verdict::unknown(request, why), OutcomeStatus::Unknown),
@@ -134,7 +135,7 @@ impl LeaseAnswer {
     }
 }
 
-/// An answer that is sent once its step is on the disk.
+/// An answer to a lease request, held back until the lease change is on disk.
 #[derive(Debug)]
 pub(super) struct PendingLease {
     question: u64,
@@ -143,7 +144,8 @@ pub(super) struct PendingLease {
 }
 
 impl KeeperState {
-    /// Decides a request. `Err` is an immediate answer; after `Ok`, the answer comes as an output with the question's number.
+    /// Decides a lease request. `Err` is an immediate answer. After `Ok`, the answer comes later as
+    /// an output with the question's number.
     pub fn lease(
         &mut self,
         question: u64,
@@ -190,7 +192,7 @@ impl KeeperState {
         Ok(())
     }
 
-    /// Returns the leases including pending steps, if this collector can decide now.
+    /// Returns the leases including unwritten changes, or why this collector cannot decide now.
     fn decides(&self, now: Now) -> Result<Leases, Unavailable> {
         let not_now = |kind, sentence: String| Unavailable::new(kind, sentence, String::new());
         if self.claim() != Claim::Held {
@@ -239,7 +241,8 @@ impl KeeperState {
         Ok(())
     }
 
-    /// Returns the answer, and the step to write if the request changes something.
+    /// Decides a lease request. Returns the answer and, if the request changes something, the
+    /// change to write.
     fn judge(
         &self,
         leases: &Leases,
@@ -345,7 +348,7 @@ impl KeeperState {
         (answer, step)
     }
 
-    /// Answers the requests whose step was persisted or lost.
+    /// Answers the lease requests whose change was persisted or lost.
     pub(super) fn answer_for_leases(&mut self) {
         for news in self.events.take_lease_news() {
             let (step, is_kept) = match news {

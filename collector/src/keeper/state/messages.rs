@@ -26,7 +26,7 @@ impl KeeperState {
         self.too_large.events = self.too_large.events.saturating_add(too_large as u64);
     }
 
-    /// Checks again whether the nodes' reports contest this collector's claim.
+    /// Checks again whether nodes name another collector as responsible for this cluster.
     pub(super) fn check_authority(&mut self, now: Now) {
         let was_contested = self.deciding.is_contested();
         let connected = &self.streams;

@@ -25,7 +25,7 @@ use crate::keeper::{CollectorRole, last_heard::LastHeardFiles};
 use crate::ledger::testing::Memory;
 use crate::ledger::{EventsWanted, Ledger as _};
 
-/// Anna wants to reboot pve-01.
+/// Builds Anna's request for a lease to reboot pve-01.
 pub(crate) fn begin(fresh_answers: FreshAnswers) -> BeginLease {
     BeginLease {
         request: Request::of_nodes([NodeName::new("pve-01").unwrap()], Action::Reboot),
@@ -160,7 +160,8 @@ fn event(number: u64) -> FromAgent {
     })
 }
 
-/// Returns how many messages of a flood pass between another agent's heartbeat and its answer.
+/// Floods the actor from one agent. Returns how many of these messages are processed while another
+/// agent waits for a heartbeat answer.
 async fn passed_meanwhile(flood: impl Fn(u64) -> FromAgent + Send + 'static) -> u64 {
     const MESSAGES: u64 = 10_000;
 
@@ -328,10 +329,10 @@ async fn last_heard_time_is_persisted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn view_shows_heartbeat_after_second_or_refresh() {
+async fn heartbeat_is_published_after_one_second_or_on_refresh() {
     let keeper = keeper(Arc::default(), None);
     let mut agent = Agent::connect(&keeper, "pve-01").await;
-    // Long enough for the cluster to become quiet.
+    // Run long enough for the cluster to go idle, so that no rule timer publishes the view.
     for number in 1..=80 {
         let sent_ms = keeper.now().mono_ms;
         agent.send(heartbeat(number)).await;

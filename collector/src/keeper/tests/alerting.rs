@@ -47,7 +47,8 @@ fn bond(harness: &KeeperHarness, is_good: bool) -> v1::Fact {
     known(v1::Family::Bonds, &json, UP_MS + harness.now.mono_ms)
 }
 
-/// Builds a world in which a bond has lost a port, with the alert pending for two receivers.
+/// Builds a cluster in which a network bond has lost a port, with the alert pending for two
+/// receivers.
 fn alerted(ledger: Arc<Memory>) -> (KeeperHarness, StreamId) {
     let mut harness = KeeperHarness::with(ledger, 1);
     harness.state.alert_by(policy());
@@ -120,7 +121,7 @@ fn alert_stays_pending_until_delivered() {
 }
 
 #[test]
-fn resolution_is_queued_once_after_the_opening() {
+fn resolved_alert_is_queued_once_after_the_opening_alert() {
     let (mut harness, stream) = alerted(Arc::new(Memory::new()));
     let fact = bond(&harness, true);
     harness.say(stream, report(2, vec![fact]));
@@ -151,7 +152,7 @@ fn alerts_continue_while_the_ledger_is_unwritable() {
 }
 
 #[test]
-fn silence_needs_a_selector_and_delays_alerts() {
+fn silence_requires_a_filter_and_delays_matching_alerts() {
     let mut harness = KeeperHarness::new();
     harness.state.alert_by(policy());
     let silence = |subject: Option<&str>, harness: &KeeperHarness| {

@@ -1,4 +1,4 @@
-//! A collector whose claim to the cluster is contested.
+//! Tests of a collector whose agents name another collector as responsible for the cluster.
 
 use std::collections::BTreeSet;
 
@@ -33,7 +33,7 @@ fn policy() -> Arc<Policy> {
 }
 
 #[test]
-fn contest_stops_leases_but_not_alerts() {
+fn rival_collector_stops_leases_but_not_alerts() {
     let mut harness = KeeperHarness::new();
     harness.state.alert_by(policy());
     let stream = harness.open(hello_with_authority("pve-01", COLLECTOR, own().epoch + 1));

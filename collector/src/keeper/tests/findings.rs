@@ -10,9 +10,10 @@ const BOND: &str = r#"[{"name":"bond0","slaves":[
     {"name":"eno1","mii_status":"up","speed_unknown":false},
     {"name":"eno2","mii_status":"down","speed_unknown":false}]}]"#;
 use model::rule::bond_degraded::RULE;
-/// Long enough for a finding to settle and the rules to run again.
+/// A wait long enough for a finding to open an incident and for the rules to run again.
 const SETTLED_MS: u64 = 5_500;
-/// Long enough for the decision, but not for reading the ledger again.
+/// A wait long enough for an incident to be sent to the ledger, but not for the ledger to be read
+/// again.
 const TRANSIT_MS: u64 = 4_000;
 
 /// Builds a fresh reading of a bond with one port up and one down.
@@ -119,7 +120,8 @@ fn delayed_append_does_not_duplicate_an_incident() {
     );
     drop(before);
 
-    // The next run sees another node first, and picks the number that the delayed append uses.
+    // The restarted collector sees another node first, and picks the incident number that the
+    // delayed append also uses.
     let mut harness = KeeperHarness::with(Arc::clone(&ledger), 2);
     ledger.set_faults(Faults::default());
     let stream = harness.open(hello("pve-02"));
@@ -206,7 +208,7 @@ fn only_removed_or_revoked_nodes_lose_incidents() {
 }
 
 #[test]
-fn measures_wait_for_the_next_run_of_the_rules_but_no_verdict_misses_them() {
+fn measurements_are_evaluated_at_the_next_rule_run_or_before_a_verdict() {
     for is_asked in [false, true] {
         let mut harness = KeeperHarness::new();
         let stream = harness.open(hello("pve-01"));

@@ -77,7 +77,7 @@ fn late_event_is_reported_once_as_history() {
 }
 
 #[test]
-fn timely_events_and_new_spools_are_not_late() {
+fn timely_events_and_events_from_a_new_spool_are_not_reported_as_late() {
     let mut harness = KeeperHarness::new();
     let stream = harness.open(hello("pve-01"));
     beat(&mut harness, stream, 0);

@@ -10,7 +10,8 @@ use super::*;
 use crate::keeper::fresh_answers::FreshAnswers;
 use crate::keeper::state::{BeginLease, LeaseAnswer, LeaseRequest};
 
-/// Builds a request that overrides UNKNOWN, because the nodes of these tests report nothing.
+/// Builds a lease request that overrides the verdict. It is always UNKNOWN here, because the nodes
+/// report nothing.
 fn begin(node: &str, owner: &str) -> LeaseRequest {
     LeaseRequest::Begin(BeginLease {
         request: Request::of_nodes([name(node)], Action::Reboot),
@@ -61,7 +62,7 @@ fn answer(response: &LeaseAnswer) -> Answer {
 }
 
 #[test]
-fn second_request_is_refused_and_names_the_holder() {
+fn second_lease_request_is_refused_and_names_the_holder() {
     let mut harness = harness();
     let first = harness.lease(&begin("pve-01", "root@pve-01")).unwrap();
     expect!["you have reserved pve-01 despite UNKNOWN"].assert_eq(&first.outcome.summary);
@@ -126,7 +127,7 @@ fn retry_with_same_id_gets_the_same_lease() {
 }
 
 #[test]
-fn unknown_verdict_needs_an_override() {
+fn lease_on_an_unknown_verdict_needs_an_override() {
     let mut harness = harness();
     let LeaseRequest::Begin(asked) = begin("pve-01", "anna") else {
         panic!("it is a beginning");
@@ -192,7 +193,7 @@ fn a_second_writer_never_makes_a_second_lease() {
     let mut other = KeeperHarness::with(Arc::clone(&one.ledger), 2);
     other.state.enrolled(&name("pve-02"));
     one.lease(&begin("pve-01", "anna")).unwrap();
-    // The other writer has not read the ledger since.
+    // The other writer has not read the ledger since the first lease was granted.
     let response = other.lease(&begin("pve-02", "berta")).unwrap();
     assert_eq!(response.outcome.status, OutcomeStatus::Unknown);
     assert_eq!(
@@ -203,7 +204,7 @@ fn a_second_writer_never_makes_a_second_lease() {
 }
 
 #[test]
-fn unhealthy_lease_can_be_broken_but_not_ended() {
+fn lease_of_a_node_that_is_not_back_can_be_broken_but_not_ended() {
     let mut harness = harness();
     harness.lease(&begin("pve-01", "anna")).unwrap();
     let end = |reboot| LeaseRequest::End {

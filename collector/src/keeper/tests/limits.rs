@@ -55,7 +55,7 @@ fn huge_facts_do_not_crowd_out_other_nodes() {
 }
 
 #[test]
-fn short_json_with_large_footprint_is_dropped() {
+fn short_json_that_needs_much_memory_is_dropped() {
     let mut harness = KeeperHarness::new();
     let stream = harness.open(hello("pve-01"));
     let short = vec![r#"{"name":"a","altnames":[]}"#; MANY].join(",");
@@ -94,7 +94,7 @@ fn huge_event_is_stored_as_missing() {
 }
 
 #[test]
-fn unconfirmed_contest_ends_after_ten_minutes() {
+fn unconfirmed_rival_collector_is_ignored_after_ten_minutes() {
     let mut harness = KeeperHarness::new();
     harness.open(hello("pve-01"));
     harness.open(hello_with_authority("pve-02", OTHER, 9));

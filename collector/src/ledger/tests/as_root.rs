@@ -7,7 +7,7 @@ fn trio() -> PostgresTrio {
     PostgresTrio::start(Command::new("sh"), "").unwrap()
 }
 
-/// Retries reading the snapshot, as a keeper does while the store is slow or down.
+/// Reads the snapshot, and retries while the database is slow or down.
 async fn patient_snapshot(ledger: &SqlLedger) -> crate::ledger::Snapshot {
     for _ in 0..300 {
         if let Ok(snapshot) = ledger.snapshot(&cluster(1)).await {
@@ -20,7 +20,7 @@ async fn patient_snapshot(ledger: &SqlLedger) -> crate::ledger::Snapshot {
 
 #[test]
 #[ignore = "needs root"]
-fn all_rules_hold_on_postgresql() {
+fn ledger_tests_pass_on_postgresql() {
     let trio = trio();
     let mut tests = Command::new(std::env::current_exe().unwrap());
     tests.args(["ledger::tests::", "--skip", "as_root", "--test-threads=1"]);

@@ -12,7 +12,7 @@ fn newest(node: Option<&str>, since_unix_ms: Option<i64>, last: Option<usize>) -
     }
 }
 
-/// Stores four events of two nodes, and three steps of two incidents on pve-01.
+/// Stores four events from two nodes, and three changes to two incidents on pve-01.
 async fn fill(ledger: &dyn Ledger) {
     let events = vec![
         event("pve-01", 1, 1_000),
@@ -33,7 +33,7 @@ fn places(marks: &[HistoryMark]) -> Vec<u64> {
 }
 
 #[tokio::test]
-async fn steps_are_ordered_and_include_their_opening() {
+async fn incident_changes_are_ordered_and_include_the_opening_change() {
     on_each(async |ledger| {
         fill(&*ledger).await;
         let all = ledger.steps(&cluster(1), 0).await.unwrap();
@@ -53,7 +53,7 @@ async fn steps_are_ordered_and_include_their_opening() {
 }
 
 #[tokio::test]
-async fn newest_filters_and_returns_newest_first() {
+async fn history_query_returns_matching_entries_newest_first() {
     on_each(async |ledger| {
         fill(&*ledger).await;
         let asked = async |wanted| {

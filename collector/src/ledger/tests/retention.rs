@@ -5,7 +5,7 @@ use crate::ledger::retention::Retention;
 use super::*;
 
 #[tokio::test]
-async fn deleted_events_are_still_deduplicated() {
+async fn resent_events_are_not_stored_again_after_deletion() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = new_ledger(dir.path());
     let events = (1..=10).map(|number| event("pve-01", number, number.cast_signed() * 1000));
@@ -143,7 +143,7 @@ async fn clock_jump_does_not_delete_history() {
 }
 
 #[tokio::test]
-async fn spools_are_limited_to_eight_per_node() {
+async fn at_most_eight_event_spools_are_tracked_per_node() {
     on_each(async |ledger| {
         let mut expected = Revision(0);
         let honest = decision(1, vec![event("pve-02", 1, 5)]);

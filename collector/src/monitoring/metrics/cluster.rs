@@ -97,8 +97,8 @@ pub(super) fn votes_margin(picture: &MetricsSnapshot, lines: &mut MetricLines<'_
     votes(picture, lines, PartitionVotes::may_be_lost);
 }
 
-/// Omitted while the ledger is unwritable: incidents cannot open or close, so their number is
-/// unknown.
+/// Adds the number of incidents. Omitted while the ledger is unwritable, because incidents cannot
+/// open or close then.
 pub(super) fn incidents(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     let known = picture.clusters.iter();
     for cluster in known.filter(|cluster| cluster.is_read() && cluster.view.are_alerts_kept) {
@@ -114,7 +114,7 @@ pub(super) fn incidents(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) 
     }
 }
 
-/// Only the cluster's authority knows about leases.
+/// Adds whether a lease is held. Only the collector that grants the cluster's leases reports this.
 pub(super) fn lease_held(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     each(picture, lines, |cluster| {
         let leases = cluster.view.leases.as_ref();

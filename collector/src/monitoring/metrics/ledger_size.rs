@@ -9,7 +9,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 const EVERY: Duration = Duration::from_secs(10);
-/// After this time, the size is reported as unknown.
+/// The timeout for one measurement. After it, the size is reported as unknown.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The suffix of SQLite's write-ahead log.
 const LOG: &str = "-wal";
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn size_includes_log_and_needs_a_ledger() {
+    fn size_includes_write_ahead_log_and_is_unknown_without_a_ledger_file() {
         let dir = tempfile::tempdir().unwrap();
         let ledger = dir.path().join("ledger.db");
         assert_eq!(bytes(&ledger), None);

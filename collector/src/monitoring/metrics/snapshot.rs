@@ -14,7 +14,7 @@ pub(super) struct MetricsSnapshot {
     pub(super) version: &'static str,
     pub(super) started_unix_s: i64,
     pub(super) can_write: bool,
-    /// `None` if unknown.
+    /// The size of the ledger's files, or `None` if unknown.
     pub(super) ledger_bytes: Option<u64>,
     pub(super) connections: usize,
     pub(super) refusals: Vec<(RefusalReason, u64)>,
@@ -61,8 +61,7 @@ impl ClusterMetrics {
         self.view.leases.is_some()
     }
 
-    /// Returns the votes of each partition. They are computed on first use, as the costliest
-    /// metric.
+    /// Returns the votes of each partition. They are expensive, so they are computed on first use.
     fn words(&self) -> &[PartitionVotes] {
         self.words.get_or_init(|| votes_of(&self.view, self.now))
     }

@@ -135,7 +135,7 @@ fn values(text: &str, names: &str) -> Vec<String> {
 }
 
 #[test]
-fn every_metric_has_its_lines() {
+fn rendered_metrics_match_the_expected_text() {
     let text = written(view("pve", &[CONNECTED, (Hearing::Silent, None, 90_000)]));
     let without_help: Vec<&str> = text
         .lines()
@@ -240,7 +240,7 @@ fn unknown_values_are_omitted() {
 }
 
 #[test]
-fn contested_collector_reports_alerts_but_no_lease() {
+fn collector_with_a_rival_exports_alert_metrics_but_no_lease_metric() {
     let mut contested = view("pve", &[CONNECTED]);
     contested.claim = Claim::Contested;
     let output = written(contested);
@@ -266,7 +266,7 @@ fn check_votes(samples: &[NodeSample], expect: &[&str]) {
 }
 
 #[test]
-fn votes_use_the_worst_quorate_report() {
+fn vote_metrics_use_the_lowest_count_among_quorate_nodes() {
     let with = |votes| (Hearing::Connected, Some(votes), 1_000);
     let (whole, small) = (with((true, 3)), with((false, 1)));
     check_votes(
@@ -323,7 +323,7 @@ fn docs_list_every_metric_and_refusal_reason() {
 }
 
 #[test]
-fn a_thousand_clusters_take_seconds_at_most() {
+fn metrics_for_a_thousand_clusters_render_within_seconds() {
     let of_eight = view("pve", &[CONNECTED; 8]);
     let views = (0..1_000).map(|number| ClusterView {
         cluster: ClusterId::new(format!("{number:08x}-6a36-4d0a-9f3c-0c6f7f1e2d3c")).unwrap(),

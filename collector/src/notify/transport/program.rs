@@ -120,7 +120,7 @@ impl ProcessGroup {
 impl Drop for ProcessGroup {
     fn drop(&mut self) {
         if let Some(group) = self.0 {
-            // The group may already be gone.
+            // Ignore the error: the process group may already be gone.
             let _ = killpg(group, Signal::SIGKILL);
         }
     }

@@ -1,4 +1,4 @@
-//! A worker with real keepers and a simulated receiver, in virtual time.
+//! Tests of a delivery worker with real cluster tasks and a simulated receiver, in virtual time.
 
 use std::sync::Mutex;
 
@@ -35,7 +35,7 @@ const FAULTS: [Fault; 4] = [
     Fault::Hangs,
 ];
 
-/// Sends the number of the incident of each message that opens a thread.
+/// A fake service whose request body is the incident number. It sends only opening messages.
 #[derive(Debug)]
 struct NumberChat;
 
@@ -276,7 +276,7 @@ async fn alerts_arrive_soon_after_an_outage_of_any_length() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_brief_failure_keeps_the_order() {
+async fn brief_failure_keeps_messages_in_order() {
     let fails = |_, at| (at < Duration::from_secs(4)).then_some(Fault::Unavailable);
     let attempts = attempts(&[1, 2, 1], DEADLINE, fails).await;
     assert_eq!(delivered(&attempts), [1, 2, 3]);
@@ -295,7 +295,7 @@ async fn nothing_is_sent_before_retry_after() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_poisoned_message_does_not_block_other_threads() {
+async fn undeliverable_message_does_not_block_other_incidents() {
     // The last layout has more clusters than fit into a batch.
     let many: Vec<u32> = (1..=40).collect();
     for clusters in [&[1; 2][..], &[1; 40], &many] {
@@ -306,14 +306,15 @@ async fn a_poisoned_message_does_not_block_other_threads() {
             assert_eq!(delivered(&attempts), others, "{fault:?}");
             let mut times = attempts.iter().filter(|attempt| attempt.is_delivered);
             assert!(times.next().unwrap().at < DEADLINE, "{fault:?}");
-            // It is tried once more after the first delivery, not after each.
+            // The failing message is retried ahead of the others only after the first delivery, not
+            // after each.
             assert!(times.all(|attempt| attempt.at < DEADLINE * 2), "{fault:?}");
         }
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_poisoned_message_does_not_delay_the_end_of_an_outage() {
+async fn undeliverable_message_does_not_delay_others_after_an_outage() {
     for fault in FAULTS {
         for seconds in 60..80 {
             let outage = Duration::from_secs(seconds);
@@ -329,7 +330,7 @@ async fn a_poisoned_message_does_not_delay_the_end_of_an_outage() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_poisoned_message_is_still_retried() {
+async fn failing_message_is_retried_until_it_arrives() {
     let cured = Duration::from_secs(100);
     let fails = |incident, at| (incident == 1 && at < cured).then_some(Fault::Unavailable);
     let attempts = attempts(&[1, 1], cured + DEADLINE, fails).await;

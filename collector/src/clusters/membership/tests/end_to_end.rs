@@ -158,7 +158,7 @@ async fn pass(seconds: u64, keeper: &Keeper, agents: &mut [(Agent, NodeReport)])
     }
 }
 
-/// A collector that counts votes, without listeners.
+/// A test collector that tracks cluster membership and has no network listeners.
 struct Counting {
     _dir: tempfile::TempDir,
     identities: Arc<Identities>,
@@ -220,7 +220,7 @@ impl Counting {
 }
 
 #[tokio::test(start_paused = true)]
-async fn removed_node_is_revoked_despite_a_liar() {
+async fn removed_node_is_revoked_even_if_one_node_lies() {
     let (mut fixture, _) = Counting::begin(&FIVE).await;
     // The name comes from enrolment: no agent has connected yet.
     let mut views = fixture.keeper.views();
@@ -238,7 +238,7 @@ async fn removed_node_is_revoked_despite_a_liar() {
     for (_, reported) in &mut agents[1..4] {
         *reported = node_report(4, &FOUR);
     }
-    // The new list has not settled yet.
+    // The new nodelist is less than a minute old, so it has no effect yet.
     pass(45, &fixture.keeper, &mut agents).await;
     assert_eq!(fixture.standings(), all);
     pass(60, &fixture.keeper, &mut agents).await;
