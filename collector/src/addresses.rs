@@ -1,6 +1,7 @@
 //! The addresses at which agents and operators reach the collector.
 //!
-//! The hosts come from `init` or the configuration. The listeners supply missing ports.
+//! The hosts come from `init` or the configuration. A host without a port gets the port that the
+//! collector listens on.
 
 use std::net::Ipv6Addr;
 
@@ -66,7 +67,8 @@ pub struct AgentAddresses {
 }
 
 impl AgentAddresses {
-    /// Adds the listeners' ports. An explicit port in an address overrides only `fleet_port`.
+    /// Combines each host with the port for agents (`fleet_port`) and the port for enrolment. An
+    /// explicit port in an address overrides only `fleet_port`.
     pub fn new(addresses: &[HostAddress], fleet_port: u16, enrolment_port: u16) -> Self {
         let fleet = |address: &HostAddress| address.with(address.port.unwrap_or(fleet_port));
         Self {

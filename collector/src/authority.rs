@@ -1,19 +1,22 @@
-//! Protection against a restored twin: two collectors that claim one cluster.
+//! Detects that two collectors claim the same cluster, as happens when a backup is restored while
+//! the original still runs.
 //!
-//! A restore raises the collector's epoch. Agents remember the highest epoch that they have seen
-//! and report it in their Hello, so a collector that was restored elsewhere finds out.
+//! Each restore increments the collector's epoch, a counter. Agents report the highest epoch that
+//! they have seen in their first message, so the original collector learns of its restored copy.
 
 use proto::v1;
 
-/// A collector's claim to a cluster.
+/// Whether this collector is the only one in charge of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Claim {
     /// No other collector claims the cluster.
     Held,
-    /// An agent knows another collector. Verdicts and leases stop. Alerts continue: the other
-    /// collector may be dead or invented, and a duplicate alert is better than none.
+    /// An agent reports that another collector is in charge. This one stops answering maintenance
+    /// requests. It still sends alerts: the other collector may be dead or invented, and a
+    /// duplicate alert is better than none.
     Contested,
-    /// Another member has taken over the ledger, and with it the alerts.
+    /// Another machine of the same replicated collector has taken over the cluster and now sends
+    /// its alerts.
     Superseded,
 }
 

@@ -1,11 +1,14 @@
 //! Limits the memory and the time that unfinished HTTP exchanges can take.
 //!
-//! A client that sends requests and reads nothing needs no login. hyper has no write timeout, and it takes a response body long before
-//! the client does. So everything that waits holds a reservation: a request until its handler returns, each chunk of a response until
-//! its bytes are freed, and a connection while a write is blocked. An idle event stream holds none.
+//! Even without a login, a client can send requests and never read the responses. hyper has no
+//! write timeout, and it consumes a response body long before the client does. So everything that
+//! waits reserves bytes from a memory budget: a request until its handler returns, each chunk of a
+//! response until its bytes are freed, and a connection while a write is blocked. An idle event
+//! stream reserves nothing.
 //!
-//! A connection is closed when one of its reservations is too old. When the listener is over its budget, the address that holds most
-//! loses the connection with the oldest reservation, so a flood does not lock out other visitors.
+//! A connection is closed when one of its reservations is too old. When the listener is over its
+//! budget, the address that has reserved the most loses the connection with the oldest reservation,
+//! so a flood does not lock out other visitors.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -30,23 +33,26 @@ use crate::authorization::peer::Stranger;
 use crate::authorization::refusal::RefusalReason;
 use crate::tls_listener::handshakes::source;
 
-/// The budget for all connections of one listener.
+/// The memory budget for unfinished requests and responses on all connections of one listener.
 const MAX_BYTES: usize = 64 << 20;
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The estimated memory that the libraries hold for the head and the handler of a request.
 const REQUEST_BYTES: usize = 32 << 10;
-/// The estimated memory of the stream that a chunk belongs to.
+/// The bytes reserved for each response chunk on top of its length: the estimated memory of its
+/// HTTP stream.
 const CHUNK_OVERHEAD_BYTES: usize = 8 << 10;
 /// The estimated memory of the buffers and response heads queued behind a blocked write.
 const BLOCKED_WRITE_BYTES: usize = 512 << 10;
 
-/// The reservations of all connections of one listener.
+/// Tracks the memory that the connections of one listener have reserved for unfinished requests and
+/// responses.
 #[derive(Debug, Default)]
 pub(crate) struct Backlog(Mutex<BacklogTable>);
 
 #[derive(Debug, Default)]
 struct BacklogTable {
-    /// Numbers both connections and reservations, in the order of their creation.
+    /// The last id assigned. Connections and reservations share this counter, so a lower id is
+    /// older.
     last_id: u64,
     bytes: usize,
     connections: BTreeMap<u64, ConnectionUsage>,
@@ -61,7 +67,7 @@ struct ConnectionUsage {
 }
 
 impl Backlog {
-    /// Registers a connection until the result is dropped.
+    /// Registers a connection. It stays registered until the returned value is dropped.
     pub(crate) fn register(self: &Arc<Self>, address: SocketAddr) -> BacklogConnection {
         let evicted = Arc::new(Notify::new());
         let usage = ConnectionUsage {
@@ -98,8 +104,8 @@ impl BacklogTable {
         Some(usage)
     }
 
-    /// Evicts connections until the budget is met. Spares the last one that holds anything, because
-    /// one large response is not a flood.
+    /// Evicts connections until the reserved memory fits the budget. Spares the last connection
+    /// with a reservation, because one large response is not a flood.
     fn evict(&mut self) {
         while self.bytes > MAX_BYTES
             && let Some((victim, bytes)) = self.victim()
@@ -134,7 +140,7 @@ pub(crate) struct BacklogConnection {
 }
 
 impl BacklogConnection {
-    /// Wraps the socket, so that blocked writes count.
+    /// Wraps the socket, so that blocked writes count against the memory budget.
     pub(crate) fn io<T>(&self, io: T) -> MeteredIo<T> {
         MeteredIo {
             io,
@@ -143,7 +149,8 @@ impl BacklogConnection {
         }
     }
 
-    /// Wraps the router, so that requests and responses count. Each request gets a [`Stranger`] with the client's address.
+    /// Wraps the router, so that requests and responses count against the memory budget. Also adds
+    /// the client's address to each request, as a [`Stranger`].
     pub(crate) fn service(
         &self,
         router: Router,
@@ -194,7 +201,8 @@ impl Drop for BacklogConnection {
     }
 }
 
-/// The handle through which one connection reserves. It has no effect once the connection is evicted or closed.
+/// The handle through which one connection reserves memory. It has no effect once the connection is
+/// evicted or closed.
 #[derive(Debug, Clone)]
 struct BacklogAccount {
     backlog: Arc<Backlog>,
@@ -234,7 +242,7 @@ impl Drop for BacklogReservation {
     }
 }
 
-/// A response body whose chunks hold a reservation for as long as they exist.
+/// A response body whose chunks count against the memory budget until they are dropped.
 struct MeteredBody {
     body: Body,
     account: BacklogAccount,
@@ -279,7 +287,7 @@ impl hyper::body::Body for MeteredBody {
     }
 }
 
-/// A socket that holds a reservation while a write is blocked.
+/// A socket that counts against the memory budget while a write is blocked.
 #[derive(Debug)]
 pub(crate) struct MeteredIo<T> {
     io: T,
@@ -358,7 +366,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_largest_address_loses_its_oldest_connection() {
+    async fn address_using_most_memory_loses_its_oldest_connection() {
         let backlog = Arc::default();
         let [visitor, idle, old, new] = [1, 2, 2, 2].map(|host| connect(&backlog, host));
         let _held = [&visitor, &old, &new].map(|one| one.account.reserve(MAX_BYTES * 2 / 5));
@@ -369,7 +377,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_single_large_response_is_served_and_released() {
+    async fn single_response_over_budget_does_not_evict_its_connection() {
         let backlog = Arc::default();
         let connection = connect(&backlog, 1);
         let reservation = connection.account.reserve(MAX_BYTES * 2);

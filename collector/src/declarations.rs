@@ -1,4 +1,4 @@
-//! The operator's declarations in collector.toml, shared by all clusters of this collector.
+//! The network layout and thresholds from collector.toml, shared by all clusters of this collector.
 
 use std::sync::Arc;
 
@@ -7,12 +7,12 @@ use model::gate::{Basis, Request};
 use model::scene::{Scene, Thresholds};
 use model::topology::Site;
 
-/// Declarations and thresholds. Clones share the data.
+/// The configured network layout and rule thresholds. Clones share the data.
 #[derive(Debug, Clone, Default)]
 pub struct Declarations {
     pub site: Arc<Site>,
     pub thresholds: Arc<Thresholds>,
-    /// How long a finding must last before it opens an incident.
+    /// How long a detected problem must last before it opens an incident.
     pub window_ms: u64,
 }
 
@@ -21,7 +21,7 @@ impl Declarations {
         Scene::new(cluster, now, &self.thresholds, &self.site)
     }
 
-    /// Returns the basis for a request at `now`, without any cluster data yet.
+    /// Returns the input for judging a maintenance request at `now`, without any cluster data yet.
     pub(crate) fn basis(&self, request: Request, now: Now) -> Basis {
         Basis {
             cluster: Cluster::default(),

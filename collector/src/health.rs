@@ -1,13 +1,14 @@
-//! The status in `grpc.health.v1`.
+//! Sets the status that the standard gRPC health service (`grpc.health.v1`) reports.
 //!
-//! Fleet and Query serve as long as the collector runs, because reports need no ledger. The gate
-//! and the collector as a whole do not serve while the ledger is unwritable.
+//! The Fleet and Query services are always `SERVING`. The Gate service and the collector as a whole
+//! are `NOT_SERVING` while the ledger (the event database) is unwritable.
 
 use tokio::sync::watch;
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 
-/// The services that need a writable ledger. The empty name is the whole collector.
+/// The gRPC services that are healthy only while the ledger database is writable. The empty name
+/// stands for the whole collector.
 const PROMISING: [&str; 2] = ["", "quorate.v1.Gate"];
 
 /// Keeps the health status in step with `can_write`, which says whether the ledger is writable.

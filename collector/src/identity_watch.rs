@@ -1,4 +1,4 @@
-//! Polls for changes while the collector runs.
+//! Polls identity.db for changes while the collector runs.
 //!
 //! Commands write revocations and new tokens directly to identity.db. This task applies them, logs
 //! new audit entries, closes connections with expired certificates, and renews the collector's own
@@ -21,12 +21,13 @@ use crate::tls_listener::OwnCertificate;
 use crate::tls_listener::connections::Connections;
 use crate::tls_listener::members::OWNER_PREFIX;
 
-/// Part of a log line that tests wait for.
+/// Part of the message logged when a client is disconnected. Public because tests wait for it.
 pub const CONNECTION_CLOSED: &str = "its connection was closed";
 
 /// The poll interval, which bounds how long a revoked node stays connected.
 const PACE: Duration = Duration::from_millis(200);
-/// Tokens need their own interval, because they expire without a write.
+/// The interval for checking whether any join token is still valid. Tokens expire without a
+/// database write, so polling for writes is not enough.
 const TOKEN_PACE: Duration = Duration::from_secs(1);
 
 /// Watches `identity.db` and the certificates of this collector.
@@ -76,7 +77,8 @@ impl IdentityWatch {
             pace.tick().await;
             self.identities.is_up_to_date()?;
             let looked = self.update(&mut seen, Instant::now(), Timestamp::now());
-            // Revocations are unknown now, so handshakes refuse new clients. Log this once.
+            // The poll failed, so revocations cannot be checked and new clients are refused. Log
+            // only the first failure in a row.
             if let Err(error) = &looked
                 && !seen.is_failing
             {
@@ -108,8 +110,8 @@ impl IdentityWatch {
         let is_due = |at| now.saturating_duration_since(at) >= TOKEN_PACE;
         if has_changed || seen.tokens_at.is_none_or(is_due) {
             seen.tokens_at = Some(now);
-            // Enrolment and revocation must not wait for the disk. The ledger reports an unwritable
-            // one.
+            // Reserve disk space in the background, so that enrolment and revocation do not wait
+            // for it. Ignore errors: the ledger already reports an unwritable disk.
             if seen.reserving.as_ref().is_none_or(JoinHandle::is_finished) {
                 let identities = Arc::clone(&self.identities);
                 seen.reserving = Some(spawn_blocking(move || drop(identities.keep_reserve())));
@@ -163,7 +165,7 @@ impl IdentityWatch {
     }
 }
 
-/// Returns a number that changes whenever another connection has written.
+/// Returns a number that changes whenever another SQLite connection has written to the database.
 fn version(database: &Connection) -> Result<i64, IdentityError> {
     database
         .query_row("PRAGMA data_version", [], |row| row.get(0))

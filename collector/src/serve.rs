@@ -28,7 +28,7 @@ use crate::tls_listener::listener::{self, Connection, EnrolmentAdmission, PeerAd
 use crate::tls_listener::members::{self, FleetAdmission};
 use crate::tls_listener::{OwnCertificate, for_unauthenticated, server, with_certificates};
 
-// Log lines that tests wait for.
+// Log messages that are public because tests wait for them.
 pub const LISTENING_ON: &str = "listening for agents and people on";
 pub const ENROLMENT_OPEN_ON: &str = "enrolment is open on";
 pub const ENROLMENT_CLOSED: &str = "enrolment is closed: there is no valid token";
@@ -171,7 +171,8 @@ impl Collector {
         self.fleet
     }
 
-    /// Returns the address of the enrolment listener, which is not always open.
+    /// Returns the address of the enrolment listener, which is open only while a valid join token
+    /// exists.
     pub fn enrolment(&self) -> SocketAddr {
         self.enrolment
     }

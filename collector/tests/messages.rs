@@ -137,8 +137,8 @@ fn many_parts() -> Vec<(&'static str, Vec<u8>)> {
     ]
 }
 
-/// Returns reports for each family: values just below the limit for rejection without parsing, and
-/// very long or deeply nested ones.
+/// Returns, for each kind of fact, reports with costly JSON: arrays just small enough to be parsed,
+/// very deep nesting, and a very long string.
 fn values() -> impl Iterator<Item = (String, Vec<u8>)> {
     let families = Family::ALL.iter().copied();
     families.flat_map(|family| {

@@ -1,5 +1,5 @@
-//! Tests of Fleet, Query, health and reflection over a real socket. A header identifies the caller
-//! instead of a certificate.
+//! Tests of the Fleet, Query, health and reflection gRPC services over a real socket. A header
+//! identifies the caller instead of a certificate.
 
 #![allow(
     clippy::unwrap_used,
@@ -419,7 +419,7 @@ async fn oversized_message_ends_its_stream() {
 }
 
 #[tokio::test]
-async fn only_node_root_queries_and_only_own_cluster() {
+async fn node_certificate_allows_queries_only_as_root_and_for_own_cluster() {
     let channel = serve().await;
     let mut query = QueryClient::new(channel);
     let request = || v1::GetStatusRequest {
@@ -463,7 +463,7 @@ async fn only_node_root_queries_and_only_own_cluster() {
 }
 
 #[tokio::test]
-async fn health_reports_serving() {
+async fn health_check_returns_serving_status() {
     use tonic_health::pb::HealthCheckRequest;
     use tonic_health::pb::health_client::HealthClient;
 

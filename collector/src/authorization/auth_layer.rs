@@ -1,6 +1,6 @@
 //! Middleware that checks each request against the table in [`crate::authorization::role`].
 //!
-//! It also inspects the response, because tonic rejects oversized messages without notice.
+//! It also inspects the response to log oversized messages, which tonic rejects silently.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::authorization::quota::{QuotaPermit, Quotas};
 use crate::authorization::refusal::{RefusalReason, Refusals};
 use crate::authorization::role;
 
-/// The layer that wraps all services of a listener.
+/// The tower layer that authorizes the requests to all services of a listener.
 #[derive(Debug, Clone)]
 pub(crate) struct AuthLayer {
     refusals: Arc<Refusals>,
@@ -127,8 +127,8 @@ where
     }
 }
 
-/// Returns whether this is tonic's response to an oversized message. No service returns that
-/// status.
+/// Returns whether this is tonic's response to an oversized message. None of our services returns
+/// the same status code.
 fn is_too_large(response: &Response<Body>) -> bool {
     let status = Status::from_header_map(response.headers());
     status.is_some_and(|status| {

@@ -9,7 +9,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 #[derive(Debug)]
 pub(crate) struct ConcurrencyLimit {
     limit: usize,
-    /// Contains only callers that hold a permit.
+    /// One semaphore for each caller that currently holds a permit.
     by_caller: Mutex<BTreeMap<String, Arc<Semaphore>>>,
 }
 

@@ -1,6 +1,7 @@
 //! The client of a connection, identified by its certificate before any request is read.
 //!
-//! Only the listeners of [`crate::tls_listener`] put it into the request extensions, and they always do.
+//! The listeners in [`crate::tls_listener`] add the client to the extensions of every request. No
+//! other code does.
 
 use std::net::SocketAddr;
 

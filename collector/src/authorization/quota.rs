@@ -1,6 +1,6 @@
 //! Request quotas per certificate. A viewer can read everything, but must not delay others.
 //!
-//! docs/collector.md has the same table; a test compares the two.
+//! docs/collector.md repeats the table of quotas; a test checks that the two match.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,7 +18,8 @@ pub type Row = (&'static str, usize, u32);
 
 pub const QUOTAS: &[Row] = &[
     ("quorate.v1.Gate/Check", 32, 3_000),
-    // Each call adds an entry to the audit log, which keeps only the newest entries.
+    // These limits are low because each call adds an entry to the audit log, and a flood would push
+    // out older entries.
     ("quorate.v1.Gate/End", 8, 60),
     ("quorate.v1.Gate/AddNote", 8, 60),
     ("quorate.v1.Query/WhatIf", 8, 600),
@@ -49,7 +50,8 @@ pub const QUOTAS: &[Row] = &[
     ("grpc.reflection.v1alpha.ServerReflection", 32, 6_000),
 ];
 
-/// A request counts as running while any clone of this exists, even if the caller has gone.
+/// A permit for one running request. The request counts against the caller's quota until all clones
+/// are dropped, even if the caller has disconnected.
 #[derive(Debug, Clone)]
 pub(crate) struct QuotaPermit(
     #[allow(dead_code, reason = "held only to release the permit on drop")]
@@ -70,7 +72,7 @@ pub(crate) struct Quota {
     recent: Mutex<RateLimit<String>>,
 }
 
-/// The recent requests of all clients.
+/// The quotas of all methods and services, with each caller's recent usage.
 #[derive(Debug)]
 pub(crate) struct Quotas(Vec<Quota>);
 
@@ -102,7 +104,7 @@ impl Quotas {
         quota.map(turn).transpose()
     }
 
-    /// How many calls of each method were over the limit.
+    /// Returns, for each method or service, the number of calls rejected as over quota.
     pub(crate) fn refused(&self) -> Vec<(&'static str, u64)> {
         self.0
             .iter()

@@ -1,11 +1,13 @@
-//! A rate limit per source, which bounds the work that clients can cause, authenticated or not.
+//! A rate limit per source (by default an IP address). It bounds the work that clients can cause,
+//! authenticated or not.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 const WINDOW: Duration = Duration::from_secs(60);
-/// The maximum number of tracked sources. A new one evicts the one whose window began first.
+/// The maximum number of tracked sources. When the table is full, a new source evicts the one with
+/// the oldest time window.
 const REMEMBERED: usize = 4_096;
 
 /// Counts attempts per source. `K` identifies a source.

@@ -1,7 +1,7 @@
-//! Logs and counts refusals, with the client and the reason.
+//! Logs and counts refused connections and requests, with the client and the reason.
 //!
-//! A flood fills neither the log nor memory. Each reason gets a limited number of lines per window,
-//! followed by the number of suppressed lines.
+//! A flood fills neither the log nor memory. Each reason gets a limited number of log lines per
+//! time window, followed by the number of suppressed lines.
 
 use std::fmt::Display;
 use std::net::SocketAddr;
@@ -15,7 +15,7 @@ const WINDOW: Duration = Duration::from_secs(10);
 /// Generates the refusal reasons, their labels and their log messages from one table.
 macro_rules! reasons {
     ($($(#[$doc:meta])* $name:ident $word:literal = $sentence:literal,)+) => {
-        /// The reason why somebody was refused.
+        /// The reason why a connection or request was refused.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub enum RefusalReason {
             $($(#[$doc])* $name,)+
@@ -46,14 +46,15 @@ reasons! {
     OtherCa "other-ca" = "its certificate is not from this collector's CA",
     Expired "expired" = "its certificate has expired",
     Revoked "revoked" = "its certificate was revoked",
-    /// Signed by the CA, and not in identity.db.
+    /// The client's certificate is signed by our CA, but is not recorded in identity.db.
     NotGivenOut "not-given-out" = "this collector has no record of its certificate",
     TlsVersion "tls-version" = "it does not speak TLS 1.3",
     NotTls "not-tls" = "it did not speak TLS properly",
-    /// As it does when its token has another fingerprint.
+    /// The client rejected our certificate, for example because its join token has the fingerprint
+    /// of another CA.
     NotTrusted "not-trusted" = "it does not trust this collector's certificate",
     TooSlow "too-slow" = "its TLS handshake took too long",
-    /// More handshakes are in flight than are allowed; the oldest go.
+    /// Too many handshakes were in progress, and this one was dropped as the oldest.
     GaveWay "gave-way" = "its TLS handshake was dropped, because too many are in progress",
     TooManyHandshakes "too-many-handshakes" = "its address opened too many connections in a minute",
     HungUp "hung-up" = "it hung up during the TLS handshake",
@@ -75,11 +76,11 @@ reasons! {
     TooOften "too-often" = "it asks for certificates or tokens too often",
     TooManyFailures "too-many-failures" = "too many of its recent attempts failed",
     Unfinished "unfinished" = "its request timed out",
-    /// See `crate::backlog`.
+    /// The client left too many responses unread. See `crate::backlog`.
     Backlog "backlog" = "too many responses are unread; closed the connection that waited longest",
 }
 
-/// The counters of one reason.
+/// The counters of refusals and log lines for one refusal reason.
 #[derive(Debug, Default, Clone)]
 struct Count {
     total: u64,
@@ -89,7 +90,8 @@ struct Count {
 }
 
 impl Count {
-    /// Ends the window if it has expired, and returns the number of suppressed lines, if any.
+    /// Ends the log rate limit's time window if it has expired, and returns the number of
+    /// suppressed lines, if any.
     fn turn(&mut self, now: Instant) -> Option<u64> {
         let is_over = |began| now.saturating_duration_since(began) >= WINDOW;
         if !self.began.is_some_and(is_over) {
@@ -114,7 +116,7 @@ impl Count {
     }
 }
 
-/// All refusals of the running collector.
+/// Counts and logs all connections and requests that the running collector refuses.
 #[derive(Debug)]
 pub struct Refusals {
     counts: Mutex<Vec<(RefusalReason, Count)>>,
@@ -198,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn flood_is_counted_but_not_fully_logged() {
+    fn flood_of_refusals_is_counted_but_not_fully_logged() {
         let begun = Instant::now();
         let mut count = Count::default();
         let logged = (0..5_000).filter(|_| count.add(begun)).count();

@@ -1,7 +1,7 @@
 //! Roles and the permission table, which is checked before a request reaches a service.
 //!
-//! Methods that are not in the table are denied. docs/security.md has the same table; a test
-//! compares the two.
+//! Methods that are not in the table are denied. docs/security.md repeats the table; a test checks
+//! that the two match.
 
 use facts::identity::{ClusterId, Role};
 use facts::name::NodeName;
@@ -16,7 +16,7 @@ use crate::authorization::peer::Peer;
 pub enum Caller {
     /// An agent acting on its own behalf.
     Agent,
-    /// root on a node, through its agent.
+    /// The root user of a node, calling through that node's agent.
     NodeOperator,
     Operator,
     Viewer,
@@ -44,9 +44,10 @@ impl Caller {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
     No,
-    /// Only the node of the certificate.
+    /// Allowed only for the node named in the caller's certificate.
     OwnNode,
-    /// The cluster of the certificate, or all clusters if the certificate is not limited to one.
+    /// Allowed for the cluster named in the caller's certificate, or for all clusters if it names
+    /// none.
     OwnCluster,
     /// Allowed; the method concerns no cluster.
     Yes,
@@ -65,7 +66,8 @@ impl Scope {
 
 use Scope::{No, OwnCluster, OwnNode, Yes};
 
-/// A method or a whole service, and its scopes in the order of [`Caller::ALL`].
+/// A row of the permission table: a method or a whole service, and the scope of each role in the
+/// order of [`Caller::ALL`].
 pub type Row = (&'static str, [Scope; 4]);
 
 pub const MATRIX: &[Row] = &[
@@ -187,7 +189,7 @@ impl Asker {
         }
     }
 
-    /// Returns the name used in the log and as the owner of a lease.
+    /// Returns the caller's name, as shown in the log and as the owner of a maintenance lease.
     pub fn name(&self) -> String {
         match self.caller {
             Caller::NodeOperator => format!("root@{}", self.peer.identity.name().as_str()),

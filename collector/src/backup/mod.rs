@@ -1,4 +1,4 @@
-//! Backups of the collector's CA, `identity.db` and ledger in one file.
+//! Writes a backup file with the collector's CA, `identity.db` and ledger (the event database).
 //!
 //! A backup is a tar archive. SQLite's online backup takes a consistent copy of each database while
 //! the collector keeps writing. Reports are not included, because nodes send them again. The file
@@ -23,12 +23,12 @@ use self::age::Age;
 use crate::identity::{CA_DIR, DATABASE as IDENTITY};
 use crate::ledger::LEDGER;
 
-/// The number of pages copied between two progress reports.
+/// The number of SQLite pages copied between two progress reports.
 const PAGES_PER_STEP: std::ffi::c_int = 4_096;
 /// How long to wait for another process that has locked the database.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(50);
-/// Accessible only to the owner.
+/// The permissions of created files: only the owner has access.
 const FILE_MODE: u32 = 0o600;
 const DIR_MODE: u32 = 0o700;
 const OTHERS_WRITE: u32 = 0o022;
@@ -90,7 +90,8 @@ pub fn write(
     };
     let parent = to.parent().filter(|parent| !parent.as_os_str().is_empty());
     let beside = parent.unwrap_or(Path::new("."));
-    // Both temporaries are private to their owner and are deleted on failure.
+    // The temporary archive and the temporary directory are private to their owner, and are deleted
+    // on failure.
     let mut temporary = tempfile::Builder::new();
     let temporary = temporary.prefix(".quorate-backup-");
     let copies_in = if is_ours(beside) {
@@ -100,7 +101,8 @@ pub fn write(
     };
     let work = temporary.tempdir_in(copies_in).map_err(failed)?;
     let archive = temporary.tempfile_in(beside).map_err(failed)?;
-    // With a recipient, the CA's keys reach that disk only encrypted.
+    // With a recipient, pipe the archive through `age`, so that the CA's keys never reach the
+    // backup disk unencrypted.
     let (age, mut pipe) = match recipient {
         None => (None, archive.as_file().try_clone().map_err(failed)?),
         Some(recipient) => {
@@ -108,8 +110,8 @@ pub fn write(
             (Some(age), pipe)
         }
     };
-    // CA keys can be added or deleted meanwhile. Reading them both before and after identity.db
-    // captures every key that the copy refers to.
+    // CA keys can be added or deleted during the backup. Reading them both before and after copying
+    // identity.db captures every key that the copy refers to.
     let before = read_ca(state_dir)?;
     let mut tar = tar::Builder::new(&mut pipe);
     // Copy the identities last, so that every node in the ledger has its certificate.
@@ -185,7 +187,7 @@ fn read_ca(state_dir: &Path) -> Result<BTreeMap<String, Vec<u8>>, BackupError> {
                 let name = format!("{CA_DIR}/{}", entry.file_name().to_string_lossy());
                 files.insert(name, bytes);
             }
-            // The CA has just been retired.
+            // The file was just deleted because its CA was retired.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(source) => return Err(failed(source)),
         }
@@ -222,7 +224,8 @@ fn header(size: u64, now: Timestamp) -> tar::Header {
     header
 }
 
-/// Copies a consistent snapshot in one read transaction, without waiting for writers.
+/// Copies a consistent snapshot of an SQLite database in one read transaction, without waiting for
+/// writers.
 fn copy_database(from: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Result<(), BackupError> {
     let failed = |source| BackupError::Copy {
         path: from.to_owned(),
@@ -235,7 +238,8 @@ fn copy_database(from: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Resul
         .execute_batch("BEGIN; SELECT COUNT(*) FROM sqlite_schema;")
         .map_err(failed)?;
     let mut copy = Connection::open(to).map_err(failed)?;
-    // The copy is synced as part of the archive, and an interrupted backup starts over.
+    // The copy needs no journal or fsync: the finished archive is synced, and an interrupted backup
+    // starts over.
     copy.execute_batch("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF;")
         .map_err(failed)?;
     let backup = Backup::new(&source, &mut copy).map_err(failed)?;

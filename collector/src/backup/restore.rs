@@ -1,8 +1,8 @@
 //! Restores a backup into an empty state directory.
 //!
 //! The restored collector does not know what happened after the backup. To avoid reusing numbers,
-//! it gets a higher epoch and skips a range of incident numbers. If the original collector still
-//! runs, agents tell it that it is no longer the authority.
+//! it increments its epoch (the count of restores) and skips a range of incident numbers. If the
+//! original collector still runs, it learns from the agents that it has been replaced.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Seek as _};
@@ -17,7 +17,7 @@ use crate::identity::{CA_DIR, DATABASE as IDENTITY, Identities, IdentityError};
 use crate::ledger::sql::skip_incident_numbers;
 use crate::ledger::{LEDGER, LedgerError};
 
-/// The number of incident numbers to skip: more than are used between two backups.
+/// How many incident numbers a restore skips, to avoid reusing those assigned after the backup.
 pub const GAP: u64 = 1_000;
 
 #[derive(Debug, thiserror::Error)]
@@ -49,7 +49,8 @@ pub struct Archive {
 }
 
 impl Archive {
-    /// Restores the backup as this member instead of the one that made it.
+    /// Sets which member of a replicated collector this machine becomes. With `None`, it replaces
+    /// the machine that made the backup.
     #[must_use]
     pub fn for_member(self, member: Option<String>) -> Self {
         Self { member, ..self }
@@ -119,7 +120,7 @@ pub fn restore(from: Archive, state_dir: &Path, now: Timestamp) -> Result<(), Re
         what: error.to_string(),
     })?;
     prepare_restored_state(work.path(), from.member.as_deref(), now)?;
-    // identity.db marks the directory as a collector's, so it comes last.
+    // Move identity.db into place last, because its presence marks the directory as initialised.
     for what in [CA_DIR, LEDGER, IDENTITY] {
         let place = work.path().join(what);
         if place.exists() {
@@ -138,7 +139,8 @@ fn prepare_restored_state(
     now: Timestamp,
 ) -> Result<(), RestoreError> {
     let identities = Identities::open(dir).map_err(RestoreError::Identity)?;
-    // A member catches up from the store, so no number is reused.
+    // A member of a replicated collector catches up from the shared database, so it need not skip
+    // any numbers.
     if let Some(name) = member {
         return identities
             .become_member(name)

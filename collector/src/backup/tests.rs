@@ -47,7 +47,7 @@ fn decision(number: u64) -> Arc<Decision> {
     })
 }
 
-/// Appends until `is_over` is set, and returns the last revision.
+/// Appends to the ledger until `is_over` is set, and returns the last revision.
 async fn append(ledger: &SqlLedger, from: Revision, is_over: &AtomicBool) -> Revision {
     let mut at = from;
     while !is_over.load(Ordering::Relaxed) {
@@ -136,7 +136,7 @@ fn put_back(from: &Path, state_dir: &Path, now: Timestamp) -> Result<(), Restore
 }
 
 #[test]
-fn existing_file_or_collector_is_not_overwritten() {
+fn backup_and_restore_do_not_overwrite_existing_data() {
     let dir = tempfile::tempdir().unwrap();
     let (state, file) = (dir.path().join("state"), dir.path().join("backup.tar"));
     let error = write(&state, &file, None, now(), |_| {}).unwrap_err();
@@ -185,15 +185,17 @@ fn invalid_backup_is_rejected_without_leftovers() {
     }
 }
 
-/// The directory's owner could replace the temporary copies with a symlink.
+/// If another user owns the backup directory, they could replace temporary database copies in it
+/// with a symlink.
 #[test]
-fn untrusted_directory_gets_only_the_archive() {
+fn no_temporary_copies_are_written_to_untrusted_directory() {
     let dir = tempfile::tempdir().unwrap();
     let (state, home) = (dir.path().join("state"), dir.path().join("home"));
     made(&state);
     let ledger = SqlLedger::open(&state.join(LEDGER)).unwrap();
     drop(ledger);
-    // The check runs between two steps of the copy, so the ledger must need more than one.
+    // The test inspects the directory between two steps of the copy, so make the ledger too large
+    // for one step.
     let ledger = rusqlite::Connection::open(state.join(LEDGER)).unwrap();
     let fill = "CREATE TABLE filler (bytes BLOB); INSERT INTO filler VALUES (zeroblob(33554432));";
     ledger.execute_batch(fill).unwrap();

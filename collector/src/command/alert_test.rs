@@ -21,7 +21,7 @@ use crate::notify::{
     Transport,
 };
 
-/// The age of the sample incident, unless the message reports it as opened.
+/// How long the sample incident has lasted. An "opened" message uses zero instead.
 const LASTED: Duration = Duration::from_secs(425);
 
 /// Sends a test alert; without RECEIVER, lists the receivers
@@ -104,7 +104,8 @@ async fn send(opened: &OpenReceiver, message: &Message, first: Option<&str>) -> 
     let now_unix_ms = message.at_unix_ms;
     let sending = OutgoingMessage {
         message,
-        // Each test is a separate message; tests of the same sample share a thread.
+        // The unique key makes each test alert a separate message. Test alerts of the same rule
+        // share a chat thread.
         key: &format!("alert-test-{now_unix_ms}"),
         thread: &format!("alert-test-{}", message.rule),
         first,
@@ -152,7 +153,7 @@ async fn send(opened: &OpenReceiver, message: &Message, first: Option<&str>) -> 
     conclude(opened.chat.read(&sending, &answer), &mask)
 }
 
-/// Prints the outcome. Anything but a delivery is an error.
+/// Prints the outcome of the test alert. Returns an error unless it was delivered.
 fn conclude(outcome: DeliveryOutcome, mask: &SecretMask) -> anyhow::Result<()> {
     match outcome {
         DeliveryOutcome::Delivered {

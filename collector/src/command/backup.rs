@@ -57,7 +57,8 @@ pub(crate) fn backup(args: &Backup) -> anyhow::Result<()> {
             }
         },
     )?;
-    // The backup is valid even if it cannot be recorded, for example on a failed disk.
+    // The backup is valid even if its time cannot be recorded in identity.db, for example on a
+    // failed disk.
     let kept = args.place.open().and_then(|(_, identities)| {
         identities.backed_up(Timestamp::now())?;
         Ok(())

@@ -293,7 +293,7 @@ mod tests {
     use crate::identity::Identities;
 
     #[test]
-    fn each_step_names_the_next_one() {
+    fn each_ca_rotation_step_names_the_next_step() {
         let dir = tempfile::tempdir().unwrap();
         let now = Timestamp::now();
         let identities = Identities::init(dir.path(), &[], now).unwrap();

@@ -16,7 +16,8 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let config = args.place.read_as_owner()?;
-    // Find unreadable secrets now, not when an alert is due.
+    // Read the receivers' secrets, so that an unreadable one is found now and not when an alert is
+    // due.
     let receivers = config.receivers.open()?;
     if let Some(heartbeat) = config.heartbeat() {
         heartbeat.reveal_url()?;

@@ -114,8 +114,8 @@ fn add(args: &Add) -> anyhow::Result<()> {
     ))
 }
 
-/// Formats `uses` for each cluster. Each URL names its cluster, so it keeps its meaning when
-/// another cluster joins.
+/// Formats a key's usage examples once per cluster, by calling `uses` with `cluster=ID`. Each URL
+/// names its cluster, so it stays correct when another cluster joins.
 fn of_each(clusters: &[KnownCluster], uses: impl Fn(&str) -> String) -> String {
     match clusters {
         [] => uses("cluster="),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// The maximum lifetime. Nobody would remember a token that is valid for longer.
+/// The longest lifetime that is accepted. A token that is valid for longer would be forgotten.
 const MAX_LIFETIME: Duration = Duration::from_secs(366 * 86_400);
 
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {

@@ -1,4 +1,4 @@
-//! The commands, one file each.
+//! The subcommands of `quorate-collector`, one file each.
 
 pub(crate) mod alert_test;
 pub(crate) mod audit;
@@ -53,8 +53,8 @@ impl ConfigArg {
         Ok(config)
     }
 
-    /// Reads the configuration and opens the identities. Root first switches to the collector's
-    /// user, permanently.
+    /// Reads the configuration and opens identity.db. If run as root, permanently switches to the
+    /// collector's user in between.
     fn open(&self) -> anyhow::Result<(Config, Identities)> {
         let config = self.read_as_owner()?;
         let identities = Identities::open(&config.state_dir);

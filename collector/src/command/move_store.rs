@@ -1,4 +1,5 @@
-//! `quorate-collector move --to URL`: moves the ledger to PostgreSQL, and makes this collector the first member.
+//! `quorate-collector move --to URL`: moves the ledger (the event database) from SQLite to
+//! PostgreSQL, so that more machines can join this collector as members.
 
 use std::time::{Duration, Instant};
 
@@ -110,7 +111,8 @@ impl TargetStore {
         let path = config.state_dir.join(LEDGER);
         sqlite_schema::existing(&path)?;
         let ledger = sqlite_schema::open(&path)?;
-        // Fails while another program has the file open, and keeps others out from now on.
+        // Lock the SQLite file. This fails while another program has it open, and keeps others out
+        // from now on.
         ledger
             .execute_batch("PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE; COMMIT")
             .context(

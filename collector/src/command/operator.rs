@@ -83,7 +83,8 @@ pub(crate) struct UnbindOperator {
 }
 
 pub(super) fn name(text: &str) -> Result<NodeName, String> {
-    // Node names follow the same rules, but their error message mentions nodes.
+    // A person's name follows the rules for node names. Replace the error message, which mentions
+    // nodes.
     NodeName::new(text).map_err(|_| "expected 1 to 63 letters, digits, '-', '_' or '.'".to_owned())
 }
 
@@ -149,12 +150,13 @@ fn add(args: &AddOperator) -> anyhow::Result<()> {
             .map(|ca| pem(ca))
             .collect(),
     })?;
-    // The credentials are useful even without a login link.
+    // If no login link can be created, only report that: the credentials are useful without one.
     let login = login(&config, &identities, &issued.serial)
         .unwrap_or_else(|error| format!("no link to the page: {}", error_chain(error.as_ref())));
     match file {
         None => {
-            // The credentials go to standard output, so the link must not.
+            // Print the login link to standard error, because the credentials go to standard
+            // output.
             note(login);
             print(text)
         }
@@ -170,7 +172,7 @@ fn add(args: &AddOperator) -> anyhow::Result<()> {
     }
 }
 
-/// Returns login instructions for the page, or an empty string if the page is disabled.
+/// Returns login instructions for the web UI, or an empty string if it is disabled.
 fn login(config: &Config, identities: &Identities, serial: &str) -> anyhow::Result<String> {
     let Some(page) = config.page(identities)? else {
         return Ok(String::new());

@@ -47,7 +47,7 @@ use crate::serve::{Collector, ServeError};
 use crate::verdicts::{VERDICTS, Verdicts};
 use crate::web::Web;
 
-/// A log line that tests wait for.
+/// The message logged after a configuration reload. Public because tests wait for it.
 pub const RELOADED: &str =
     "reloaded receivers, routes and the heartbeat; other settings need a restart";
 
@@ -176,7 +176,8 @@ async fn open_ledger(config: &Config, identities: &Identities) -> anyhow::Result
     })
 }
 
-/// Runs the tasks of a member. Never completes on a standalone collector.
+/// Runs the background tasks that a member of a replicated collector needs. Never completes on a
+/// standalone collector.
 async fn run_member(identities: Arc<Identities>, keepers: Arc<Keepers>, ledger: &LedgerStore) {
     tokio::select! {
         () = pulse::run(identities, &keepers, ledger) => {}
@@ -202,8 +203,8 @@ async fn services(
     .await?)
 }
 
-/// Binds the port for health and metrics. Another process may have it; that must not stop
-/// monitoring.
+/// Binds the port for health and metrics. A failure, such as a port in use, is only logged, so that
+/// monitoring continues.
 fn open_http(listen: SocketAddr) -> Option<HttpListener> {
     match HttpListener::bind(listen) {
         Ok(http) => Some(http),
@@ -217,7 +218,7 @@ fn open_http(listen: SocketAddr) -> Option<HttpListener> {
     }
 }
 
-/// Opens the page. As with `open_http`, a failure is only logged.
+/// Binds the port of the web UI. A failure is only logged, so that monitoring continues.
 fn open_page(config: &Config, collector: &Collector, transport: &Transport) -> Option<Web> {
     let opened = config.page(&collector.identities()).and_then(|settings| {
         let open = |settings| Web::open(settings, &config.state_dir, transport.clone());
@@ -235,7 +236,7 @@ fn open_page(config: &Config, collector: &Collector, transport: &Transport) -> O
     }
 }
 
-/// Serves the page, which calls the same services as all other clients.
+/// Serves the web UI, which calls the same gRPC services as all other clients.
 fn serve_page(
     page: Option<Web>,
     collector: &Collector,
@@ -259,7 +260,7 @@ fn serve_page(
     (services, serving)
 }
 
-/// Collects the sources for the local health and metrics endpoints.
+/// Collects the data sources for the local health and metrics endpoints.
 fn sources(
     config: &Config,
     collector: &Collector,
@@ -302,7 +303,8 @@ fn keepers(config: &Config, collector: &Collector, ledger: Arc<LedgerStore>) -> 
         .keeping(Verdicts::open(&config.state_dir.join(VERDICTS)))
 }
 
-/// Returns the operator's declarations, plus the identity of this machine.
+/// Returns the network layout and thresholds from the configuration, plus the identity of this
+/// machine.
 fn declared(config: &Config) -> Declarations {
     let site = Site {
         machine: machine::this(),
@@ -364,9 +366,10 @@ fn signals(systemd: Arc<Systemd>) -> io::Result<impl Future<Output = ()>> {
     })
 }
 
-/// Raises the limit of open files: each agent needs a descriptor, and a shell's limit is 1,024.
+/// Raises the limit of open files: each agent needs a descriptor, and the usual default is only
+/// 1,024.
 ///
-/// If this fails, the listener logs when it runs out.
+/// If raising fails, the listener logs an error once it runs out of descriptors.
 fn raise_descriptors() {
     let raised = getrlimit(Resource::RLIMIT_NOFILE)
         .and_then(|(_, hard_limit)| setrlimit(Resource::RLIMIT_NOFILE, hard_limit, hard_limit));

@@ -191,7 +191,7 @@ pub(super) fn settle(value: &Value<'_>) -> Taken<u32> {
     whole_number(value, "milliseconds", &(0..=MAX_SETTLE_MS))
 }
 
-/// Parses the page's URL. An empty string means none.
+/// Parses the web UI's URL for links in alerts. An empty string means no link.
 pub(super) fn page(value: &Value<'_>) -> Taken<String> {
     const ALLOWED: &str = "an address that begins with https:// or http://, in quotes";
     let page = text(value, ALLOWED)?;
@@ -229,7 +229,8 @@ fn patterns(value: &Value<'_>) -> Taken<Vec<Pattern>> {
     Ok(patterns)
 }
 
-/// Rejects patterns that match no rule: a typo would silently suppress that rule's alerts.
+/// Parses a route's rule patterns. Rejects a pattern that matches no rule, because a typo would
+/// silently suppress that rule's alerts.
 fn rules(value: &Value<'_>) -> Taken<Vec<Pattern>> {
     let patterns = patterns(value)?;
     let names = || rule::ALL.iter().map(|rule| rule.name).chain(OWN_RULES);

@@ -7,8 +7,8 @@ use config_file::{Taken, Value};
 
 use super::value::socket_address;
 
-/// Parses a loopback address; remote clients would need a login and TLS. An empty string means
-/// none.
+/// Parses the listen address; an empty string disables the listener. Only loopback addresses are
+/// allowed, because this port has no login and no TLS.
 pub(super) fn listen(value: &Value<'_>) -> Taken<Option<SocketAddr>> {
     const ALLOWED: &str = "a loopback address such as \"127.0.0.1:7463\" or \"[::1]:7463\", because this port has no login and no TLS";
     if value.as_str() == Some("") {

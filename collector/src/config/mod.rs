@@ -2,7 +2,7 @@
 //!
 //! All unknown keys and invalid values are reported at once, each with its file, line, key and
 //! allowed values. `packaging/collector.toml` is the documented example; a test compares it with
-//! this table.
+//! the keys defined here.
 
 mod alerts;
 mod http;
@@ -26,7 +26,8 @@ use site::{DependencyRow, OverrideRow, SwitchRow, ThresholdTable};
 use value::{addresses, socket_address};
 
 const DEFAULT_FILE: &str = "/etc/quorate/collector.toml";
-/// The same as the model's default.
+/// The default of `alerts.settle_ms`: how long a problem must last before it opens an incident. The
+/// `model` crate has the same default.
 const SETTLE_MS: u32 = 300;
 pub(crate) const FLEET_PORT: u16 = 7460;
 pub(crate) const ENROLMENT_PORT: u16 = 7461;
@@ -98,7 +99,7 @@ impl Config {
         }
     }
 
-    /// Where agents reach this machine.
+    /// Returns the addresses at which agents reach this machine.
     pub(crate) fn own_addresses(&self, identities: &Identities) -> anyhow::Result<AgentAddresses> {
         Ok(match self.addresses.as_slice() {
             [] => self.with_ports(&identities.addresses()?)?,

@@ -1,4 +1,5 @@
-//! Site declarations and rule thresholds.
+//! The settings that describe the site's network, such as its switches, and the thresholds of the
+//! monitoring rules.
 //!
 //! Both apply to all clusters of this collector: patterns and overrides match nodes in any cluster.
 
@@ -15,7 +16,7 @@ use super::value::node;
 
 /// The maximum length of a switch name, which appears in messages.
 const MAX_NAME_CHARS: usize = 100;
-/// No larger threshold is useful.
+/// The largest value accepted for any threshold.
 const MAX_THRESHOLD: u32 = 1_000_000_000;
 
 config_file::keys! {
@@ -32,7 +33,7 @@ config_file::keys! {
     "on" => on: Option<ServicePlace> = None, place;
 }
 
-/// `[thresholds]`; the keys are those of the model's table.
+/// The `[thresholds]` section of the configuration. Its keys are defined by `Thresholds`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ThresholdTable(Thresholds);
 
@@ -59,7 +60,7 @@ impl Settings for ThresholdTable {
     }
 }
 
-/// One `[[override]]`.
+/// One `[[override]]` section of the configuration: thresholds for one node or interface.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct OverrideRow(Override);
 
@@ -98,7 +99,7 @@ impl Settings for OverrideRow {
 }
 
 impl Config {
-    /// The declarations, for the topology.
+    /// Returns the network layout that the configuration declares.
     pub(crate) fn site(&self) -> Site {
         let switches = self.switches.iter().map(|row| DeclaredSwitch {
             name: row.name.clone(),
@@ -126,7 +127,7 @@ impl Config {
     }
 }
 
-/// Finds conflicts between rows that are each valid on their own.
+/// Finds conflicts between configuration entries that are each valid on their own.
 pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
     let mut found = Vec::new();
     let mut named = BTreeMap::new();

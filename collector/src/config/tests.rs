@@ -24,7 +24,8 @@ fn check_names(text: &str, expect: &str) {
     assert!(message.starts_with(expect), "{message}");
 }
 
-/// Returns the example with its commented-out settings enabled. Those have no space after the `#`.
+/// Returns the example configuration with its commented-out settings enabled. Unlike real comments,
+/// they have no space after the `#`.
 fn uncommented() -> String {
     let lines = EXAMPLE.lines().map(|line| match line.strip_prefix('#') {
         Some(setting) if !setting.is_empty() && !setting.starts_with(' ') => setting,
@@ -34,7 +35,7 @@ fn uncommented() -> String {
 }
 
 #[test]
-fn example_has_every_key_with_its_default() {
+fn example_config_lists_every_key_with_its_default() {
     let keys = |is_shown: fn(&config_file::TableKeys) -> bool| {
         let tables = Config::TABLES.iter().filter(move |table| is_shown(table));
         let inner =
@@ -67,7 +68,7 @@ fn commented_example_settings_are_valid() {
         Some(&ServicePlace::External)
     );
     assert_eq!(config.thresholds().overrides.len(), 1);
-    // The example shows three kinds of receiver twice.
+    // The example has one receiver of each kind, and a second one for three of the kinds.
     let receivers = config.receivers.named();
     assert_eq!(receivers.len(), ReceiverTables::TABLES.len() + 3);
 }
@@ -96,7 +97,7 @@ fn declarations_and_thresholds_are_read() {
 }
 
 #[test]
-fn reports_all_declaration_errors_with_lines() {
+fn all_declaration_errors_are_reported_with_line_numbers() {
     check_wrong(
         "[[switch]]\n\
          name = ''\n\
@@ -175,7 +176,7 @@ fn documented_receivers_are_valid() {
 }
 
 #[test]
-fn alerts_follow_routes_or_go_to_all() {
+fn alerts_go_to_all_receivers_unless_routes_are_configured() {
     let receivers = "[[receiver.ntfy]]\nname = 'oncall'\ntopic = 't'\n[[receiver.ntfy]]\nname = 'team'\ntopic = 'u'\n";
     let policy = parse(receivers).unwrap().policy();
     assert_eq!(policy.routes.len(), 1);
@@ -192,7 +193,7 @@ fn alerts_follow_routes_or_go_to_all() {
 }
 
 #[test]
-fn reports_invalid_routes_and_unrouted_receivers() {
+fn invalid_routes_and_unrouted_receivers_are_reported() {
     check_wrong(
         "[[receiver.ntfy]]\nname = 'oncall'\ntopic = 't'\n\
          [[route]]\nto = ['nobody']\nrules = ['bond-degarded']\nhours = '8-18'\nzone = 'Mars/Olympus'\n\
@@ -211,7 +212,7 @@ fn reports_invalid_routes_and_unrouted_receivers() {
 }
 
 #[test]
-fn reports_receiver_errors_without_secrets() {
+fn receiver_errors_do_not_reveal_secrets() {
     check_wrong(
         "[[receiver.slack]]\n\
          name = 'Ops'\n\
@@ -279,7 +280,7 @@ fn http_listens_only_on_loopback() {
 }
 
 #[test]
-fn reports_all_invalid_keys_and_values() {
+fn all_invalid_keys_and_values_are_reported() {
     check_wrong(
         "lsiten = 'x'\n\
          state_dir = 'relative'\n\
@@ -308,7 +309,7 @@ fn reports_all_invalid_keys_and_values() {
 }
 
 #[test]
-fn only_the_default_file_is_optional() {
+fn missing_config_file_is_an_error_unless_it_is_the_default() {
     let dir = tempfile::tempdir().unwrap();
     let named = dir.path().join("collector.toml");
     let error = Config::read(Some(&named)).unwrap_err();

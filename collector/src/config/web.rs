@@ -15,7 +15,7 @@ use crate::web::{OidcSettings, PageSettings, ProxyLogin};
 const MAX_CHARS: usize = 100;
 
 impl Config {
-    /// Returns the page's settings, or `None` if it is disabled. Reads the secrets.
+    /// Returns the web UI's settings, including its secrets, or `None` if it is disabled.
     pub(crate) fn page(&self, identities: &Identities) -> anyhow::Result<Option<PageSettings>> {
         let Some(listen) = self.web_listen else {
             return Ok(None);
@@ -62,7 +62,7 @@ impl Config {
     }
 }
 
-/// An empty string disables the page.
+/// Parses the web UI's listen address. An empty string disables the web UI.
 pub(super) fn listen(value: &Value<'_>) -> Taken<Option<SocketAddr>> {
     match value.as_str() {
         Some("") => Ok(None),
@@ -123,7 +123,7 @@ pub(super) fn header(value: &Value<'_>) -> Taken<String> {
     }
 }
 
-/// Parses the issuer's URL. An empty string means none.
+/// Parses the URL of the OpenID Connect issuer. An empty string disables this login.
 ///
 /// A remote issuer needs TLS, or an attacker on the path could log in as anyone.
 pub(super) fn issuer(value: &Value<'_>) -> Taken<String> {
@@ -145,7 +145,8 @@ pub(super) fn word(value: &Value<'_>) -> Taken<String> {
     text(value, ALLOWED).map(str::to_owned)
 }
 
-/// Parses the role for unknown users. An empty string means none.
+/// Parses the role for OpenID Connect users that the collector does not know. An empty string means
+/// that they are rejected.
 pub(super) fn newcomers(value: &Value<'_>) -> Taken<Option<Role>> {
     const ALLOWED: &str = "\"viewer\", \"operator\" or \"\"";
     match text(value, ALLOWED)? {

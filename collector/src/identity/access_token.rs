@@ -1,5 +1,5 @@
-//! The secrets that give access to the page: login links and sessions for people, keys for screens
-//! and programs.
+//! The secrets that give access to the web UI: login links and sessions for people, keys for wall
+//! screens and programs.
 //!
 //! Only their hashes are stored. Like all of `identity.db` they are replicated to the other members,
 //! and a writer to PostgreSQL cannot forge one. A session or link is valid only while its person's
@@ -28,12 +28,14 @@ pub(crate) enum AccessTokenKind {
     Link,
     /// A browser's session cookie. Its holder is the serial of a person's certificate.
     Session,
-    /// A key for the wall and the glance. Its holder is a separate identity.
+    /// A key for the wall screen (a status display without login) and the short JSON summary. Its
+    /// holder is an identity of its own, not a person.
     Wall,
-    /// A key for verdict images only, because it appears in notes that many people read. Its holder
-    /// is a separate identity.
+    /// A key for status badges (SVG images) only, because their URLs end up where many people read
+    /// them. Its holder is an identity of its own, not a person.
     Badge,
-    /// A key for everything that a viewer sees, as JSON. Its holder is a separate identity.
+    /// A key for the JSON API, with a viewer's rights. Its holder is an identity of its own, not a
+    /// person.
     Api,
 }
 
@@ -48,7 +50,7 @@ impl AccessTokenKind {
         }
     }
 
-    /// Returns `None` if the token is valid until it is revoked.
+    /// Returns how long a token of this kind is valid, or `None` if it is valid until revoked.
     fn lifetime(self) -> Option<Duration> {
         match self {
             Self::Link => Some(LINK_LIFETIME),
@@ -58,7 +60,7 @@ impl AccessTokenKind {
     }
 }
 
-/// The listing of one key, without its secret.
+/// An access key as shown in a list, without its secret.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ListedKey {
     pub(crate) kind: String,
@@ -175,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn token_is_limited_by_kind_expiry_and_revocation() {
+    fn token_is_rejected_if_of_wrong_kind_or_expired_or_revoked() {
         let dir = tempfile::tempdir().unwrap();
         let tokens = Identities::init(dir.path(), &[], Timestamp::now()).unwrap();
         let now = Timestamp::from_second(1_800_000_000).unwrap();
@@ -200,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn badge_key_opens_no_wall_and_is_revocable() {
+    fn badge_key_is_valid_only_for_badges_until_revoked() {
         let dir = tempfile::tempdir().unwrap();
         let tokens = Identities::init(dir.path(), &[], Timestamp::now()).unwrap();
         let now = Timestamp::from_second(1_800_000_000).unwrap();

@@ -13,12 +13,13 @@ use super::certificate::time;
 use super::node::{KnownCluster, NodeError, cluster_id};
 use super::{DatabaseContext, Identities, IdentityError};
 
-/// How long a request or an approval stays valid.
+/// How long a pending join request or an approval stays valid.
 const WAITS: SignedDuration = SignedDuration::from_hours(24);
-/// The limit of pending requests per cluster; the oldest are dropped. An approval by key works
-/// without a pending request.
+/// The maximum number of pending join requests per cluster; the oldest are dropped. A node whose
+/// request was dropped can still be approved by its key.
 const MAX_PER_CLUSTER: u32 = 64;
-/// The number of key digits that a person compares: too many to match by brute force.
+/// The number of hex digits of a key's fingerprint that a person compares. It is large enough to
+/// rule out a brute-force match.
 const SHOWN: usize = 20;
 
 /// A node that waits for approval.
@@ -86,7 +87,8 @@ impl Identities {
                 waiting.push(one);
                 return Err(ApprovalError::Several { name, waiting });
             }
-            // A flood of other requests may have pushed this one off the list.
+            // No request is pending, perhaps because a flood of others evicted it. Approve by key
+            // anyway.
             (None, Some(key)) if is_key(key) => Waiting {
                 cluster: within.map_or_else(|| self.find_cluster(""), Ok)?,
                 key: key.to_owned(),

@@ -20,16 +20,17 @@ use super::certificate::time;
 use super::{DatabaseContext, Identities, IdentityError};
 use crate::authorization::peer::Peer;
 
-/// The number of entries retained: years of history for a large site, about 20 MB.
+/// The number of audit entries retained: years of history for a large site, about 20 MB.
 const MAX_ENTRIES: i64 = 50_000;
-/// Longer texts are truncated.
+/// The maximum length of a text in an audit entry. Longer texts are truncated.
 const MAX_CHARS: usize = 2_000;
 /// Further logins of one person go only to the collector's log.
 const MAX_LOGINS_PER_HOUR: u32 = 20;
 const LOGGED_IN: &str = "logged in to the page";
 
-/// The schema. `audit_ends` holds both ends of the chain: the entry before the oldest one, and the
-/// newest one. The collector's log has the entries up to `logged`.
+/// The SQL that creates the audit tables. `audit_ends` holds both ends of the hash chain (the entry
+/// before the oldest one, and the newest one), and `logged`, the last entry that was also written
+/// to the process log.
 pub(super) const TABLES: &str = include_str!("../../schema/identity/4_audit.sql");
 
 /// The user who runs the command. Must be initialised before root switches to another user.
@@ -45,7 +46,8 @@ static TERMINAL_USER: LazyLock<String> = LazyLock::new(|| {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct AuditActor {
     pub who: String,
-    /// An address or the terminal; `None` for the collector itself.
+    /// Where the action came from: a network address or the terminal. `None` if the collector
+    /// itself acted.
     pub from: Option<String>,
 }
 
@@ -59,7 +61,7 @@ impl fmt::Display for AuditActor {
 }
 
 impl AuditActor {
-    /// A remote client.
+    /// Returns the actor for a client that connected from `address`.
     pub fn remote(who: String, address: SocketAddr) -> Self {
         let from = Some(address.to_string());
         Self { who, from }
@@ -95,7 +97,7 @@ pub struct AuditEntry {
     #[serde(flatten)]
     pub actor: AuditActor,
     pub did: String,
-    /// SHA-256, in hex digits.
+    /// The entry's SHA-256 in hex. It also covers the previous entry's hash.
     pub hash: String,
 }
 
@@ -106,7 +108,8 @@ impl AuditEntry {
         let (number, at) = (self.number.to_string(), self.at.as_second().to_string());
         let mut hash = Context::new(&SHA256);
         for part in [before, &number, &at, &self.actor.who, from, &self.did] {
-            // The length prefix keeps bytes from moving between parts unnoticed.
+            // Hash each part's length too, so that moving bytes from one part to the next changes
+            // the hash.
             hash.update(format!("{}:", part.len()).as_bytes());
             hash.update(part.as_bytes());
         }
@@ -143,7 +146,7 @@ impl Identities {
         })
     }
 
-    /// Records an action that took place outside identity.db.
+    /// Appends an audit entry for an action that does not itself change identity.db.
     pub fn record(
         &self,
         actor: &AuditActor,
@@ -179,13 +182,13 @@ impl Identities {
         entries(&self.reader(), "at_unix_s >= ?1", since.as_second())
     }
 
-    /// Returns the entries that are not in the collector's log yet.
+    /// Returns the audit entries that were not yet written to the process log.
     pub(crate) fn unlogged_audit(&self) -> Result<Vec<AuditEntry>, IdentityError> {
         let after = "number > max(?1, (SELECT logged FROM audit_ends))";
         entries(&self.reader(), after, 0)
     }
 
-    /// Marks the entries up to this number as logged.
+    /// Marks the audit entries up to this number as written to the process log.
     pub(crate) fn logged_audit(&self, up_to: i64) -> Result<(), IdentityError> {
         self.write_here(|changes| {
             let sql = "UPDATE audit_ends SET logged = ?1";
@@ -194,7 +197,7 @@ impl Identities {
         })
     }
 
-    /// Verifies the chain and returns all entries.
+    /// Verifies the audit log's hash chain and returns all entries.
     pub fn verified_audit_log(
         &self,
     ) -> Result<Result<Vec<AuditEntry>, BrokenChain>, IdentityError> {
@@ -284,7 +287,8 @@ fn forget(changes: &Transaction<'_>, last: i64) -> Result<(), IdentityError> {
     Ok(())
 }
 
-/// Returns the entry before the oldest one, and the newest one.
+/// Returns the number and hash at both ends of the chain: of the entry before the oldest retained
+/// one, and of the newest entry.
 fn ends(connection: &Connection) -> Result<(End, End), IdentityError> {
     let sql = "SELECT before, before_hash, newest, newest_hash FROM audit_ends";
     connection
@@ -347,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn detects_missing_or_changed_entries() {
+    fn missing_or_changed_audit_entries_are_detected() {
         use BrokenChain::{Changed, Missing};
         check("", &Ok(6));
         check(

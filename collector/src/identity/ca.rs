@@ -39,7 +39,8 @@ const CA_LIFETIME: Duration = Duration::from_secs(3_652 * DAY_S);
 /// The lifetime of the collector's own certificate. It is renewed at each start, and well before it
 /// expires.
 pub const SERVER_LIFETIME: Duration = Duration::from_secs(30 * DAY_S);
-/// Certificates are backdated, because a node's clock may be behind the collector's.
+/// How long before its creation a certificate becomes valid, because a node's clock may be behind
+/// the collector's.
 const BACKDATED: Duration = Duration::from_secs(3_600);
 /// The key types allowed for nodes.
 const KEYS: [&rcgen::SignatureAlgorithm; 3] = [
@@ -313,7 +314,8 @@ fn is_key_of(key: &KeyPair, der: &CertificateDer<'_>) -> bool {
     })
 }
 
-/// Reads the certificate of the only CA of an old collector, whose identity.db does not hold it.
+/// Reads the CA certificate from its file, for migrating an old identity.db that does not contain
+/// it.
 pub(super) fn first_certificate(state_dir: &Path) -> Result<CertificateDer<'static>, CaError> {
     let path = file(state_dir, CERTIFICATE, 1);
     let text = fs::read_to_string(&path).map_err(|source| CaError::Read {

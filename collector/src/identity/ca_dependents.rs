@@ -1,8 +1,8 @@
 //! Finds the nodes and people that would lose access in the next step of a CA rotation.
 //!
-//! For a node, only its own report counts: a new certificate may never have arrived, and new CAs
-//! may never have been stored. A person's file cannot report anything. There the signing CA counts,
-//! because the trusted CAs are in the same file.
+//! A node is judged by what it last reported, because it may never have received its new
+//! certificate or stored the new CAs. People report nothing, so they are judged by the CA that
+//! signed their certificate: the same credentials file holds the CAs that they trust.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -25,18 +25,19 @@ pub struct CaDependent {
     pub identity: Identity,
     /// The numbers of the CAs that signed its valid certificates.
     living: Vec<u32>,
-    /// Its last report, if that was made with a certificate that is still valid.
+    /// The CAs that the node last reported to use and trust. `None` if it made no report with a
+    /// certificate that is still valid.
     spoke: Option<ReportedTrust>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct ReportedTrust {
-    /// The CA of the certificate used for the report.
+    /// The number of the CA that signed the certificate with which the agent connected.
     ca: u32,
     trust: Vec<Fingerprint>,
 }
 
-/// A node or person that a step would lock out, with the reason.
+/// A node or person that a step of the CA rotation would lock out, with the reason.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct LostDependent {
     pub identity: Identity,
@@ -68,7 +69,7 @@ impl CaDependent {
         self.identity.role() == Role::Node
     }
 
-    /// Returns whether this dependent is known to trust `ca`.
+    /// Returns whether this node or person is known to trust `ca`.
     pub fn trusts(&self, ca: &KnownCa) -> bool {
         match &self.spoke {
             Some(spoke) => spoke.trust.contains(&ca.fingerprint),
@@ -76,7 +77,7 @@ impl CaDependent {
         }
     }
 
-    /// Returns whether this dependent needs `ca` to authenticate.
+    /// Returns whether this node or person needs `ca` to authenticate.
     pub fn needs(&self, ca: &KnownCa) -> bool {
         match &self.spoke {
             Some(spoke) => spoke.ca == ca.number,
@@ -85,7 +86,7 @@ impl CaDependent {
     }
 }
 
-/// Returns the dependents that would reject a server certificate signed by `ca`.
+/// Returns the nodes and people that would reject a server certificate signed by `ca`.
 pub(super) fn without_trust(dependents: &[CaDependent], ca: &KnownCa) -> Vec<LostDependent> {
     let without = dependents.iter().filter(|dependent| !dependent.trusts(ca));
     let lost = without.map(|dependent| {
@@ -98,7 +99,7 @@ pub(super) fn without_trust(dependents: &[CaDependent], ca: &KnownCa) -> Vec<Los
     lost.collect()
 }
 
-/// Returns the dependents that the collector would reject without `ca`.
+/// Returns the nodes and people that the collector would reject if it stopped trusting `ca`.
 pub(super) fn with_certificates_of(dependents: &[CaDependent], ca: &KnownCa) -> Vec<LostDependent> {
     let with = dependents.iter().filter(|dependent| dependent.needs(ca));
     let lost = with.map(|dependent| {
@@ -113,8 +114,8 @@ pub(super) fn with_certificates_of(dependents: &[CaDependent], ca: &KnownCa) -> 
 
 /// Returns the nodes that still trust a retired CA.
 ///
-/// The contents of people's files are unknown. Files created after the switch do not list the old
-/// CA.
+/// People are not included, because the collector cannot see their credentials files. Files created
+/// after the switch to the new CA do not list the old one.
 pub(super) fn still_trusting(
     dependents: &[CaDependent],
     retired: &[&KnownCa],
@@ -181,8 +182,8 @@ impl Identities {
         })
     }
 
-    /// Counts a change and returns whether the rate limit is reached. Each change is a write on
-    /// every member.
+    /// Counts a change of an agent's trusted CAs and returns whether its rate limit is reached. The
+    /// limit exists because each change is written to every replica.
     fn is_too_often(&self, serial: &str) -> bool {
         let mut changes = self
             .trust_changes
@@ -193,8 +194,8 @@ impl Identities {
         changes.is_too_many(serial.to_owned(), now)
     }
 
-    /// Returns whether this is already stored. Avoids a write for each reconnect and repeated
-    /// report.
+    /// Returns whether this certificate serial and these trusted CAs are already stored for the
+    /// agent. This avoids a write on each reconnect and repeated report.
     fn is_known(&self, identity: &str, serial: &str, trust: &[u8]) -> Result<bool, IdentityError> {
         self.reader()
             .query_row(
@@ -270,7 +271,8 @@ fn valid_certificates(
         .doing("listing valid certificates")
 }
 
-/// Returns each agent's last report, except those made with a revoked or expired certificate.
+/// Returns the CAs that each agent last reported, except for reports made with a revoked or expired
+/// certificate.
 fn last_reports(
     connection: &Connection,
     now: Timestamp,

@@ -19,7 +19,7 @@ use super::rotation::{signer, signer_of_people};
 use super::{DatabaseContext, Identities, IdentityError};
 use crate::authorization::peer::Peer;
 
-/// Nodes renew after two thirds of this lifetime.
+/// The lifetime of a node's certificate. Nodes renew it after two thirds of this time.
 pub const NODE_LIFETIME: Duration = Duration::from_secs(30 * 86_400);
 /// The lifetime of an operator's or viewer's certificate.
 pub const PERSON_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
@@ -51,7 +51,7 @@ impl fmt::Display for IssuedCertificate {
 
 #[derive(Debug, thiserror::Error)]
 pub enum NotRenewed {
-    /// The certificate was still valid when the connection opened.
+    /// The certificate was revoked or expired after the connection was opened.
     #[error("its certificate is revoked or expired")]
     NotLiving,
     #[error("most nodes of its cluster no longer have it in their nodelist")]
@@ -153,7 +153,7 @@ impl Identities {
         overridden_by(&self.reader(), new)
     }
 
-    /// Revokes all certificates of a person and returns their number.
+    /// Revokes all certificates of a person and returns how many were revoked.
     pub fn revoke_person(&self, name: &str, now: Timestamp) -> Result<usize, IdentityError> {
         self.use_reserve();
         self.act(&AuditActor::terminal(), now, |changes| {
@@ -169,7 +169,7 @@ impl Identities {
         })
     }
 
-    /// Returns the serials that are revoked or unknown.
+    /// Returns those of the given certificate serials that are revoked or unknown.
     pub fn revoked_among(&self, serials: &[String]) -> Result<Vec<String>, IdentityError> {
         let read = || -> rusqlite::Result<HashSet<String>> {
             let reader = self.reader();

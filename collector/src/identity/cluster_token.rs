@@ -1,4 +1,5 @@
-//! Tokens that enrolled nodes request for their cluster's join file.
+//! Tokens that enrolled nodes request for their cluster's join file, a shared file in `/etc/pve`
+//! that lets the other nodes enrol automatically.
 //!
 //! See docs/collector.md, "The join file".
 
@@ -16,14 +17,16 @@ use super::token::{NewToken, TokenError, TokenKind, forget_old, keep};
 use super::{DatabaseContext, Identities};
 use crate::authorization::peer::Peer;
 
-/// Nodes of a quorate cluster request a new token long before this expires.
+/// The lifetime of the token in a cluster's join file. Nodes request a new one long before it
+/// expires, as long as the cluster has quorum.
 const CLUSTER_FILE_LIFETIME: Duration = Duration::from_secs(30 * 86_400);
-/// The limit of valid tokens per cluster. Beyond it the oldest are revoked, so repeated requests
-/// gain nothing.
+/// The maximum number of valid tokens per cluster. Beyond it the oldest are revoked, so that tokens
+/// cannot pile up.
 const MAX_PER_CLUSTER: u32 = 64;
 
 impl Identities {
-    /// Creates a token for the nodes that are in the cluster's nodelist when they join.
+    /// Creates a join token that is valid only for nodes that are in the cluster's corosync
+    /// nodelist when they join.
     pub fn make_cluster_token(
         &self,
         peer: &Peer,

@@ -1,4 +1,4 @@
-//! Exchanges a token for a certificate.
+//! Enrols a node: exchanges its join token for a client certificate.
 //!
 //! Everything happens in one transaction. If two nodes compete for a name or for the last use of a
 //! token, only one succeeds.
@@ -43,9 +43,10 @@ pub struct Applicant {
     pub request: Vec<u8>,
     pub machine: Option<MachineProof>,
     pub former: Option<FormerProof>,
-    /// The nodes that saw the request announced in `/etc/pve`; `None` if none was asked yet.
+    /// How many other nodes confirmed that the request is announced in the cluster's shared
+    /// `/etc/pve`; `None` if they were not asked yet.
     pub witnesses: Option<Witnesses>,
-    /// The collector that the node knows as the authority of its cluster.
+    /// The collector that, according to the node, is already in charge of its cluster.
     pub authority: Option<v1::Authority>,
 }
 
@@ -154,8 +155,8 @@ impl Identities {
             check_certificates::<NotEnrolled>(changes, identity, now)?;
             forget_certificates(changes, now)?;
             if asked_before(changes, &token, identity, applicant, now)? {
-                // The response was lost. A retry with the same key and token does not count as
-                // another use.
+                // The node is retrying because our response was lost. A retry with the same key and
+                // token does not count as another use of the token.
                 let again = self.issue_node(changes, identity, applicant, &token, now)?;
                 return Ok(enrolled(again));
             }
@@ -199,7 +200,8 @@ impl Identities {
     }
 }
 
-/// Checks the token's CA, and distinguishes a retired CA from another collector's.
+/// Checks the CA fingerprint in the token. A retired CA and another collector's CA give different
+/// errors.
 fn check_ca(changes: &Transaction<'_>, token: &JoinToken) -> Result<(), NotEnrolled> {
     let known = cas(changes)?.into_iter();
     let known = known.filter(|known| known.fingerprint == token.ca());
@@ -261,8 +263,8 @@ fn check_token(
 
 /// Checks that the token is for this cluster: the one it was created for, or the first to use it.
 ///
-/// An unknown cluster is added, unless it looks like a known one whose CA was replaced. An operator
-/// must then create a token for exactly this id.
+/// An unknown cluster is added, unless it looks like a known cluster whose Proxmox VE CA was
+/// replaced. In that case an operator must create a token for exactly this cluster id.
 fn check_cluster(
     changes: &Transaction<'_>,
     token: &Token,

@@ -1,7 +1,7 @@
-//! Notices about identities for the weekly message.
+//! Reminders about certificates, tokens and backups, for the weekly summary message.
 //!
-//! They cover people's files, long-lived tokens and the CA that expire within 30 days, an outdated
-//! backup, and node names that another machine took or requests.
+//! They cover people's certificates, long-lived tokens and the CA if these expire within 30 days,
+//! an outdated backup, and node names that another machine took or requests.
 
 use facts::identity::{ClusterId, Identity, Role};
 use jiff::{SignedDuration, Timestamp};
@@ -14,17 +14,19 @@ use super::rotation::CaStanding;
 use super::{DatabaseContext, Identities, IdentityError, ca};
 
 const SOON: SignedDuration = SignedDuration::from_hours(30 * 24);
-/// A waiting node repeats its request within minutes.
+/// A node counts as waiting for approval if it asked to join within this time. A waiting node
+/// repeats its request every few minutes.
 const ASKED_WITHIN: SignedDuration = SignedDuration::from_mins(15);
-/// Long enough to appear in at least one weekly message.
+/// How long it is reported that a new machine took over a node's name. Long enough to appear in at
+/// least one weekly message.
 const REPORTED_FOR: SignedDuration = SignedDuration::from_hours(8 * 24);
 
-/// A notice, typically about something that expires soon.
+/// A reminder in the weekly summary message, typically about something that expires soon.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Expiry {
     /// `None` if the notice concerns all clusters.
     pub cluster: Option<ClusterId>,
-    /// Says what expires, when, and what to do.
+    /// The text of the reminder: what expires, when, and what to do.
     pub sentence: String,
 }
 
@@ -72,7 +74,7 @@ impl Identities {
         Ok(endings)
     }
 
-    /// Reports people whose newest file expires soon.
+    /// Returns reminders for people whose newest certificate expires soon.
     fn ending_people(&self, now: Timestamp, soon: Timestamp) -> Result<Vec<Expiry>, IdentityError> {
         let sql = "SELECT identity, MAX(not_after_unix_s) AS until FROM certificate
                    WHERE revoked_unix_s IS NULL GROUP BY identity HAVING until > ?1 AND until <= ?2";
@@ -151,8 +153,8 @@ impl Identities {
         rows.into_iter().map(ending).collect()
     }
 
-    /// Reports nodes that wait for approval. The notice omits the command, so that the operator has
-    /// to get it from the node and thereby verifies the machine.
+    /// Returns reminders for nodes that wait for approval. They omit the approval command, so that
+    /// the operator has to get it from the node and thereby verifies the machine.
     fn waiting_machines(&self, now: Timestamp) -> Result<Vec<Expiry>, IdentityError> {
         let reader = self.reader();
         let mut rows = reader
@@ -212,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn warns_a_month_before_expiry() {
+    fn reminder_appears_a_month_before_expiry() {
         let dir = tempfile::tempdir().unwrap();
         let now = Timestamp::from_second(1_800_000_000).unwrap();
         let identities = Identities::init(dir.path(), &[], now).unwrap();

@@ -56,7 +56,8 @@ pub enum NotTheMachine {
     Unproven(#[source] webpki::Error),
 }
 
-/// Checks the proof; `known` is the cluster's CA, if one is known.
+/// Verifies a joining node's proof of identity. `known` is the cluster's Proxmox VE CA, if the
+/// collector has learned it.
 pub(super) fn check(
     proof: Option<&MachineProof>,
     known: Option<&CertificateDer<'_>>,
@@ -120,7 +121,7 @@ fn has_signed(
     let signed = ALGORITHMS
         .into_iter()
         .map(|algorithm| certificate.verify_signature(algorithm, text.as_bytes(), signature));
-    // An algorithm for another key type always fails, so one success is enough.
+    // The signature is valid if any algorithm accepts it; those for other key types always fail.
     let answer = signed.reduce(|first, second| first.or(second));
     answer.unwrap_or(Err(webpki::Error::InvalidSignatureForPublicKey))
 }

@@ -1,4 +1,5 @@
-//! The members of a collector on PostgreSQL, and their addresses.
+//! The members of a replicated collector (the machines that share one PostgreSQL database), and
+//! their addresses.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -27,12 +28,13 @@ impl Identities {
         Some((&replica.member, &replica.store))
     }
 
-    /// Returns whether this collector is a member, without opening identity.db.
+    /// Returns whether this machine is a member of a replicated collector, without opening
+    /// identity.db.
     pub(crate) fn has_store(state_dir: &Path) -> bool {
         state_dir.join(CA_DIR).join(KEY_FILE).exists()
     }
 
-    /// Applies the changes made by other members.
+    /// Applies the changes made by other members to the local identity.db.
     pub(crate) fn catch_up(&self) -> Result<(), IdentityError> {
         let Some(replica) = &self.replica else {
             return Ok(());
@@ -78,7 +80,7 @@ impl Identities {
         let Some((own, _)) = self.membership() else {
             return all;
         };
-        // On an error, this member's own addresses are enough.
+        // If the members cannot be read, return only this member's own addresses.
         let members = self.members().unwrap_or_default().into_iter();
         for other in members.filter(|member| member.name != own) {
             all.fleet.extend(other.addresses.fleet);
@@ -121,8 +123,8 @@ impl Identities {
         )?)
     }
 
-    /// Makes this collector the first member on the store whose URL was saved. Takes effect on the
-    /// next `open`.
+    /// Turns this standalone collector into the first member of a replicated one, using the
+    /// PostgreSQL URL saved earlier. Takes effect on the next `open`.
     pub(crate) fn become_first_member(
         self,
         member: &CollectorMember,
@@ -146,8 +148,8 @@ impl Identities {
         })
     }
 
-    /// Turns this copy of another member's identities into that of `name`. Takes effect on the next
-    /// `open`.
+    /// Makes this identity.db, copied from another member, belong to the member `name`. Takes
+    /// effect on the next `open`.
     pub(crate) fn become_member(self, name: &str) -> Result<(), IdentityError> {
         self.catch_up()?;
         let member = self
@@ -167,7 +169,7 @@ impl Identities {
         })
     }
 
-    /// The number of the newest CA whose key is on this machine.
+    /// Returns the sequence number of the newest CA whose key is on this machine.
     pub(crate) fn newest_ca_key(&self) -> Result<u32, IdentityError> {
         let known = self.cas()?.into_iter();
         let here =

@@ -2,8 +2,8 @@
 //!
 //! Everything is stored in `identity.db` (SQLite) and `ca/` in the state directory. Commands write
 //! there directly, even while the collector runs, and the collector polls for changes
-//! ([`crate::identity_watch`]). Nothing is cached, so there is a single source of truth. Reports
-//! and decisions are stored elsewhere.
+//! ([`crate::identity_watch`]). Nothing is cached, so there is a single source of truth. Monitoring
+//! data is stored elsewhere.
 
 pub(crate) mod access_token;
 pub mod approval;
@@ -51,9 +51,10 @@ use rotation::CaStanding;
 /// The database's file name in the state directory.
 pub(crate) const DATABASE: &str = "identity.db";
 pub(crate) use ca::DIR as CA_DIR;
-/// How long to wait for another writer.
+/// SQLite's busy timeout: how long to wait for another writer.
 const BUSY: Duration = Duration::from_secs(5);
-/// The rate limit per agent. A CA rotation needs three changes.
+/// How often per minute an agent can report a changed set of trusted CAs. A CA rotation needs three
+/// changes.
 const TRUST_CHANGES_PER_MINUTE: u32 = 12;
 
 #[derive(Debug, thiserror::Error)]
@@ -136,7 +137,8 @@ impl<T> DatabaseContext<T> for Result<T, rusqlite::Error> {
     }
 }
 
-/// The collector's identity and those that it has issued.
+/// The handle to identity.db: the collector's own id and CAs, and the certificates and tokens that
+/// it has issued.
 #[derive(Debug)]
 pub struct Identities {
     own: schema::CollectorRecord,
@@ -258,12 +260,12 @@ impl Identities {
         at.map(certificate::time).transpose()
     }
 
-    /// Increases with each restore.
+    /// Returns the epoch, a number that increases with each restore from a backup.
     pub fn epoch(&self) -> u64 {
         self.own.epoch
     }
 
-    /// The id and epoch that agents get.
+    /// Returns the id and epoch by which agents tell this collector from a restored copy.
     pub fn authority(&self) -> proto::v1::Authority {
         proto::v1::Authority {
             collector: self.own.id.clone(),

@@ -1,4 +1,5 @@
-//! Decides who gets a node's name: a machine that proves its identity, or one that was approved.
+//! Decides whether a joining machine gets the node name that it asks for. It must prove its
+//! identity or be approved by an operator.
 
 use std::time::Duration;
 
@@ -17,13 +18,15 @@ use super::rotation::trust;
 use super::token::{Token, TokenKind};
 use super::{DatabaseContext, IdentityError};
 
-/// How long a silent node keeps its name, to allow for a reboot or an update.
+/// How long a node that stopped reporting keeps its name against other machines, to allow for a
+/// reboot or an update.
 const SILENT_FOR: Duration = Duration::from_secs(30 * 60);
-/// A node that was removed from the nodelist by mistake reconnects within this time once it is
-/// back.
+/// How long a node has to reconnect after its name returns to the corosync nodelist, before another
+/// machine can take the name.
 const BACK_WITHIN: Duration = Duration::from_secs(2 * 60);
 
-/// The voters on the nodelist, excluding the joining node.
+/// How many of the cluster's other nodes there are, and how many of them saw a join request
+/// announced in `/etc/pve`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Witnesses {
     pub others: usize,
@@ -55,8 +58,9 @@ impl Witnesses {
         is_taken.then_some(Doubt::Taken { node })
     }
 
-    /// Returns whether the holder keeps its name. A holder that left the cluster, and has been
-    /// silent since the name returned to the nodelist, was a different machine.
+    /// Returns whether the current holder keeps its node name against a new machine. It loses the
+    /// name if its certificate is invalid, if it has been silent for too long, or if it has not
+    /// reported since the name returned to the nodelist.
     fn is_kept_by(self, holder: NameHolder) -> bool {
         let silent_for = self.holder_silent_for;
         let may_speak = silent_for < holder.listed_for || holder.listed_for < BACK_WITHIN;
@@ -134,7 +138,8 @@ pub(super) fn check_machine(
     {
         return Err(NotEnrolled::InDoubt { doubt, key: shown });
     }
-    // Learn the cluster's CA from an approved node, a witnessed node or the first node.
+    // Store the cluster's Proxmox VE CA only from a node that is approved, confirmed by the other
+    // nodes, or the first to join.
     let is_first = names(changes, &applicant.cluster.id)?.is_empty();
     match &applicant.machine {
         Some(machine) if (has_approval || is_seen || is_first) && check(None).is_ok() => Ok(
@@ -214,7 +219,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn silent_holder_loses_its_name() {
+    fn node_that_stopped_reporting_loses_its_name_to_a_new_machine() {
         let minutes = |minutes: u64| Duration::from_secs(minutes * 60);
         let is_taken = |silent, listed| {
             let witnesses = Witnesses {

@@ -1,4 +1,4 @@
-//! Clusters, their nodes, and each node's standing.
+//! The known clusters, their nodes, and each node's enrolment state.
 
 use std::fmt;
 
@@ -13,7 +13,7 @@ use super::audit::AuditActor;
 use super::certificate::{time, valid_until};
 use super::{DatabaseContext, Identities, IdentityError};
 
-/// The state of a node's name.
+/// The enrolment state of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeStanding {
@@ -43,7 +43,7 @@ impl NodeStanding {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct KnownCluster {
     pub id: ClusterId,
-    /// The name that the first node reported, unless the cluster was renamed.
+    /// The cluster's name as its first node reported it, unless an operator renamed it.
     pub name: String,
 }
 
@@ -110,7 +110,7 @@ impl Identities {
 
     pub fn nodes(&self, now: Timestamp) -> Result<Vec<KnownNode>, IdentityError> {
         let mut all = Vec::new();
-        // Do not use the shared reader, or handshakes would have to wait.
+        // Open a new connection: TLS handshakes use the shared one and would have to wait.
         let mut reader = self.watcher()?;
         let reader = reader.transaction().doing("listing nodes")?;
         for cluster in clusters(&reader)? {

@@ -1,4 +1,5 @@
-//! The last nodelist that a majority of each cluster agreed on.
+//! Stores each cluster's nodelist (the node names in corosync.conf), as last reported by a majority
+//! of its nodes.
 //!
 //! The list determines who can use the join file, who votes on the next list, and who has left.
 //! Until the nodes report one, the list of the first node that joined applies.
@@ -18,19 +19,22 @@ use super::{DatabaseContext, Identities, IdentityError};
 
 /// The maximum size of a cluster. corosync's own limit is at most 384.
 pub const MAX_NODES: usize = 512;
-/// The grace period for a node that left, in which a mistake in corosync.conf can be undone.
+/// How long after leaving the nodelist a node is revoked. The delay allows undoing a mistake in
+/// corosync.conf.
 const REVOKED_AFTER: SignedDuration = SignedDuration::from_hours(24);
-/// The grace period for a newly enrolled node, which the others may not have reported yet.
+/// How long a newly enrolled node can be missing from the nodelist without counting as having left.
+/// The other nodes may not have reported it yet.
 const NEW_FOR: Duration = Duration::from_secs(60);
 
 /// The members of a cluster, as far as they are known.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Nodelist {
-    /// The nodelist that was agreed on last.
+    /// The node names that a majority of the nodes last agreed on.
     pub names: BTreeSet<NodeName>,
     /// Enrolled nodes that are not in the nodelist.
     pub others: BTreeSet<NodeName>,
-    /// Enrolled nodes that are in the nodelist, or all enrolled nodes if none is.
+    /// The nodes that vote on the next nodelist: the enrolled nodes in the current one, or all
+    /// enrolled nodes if it contains none of them.
     pub voters: BTreeSet<NodeName>,
 }
 
@@ -75,7 +79,8 @@ impl Identities {
         })
     }
 
-    /// Removes all other names from the nodelist, and returns the nodes that have left as a result.
+    /// Removes all but the given names from the nodelist, and returns the nodes that have left the
+    /// cluster as a result.
     pub fn cut_nodelist(
         &self,
         cluster: &ClusterId,

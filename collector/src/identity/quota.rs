@@ -1,4 +1,5 @@
-//! Hourly quotas per node and pruning of old rows, so that a key holder cannot fill the disk.
+//! Limits the certificates and tokens that a node gets per hour, and deletes old rows, so that a
+//! stolen node key cannot fill the disk.
 
 use facts::identity::Identity;
 use jiff::Timestamp;
@@ -7,10 +8,11 @@ use rusqlite::{Connection, Transaction, params};
 use super::{DatabaseContext, IdentityError};
 
 const HOUR_S: i64 = 3_600;
-/// Certificates per hour. An agent renews every 20 days; without a response, it asks six times in
-/// the first hour.
+/// The maximum number of certificates per node and hour. An agent renews every 20 days; without a
+/// response, it asks six times in the first hour.
 const CERTIFICATES: u32 = 10;
-/// Tokens per hour. An agent requests one whenever the nodelist changes.
+/// The maximum number of tokens per node and hour. An agent requests one whenever the nodelist
+/// changes.
 const TOKENS: u32 = 20;
 /// How long an expired certificate is retained.
 const REMEMBERED_S: i64 = 30 * 86_400;

@@ -1,4 +1,5 @@
-//! Replicates identity.db across members. Each change first goes to a numbered list in PostgreSQL.
+//! Replicates identity.db across the machines (members) of one collector. Each change is first
+//! appended to a numbered list in PostgreSQL, from which the others update their local copies.
 //!
 //! A change has a MAC over its number, its text and the previous MAC. The key is stored next to the
 //! CA's, never in the database. So the database's administrator can withhold changes, but cannot
@@ -16,16 +17,18 @@ use super::{CA_DIR, IdentityError, row_changes};
 use crate::sql_backend::postgres::Postgres;
 use crate::sql_backend::sql::{Sql, SqlAccess, SqlResult, SqlRow};
 
-/// Stored in the CA's directory.
+/// The file with the MAC key for replicated changes, in the CA's directory.
 pub(super) const KEY_FILE: &str = "store.key";
 pub(super) const URL_FILE: &str = "store.url";
-/// The length of the shared list. A member that missed more changes must be added again.
+/// The number of changes retained in the list in PostgreSQL. A member that missed more must be
+/// added again.
 const KEPT_CHANGES: i64 = 1_000_000;
-/// The changes retained in each copy, to repair the list after a failover or a restore loses them.
+/// The number of recent changes retained in each local identity.db, to repair the list in
+/// PostgreSQL if a failover or a restore loses them.
 const KEPT_IN_COPY: i64 = 1_000;
 pub(super) const READ_AT_ONCE: usize = 1_000;
 
-/// This member's access to the shared list.
+/// This machine's access to the list of identity.db changes in PostgreSQL.
 #[derive(Debug)]
 pub(super) struct IdentityReplica {
     pub(super) member: String,
@@ -35,7 +38,7 @@ pub(super) struct IdentityReplica {
 }
 
 impl IdentityReplica {
-    /// Returns `None` for a standalone collector.
+    /// Sets up replication for this machine. Returns `None` for a standalone collector.
     pub(super) fn open(
         state_dir: &Path,
         writer: &Connection,
@@ -57,8 +60,8 @@ impl IdentityReplica {
         }))
     }
 
-    /// Brings the copy up to date, runs `work` on it, and appends its changes to the list. The
-    /// caller then commits the copy.
+    /// Brings the local identity.db up to date, runs `work` on it, and appends the resulting
+    /// changes to the list in PostgreSQL. The caller then commits the local transaction.
     pub(super) fn write<T, E: From<IdentityError>>(
         &self,
         copy: &Connection,
@@ -103,8 +106,8 @@ impl IdentityReplica {
         push(copy, number, &body, mac.as_ref(), KEPT_IN_COPY)
     }
 
-    /// Returns the changes after this position, or `None` if the list lacks it and a write must
-    /// repair the list.
+    /// Fetches the changes that follow `after`, a change's number and MAC. Returns `None` if the
+    /// list in PostgreSQL has lost that change; the next write repairs the list.
     pub(super) fn fetch(&self, after: &(i64, Vec<u8>)) -> SqlResult<Option<Vec<SqlRow>>> {
         self.store.transaction(SqlAccess::Read, |sql| {
             has(sql, after)?
@@ -113,7 +116,8 @@ impl IdentityReplica {
         })
     }
 
-    /// Verifies and applies changes, skipping those that the copy already has.
+    /// Verifies replicated changes and applies them to the local database `copy`, skipping those
+    /// that it already has.
     pub(super) fn apply(&self, copy: &Connection, changes: &[SqlRow]) -> Result<(), IdentityError> {
         for change in changes {
             let (last, before) = position(copy)?;
@@ -143,7 +147,7 @@ fn changes_after(sql: &dyn Sql, after: i64) -> SqlResult<Vec<SqlRow>> {
     sql.query(&select, params![after])
 }
 
-/// Returns the number and MAC of the last change in the list or in a copy.
+/// Returns the number and MAC of the last change in a database, either the shared or the local one.
 pub(super) fn position(list: &dyn Sql) -> SqlResult<(i64, Vec<u8>)> {
     match list
         .query(

@@ -8,14 +8,14 @@ use nix::sys::statvfs::statvfs;
 
 use super::{Identities, random};
 
-/// The reserve file, next to identity.db.
+/// The name of the placeholder file that reserves disk space, next to identity.db.
 const FILE: &str = "reserve";
 const BLOCK: usize = 1 << 16;
 const BLOCKS: u64 = 64;
 const SIZE: u64 = BLOCKS << 16;
 
 impl Identities {
-    /// Creates the reserve if it is missing and twice its size is free.
+    /// Creates the placeholder file if it is missing and the disk has twice its size free.
     pub(crate) fn keep_reserve(&self) -> io::Result<()> {
         let path = self.path.with_file_name(FILE);
         let has_it = path.metadata().is_ok_and(|kept| kept.len() == SIZE);
@@ -31,7 +31,7 @@ impl Identities {
         file.sync_all()
     }
 
-    /// Releases the reserve if the disk is full.
+    /// Deletes the placeholder file if the disk is full, to make room for a write.
     pub(super) fn use_reserve(&self) {
         release(&self.path);
     }

@@ -1,7 +1,7 @@
 //! Revokes a node, the tokens it requested, and the nodes that joined with them.
 //!
-//! In a healthy cluster, most nodes joined with another node's token from the join file. So nodes
-//! that are in the nodelist and have connected are spared.
+//! Nodes that are in the corosync nodelist and have connected are spared, because in a healthy
+//! cluster most nodes joined with a token that another node requested.
 
 use facts::identity::Identity;
 use facts::name::NodeName;
@@ -21,11 +21,12 @@ pub(super) const NODE_REVOKE: &str = "node revoke";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Revocation {
     pub cluster: KnownCluster,
-    /// The ids of its tokens that were still valid.
+    /// The ids of the revoked node's tokens that were still valid.
     pub tokens: Vec<String>,
-    /// Nodes that joined with its tokens and were also revoked.
+    /// Nodes that joined with the revoked node's tokens and were revoked too.
     pub with_it: Vec<NodeName>,
-    /// Nodes that joined with its tokens and were spared, because the cluster knows them.
+    /// Nodes that joined with the revoked node's tokens but were spared, because they are
+    /// established cluster members.
     pub staying: Vec<NodeName>,
 }
 

@@ -33,10 +33,10 @@ pub(super) const CA_RETIRE: &str = "ca retire";
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CaStanding {
-    /// Trusted, but signs only certificates of people.
+    /// The new CA before the switch: already trusted, but it signs only certificates of people.
     Waiting,
     Signing,
-    /// Still trusted, but no longer signs.
+    /// The old CA after the switch: still trusted, but it no longer signs.
     Leaving,
     Retired,
 }
@@ -57,7 +57,7 @@ impl CaStanding {
 /// A CA's record in identity.db.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KnownCa {
-    /// Counts from 1, and is part of the CA's file names.
+    /// The CA's sequence number, starting at 1. It is part of the CA's file names.
     pub number: u32,
     pub der: CertificateDer<'static>,
     pub fingerprint: Fingerprint,
@@ -68,7 +68,7 @@ pub struct KnownCa {
 /// The CAs that agents are to trust.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trust {
-    /// The signing CA comes first.
+    /// The trusted CA certificates, with the signing CA first.
     pub cas: Vec<CertificateDer<'static>>,
     pub fingerprints: Vec<Fingerprint>,
     pub signs: Fingerprint,
@@ -97,12 +97,12 @@ fn list(lost: &[LostDependent]) -> String {
     lost.join("; ")
 }
 
-/// The result of a step.
+/// The result of one step of a CA rotation.
 #[derive(Debug)]
 pub struct RotationOutcome {
     /// The newest CA.
     pub ca: KnownCa,
-    /// The dependents that lost access because the step was forced.
+    /// The nodes and people that lost access because the rotation step was forced.
     pub lost: Vec<LostDependent>,
     /// The number of revoked tokens.
     pub tokens: usize,
@@ -119,8 +119,8 @@ impl Identities {
         trust(&self.reader())
     }
 
-    /// Returns the CAs for a person's file: the signing one and the next one. The old one is left
-    /// out, because the file is not updated when a CA is retired.
+    /// Returns the CAs to put in a person's credentials file: the signing one and its successor.
+    /// The old CA is left out, because the file is not updated when a CA is retired.
     pub fn trust_of_people(&self) -> Result<Vec<CertificateDer<'static>>, IdentityError> {
         let known = self.cas()?.into_iter();
         let known =
@@ -220,7 +220,8 @@ impl Identities {
         Ok(stepped)
     }
 
-    /// Returns who blocks the next step or, after a rotation, who still trusts a retired CA.
+    /// Returns the nodes and people that block the next rotation step or, after a rotation, that
+    /// still trust a retired CA.
     pub fn not_ready(&self, now: Timestamp) -> Result<Vec<LostDependent>, IdentityError> {
         let (known, dependents) = (self.cas()?, self.dependents(now)?);
         if let Some(waiting) = with(&known, CaStanding::Waiting) {
@@ -254,8 +255,8 @@ pub(super) fn signer(connection: &Connection, state_dir: &Path) -> Result<Ca, Id
     Ok(Ca::read(state_dir, known.number, known.der)?)
 }
 
-/// Loads the newest trusted CA. It signs for people, so that they need only one new file per
-/// rotation.
+/// Loads the CA that signs people's certificates. This is the newest trusted CA, so that a person
+/// needs only one new credentials file per rotation.
 pub(super) fn signer_of_people(
     connection: &Connection,
     state_dir: &Path,

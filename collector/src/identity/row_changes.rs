@@ -4,8 +4,8 @@ use rusqlite::Connection;
 
 use crate::sql_backend::sql::{Sql as _, SqlResult};
 
-/// Selects the replicated columns. Addresses, the position in the change list and the log position
-/// are local to each member.
+/// The query that lists the columns to replicate. It omits those that are local to each machine:
+/// its addresses, its replication position and its position in the audit log.
 const SHARED_COLUMNS: &str = "
     SELECT list.name, col.name, col.type FROM sqlite_schema AS list, pragma_table_info(list.name) AS col
     WHERE list.type = 'table' AND list.name NOT LIKE 'sqlite_%' AND list.name NOT IN ('address', 'replica', 'identity_change') AND col.name != 'logged'

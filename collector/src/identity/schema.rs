@@ -13,20 +13,23 @@ const FORMAT: i64 = 6;
 
 const TABLES: &str = include_str!("../../schema/identity/1_initial.sql");
 
-/// Version 2: several CAs, each certificate's issuer, and the CAs that agents trust.
+/// Migration to version 2: adds several CAs, each certificate's issuer, and the CAs that agents
+/// trust.
 const CAS: &str = include_str!("../../schema/identity/2_ca_rotation.sql");
 
-/// Version 3: each cluster's nodelist, nodes that left it, and who requested a token. The enrolled
-/// nodes serve as the nodelist until they report one.
+/// Migration to version 3: adds each cluster's nodelist, the nodes that left it, and who requested
+/// a token. The enrolled nodes serve as the nodelist until they report one.
 const NODELISTS: &str = include_str!("../../schema/identity/3_nodelists.sql");
 
-/// Version 4, along with the audit log: the time of the newest backup.
+/// Part of the migration to version 4: adds the time of the newest backup.
 const BACKUP: &str = include_str!("../../schema/identity/4_backup.sql");
-/// Version 4: the CA of a cluster's machines, and approvals, which `let_go` names now need too. A
-/// join file's token is valid for the nodelist and no longer has its own list of names.
+/// Part of the migration to version 4: adds each cluster's Proxmox VE CA and the approvals of
+/// nodes. It also turns the node state `let_go` into `revoked`, and drops the list of node names
+/// per token.
 const MACHINES: &str = include_str!("../../schema/identity/4_approvals.sql");
 
-/// Version 5: the members of a collector on PostgreSQL, this member's name, and the newest changes.
+/// Migration to version 5: adds the members of a replicated collector, this member's name, and the
+/// newest replicated changes.
 const MEMBERS: &str = include_str!("../../schema/identity/5_members.sql");
 
 /// Version 6: accounts bound to a provider's users, and uses of replaced certificates.
@@ -125,10 +128,10 @@ fn bring_to_2(changes: &Transaction<'_>, path: &Path, now: Timestamp) -> Result<
     Ok(())
 }
 
-/// The collector's own row.
+/// The row in identity.db that identifies this collector.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct CollectorRecord {
-    /// A UUID.
+    /// The collector's id, a UUID.
     pub(super) id: String,
     pub(super) epoch: u64,
 }

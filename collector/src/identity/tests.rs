@@ -77,7 +77,7 @@ fn make_cluster_token(
 }
 
 #[test]
-fn an_id_is_a_uuid() {
+fn generated_id_is_a_uuid() {
     for _ in 0..100 {
         let id = uuid().unwrap();
         assert!(facts::identity::is_uuid(&id), "{id}");

@@ -1,4 +1,4 @@
-//! Issued tokens.
+//! The join tokens that the collector has issued, with which nodes enrol.
 //!
 //! Only the hash of a token's secret is stored, so reading identity.db does not allow joining. A
 //! secret has 160 random bits and is looked up by its hash, so timing reveals nothing about it.
@@ -20,7 +20,7 @@ use super::{DatabaseContext, Identities, IdentityError, random};
 
 /// The default lifetime of an operator's token.
 pub const JOIN_LIFETIME: Duration = Duration::from_secs(86_400);
-/// The default number of uses. A Proxmox VE cluster rarely has more nodes.
+/// The default number of nodes that can enrol with one token. A Proxmox VE cluster rarely has more.
 pub const JOIN_USES: u32 = 32;
 /// How long an expired token stays in the list.
 const REMEMBERED_S: i64 = 30 * 86_400;
@@ -30,8 +30,8 @@ const REMEMBERED_S: i64 = 30 * 86_400;
 pub enum TokenKind {
     /// Made by an operator.
     Join,
-    /// For a cluster's join file. Valid for nodes in its nodelist that prove their machine's
-    /// identity.
+    /// Requested by a node for its cluster's shared join file. Valid for nodes in the corosync
+    /// nodelist that prove their machine's identity.
     ClusterFile,
 }
 
@@ -57,13 +57,13 @@ pub enum TokenStanding {
 /// A token's record in identity.db.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Token {
-    /// A public name, independent of the secret.
+    /// The id by which the token is listed and revoked. It reveals nothing about the secret.
     pub id: String,
     pub kind: TokenKind,
-    /// `None` until the first cluster uses the token.
+    /// The cluster that the token is limited to. `None` until a node of some cluster first uses it.
     pub cluster: Option<ClusterId>,
     pub not_after: Timestamp,
-    /// `None` if unlimited.
+    /// How many more nodes can enrol with the token; `None` if unlimited.
     pub uses_left: Option<u32>,
     pub revoked: Option<Timestamp>,
 }
@@ -82,7 +82,7 @@ impl Token {
     }
 }
 
-/// A newly created token. Its secret is available only now.
+/// A newly created token with its secret, which cannot be retrieved later.
 #[derive(Debug)]
 pub struct NewToken {
     pub id: String,
@@ -166,7 +166,8 @@ impl Identities {
             .doing("looking for valid tokens")
     }
 
-    /// Creates a token that identifies the collector by the current signing CA.
+    /// Creates a token. It contains the fingerprint of the signing CA, by which a joining node
+    /// recognises the collector.
     pub(super) fn mint(
         &self,
         changes: &Transaction<'_>,
@@ -223,10 +224,11 @@ pub(super) fn find(
     found.map(token).transpose()
 }
 
-/// Deletes tokens that expired long ago. A client gets the same response for them as before.
+/// Deletes tokens that expired long ago. Clients notice no difference, because expired and unknown
+/// tokens get the same error.
 ///
-/// A token stays while a node that joined with it has a valid certificate, because its requester
-/// may still be revoked.
+/// A token stays while a node that joined with it has a valid certificate: revoking the node that
+/// requested the token must still find that node.
 pub(super) fn forget_old(changes: &Transaction<'_>, now: Timestamp) -> Result<(), IdentityError> {
     changes
         .execute(

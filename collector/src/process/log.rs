@@ -29,8 +29,8 @@ const JOURNAL: &str = "/run/systemd/journal/socket";
 const NAME: &str = "quorate-collector";
 /// The most verbose level that is logged. Lower levels are only for debugging the collector.
 const MAX_LEVEL: Level = Level::INFO;
-/// Longer values are truncated. Real log lines are much shorter, and this size fits in one
-/// datagram.
+/// The maximum length of a journal field; longer values are truncated. Real log lines are much
+/// shorter, and this size fits in one datagram.
 const MAX_BYTES: usize = 48 << 10;
 
 /// Installs the global log subscriber.
@@ -74,14 +74,15 @@ struct JournalSocket {
 }
 
 impl JournalSocket {
-    /// Returns `None` if standard error is not the journal, or if the journal is not listening.
+    /// Opens a socket to the systemd journal. Returns `None` if standard error is not the journal,
+    /// or if the journal is not listening.
     fn open() -> Option<Self> {
         is_journal().then(|| Self::at(Path::new(JOURNAL)).ok())?
     }
 
     fn at(path: &Path) -> io::Result<Self> {
         let socket = UnixDatagram::unbound()?;
-        // The journal ignores an empty entry. An error means that it is not listening.
+        // Test whether the journal is listening by sending an empty entry, which it ignores.
         socket.send_to(b"", path)?;
         // A stalled journal must not block the collector. Entries that it does not accept are lost.
         socket.set_nonblocking(true)?;
@@ -185,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn entry_has_level_fields_and_full_message() {
+    fn journal_entry_contains_level_and_fields_and_full_message() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("socket");
         let journald = UnixDatagram::bind(&path).unwrap();

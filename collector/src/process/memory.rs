@@ -6,9 +6,11 @@ use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The remaining memory is reserved for connected nodes and for queries.
+/// The share of the memory limit above which no more nodes are accepted. The rest is reserved for
+/// connected nodes and for queries.
 const FULL_PERCENT: u64 = 80;
-/// How long a successful check is reused. After a restart, hundreds of agents connect per second.
+/// How long the result of a successful memory check is cached. After a restart, hundreds of agents
+/// connect per second.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -69,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slice_limit_applies_if_below_machine_memory() {
+    fn parent_cgroup_limit_applies_if_below_machine_memory() {
         let with = |used_mib: u64| {
             check(|path| {
                 Some(match path.to_str()? {

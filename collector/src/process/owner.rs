@@ -1,8 +1,8 @@
 //! Switches from root to the owner of the state directory.
 //!
-//! The collector runs as its own user, but root sets it up. Root therefore acts as that user in the
-//! state directory. It then cannot create files that the collector cannot read, or report such
-//! files as fine.
+//! The collector runs as its own user, but root runs the setup commands. They switch to that user
+//! first, so that they neither create files that the collector cannot read nor report such files as
+//! readable.
 
 use std::io;
 use std::os::unix::fs::MetadataExt as _;

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use tokio::runtime::{Builder, Handle, Runtime};
 
-/// The task count of about 2,000 agents, at three tasks each.
+/// The number of live tasks above which idle threads pause to batch work: about 2,000 agents, at
+/// three tasks each.
 const MANY_TASKS: usize = 6_000;
 const GATHER_FOR: Duration = Duration::from_millis(4);
 

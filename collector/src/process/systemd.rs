@@ -1,10 +1,10 @@
 //! Reports the collector's status to systemd, and withholds watchdog pings when a restart would
 //! help.
 //!
-//! A restart fixes hangs in the program: a stuck keeper, deadlocked threads, or a keeper or ledger
-//! writer that has ended. A restart does not fix a disk. On a full, slow or stalled disk the
-//! collector keeps monitoring, which is better than waiting for the disk at startup. The ledger's
-//! writer therefore counts as hung only if a test write to the same disk succeeds.
+//! A restart fixes hangs in the program: deadlocked threads, a stuck or ended keeper (the task of
+//! one cluster), or an ended database writer. A restart does not fix a disk. On a full, slow or
+//! stalled disk the collector keeps monitoring, which is better than waiting for the disk at
+//! startup. The writer therefore counts as hung only if a test write to the same disk succeeds.
 //!
 //! The collector's main task sends the ping after every keeper has responded. If any of them is
 //! stuck, the pings stop.
@@ -27,13 +27,14 @@ use crate::ledger::writer::Writer;
 
 /// The interval of status updates if systemd's watchdog is off.
 const PACE: Duration = Duration::from_secs(20);
-/// The time that a keeper has to respond. It normally takes milliseconds.
+/// How long a cluster's task (its keeper) has to respond before it counts as hung. It normally
+/// takes milliseconds.
 const TURN_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time limit for one job of the writer. A job at most stores a few minutes of events or
-/// deletes a batch of old ones.
+/// How long the database writer can spend on one job before it counts as stalled. A job at most
+/// stores a few minutes of events or deletes a batch of old ones.
 const WRITER_TIMEOUT: Duration = Duration::from_mins(15);
 const DISK_TIMEOUT: Duration = Duration::from_secs(10);
-/// The name of the temporary test file, next to the ledger.
+/// The name of the temporary file that tests whether the disk accepts writes.
 const TRIED: &str = "tried-whether-the-disk-writes";
 
 /// A hang that a restart would fix.
@@ -111,7 +112,7 @@ impl SystemdWatchdog {
         }
     }
 
-    /// Returns an error if a keeper or the ledger's writer hangs.
+    /// Returns an error if a cluster's task or the database writer hangs.
     async fn find_hang(&mut self) -> Result<(), CollectorHang> {
         if let Some(keepers) = self.keepers.try_list() {
             check_responsive(keepers).await?;
@@ -171,7 +172,8 @@ pub(crate) async fn check_responsive(
         turns.spawn(async move {
             match timeout(TURN_TIMEOUT, keeper.is_responsive()).await {
                 Ok(true) => Ok(()),
-                // A member stops the keeper of a cluster that it hands over.
+                // Not a hang: the cluster's task was stopped on purpose, to hand the cluster to
+                // another machine.
                 Ok(false) if keeper.is_stopped() => Ok(()),
                 Ok(false) => Err(CollectorHang::KeeperEnded { cluster }),
                 Err(_) => Err(CollectorHang::Keeper { cluster }),
@@ -185,7 +187,7 @@ pub(crate) async fn check_responsive(
     Ok(())
 }
 
-/// Tracks how long the writer has been on the same job.
+/// Tracks how long the database writer has been on the same job.
 #[derive(Debug, Default)]
 struct WriterWatch {
     piece: Option<(u64, Instant)>,
@@ -209,7 +211,7 @@ impl WriterWatch {
     }
 }
 
-/// The disk of the state directory.
+/// Tests whether the disk of the state directory accepts writes.
 #[derive(Debug)]
 struct StateDisk {
     file: PathBuf,

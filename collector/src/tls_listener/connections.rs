@@ -1,5 +1,5 @@
-//! Tracks open connections by owner, so that a client that loses access can be disconnected at
-//! once, with all its streams.
+//! Tracks open connections by owner (certificate or address), so that a client that loses access
+//! can be disconnected at once, with all its streams.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -15,7 +15,7 @@ struct OpenConnection {
     owner: String,
     address: SocketAddr,
     not_after: Option<Timestamp>,
-    /// Dropping it closes the connection.
+    /// Dropping this sender closes the connection.
     _close: oneshot::Sender<()>,
 }
 
@@ -55,7 +55,7 @@ impl ConnectionTable {
             .collect()
     }
 
-    /// Returns the numbers of an owner's connections, oldest first.
+    /// Returns the ids of an owner's connections, oldest first.
     fn owned_by(&self, owner: &str) -> Vec<u64> {
         let own = self
             .by_owner
@@ -100,8 +100,8 @@ impl Connections {
         })
     }
 
-    /// Registers a connection. The returned receiver completes when the connection must close. The
-    /// returned address belongs to a connection that was evicted because a limit was reached.
+    /// Registers a connection. Returns its guard, a receiver that completes when the connection
+    /// must close, and the address of another connection if one was evicted to make room.
     pub(crate) fn enter(
         self: &Arc<Self>,
         owner: String,
@@ -133,7 +133,7 @@ impl Connections {
         (place, closed, victim)
     }
 
-    /// Returns the distinct owners of open connections.
+    /// Returns the distinct owners (certificate serials or addresses) of open connections.
     pub fn owners(&self) -> Vec<String> {
         let table = self.table();
         let mut owners: Vec<String> = table
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_evict_the_oldest_connection() {
+    fn oldest_connection_is_evicted_when_a_limit_is_reached() {
         let connections = Connections::new(3, 2);
         let mut places = Vec::new();
         let mut enter = |owner: &str, port| {

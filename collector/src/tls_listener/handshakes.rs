@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
-/// The most handshakes in flight.
+/// The maximum number of concurrent TLS handshakes.
 pub(super) const MAX_HANDSHAKES: usize = 4_096;
-/// The most handshakes from one address. A test machine can run 2,000 agents that all reconnect at
-/// once.
+/// The maximum number of concurrent handshakes from one address. It is high because a test machine
+/// can run 2,000 agents that all reconnect at once.
 pub(super) const MAX_PER_ADDRESS: usize = 3_072;
 
 /// Returns the part of an address that a client cannot cheaply change: for IPv6, the first 64 bits.
@@ -44,7 +44,7 @@ impl<T> Handshakes<T> {
         }
     }
 
-    /// Returns the number that the next handshake will get.
+    /// Returns the id that the next handshake will get.
     pub(super) fn next(&self) -> u64 {
         self.next
     }
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn address_limit_evicts_only_that_address() {
+    fn per_address_limit_evicts_only_handshakes_of_that_address() {
         let mut handshakes = Handshakes::new(4, 3);
         assert_eq!(handshakes.enter(from("192.0.2.1"), "good"), None);
         for slow in ["slow 1", "slow 2", "slow 3"] {
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn total_limit_evicts_the_oldest() {
+    fn total_limit_evicts_the_oldest_handshake() {
         let mut handshakes = Handshakes::new(2, 2);
         assert_eq!(handshakes.enter(from("192.0.2.1"), 1), None);
         assert_eq!(handshakes.enter(from("192.0.2.2"), 2), None);

@@ -31,17 +31,18 @@ use crate::identity::Identities;
 
 /// The timeout for a handshake.
 const HANDSHAKE: Duration = Duration::from_secs(5);
-/// The most handshakes started before yielding to other tasks. Thousands at once would all time
-/// out, and connected agents would appear silent.
+/// The maximum number of handshakes started before yielding to other tasks. Thousands at once would
+/// all time out, and would starve the connected agents.
 const HANDSHAKES_PER_ROUND: usize = 8;
 /// The most connections that can wait for their handshake to start.
 const MAX_WAITING: usize = 16_384;
-/// A client that has waited longer is dropped before its handshake starts.
+/// How long a connection can wait for its handshake to start before it is dropped.
 const MAX_WAIT: Duration = Duration::from_secs(5);
-/// The kernel's accept backlog, and the queue of established connections that wait for tonic.
+/// The length of the kernel's accept queue.
 const BACKLOG: u32 = 4_096;
 const THROUGH: usize = 256;
-/// The most handshakes per address and minute. An agent that is refused makes ten.
+/// The maximum number of handshakes per address and minute. One agent that is refused retries ten
+/// times per minute.
 const MAX_PER_MINUTE: u32 = 12_000;
 /// The pause after an `accept` error that affects all connections, such as a lack of file
 /// descriptors or memory.
@@ -157,7 +158,8 @@ pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
     bind_with_send_buffer(address, None)
 }
 
-/// As [`bind`]. Accepted connections inherit the size of the send buffer; `None` leaves it to the kernel.
+/// Like [`bind`], but sets the send buffer size that accepted connections inherit. `None` keeps the
+/// kernel's default.
 pub(crate) fn bind_with_send_buffer(
     address: SocketAddr,
     bytes: Option<u32>,
@@ -255,8 +257,9 @@ impl<H: Admission> TlsListener<H> {
         }
     }
 
-    /// Starts the queued handshakes at a limited pace. Only handshakes that start count towards the
-    /// round and towards their address's rate limit.
+    /// Starts the queued handshakes, yielding to other tasks after each small batch. Connections
+    /// that are dropped first count neither towards the batch nor towards their address's rate
+    /// limit.
     async fn pace(self: &Arc<Self>, mut waiting: mpsc::Receiver<WaitingClient>) {
         let mut begun = 0;
         // Bypass tokio's cooperative budget, which a connection flood uses up in `accept`.
@@ -340,7 +343,8 @@ impl<H: Admission> TlsListener<H> {
             is_closed: false,
             _place: place,
         };
-        // Check again: a revocation before the connection was in the table would have missed it.
+        // Check the certificate again: if it was revoked before this connection was registered,
+        // nothing else would close the connection.
         if self.admit(&connection.tls, address).is_none() {
             return;
         }
@@ -422,7 +426,8 @@ fn why(error: &io::Error) -> (RefusalReason, String) {
     (reason, more)
 }
 
-/// An established connection. Its I/O fails once it is closed in the connection table.
+/// An established TLS connection. Its reads and writes fail once the collector closes it, for
+/// example after a revocation.
 #[derive(Debug)]
 pub struct Connection<G> {
     tls: TlsStream<TcpStream>,

@@ -36,7 +36,8 @@ const HEADER_BYTES: u32 = 16 << 10;
 /// The HTTP/2 flow-control windows, per stream and per connection.
 const STREAM_WINDOW_BYTES: u32 = 256 << 10;
 const CONNECTION_WINDOW_BYTES: u32 = 512 << 10;
-/// The most streams that a client can reset before the server has accepted them.
+/// The maximum number of HTTP/2 streams that a client can reset before the server has accepted
+/// them.
 const RESET_STREAMS: usize = 20;
 /// A smaller step back of the clock does not renew the collector's certificate.
 const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_mins(1);
@@ -51,7 +52,7 @@ pub struct OwnCertificate {
 #[derive(Debug, Clone)]
 struct ServedCertificate {
     key: Arc<CertifiedKey>,
-    /// The CA that signed it.
+    /// The fingerprint of the CA that signed this server certificate.
     ca: Fingerprint,
     made: Timestamp,
 }

@@ -1,6 +1,7 @@
-//! Removes personal data from the messages that a wall screen is rendered from.
+//! Removes personal data from what a wall screen (a status display without login) shows.
 //!
-//! Texts contain no names of people (`model::text`), so it is enough to drop fields.
+//! Generated sentences never contain people's names (see `model::text`), so it is enough to clear
+//! the fields that do.
 
 use proto::v1::{ClusterStatus, Lease};
 use web_ui::now::{TakeDown, TakeDownAnswer};
@@ -11,7 +12,7 @@ pub(super) fn hide_people(
     take_downs: &mut [TakeDown],
 ) {
     for lease in leases {
-        // A wall only shows what is in maintenance.
+        // Keep only what is in maintenance and its state, not who works on it or why.
         *lease = Lease {
             nodes: lease.nodes.clone(),
             switch: lease.switch.clone(),
@@ -50,7 +51,8 @@ mod tests {
 
     use super::*;
 
-    /// The marker used for every name, reason and note in these tests.
+    /// A unique word used for every name, reason and note in these tests, so that a leak is easy to
+    /// find.
     const PRIVATE: &str = "zebulon";
 
     fn private() -> String {
@@ -120,7 +122,7 @@ mod tests {
         }
     }
 
-    /// Returns the wall's HTML and the debug output of the messages behind it.
+    /// Returns the wall screen's HTML, and the debug output of the data that it was rendered from.
     fn wall(basis: &Basis, hides: bool) -> (String, String) {
         let mut leases = [Lease {
             nodes: vec!["pve-02".to_owned()],
@@ -163,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wall_names_nobody() {
+    fn wall_screen_shows_no_personal_data() {
         let note = LeaseStep::NoteAdded { text: private() };
         let withdrawn = LeaseStep::Withdrawn {
             why: "pve-03 is down".to_owned(),
@@ -177,7 +179,8 @@ mod tests {
             vec![LeaseStep::Overdue, note.clone()],
             vec![LeaseStep::Departed, note.clone()],
             vec![LeaseStep::Departed, LeaseStep::Back, LeaseStep::Settled],
-            // A note must not take the place of the reason for the withdrawal.
+            // A later note must not be shown in place of the reason why the maintenance was
+            // withdrawn.
             vec![withdrawn, note],
             vec![broken],
         ] {

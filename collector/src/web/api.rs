@@ -1,5 +1,5 @@
-//! The page's JSON API: the objects that the CLI prints with `--json`, and a glance of ten flat
-//! fields. [`openapi`] lists them.
+//! The web UI's JSON API: the objects that the CLI prints with `--json`, and `glance`, a summary of
+//! ten flat fields. [`openapi`] lists them.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Verdicts as SVG badges, for embedding in other pages.
+//! SVG badges that show whether a node or switch is safe to take down, to embed in other pages.
 
 use std::sync::Arc;
 

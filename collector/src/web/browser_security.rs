@@ -36,7 +36,8 @@ pub(super) async fn protect_browser(
             (StatusCode::FORBIDDEN, format!("{why}\n")).into_response()
         }
     };
-    // Only the wall can be framed. A framed page with buttons would allow clickjacking.
+    // Only the read-only wall screen can be embedded in a frame. A framed page with buttons would
+    // allow clickjacking.
     let frames: &[String] = match is_wall {
         true => &server.settings.frames,
         false => &[],
@@ -59,8 +60,9 @@ fn refusal(server: &WebServer, request: &Request) -> Option<&'static str> {
         );
     }
     let is_read = [Method::GET, Method::HEAD].contains(request.method());
-    // All browsers send this header over HTTPS and to localhost, and pages cannot forge it. Without
-    // TLS it is absent, and the SameSite cookie and each form's token give the protection.
+    // Reject cross-site writes. Browsers send `Sec-Fetch-Site` over HTTPS and to localhost, and
+    // pages cannot forge it. Without TLS it is absent, and the SameSite cookie and each form's CSRF
+    // token give the protection.
     let site = request.headers().get(SEC_FETCH_SITE);
     if !is_read && site.is_some_and(|site| site != "same-origin") {
         return Some("this form came from another site: reload the page and try again");

@@ -64,7 +64,7 @@ pub(crate) struct CertificateFiles {
 type FileTexts = [Vec<u8>; 2];
 
 impl CertificateFiles {
-    /// Uses the operator's files.
+    /// Uses the certificate and key files named in the configuration.
     pub(crate) fn named(certificate: PathBuf, key: PathBuf) -> Self {
         Self {
             certificate,

@@ -1,7 +1,7 @@
 //! Resolves the cluster that a URL refers to.
 //!
-//! The lookup matches the gate's, so a page never shows the answer for a node of the same name in
-//! another cluster.
+//! The lookup follows the same rules as the Gate service, so a page never shows the answer for a
+//! node of the same name in another cluster.
 
 use axum::response::Redirect;
 use facts::identity::{ClusterId, Identity};
@@ -74,7 +74,7 @@ pub(super) fn find(clusters: &[Cluster], wanted: &str) -> Result<Option<Cluster>
 }
 
 /// Redirects to the first cluster if there are several and the URL names none. Only the start page
-/// and the wall redirect: a node name or incident number can mean something else in another
+/// and the wall screen redirect: a node name or incident number can mean something else in another
 /// cluster.
 pub(super) fn first_cluster(page: &RenderedPage, target: &Target) -> Option<Redirect> {
     if page.cluster.is_some() || !target.cluster.is_empty() {
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn find_never_picks_the_wrong_cluster() {
+    fn cluster_is_found_by_id_or_unambiguous_name() {
         let cluster = |id: &str, name: &str| Cluster {
             id: id.to_owned(),
             name: name.to_owned(),

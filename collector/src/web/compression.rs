@@ -39,7 +39,8 @@ impl Precompressed {
     }
 }
 
-/// Runs the compressor of a response to its end, and so frees it. Event streams are never compressed.
+/// Compresses the whole response body now, which frees the compressor's memory before the client
+/// reads. Event streams are never compressed.
 pub(super) async fn finish_compression(response: Response) -> Response {
     let is_compressing = response.headers().contains_key(CONTENT_ENCODING)
         && response.body().size_hint().exact().is_none();
@@ -76,7 +77,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_clients_that_accept_gzip_get_it() {
+    async fn response_is_gzipped_only_if_client_accepts_gzip() {
         let file = Precompressed::new("text/css", "body {}");
         for (accepted, is_gzip) in [
             ("gzip", true),

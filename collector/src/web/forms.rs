@@ -78,7 +78,7 @@ impl<'a> Acting<'a> {
         self.server.answer(&page, &self.visitor, "")
     }
 
-    /// Splits the target into the `node` and `switch` fields of a request.
+    /// Returns the form's target as the `node` and `switch` fields of a gRPC request.
     fn node_and_switch(&self) -> (Option<String>, Option<String>) {
         match self.form.target.clone() {
             Some(FormTarget::Node(node)) => (Some(node), None),
@@ -159,7 +159,8 @@ pub(super) async fn begin_maintenance(
         .await
 }
 
-/// Returns the override text. Users see and type a switch's name, so this maps it to the id.
+/// Returns the confirmation that the user typed to force maintenance. If that is the switch's name,
+/// returns the switch's id instead, which the service expects.
 fn typed_again(acting: &Acting<'_>, switch: &str) -> String {
     let typed = acting.form.r#override.trim();
     let mut things = acting.maker.things().into_iter();

@@ -32,7 +32,7 @@ use crate::tls_listener::listener::{
 /// The connection limits, in total and per address. All clients of a proxy share one address.
 const MAX_CONNECTIONS: usize = 2_048;
 const MAX_PER_ADDRESS: usize = 512;
-/// A connection that sends no request for this long is closed.
+/// How long a connection can go without sending a request before it is closed.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_HEAD_BYTES: usize = 32 << 10;
 const KEEPALIVE: Duration = Duration::from_secs(20);
@@ -250,13 +250,13 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_client_that_does_not_read_is_closed() {
+    async fn client_that_does_not_read_is_disconnected() {
         let (_client, served) = connect(b"GET / HTTP/1.1\r\nhost: a\r\n\r\n").await;
         timeout(HOUR, served).await.unwrap().unwrap();
     }
 
     #[tokio::test(start_paused = true)]
-    async fn client_with_exhausted_window_is_closed() {
+    async fn client_with_exhausted_http2_window_is_disconnected() {
         const PING: u8 = 6;
         let sent: [&[u8]; 3] = [
             b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",

@@ -33,14 +33,14 @@ use super::target::Target;
 
 /// The most events buffered for one browser.
 const MAX_UNSENT: usize = 64;
-/// The minimum time between two renderings of a page. Changes come in bursts.
+/// The minimum time between two renderings of a page, so that a burst of changes is rendered once.
 const REST: Duration = Duration::from_millis(100);
 /// The interval for rechecking a reader's access. Any certificate change also triggers a check.
 const CHECKED_EVERY: Duration = Duration::from_secs(5);
 /// The header that stops nginx from buffering events.
 const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
-/// The key of a shared rendering: the page and the readers' rights.
+/// The key under which readers share one rendering: the same page and the same access rights.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct PageKey {
     /// A placeholder identity with the readers' rights. It belongs to no person.
@@ -167,7 +167,7 @@ pub(super) async fn live(
     ([(X_ACCEL_BUFFERING, "no")], stream).into_response()
 }
 
-/// Sends the changed regions until the browser disconnects or the reader loses access.
+/// Sends the changed parts of the page until the browser disconnects or the reader loses access.
 async fn send_changes(
     mut page: SharedReceiver<RenderedPage>,
     mut is_still_allowed: impl FnMut() -> bool,

@@ -48,7 +48,7 @@ impl PageSettings {
     }
 }
 
-/// The implementation of the Page service.
+/// The gRPC `Page` service, which returns login links for the web UI.
 #[derive(Debug)]
 pub(crate) struct LoginService {
     pub(super) page: PageSettings,

@@ -16,7 +16,8 @@ use super::services::PersonalServices;
 use crate::authorization::peer::Peer;
 use crate::declarations::Declarations;
 
-/// How long to wait for the first outlook. A short delay is better than a page without verdicts.
+/// How long rendering waits for the first computation of which nodes are safe to take down. A short
+/// delay is better than a page without these answers.
 const FIRST_OUTLOOK: Duration = Duration::from_millis(1_500);
 
 /// Renders the pages of one cluster with one reader's rights.
@@ -31,7 +32,7 @@ pub(super) struct PageMaker {
     pub(super) clusters: Vec<v1::Cluster>,
     pub(super) cluster: Result<Option<v1::Cluster>, Status>,
     pub(super) outlook: Option<Arc<VerdictOutlook>>,
-    /// The sources whose changes trigger a new rendering.
+    /// The data sources whose changes cause the page to be rendered again.
     pub(super) sources: Option<PageSources>,
 }
 

@@ -34,7 +34,7 @@ use provider::{LoginAttempt, OidcError};
 
 pub(super) use provider::Provider;
 
-/// The time limit for a login. It leaves the user time to look up a password.
+/// How long a user has to complete the login at the provider, in seconds.
 const LOGIN_TIMEOUT_S: u64 = 900;
 const SECRET_BYTES: usize = 32;
 
@@ -43,7 +43,7 @@ const SECRET_BYTES: usize = 32;
 pub(crate) struct OidcSettings {
     pub(crate) issuer: String,
     pub(crate) client: String,
-    /// Empty if the client has no secret.
+    /// The OAuth client secret, or empty if the client has none.
     pub(crate) secret: SecretText,
     /// The claim that contains the user name.
     pub(crate) user: String,

@@ -32,7 +32,7 @@ const fn row(
 
 const NODE: &str = "^[A-Za-z0-9._-]{1,63}$";
 const SWITCH: &str = "^[ -~]{1,64}$";
-/// The syntax of a failure, as in [`web_ui::failure`].
+/// The regular expression for a failure to simulate, such as `link:0`. See [`web_ui::failure`].
 const FAILURE: &str = "^([A-Za-z0-9._-]{1,63}|(mute:)?(switch|lacp):[ -~]{1,64}|(mute:)?port:[A-Za-z0-9._-]{1,63}/[A-Za-z0-9._-]{1,15}|link:[0-7]|\
                        vlan:[1-9][0-9]{0,2}|device:qdevice|(mute:)?switches:unknown)$";
 
@@ -87,7 +87,7 @@ const ALL: &[ApiRow] = &[
     ),
 ];
 
-/// The error statuses. Every other response has status 200.
+/// The API's HTTP error statuses and their descriptions. Every other response has status 200.
 const ERRORS: &[(&str, &str)] = &[
     ("400", "The request is invalid"),
     ("401", "The key is missing or invalid"),
@@ -101,7 +101,7 @@ pub(super) fn names() -> Vec<&'static str> {
     ALL.iter().map(|row| row.name).collect()
 }
 
-/// Builds the document. `base` is the prefix of all paths.
+/// Builds the OpenAPI document. `base` is the prefix of all paths.
 pub(super) fn document(base: &str) -> Value {
     let settings = SchemaSettings::draft2020_12().for_serialize();
     let settings = settings.with(|settings| {

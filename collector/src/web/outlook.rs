@@ -4,9 +4,9 @@
 //! The outlook is shared by all readers and computed only while there are any. It is recomputed
 //! after a change and before [`VALID_MS`] has passed.
 //!
-//! It uses the gate's own functions, as [`Gate.Check`](crate::grpc::gate) does for watching
-//! clients: no verdict is stored, and Ceph is not queried. A verdict that depends on Ceph is never
-//! GO until a person asks for it.
+//! It uses the same functions as [`Gate.Check`](crate::grpc::gate) does for watching clients: no
+//! verdict is stored, and Ceph is not queried. So a verdict that depends on Ceph is never GO (safe)
+//! here; a person must request the full check.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -42,12 +42,14 @@ use crate::keeper::view::ClusterView;
 const PACE: Duration = Duration::from_secs(10);
 /// The interval for asking the nodes whether `/etc/pve` responds. If it hangs, this takes seconds.
 const ASKING_PACE: Duration = Duration::from_secs(10);
-/// The pause after a computation, as a multiple of its duration. This limits CPU use.
+/// The pause after computing the outlook, as a multiple of the time that the computation took. This
+/// limits CPU use.
 const REST: u32 = 4;
-/// The longest pause, which bounds the delay before a change is evaluated.
+/// The longest pause between two computations, which bounds the delay before a change is evaluated.
 const MAX_REST: Duration = Duration::from_secs(2);
 
-/// An empty asker. The outlook is shared, so a reader's own lease blocks a reboot like any other.
+/// The empty user name in which the checks are made. All readers share the result, so a reader's
+/// own maintenance blocks a reboot like anyone else's.
 const NOBODY: &str = "";
 
 const _: () = assert!(
@@ -55,24 +57,27 @@ const _: () = assert!(
     "a verdict is renewed before it is over"
 );
 
-/// The outlook at one moment.
+/// A snapshot of which nodes and switches are safe to take down, and what one more failure would
+/// do.
 #[derive(Debug)]
 pub(super) struct VerdictOutlook {
     judged: Instant,
     take_downs: Vec<TakeDown>,
-    /// The risks, or the reason why they cannot be simulated.
+    /// The simulated effect of each single failure, or the reason why the simulation is not
+    /// possible.
     pub(super) risks: Result<v1::ListRisksResponse, Status>,
     pub(super) cabling: Cabling,
     pub(super) settings: Vec<NodeSetting>,
 }
 
 impl VerdictOutlook {
-    /// Returns the time of the computation, which identifies this outlook.
+    /// Returns when this snapshot was computed. The time also serves as its id.
     pub(super) fn judged(&self) -> Instant {
         self.judged
     }
 
-    /// Returns each node and switch with its answer. Expired answers become `Unknown`.
+    /// Returns, for each node and switch, whether it is safe to take down. If this snapshot is too
+    /// old, the answers are `Unknown`.
     pub(super) fn take_downs(&self) -> Vec<TakeDown> {
         let is_valid = self.judged.elapsed() < Duration::from_millis(VALID_MS.into());
         let mut take_downs = self.take_downs.clone();
@@ -84,7 +89,7 @@ impl VerdictOutlook {
     }
 }
 
-/// The outlooks of all clusters that currently have readers.
+/// The shared [`VerdictOutlook`] of each cluster that somebody is viewing.
 pub(crate) struct Outlooks {
     gate: Arc<GateService>,
     shared: SharedValues<ClusterId, VerdictOutlook>,
@@ -130,14 +135,16 @@ impl Judging {
         );
     }
 
-    /// Queries the nodes periodically, in a separate loop so that changes do not wait for them.
+    /// Asks the nodes periodically whether `/etc/pve` responds. This is a separate loop, so that
+    /// recomputing after a change does not wait for them.
     async fn keep_asking(&self, answers_sender: &watch::Sender<Option<FreshAnswers>>) {
         loop {
             if let Ok(keeper) = self.gate.judging_keeper(&self.cluster).await {
                 let fresh_answers = node_questions::ask_without_ceph(&keeper).await;
                 answers_sender.send_replace(Some(fresh_answers));
             } else {
-                // This collector gives no verdicts now, so these empty answers are not used.
+                // This collector is not in charge of the cluster now, so nothing uses these empty
+                // answers.
                 answers_sender.send_replace(Some(FreshAnswers::default()));
             }
             sleep(ASKING_PACE).await;
@@ -167,13 +174,14 @@ impl Judging {
             sender.send_replace(Some(Arc::new(outlook)));
             sleep((begun.elapsed() * REST).min(MAX_REST)).await;
             let changed = views.wait_for(|view| PageVersion::of(view) != version);
-            // Ignore errors: the keeper ends with the collector.
+            // Wait for a change or the next periodic update. Errors are ignored: the cluster's task
+            // ends with the collector.
             let _ = timeout(PACE, changed).await;
         }
     }
 
-    /// Computes the outlook. If `why_not` is set, this collector cannot decide, and every verdict
-    /// is UNKNOWN for that reason.
+    /// Computes which nodes and switches are safe to take down. If `why_not` is set, this collector
+    /// cannot decide, and every verdict is UNKNOWN for that reason.
     async fn judge(
         &self,
         now: Now,
@@ -246,7 +254,7 @@ impl VerdictOutlook {
 fn answer(verdict: Verdict) -> TakeDownAnswer {
     let is_of_ceph = |reason: &Reason| reason.kind == ReasonKind::CephNotAsked;
     let has_only_cephs = verdict.of_weight(Weight::Missing).all(is_of_ceph);
-    // `all` is also true for no reasons, so check that Ceph is one of them.
+    // `all` is also true for an empty list, so check that there is at least one Ceph reason.
     let is_any = verdict.reasons.iter().any(is_of_ceph);
     if verdict.answer == Answer::Unknown && has_only_cephs && is_any {
         return TakeDownAnswer::Ask;

@@ -1,5 +1,5 @@
-//! Detects the changes that update a page immediately. Ages do not count, because they are
-//! refreshed every few seconds.
+//! Detects the changes for which an open page is updated immediately. Elapsed times do not count,
+//! because they are refreshed every few seconds anyway.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,8 @@ use crate::keeper::handle::Keeper;
 use crate::keeper::view::ClusterView;
 use crate::ledger::decision::Revision;
 
-/// The visible state of a cluster, without ages.
+/// The displayed state of a cluster, without elapsed times. It is compared to detect that a page
+/// must be rendered again.
 #[derive(Debug, PartialEq)]
 pub(super) struct PageVersion {
     found: Arc<Vec<Finding>>,
@@ -35,7 +36,7 @@ impl PageVersion {
     }
 }
 
-/// The data sources of one rendering.
+/// The data sources from which a cluster's page is rendered.
 pub(super) struct PageSources {
     pub(super) keeper: Keeper,
     views: watch::Receiver<Arc<ClusterView>>,
@@ -44,7 +45,8 @@ pub(super) struct PageSources {
 }
 
 impl PageSources {
-    /// Call this before reading any data for the page, so that no later change is missed.
+    /// Subscribes to the cluster's changes. Call this before reading any data for the page, so that
+    /// no later change is missed.
     pub(super) fn new(keeper: &Keeper, outlook: SharedReceiver<VerdictOutlook>) -> Self {
         let views = keeper.views();
         let version = PageVersion::of(&views.borrow());
@@ -61,7 +63,8 @@ impl PageSources {
         Arc::clone(&self.views.borrow())
     }
 
-    /// Returns the newest outlook. Waits up to `time_limit` for the first one.
+    /// Returns the newest snapshot of what is safe to take down. Waits up to `time_limit` for the
+    /// first one.
     pub(super) async fn outlook(&mut self, time_limit: Duration) -> Option<Arc<VerdictOutlook>> {
         let first = self.outlook.wait_for(Option::is_some);
         // After a timeout the result is `None`: the outlook is still being computed.
@@ -76,8 +79,8 @@ impl PageSources {
             judged = self.outlook.changed() => judged.is_err(),
         };
         if is_gone {
-            // Another member has the cluster now. Render again shortly, so that the page shows
-            // this.
+            // Another collector machine has taken over the cluster. Render again shortly, so that
+            // the page shows this.
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
     }

@@ -1,4 +1,4 @@
-//! Builds each page from service responses and the cluster's outlook.
+//! Builds each page from gRPC responses and the precomputed answers of what is safe to take down.
 
 use std::time::{Duration, Instant};
 
@@ -32,11 +32,11 @@ use super::target::{PagePlace, Target};
 use crate::grpc::query::run_blocking;
 use crate::grpc::what_if::one_more;
 
-/// How long an open page reuses a verdict for which Ceph was queried.
+/// How long an open page caches the result of a full maintenance check, which queries Ceph.
 const ASKED_FOR: Duration = Duration::from_secs(25);
 /// The number of history entries on a node's page.
 const HISTORY_LINES: u32 = 60;
-/// An incident's history starts this long before it opened, to include possible causes.
+/// How long before an incident opened its displayed history starts, to include possible causes.
 const BEFORE_INCIDENT_MS: i64 = 30_000;
 /// The most history entries on one page.
 const MAX_ENTRIES: usize = 1_000;
@@ -48,7 +48,8 @@ pub(super) struct PageMemory {
     played: Option<PlayedWhatIf>,
 }
 
-/// A cached what-if result. It is valid until the outlook is recomputed.
+/// The cached result of a failure simulation. It is valid until the cluster's `VerdictOutlook` is
+/// recomputed.
 struct PlayedWhatIf {
     of_outlook: Instant,
     answer: Result<v1::WhatIfResponse, Status>,
@@ -76,7 +77,7 @@ impl PageMaker {
         }
     }
 
-    /// Renders the error page for a status.
+    /// Renders the error page for a gRPC error status.
     fn refused(&self, status: &Status) -> RenderedPage {
         let (code, what, to_do) = match status.code() {
             Code::NotFound => (StatusCode::NOT_FOUND, "Not found", ""),
@@ -112,18 +113,19 @@ impl PageMaker {
         outlook.map_or_else(Vec::new, VerdictOutlook::take_downs)
     }
 
-    /// Returns the risks of all single failures.
+    /// Returns the simulated effect of each single failure.
     pub(super) fn risks(&self) -> Result<&v1::ListRisksResponse, Status> {
         self.outlook()?.risks.as_ref().map_err(Status::clone)
     }
 
-    /// All nodes and switches.
+    /// Returns all nodes and switches of the cluster.
     pub(super) fn things(&self) -> Vec<TakeDownTarget> {
         let known = self.take_downs().into_iter();
         known.map(|known| known.target).collect()
     }
 
-    /// Fails if the cluster is ambiguous or unknown. Without an id the services would pick one.
+    /// Fails if the requested cluster is ambiguous or unknown. Without this check the services
+    /// would get an empty id and pick a cluster themselves.
     pub(super) fn check_cluster(&self) -> Result<(), Status> {
         self.cluster.as_ref().map(drop).map_err(Status::clone)
     }
@@ -227,7 +229,8 @@ impl PageMaker {
         let request = v1::ListLeasesRequest {
             cluster: self.cluster_id(),
         };
-        // A collector whose claim is contested lists none.
+        // Listing the maintenance leases fails while another collector also claims the cluster.
+        // Show none then.
         let leases = self.services.gate().list_leases(request).await;
         let mut leases = leases.map_or_else(|_| Vec::new(), |listed| listed.into_inner().leases);
         if !shows_people {
@@ -344,7 +347,8 @@ impl PageMaker {
         }))
     }
 
-    /// Returns the full verdict, including Ceph's answers, as `quorate check` does.
+    /// Checks whether a node or switch is safe to take down. This includes querying Ceph, as
+    /// `quorate check` does.
     async fn ask(
         &self,
         thing: &TakeDownTarget,

@@ -1,5 +1,5 @@
-//! Serves read-only pages: authenticates the reader and wraps the shared rendering in a personal
-//! frame.
+//! Serves read-only pages: authenticates the reader, and wraps the page content that all readers
+//! share in a layout with the reader's own login details.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -38,7 +38,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A client that is allowed to read a page.
 pub(super) struct Reader {
-    /// The identity that the shared rendering is made for.
+    /// The placeholder identity for which the page is rendered. Readers with the same access rights
+    /// share it.
     pub(super) rights: String,
     /// The client whose quota is charged.
     pub(super) peer: Peer,
@@ -47,8 +48,8 @@ pub(super) struct Reader {
 }
 
 impl WebServer {
-    /// Returns the reader, or `None` if access is denied. A wall requires its key and does not
-    /// accept a session.
+    /// Authenticates the reader of a page, or returns `None` if access is denied. The wall screen's
+    /// page requires its key and does not accept a session.
     pub(super) fn reader(&self, parts: &Parts, target: &Target) -> Option<Reader> {
         if let PagePlace::Wall(key) = &target.place {
             let peer = self.of_key(AccessTokenKind::Wall, key, HERE)?;
@@ -82,7 +83,8 @@ impl WebServer {
         })
     }
 
-    /// Wraps the page in this visitor's frame. `live` is the URL of its updates, or empty for none.
+    /// Builds the response: the shared page content inside this visitor's layout. `live` is the URL
+    /// of the page's live updates, or empty for none.
     pub(super) fn answer(&self, page: &RenderedPage, visitor: &Visitor, live: &str) -> Response {
         self.framed(page, Some(visitor), live)
     }
@@ -110,7 +112,8 @@ impl WebServer {
     }
 }
 
-/// Returns the peer that calls the services for a shared rendering.
+/// Returns the placeholder client in whose name a page is rendered for all readers with these
+/// `rights`.
 pub(super) fn shared_reader(rights: &str) -> Option<Peer> {
     Some(Peer {
         identity: Identity::parse(rights).ok()?,

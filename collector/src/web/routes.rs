@@ -38,7 +38,7 @@ pub(super) fn routes(server: Arc<WebServer>) -> Router {
         .route(&at("/assets/{name}"), get(reader::asset))
         .layer(DefaultBodyLimit::max(forms::MAX_BODY_BYTES))
         .layer(from_fn(not_modified))
-        // It skips event streams and responses that are compressed already.
+        // The compression layer skips event streams and responses that are already compressed.
         .layer(CompressionLayer::new())
         .layer(map_response(finish_compression))
         .layer(from_fn_with_state(Arc::clone(&server), protect_browser))

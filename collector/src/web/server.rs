@@ -23,8 +23,8 @@ use crate::serve::Collector;
 /// The most failed logins per address and minute.
 const MAX_FAILED_LOGINS: u32 = 20;
 
-/// The page quota per person or wall key: concurrent requests, and requests per minute. An open
-/// page counts for as long as it is open.
+/// The quota per person or wall screen: concurrent requests, and requests per minute. A page open
+/// in a browser counts as one running request.
 const PAGES: Row = ("the page", 32, 300);
 /// The same for forwarding to another member. Each request costs a TLS handshake.
 const FORWARDED: Row = ("forwarding to another member", 64, 3_000);

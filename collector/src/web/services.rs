@@ -22,7 +22,7 @@ const MAX_ANSWER_BYTES: usize = 64 << 20;
 
 type LocalChannel = BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>;
 
-/// All services, for callers that are already authenticated.
+/// An in-process channel to all gRPC services, for callers that are already authenticated.
 #[derive(Clone)]
 pub(crate) struct LocalServices(LocalChannel);
 

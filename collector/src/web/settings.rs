@@ -13,7 +13,7 @@ use crate::notify::SecretText;
 pub(crate) struct PageSettings {
     pub(crate) listen: SocketAddr,
     pub(crate) has_tls: bool,
-    /// The operator's certificate and key.
+    /// The paths of the configured TLS certificate and key, if any.
     pub(crate) certificate: Option<(PathBuf, PathBuf)>,
     /// The prefix of every path, such as `/quorate`. Can be empty.
     pub(crate) base: String,
@@ -21,14 +21,15 @@ pub(crate) struct PageSettings {
     pub(crate) url: String,
     /// The collector's addresses.
     pub(crate) addresses: Vec<HostAddress>,
-    /// The origins that can embed the wall in a frame.
+    /// The origins that can embed the wall screen's page in an `iframe`.
     pub(crate) frames: Vec<String>,
     pub(crate) trusted_proxies: Vec<IpAddr>,
     pub(crate) proxy_login: Option<ProxyLogin>,
     pub(crate) oidc: Option<OidcSettings>,
 }
 
-/// Login through a proxy, which sends the user name in a header and authenticates with the secret.
+/// The settings for login through a reverse proxy. The proxy sends the user name in a header, and
+/// proves its own identity with a shared secret.
 #[derive(Debug, Clone)]
 pub(crate) struct ProxyLogin {
     pub(crate) user_header: String,
@@ -116,7 +117,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn address_uses_url_or_reachable_host() {
+    fn page_address_is_the_configured_url_or_else_a_reachable_host() {
         let address = |listen, url| settings(listen, url).address();
         assert_eq!(
             address("127.0.0.1:7462", ""),

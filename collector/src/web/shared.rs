@@ -5,13 +5,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::watch;
 
-/// Holds `None` until the first value is ready.
+/// A subscription to a shared value. It holds `None` until the first value is ready.
 pub(super) type SharedReceiver<T> = watch::Receiver<Option<Arc<T>>>;
 pub(super) type SharedSender<T> = watch::Sender<Option<Arc<T>>>;
 
 type Senders<K, T> = Arc<Mutex<BTreeMap<K, SharedSender<T>>>>;
 
-/// Shared values by key.
+/// A map of values that are each computed by one task and shared by all subscribers to their key.
 #[derive(Debug)]
 pub(super) struct SharedValues<K, T> {
     senders: Senders<K, T>,
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn value_is_computed_once_while_subscribed() {
+    async fn value_is_computed_once_for_all_subscribers() {
         let values = SharedValues::<&str, u32>::default();
         let begun = Arc::new(AtomicU32::new(0));
         let subscribe = || {

@@ -17,14 +17,14 @@ pub(super) enum PagePlace {
     Now,
     Links,
     Map,
-    /// The failures to simulate, in URL syntax.
+    /// The simulation page, with the failures to simulate as they are written in the URL.
     WhatIf(Vec<String>),
     Risks,
     Node(String),
     Switch(String),
     Incidents,
     Incident(u64),
-    /// The node or switch that the form is filled in for.
+    /// The maintenance page, optionally with the node or switch to prefill its form with.
     Maintenance(Option<FormTarget>),
     Rules,
     Rule(String),
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_map_to_pages() {
+    fn url_paths_are_parsed_into_pages() {
         let place = |path, query| Target::parse(path, query).map(|target| target.place);
         let word = str::to_owned;
         assert_eq!(place("/", ""), Some(PagePlace::Now));

@@ -1,6 +1,6 @@
 //! `ETag` support: a client that already has the current response gets 304 Not Modified.
 //!
-//! The validators are weak. They ignore the time at which a page was rendered.
+//! The `ETag`s are weak: they ignore the time at which a page was rendered.
 
 use axum::extract::Request;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE, ETAG, IF_NONE_MATCH};

@@ -25,7 +25,7 @@ use crate::identity::certificate::StoredCertificate;
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 const PROXY_SECRET: HeaderName = HeaderName::from_static("x-quorate-proxy-secret");
-/// The placeholder CA for key holders, who have no certificate.
+/// The placeholder CA fingerprint for clients that use an access key and so have no certificate.
 pub(super) const NO_CA: [u8; 32] = [0; 32];
 
 /// An authenticated person.
@@ -58,7 +58,7 @@ impl Visitor {
     }
 }
 
-/// The source of a request.
+/// The address that a request comes from, and whether it uses TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Origin {
     pub(super) address: SocketAddr,
@@ -197,7 +197,8 @@ impl WebServer {
             return Some(direct);
         }
         let header = |name| parts.headers.get(name)?.to_str().ok();
-        // Some proxies add their own header line after those of the request.
+        // Read all `X-Forwarded-For` lines: some proxies add a line instead of extending the
+        // existing one.
         let lines = parts.headers.get_all(FORWARDED_FOR).iter();
         let lines: Vec<&str> = lines.filter_map(|line| line.to_str().ok()).collect();
         let asked_by = self.last_untrusted_address(&lines.join(","));

@@ -1,4 +1,4 @@
-//! Silences and acknowledgements over real TLS: permissions, results and log lines.
+//! Tests of silencing and acknowledging alerts over real TLS: permissions, results and log lines.
 
 use facts::identity::Role;
 use jiff::Timestamp;
@@ -67,7 +67,7 @@ fn check_not_allowed<T: std::fmt::Debug>(asked: Result<T, Status>) {
 }
 
 #[tokio::test]
-async fn operator_creates_and_ends_a_visible_silence() {
+async fn operator_can_create_list_and_end_a_silence() {
     let fixture = Fixture::whole().await;
     let agent = fixture.agent("pve-01").await;
     let operator = fixture.person(Role::Operator, "anna");
@@ -194,7 +194,7 @@ async fn incident_shows_its_acknowledgement_and_silence() {
     );
     let known = answer.acknowledgement.clone().unwrap();
     assert_eq!(known.incident, open.number);
-    // A node's name matches all subjects on that node.
+    // A silence for a node's name matches the incidents of everything on that node.
     for (rule, subject) in [("", "pve-01"), ("vlan-*", "")] {
         let made = anna.silence(silence(rule, subject)).await.unwrap();
         assert_eq!(
@@ -212,7 +212,7 @@ async fn incident_shows_its_acknowledgement_and_silence() {
 }
 
 #[tokio::test]
-async fn only_operators_silence_expire_or_acknowledge() {
+async fn only_operators_can_manage_silences_or_acknowledge_incidents() {
     let fixture = Fixture::whole().await;
     let agent = fixture.agent("pve-01").await;
     let viewer = fixture.person(Role::Viewer, "grafana");
@@ -244,7 +244,7 @@ async fn only_operators_silence_expire_or_acknowledge() {
 }
 
 #[tokio::test]
-async fn invalid_requests_are_refused_or_fail() {
+async fn invalid_silences_and_acknowledgements_are_rejected() {
     let fixture = Fixture::whole().await;
     fixture.agent("pve-01").await;
     let operator = fixture.person(Role::Operator, "anna");
@@ -322,7 +322,7 @@ async fn status_lists_receivers_with_pending_alerts() {
 }
 
 #[tokio::test]
-async fn contested_collector_accepts_silences() {
+async fn silence_is_accepted_while_another_collector_claims_the_cluster() {
     let fixture = Fixture::whole().await;
     let cert = fixture.agent("pve-01").await;
     let mut contesting = hello("pve-01", VERSION);

@@ -39,7 +39,7 @@ async fn node_enrols_with_token_and_connects() {
 }
 
 #[tokio::test]
-async fn listener_is_open_only_with_valid_token() {
+async fn enrolment_listener_is_open_only_while_a_valid_token_exists() {
     let fixture = Fixture::open().await;
     tokio::net::TcpStream::connect(fixture.enrolment)
         .await
@@ -52,7 +52,7 @@ async fn listener_is_open_only_with_valid_token() {
         .unwrap_err();
 }
 
-/// Only the log distinguishes the reasons.
+/// A client cannot tell why its token is invalid. Only the collector's log has the reason.
 #[tokio::test]
 async fn all_bad_tokens_get_the_same_error() {
     let fixture = Fixture::open().await;
@@ -96,7 +96,7 @@ async fn token_with_wrong_ca_fingerprint_fails() {
 }
 
 #[tokio::test]
-async fn retry_does_not_consume_another_use() {
+async fn retried_enrolment_counts_as_one_use_of_the_token() {
     let fixture = Fixture::open().await;
     let token = fixture.token(2).await;
     let key = rcgen::KeyPair::generate().unwrap();
@@ -108,7 +108,7 @@ async fn retry_does_not_consume_another_use() {
 }
 
 #[tokio::test]
-async fn replaced_cluster_ca_needs_a_dedicated_token() {
+async fn cluster_with_replaced_ca_needs_a_token_for_its_new_id() {
     let fixture = Fixture::open().await;
     let token = fixture.token(9).await;
     fixture.enrol(&token, "pve-01").await.unwrap();
@@ -139,7 +139,7 @@ async fn replaced_cluster_ca_needs_a_dedicated_token() {
 }
 
 #[tokio::test]
-async fn join_file_token_is_limited_to_nodelist() {
+async fn join_file_token_works_only_for_nodes_in_the_nodelist() {
     let fixture = Fixture::open().await;
     let cert = fixture.agent("pve-01").await;
     fixture.log.line(ENROLMENT_CLOSED).await;
@@ -209,7 +209,8 @@ async fn removed_node_is_refused_and_later_revoked() {
     fixture.enrol(&token, "pve-02").await.unwrap();
 }
 
-/// A token can leak through the shell history or the process list.
+/// A token that leaks through the shell history or the process list must not work for another
+/// cluster.
 #[tokio::test]
 async fn token_is_bound_to_its_first_cluster() {
     let fixture = Fixture::open().await;
@@ -238,7 +239,7 @@ async fn token_is_bound_to_its_first_cluster() {
 /// An attacker used the key of pve-01 to create a token and enrol a node before the theft was
 /// noticed.
 #[tokio::test]
-async fn revocation_includes_derived_tokens_and_nodes() {
+async fn revoking_a_node_revokes_its_tokens_and_nodes_enrolled_with_them() {
     let fixture = Fixture::open().await;
     let stolen = fixture.agent("pve-01").await;
     let mut fleet = FleetClient::new(fixture.connect(&stolen).await);
@@ -269,7 +270,8 @@ async fn revocation_includes_derived_tokens_and_nodes() {
     check_token_refused(&fixture, |id| NotEnrolled::RevokedToken { id }).await;
 }
 
-/// Each certificate and each token is a row in identity.db.
+/// Each certificate and token that a node requests adds a row to identity.db, so the requests are
+/// rate-limited.
 #[tokio::test]
 async fn a_stolen_key_does_not_fill_the_disk() {
     let fixture = Fixture::whole().await;

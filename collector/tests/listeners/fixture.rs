@@ -50,7 +50,7 @@ pub(crate) const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 /// The collector's version, which determines the agent versions that it accepts.
 pub(crate) const VERSION: &str = "1.4.0";
 pub(crate) const OTHER: &str = "5d0f7a10-1111-4222-8333-0c6f7f1e2d3c";
-/// A generous timeout. Nothing in these tests takes long.
+/// The timeout for each wait in these tests, far longer than any should take.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The collector's log. Each test runs entirely on its own thread, so it has its own log.
@@ -306,7 +306,7 @@ impl Fixture {
         Ok(ClientCert::of(answer, &key))
     }
 
-    /// Enrols a node and approves it if necessary, like an operator who suspects nothing.
+    /// Enrols a node. If the collector asks for an operator's approval, gives it without any check.
     pub(crate) async fn enrol_approved(
         &self,
         token: &JoinToken,
@@ -358,7 +358,7 @@ impl Fixture {
         }
     }
 
-    /// Records the node as if it had opened a stream.
+    /// Records in identity.db that the node has connected, without opening a stream.
     pub(crate) fn mark_connected(&self, cert: &ClientCert) {
         let certificate = self.identities.certificate(&cert.chain[0]).unwrap();
         let certificate = certificate.unwrap();
@@ -371,7 +371,8 @@ impl Fixture {
         self.identities.spoke(&peer, &[], Timestamp::now()).unwrap();
     }
 
-    /// In TLS 1.3 a refusal arrives after the handshake, before the first call or during it. Here it is always the call that fails.
+    /// Connects to the listener for agents and people. In TLS 1.3 a refusal can arrive before or
+    /// during the first call; with the returned channel it is always the call that fails.
     pub(crate) async fn connect(&self, cert: &ClientCert) -> Channel {
         match dial(&self.fleet.to_string(), cert.config()).await {
             Err(proto::dial::DialError::Refused { .. }) => {
@@ -409,7 +410,7 @@ impl Fixture {
     }
 }
 
-/// Returns the fixture's receivers. Delivery to the second one fails.
+/// Returns the status of the fixture's alert receivers. Delivery to the second one fails.
 fn receivers() -> Vec<ReceiverHealth> {
     let well = ReceiverHealth {
         name: "ops-mail".to_owned(),
@@ -435,7 +436,7 @@ fn keepers(collector: &Collector) -> Keepers {
     Keepers::new(Arc::new(Memory::new()), None, VERSION, 7, own)
 }
 
-/// An open stream.
+/// An agent's open gRPC stream to the collector.
 pub(crate) struct OpenStream {
     pub(crate) sender: mpsc::Sender<v1::AgentMessage>,
     pub(crate) incoming: Streaming<v1::CollectorMessage>,

@@ -77,7 +77,8 @@ impl Line {
     }
 }
 
-/// Asserts that the Hello is refused with this code, and that the refusal is counted and logged.
+/// Asserts that an agent's opening `Hello` message is refused with this code, and that the refusal
+/// is counted and logged.
 async fn refused(
     fixture: &Fixture,
     cert: &ClientCert,
@@ -207,7 +208,7 @@ async fn enrolment_at_a_second_collector_is_refused() {
 }
 
 #[tokio::test]
-async fn contested_gate_answers_unknown_until_settled() {
+async fn check_answers_unknown_while_an_agent_reports_another_collector() {
     use facts::identity::Role;
 
     let fixture = Fixture::whole().await;
@@ -244,7 +245,7 @@ async fn contested_gate_answers_unknown_until_settled() {
 /// Root on a node can query its whole cluster through the agent. The agent itself cannot query
 /// anything.
 #[tokio::test]
-async fn node_root_can_query_but_agent_cannot() {
+async fn root_on_a_node_can_query_but_its_agent_cannot() {
     let fixture = Fixture::whole().await;
     let cert = fixture.agent("pve-01").await;
     let mut query = QueryClient::new(fixture.connect(&cert).await);

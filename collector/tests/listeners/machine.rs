@@ -55,10 +55,12 @@ impl Pve {
     }
 }
 
-/// The announcement under `/etc/pve` that all nodes can see.
+/// The text with which a joining node announces its request in `/etc/pve`, which all nodes can
+/// read.
 type Announced = Arc<Mutex<String>>;
 
-/// Connects an agent that reports the announcement when asked.
+/// Connects a simulated agent that answers with `announced` when the collector asks which join
+/// request it sees.
 async fn witness(fixture: &Fixture, cert: &ClientCert, node: &str, announced: &Announced) {
     let mut line = Line::open(fixture, cert, hello(node, VERSION))
         .await
@@ -79,7 +81,8 @@ async fn witness(fixture: &Fixture, cert: &ClientCert, node: &str, announced: &A
     });
 }
 
-/// Four nodes, three of them connected. pve-04 is lost, and a client claims its name.
+/// A cluster of four nodes, three of them connected. pve-04 is offline, and the tests try to enrol
+/// under its name.
 struct LostNodeFixture {
     fixture: Fixture,
     pve: Pve,
@@ -164,7 +167,7 @@ async fn long_absent_node_rejoins_without_approval() {
         request.machine = Some(fixture.pve.prove(&fixture.token, "pve-04", csr));
         *fixture.seen.lock().unwrap() = announced(csr);
     };
-    // A node that reported recently may just be rebooting.
+    // At first the name is refused: its holder reported recently and may just be rebooting.
     expect!["another machine is enrolled as pve-04: if that one stays silent, this one can join in 30 min at most. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&fixture.refusal(show).await);
 
     let database = fixture.fixture.state.path().join("identity.db");
@@ -193,10 +196,11 @@ async fn long_absent_node_rejoins_without_approval() {
     expect!["pve-04 joined as a new machine"].assert_eq(news);
 }
 
-/// This is needed if a thief renews a stolen key first and locks the agent out, or if a restored
-/// collector does not know the certificates that it issued after the backup.
+/// A node must be able to rejoin with its old certificate as proof: a thief may have renewed a
+/// stolen key and locked it out, or a restored collector may not know the certificates that it
+/// issued after the backup.
 #[tokio::test]
-async fn former_holder_regains_its_name_immediately() {
+async fn node_with_its_former_certificate_regains_its_name_immediately() {
     let fixture = LostNodeFixture::start().await;
     let _thief = Line::open(&fixture.fixture, &fixture.lost, hello("pve-04", VERSION))
         .await
@@ -280,9 +284,10 @@ async fn stolen_key_or_copied_disk_cannot_enrol() {
     expect!["cannot verify that this machine is pve-04: its Proxmox VE certificate does not prove its identity. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&fixture.refusal(of_another).await);
 }
 
-/// Each invented node vouches for the claim to pve-04.
+/// An attacker enrols invented nodes, and each of them confirms the attacker's request for the name
+/// pve-04.
 #[tokio::test]
-async fn invented_nodes_are_not_witnesses() {
+async fn invented_nodes_cannot_confirm_a_join_request() {
     let fixture = LostNodeFixture::start().await;
     let seen = Announced::default();
     for node in ["pve-81", "pve-82", "pve-83", "pve-84", "pve-85"] {
@@ -312,7 +317,7 @@ async fn invented_nodes_are_not_witnesses() {
 }
 
 #[tokio::test]
-async fn approval_applies_to_one_key() {
+async fn approval_admits_only_the_approved_key() {
     let fixture = LostNodeFixture::start().await;
     let (wanted, other) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
     let refused = fixture.ask(&wanted, |_| {}).await.unwrap_err();

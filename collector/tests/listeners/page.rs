@@ -21,7 +21,7 @@ use super::program::{Running, done, place_of};
 use super::wait::wait_until;
 
 pub(crate) struct PageServer {
-    /// `http://127.0.0.1:PORT/quorate`
+    /// The web UI's base URL: `http://127.0.0.1:PORT/quorate`.
     pub(crate) address: String,
     pub(crate) config: PathBuf,
     http: reqwest::Client,
@@ -309,7 +309,7 @@ fn location(response: &Response) -> String {
 }
 
 #[tokio::test]
-async fn provider_logs_in_only_known_users() {
+async fn openid_login_admits_only_known_users() {
     let provider = FakeProvider::start();
     let page = PageServer::start(&provider.config());
     let stranger = provider.log_in(&page, "anna").await;
@@ -423,7 +423,7 @@ async fn newcomer_is_admitted_until_revoked() {
 }
 
 #[tokio::test]
-async fn login_link_is_single_use_same_origin_and_throttled() {
+async fn login_link_rejects_reuse_cross_site_requests_and_guessing() {
     let page = PageServer::start("web.trusted_proxies = ['127.0.0.1']\n");
     let file = page.config.with_file_name("anna.json");
     let made = super::program::collector(

@@ -138,7 +138,7 @@ fn init_works_once_and_prints_join_command() {
 }
 
 #[test]
-fn json_lists_omit_secrets() {
+fn json_output_of_list_commands_has_no_secrets() {
     let dir = tempfile::tempdir().unwrap();
     let config = place(dir.path());
     done(&config, &["init", "--address", "192.0.2.1"]);
@@ -222,7 +222,7 @@ fn bad_arguments_or_configuration_fail_early() {
 }
 
 #[test]
-fn run_notices_tokens_and_exits_on_sigterm() {
+fn running_collector_follows_token_changes_until_sigterm() {
     let dir = tempfile::tempdir().unwrap();
     let config = place(dir.path());
     done(&config, &["init", "--address", "127.0.0.1"]);

@@ -84,7 +84,8 @@ async fn an_expired_certificate_is_refused() {
     fixture.assert_serves(&good).await;
 }
 
-/// Such a certificate results from a stolen CA key, or from restoring an older `identity.db`.
+/// A certificate can be signed by the CA but not recorded if the CA key was stolen, or an older
+/// `identity.db` was restored.
 #[tokio::test]
 async fn unrecorded_certificate_is_refused() {
     let fixture = Fixture::open().await;
@@ -109,7 +110,7 @@ async fn unrecorded_certificate_is_refused() {
 }
 
 #[tokio::test]
-async fn revoking_a_node_closes_and_blocks_it() {
+async fn revoked_node_is_disconnected_and_cannot_reconnect() {
     let fixture = Fixture::open().await;
     let good = fixture.agent("pve-01").await;
     let bad = fixture.agent("pve-02").await;
@@ -188,7 +189,7 @@ async fn oversized_request_is_refused() {
 }
 
 #[tokio::test]
-async fn renewal_keeps_the_stream_open() {
+async fn certificate_renewal_keeps_the_agent_stream_open() {
     let fixture = Fixture::open().await;
     let cert = fixture.agent("pve-01").await;
     let mut open = fixture.stream(&cert).await.unwrap();

@@ -53,9 +53,10 @@ fn quotas_match_the_docs() {
     assert!(COLLECTOR.contains(&format!("{head}{}\n\n", rows.join("\n"))));
 }
 
-/// A method without a row is denied to everybody, which would be noticed late.
+/// A method that is missing from the permission table is denied to everybody, which could go
+/// unnoticed for long.
 #[test]
-fn every_grpc_method_has_a_role_row() {
+fn every_grpc_method_is_in_the_permission_table() {
     let files = [
         (
             "Alerts",
@@ -118,7 +119,7 @@ pub(crate) fn begin(nodes: &[&str]) -> v1::BeginRequest {
 }
 
 #[tokio::test]
-async fn node_root_checks_all_but_leases_only_itself() {
+async fn root_on_a_node_can_check_any_node_but_begin_maintenance_only_on_its_own() {
     let fixture = Fixture::open().await;
     let cert = fixture.agent("pve-01").await;
     let mut gate = fixture.gate(&cert).await;
@@ -208,7 +209,7 @@ async fn viewer_is_read_only() {
 }
 
 #[tokio::test]
-async fn operator_can_break_leases_but_not_stream() {
+async fn operator_can_break_a_lease_but_cannot_open_an_agent_stream() {
     let fixture = Fixture::open().await;
     let cert = fixture.agent("pve-01").await;
     let operator = fixture.person(Role::Operator, "anna");
@@ -219,7 +220,7 @@ async fn operator_can_break_leases_but_not_stream() {
         ..v1::BreakRequest::default()
     };
     let answer = gate.r#break(asked).await.unwrap().into_inner();
-    // The node has not reported yet.
+    // There is no verdict, because the node has not reported yet.
     assert_eq!(answer.verdict, None);
     expect!["UNKNOWN - the collector knows no node pve-01 in this cluster"]
         .assert_eq(&answer.outcome.unwrap().to_string());

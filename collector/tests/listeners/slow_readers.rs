@@ -1,4 +1,5 @@
-//! Clients without a login that send many HTTP/2 requests to the real program and read nothing.
+//! Tests that the real program withstands clients without a login that send many HTTP/2 requests
+//! and read no responses.
 
 use std::io::Write as _;
 use std::net::TcpStream;
@@ -13,7 +14,8 @@ use super::program::done;
 
 const CONNECTIONS: usize = 85;
 const REQUESTS: u32 = 128;
-/// Far above the budget of 64 MiB, and far below the 2 GB that one wave of compressors would use.
+/// The allowed growth of the collector's memory. It is far above the 64 MiB budget for unread
+/// responses, and far below the 2 GB that one compressor per request would use.
 const MAX_GROWTH_MIB: u64 = 192;
 const TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -67,7 +69,7 @@ fn attack(host: &str, requests: &[u8]) -> Vec<TcpStream> {
     (0..CONNECTIONS).map(connect).collect()
 }
 
-/// The highest resident memory so far, once it has stopped growing.
+/// Returns the collector's peak resident memory, once it has stopped growing.
 async fn peak_mib(page: &PageServer) -> u64 {
     let mut before = 0;
     loop {

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
-/// Generous, because it only ends a test that will never pass.
+/// How long `wait_until` polls before it panics. Generous, because only a failing test waits this
+/// long.
 const TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 

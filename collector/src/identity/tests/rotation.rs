@@ -30,7 +30,7 @@ fn refused(step: Result<RotationOutcome, RotationError>, names: &[&str]) {
 }
 
 #[test]
-fn step_is_refused_until_all_are_ready() {
+fn rotation_step_is_refused_until_all_nodes_and_people_are_ready() {
     let (dir, identities) = new_identities();
     let token = identities.make_token(None, 9, HOUR, at(0)).unwrap();
     let first = enrol(&identities, &token, "pve-01", at(0)).unwrap();
@@ -64,7 +64,8 @@ fn step_is_refused_until_all_are_ready() {
         old
     );
 
-    // An agent's report counts, not what it was sent. A person needs a new file.
+    // The switch is refused until the agent reports that it trusts the new CA and the person has a
+    // new credentials file.
     refused(
         identities.switch(false, at(0)),
         &["pve-01", "pve-02", "anna"],
@@ -74,7 +75,7 @@ fn step_is_refused_until_all_are_ready() {
         .unwrap();
     anna(&identities);
     refused(identities.switch(false, at(0)), &["pve-02"]);
-    // A revoked node does not block the step.
+    // A revoked node does not block the switch to the new CA.
     identities.revoke_node("pve-02", None, at(0)).unwrap();
     let stepped = identities.switch(false, at(0)).unwrap();
     assert_eq!((stepped.lost.len(), stepped.tokens), (0, 2));
@@ -85,7 +86,8 @@ fn step_is_refused_until_all_are_ready() {
         Err(enrolment::NotEnrolled::RevokedToken { .. })
     ));
 
-    // An issued certificate may never have arrived.
+    // Retiring the old CA is refused until the node uses its new certificate, which may never have
+    // arrived.
     refused(identities.retire(false, at(0)), &["pve-01"]);
     let second = renew(&identities, &speaker);
     refused(identities.retire(false, at(0)), &["pve-01"]);
@@ -128,7 +130,8 @@ fn forced_rotation_lists_locked_out_nodes() {
     assert!(known.revoked.is_some());
 }
 
-/// The older stream was opened with the previous certificate.
+/// A late report of trusted CAs arrives on a stream that was opened with the node's previous
+/// certificate.
 #[test]
 fn late_report_from_older_stream_is_ignored() {
     let (_dir, identities) = new_identities();
@@ -148,7 +151,7 @@ fn late_report_from_older_stream_is_ignored() {
 }
 
 #[test]
-fn person_needs_one_new_file_per_rotation() {
+fn person_needs_one_new_credentials_file_per_rotation() {
     let (_dir, identities) = new_identities();
     anna(&identities);
     let new = identities.rotate(at(0)).unwrap().ca;
@@ -166,7 +169,7 @@ fn person_needs_one_new_file_per_rotation() {
     assert_eq!((people.len(), good.len()), (2, 1));
 }
 
-/// Schema version 1 had no room for a second CA.
+/// Schema version 1 supported only one CA, which must survive the migration.
 #[test]
 fn migration_keeps_the_only_ca() {
     let (dir, identities) = new_identities();

@@ -41,7 +41,8 @@ pub(super) struct ExpectedToken<'a> {
 /// Public keys of a provider (RFC 7517).
 #[derive(Debug, Deserialize)]
 pub(super) struct ProviderKeys {
-    /// Parsed one by one, so that an unsupported key does not invalidate the others.
+    /// The keys as raw JSON. They are parsed one by one, so that an unsupported key does not
+    /// invalidate the others.
     keys: Vec<Value>,
 }
 
@@ -63,7 +64,7 @@ pub(super) fn verify(
 ) -> Result<TokenClaims, IdTokenError> {
     ring_provider::install();
     let header = jsonwebtoken::decode_header(token).map_err(|_| IdTokenError::Signature)?;
-    // No critical extension is supported.
+    // Reject a token with a `crit` header, because no JWT extension is supported.
     if header.crit.is_some() {
         return Err(IdTokenError::Signature);
     }
@@ -107,7 +108,8 @@ impl ProviderKeys {
 
 impl TokenClaims {
     fn check(self, expected: ExpectedToken<'_>) -> Result<Self, IdTokenError> {
-        // With several audiences, `azp` must name the requesting client.
+        // The `azp` (authorized party) claim must name our client. It is required if there are
+        // several audiences.
         let is_for_client = match &self.azp {
             Some(party) => party == expected.client,
             None => self.aud.as_array().is_none_or(|all| all.len() == 1),

@@ -17,7 +17,7 @@ use super::id_token::{ExpectedToken, IdTokenError, ProviderKeys, verify};
 use crate::identity::login_binding::ProviderUser;
 use crate::notify::{ChatRequest, HttpRequest, Transport};
 
-/// How long the metadata is cached. Endpoints rarely change.
+/// How long the OpenID provider's metadata is cached. Its endpoints rarely change.
 const METADATA_LIFETIME: Duration = Duration::from_secs(600);
 /// The claim with the mail address.
 const MAIL: &str = "email";

@@ -16,7 +16,8 @@ static PROVIDER: CryptoProvider = CryptoProvider {
     key_utils: KeyUtils::new_unimplemented(),
 };
 
-/// Makes this the process's provider. Later calls have no effect.
+/// Makes ring the cryptography provider of `jsonwebtoken` for this process. Later calls have no
+/// effect.
 pub(super) fn install() {
     let _ = PROVIDER.install_default();
 }
@@ -37,7 +38,8 @@ impl JwtVerifier for RingVerifier {
 }
 
 impl Verifier<Vec<u8>> for RingVerifier {
-    /// Shared-secret algorithms always fail: a provider's published keys are public.
+    /// Verifies a signature. Shared-secret algorithms are always rejected, because anyone could
+    /// sign with a published key.
     fn verify(&self, message: &[u8], signature: &Vec<u8>) -> std::result::Result<(), Error> {
         let rsa = |parameters: &RsaParameters| match self.1.kind() {
             DecodingKeyKind::RsaModulusExponent { n, e } => RsaPublicKeyComponents { n, e }
