@@ -9,6 +9,7 @@
 mod cause;
 mod cost;
 mod group;
+mod intermittent;
 pub mod late;
 mod past;
 mod share;

@@ -460,3 +460,23 @@ fn incident_closes_without_a_revoked_witness() {
         .all_are_members();
     assert_eq!(watch_for_a_minute(&mut watched), 0);
 }
+
+#[test]
+fn finding_that_keeps_returning_opens_an_incident() {
+    let mut watched = Watched::healthy();
+    watched.port(MiiStatus::Down);
+    let mut found = rule::findings(&watched.fixture.scene());
+    found.retain(|finding| finding.rule.name.starts_with("bond-"));
+    let found = Vec::from_iter(found.into_iter().map(|finding| finding.settles_in(10_000)));
+    let flap = |watched: &mut Watched, times, absent_s| {
+        for _ in 0..times {
+            watched.found_for_s(5, &found);
+            watched.found_for_s(absent_s, &[]);
+        }
+    };
+    flap(&mut watched, 10, 40);
+    flap(&mut watched, 3, 5);
+    assert!(watched.open().is_empty());
+    flap(&mut watched, 2, 5);
+    assert_eq!(watched.open().len(), 1);
+}

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::cause::{CauseTree, Causes, Move, Numbers, moves};
 use super::cost::CostWatch;
+use super::intermittent::Intermittent;
 use super::past::FindingPast;
 use super::share::Shares;
 use super::{
@@ -54,6 +55,7 @@ pub struct IncidentWatch {
     settled_ms: Option<u64>,
     /// The time since which each finding has been found continuously.
     found_ms: BTreeMap<Key, u64>,
+    intermittent: Intermittent,
     past: FindingPast,
     /// The time since which each incident has not been found, although all of its facts are known.
     missing_ms: BTreeMap<Number, u64>,
@@ -86,6 +88,7 @@ impl IncidentWatch {
             window_ms,
             settled_ms: None,
             found_ms: BTreeMap::new(),
+            intermittent: Intermittent::default(),
             past: FindingPast::default(),
             missing_ms: BTreeMap::new(),
             extra_ms: BTreeMap::new(),
@@ -326,11 +329,13 @@ impl IncidentWatch {
             (key, since)
         };
         self.found_ms = keys.map(since).collect();
-        let found_for_ms = |finding: &Finding| self.found_for_ms(finding, scene);
         let is_open = |finding: &Finding| {
             let about = incidents.about(finding.rule, &finding.subject);
             about.is_some_and(Incident::is_open)
         };
+        let unopened = findings.iter().filter(|finding| !is_open(finding));
+        self.intermittent.update(unopened, now_ms);
+        let found_for_ms = |finding: &Finding| self.found_for_ms(finding, scene);
         let settles_ms = |finding: &Finding| finding.settles_ms.max(self.window_ms);
         let is_settled = |finding: &Finding| found_for_ms(finding) >= settles_ms(finding);
         let will_be = findings
@@ -350,7 +355,9 @@ impl IncidentWatch {
             };
             !is_settled(finding) || (found_for_ms(finding) < longest_ms && cause_settles(finding))
         };
-        let unsettled = findings.iter().filter(waits).map(Finding::key).collect();
+        let unsettled = findings.iter().filter(waits);
+        let unsettled = unsettled.filter(|finding| !self.intermittent.is_settled(finding));
+        let unsettled = unsettled.map(Finding::key).collect();
         self.settled_ms = settled_ms;
         unsettled
     }
