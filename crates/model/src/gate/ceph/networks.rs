@@ -8,6 +8,7 @@ use ipnet::IpNet;
 
 use super::FAMILY;
 use super::daemons::DaemonList;
+use crate::cluster::witness;
 use crate::finding::Thing;
 use crate::gate::case::Case;
 use crate::gate::verdict::Reason;
@@ -92,8 +93,17 @@ fn standing(
         |networks: &[IpNet], address: &IpAddr| networks.iter().any(|it| it.contains(address));
     let is_public = |address: &IpAddr| told.iter().any(|it| is_in(&it.public, address));
     let is_cluster = |address: &IpAddr| told.iter().any(|it| is_in(&it.cluster, address));
-    let are_named = addresses.iter().any(|(address, _)| is_public(address))
-        && (!has_osds || addresses.iter().any(|(address, _)| is_cluster(address)));
+    let has_address_in = |networks: &[IpNet]| {
+        addresses
+            .iter()
+            .any(|(address, _)| is_in(networks, address))
+    };
+    let naming = told
+        .iter()
+        .filter(|it| has_address_in(&it.public) && (!has_osds || has_address_in(&it.cluster)));
+    // That Ceph does not use the other addresses is good news, so it needs a second witness.
+    let witnesses = case.fresh_nodes.iter().filter(|node| node.ceph().is_some());
+    let are_named = naming.count() >= witnesses.count().clamp(1, witness::NEEDED);
     let worst = addresses.iter().map(|(address, standing)| {
         if is_public(address) || (has_osds && is_cluster(address)) {
             *standing

@@ -570,6 +570,21 @@ fn switch_can_go_down_if_ceph_networks_survive() {
 }
 
 #[test]
+fn one_node_cannot_name_ceph_networks_alone() {
+    let mut fixture = with_ceph();
+    let bond: Vec<ipnet::IpNet> = vec!["10.0.0.0/24".parse().unwrap()];
+    fixture.edit_all(|_, report| value(&mut report.ceph).networks = None);
+    fixture.edit("pve-01", |report| {
+        value(&mut report.ceph).networks = Some(CephNetworks {
+            public: bond.clone(),
+            cluster: bond.clone(),
+        });
+    });
+    let verdict = without_these(&fixture, &[Part::Switch("sw-b".to_owned())]);
+    expect(&verdict, Answer::Unknown, ReasonKind::CephNotAsked);
+}
+
+#[test]
 fn local_check_with_ceph_is_unknown() {
     let fixture = with_ceph();
     let seen = &fixture.cluster.nodes[&name("pve-05")].seen;
