@@ -1,7 +1,7 @@
 //! Sends each cluster's task the enrolment status of its nodes and the trusted CAs whenever
 //! identity.db changes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use jiff::Timestamp;
 use model::cluster::IdentityRecords;
 use proto::v1;
 use tokio::sync::watch;
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::clusters::keepers::Keepers;
@@ -99,6 +100,16 @@ impl Roster {
     pub async fn update_keepers(&mut self) -> Result<(), RosterError> {
         let (nodes, trust, endings, backup, records) = self.known().await?;
         self.keepers.was_backed_up(backup);
+        // Start the clusters side by side, because each one can wait for a ledger that hangs.
+        let clusters = BTreeSet::from_iter(nodes.iter().map(|node| node.cluster.id.clone()));
+        let mut starting = JoinSet::new();
+        for cluster in clusters {
+            if !self.rosters.contains_key(&cluster) {
+                let keepers = Arc::clone(&self.keepers);
+                starting.spawn(async move { keepers.keeper(&cluster).await.is_ok() });
+            }
+        }
+        starting.join_all().await;
         for node in nodes {
             // Skip clusters that another collector is in charge of.
             let Ok(keeper) = self.keepers.keeper(&node.cluster.id).await else {

@@ -5,8 +5,9 @@
 //! of the connected agents report a newer decider. Of two members that stand in, the later name wins.
 //!
 //! A member that loses the store and all agents of a cluster together is probably cut off itself. It
-//! releases that cluster too, with the alerts that it has queued, before it would report that it sees
-//! no node. The member that has the epoch when the store answers sends what the ledger lists as pending.
+//! releases that cluster too, before it would report that it sees no node, unless it still has to
+//! deliver a critical alert. The member that has the epoch when the store answers sends what the ledger
+//! lists as pending.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,6 +15,8 @@ use std::time::Duration;
 
 use facts::identity::ClusterId;
 use facts::name::NodeName;
+use jiff::Timestamp;
+use model::alert::has_unsent_critical;
 use model::fleet::Hearing;
 use proto::v1;
 use tokio::task::JoinSet;
@@ -75,7 +78,10 @@ pub(crate) async fn run(keepers: Arc<Keepers>) {
         for (cluster, keeper) in keepers.all().await {
             let (view, now) = (keeper.view(), Instant::now());
             let mut outage = before.get(&cluster).copied().unwrap_or(Outage::new(now));
-            if outage.is_cut_off(!connected(&view).is_empty(), now) || !view.sends_alerts() {
+            let is_cut_off = outage.is_cut_off(!connected(&view).is_empty(), now);
+            let unix_ms = Timestamp::now().as_millisecond();
+            let is_needed = has_unsent_critical(&view.alerts, &view.incidents, unix_ms);
+            if (is_cut_off && !is_needed) || !view.sends_alerts() {
                 asking.spawn(async move { Some((cluster, String::new())) });
                 continue;
             }

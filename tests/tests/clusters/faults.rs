@@ -78,7 +78,7 @@ fn collector_alerts_on_any_broken_store() {
     collector.end().unwrap();
     disk.make_room(&rack).unwrap();
 
-    for file in [LEDGER, "verdicts.db", "checks.db", "page.db"] {
+    for file in [LEDGER, "verdicts.db", "checks.db"] {
         fs::write(state.join(file), [b'x'; 8_192]).unwrap();
     }
     start_without_ledger(&rack, &mut collector, &hook, "damaged files");

@@ -30,7 +30,7 @@ pub fn decide(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -> Vec<A
         None if policy.weekly.is_some() => steps.push(AlertStep::WeekBegins),
         None => {}
     }
-    steps.extend(too_old(alerts, input.unix_ms));
+    steps.extend(too_old(alerts, input.incidents, input.unix_ms));
     let pending = pending.into_iter().zip(alerts.next_message()..);
     steps.extend(pending.map(|(pending, id)| AlertStep::Owed(Box::new(Owed { id, ..pending }))));
     let at_unix_ms = input.unix_ms;

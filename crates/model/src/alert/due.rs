@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{AlertStep, Alerts, GIVEN_UP_AFTER_MS, Owed};
 use crate::finding::Severity;
-use crate::incident::{Incident, is_recent};
+use crate::incident::{Incident, Incidents, is_recent};
 use crate::rule::Urgency;
 
 /// How long a critical incident must last before an alert is sent. The delay filters out short
@@ -25,10 +25,18 @@ pub(super) fn lasts(open: &Incident, now: i64) -> bool {
 }
 
 /// Returns a step that gives up each message that has been pending for too long, even if its
-/// receiver no longer exists.
-pub(super) fn too_old(alerts: &Alerts, now: i64) -> impl Iterator<Item = AlertStep> {
+/// receiver no longer exists. A message about an open critical incident is kept, because its age may
+/// come from a jump of the clock.
+pub(super) fn too_old(
+    alerts: &Alerts,
+    incidents: &Incidents,
+    now: i64,
+) -> impl Iterator<Item = AlertStep> {
     let is_old = move |pending: &&Arc<Owed>| {
+        let numbers = pending.members.iter().chain([&pending.head]);
+        let mut members = numbers.filter_map(|number| incidents.get(*number));
         now > pending.message.at_unix_ms.saturating_add(GIVEN_UP_AFTER_MS)
+            && !members.any(|it| it.is_open() && it.said.severity == Severity::Critical)
     };
     alerts.owed().filter(is_old).flat_map(|pending| {
         pending.to.iter().map(|receiver| AlertStep::GivenUp {
@@ -37,4 +45,17 @@ pub(super) fn too_old(alerts: &Alerts, now: i64) -> impl Iterator<Item = AlertSt
             why: "not delivered within 7 days".to_owned(),
         })
     })
+}
+
+/// Returns whether a critical alert is pending, or still waits out its delay.
+pub fn has_unsent_critical(alerts: &Alerts, incidents: &Incidents, now: i64) -> bool {
+    let is_alarm = |pending: &Arc<Owed>| {
+        pending.message.severity == Severity::Critical && !pending.message.kind.is_end()
+    };
+    // The alert is decided shortly after the delay has passed.
+    let is_waiting = |open: &Incident| {
+        open.said.severity == Severity::Critical
+            && is_recent(open.since_unix_ms(), 2 * CRITICAL_LASTS_MS, now)
+    };
+    alerts.owed().any(is_alarm) || incidents.open().any(is_waiting)
 }

@@ -35,6 +35,7 @@ pub use crate::text::lasting;
 pub use clock::CLOCK_TOLERANCE_MS;
 pub use decide::decide;
 pub use deliveries::AlertDelivery;
+pub use due::has_unsent_critical;
 pub use message::{
     MAX_EVIDENCE, MAX_OTHERS, Message, MessageKind, MessageLine, cut, cut_bytes, moment,
 };

@@ -783,3 +783,19 @@ fn weekly_message_is_sent_even_without_alerts() {
     harness.after(7 * DAY).check(&[(MessageKind::Weekly, 0)]);
     expect!["WEEKLY pve: all was well for 7 days"].assert_eq(&sentence(&harness));
 }
+
+#[test]
+fn pending_alert_of_an_open_critical_incident_survives_a_clock_jump() {
+    let mut harness = AlertHarness::one();
+    harness.delivers = false;
+    let is_unsent = |it: &AlertHarness| has_unsent_critical(&it.alerts, &it.incidents, it.now);
+    harness.degrades(1, "pve-01");
+    harness.after(MIN);
+    assert!(!is_unsent(&harness));
+    harness.opens(2, "bond-degraded", bond("pve-02"), Severity::Critical);
+    harness.after(MIN);
+    assert!(is_unsent(&harness));
+    let later = harness.now + 30 * DAY;
+    let given_up = due::too_old(&harness.alerts, &harness.incidents, later);
+    assert_eq!((harness.alerts.owed().count(), given_up.count()), (2, 1));
+}
