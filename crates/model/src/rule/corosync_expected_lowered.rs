@@ -83,9 +83,16 @@ fn given_up(scene: &Scene<'_>, lowered: &FreshNode<'_>, conf: &CorosyncConf) -> 
     if !is_complete && !is_just_forced(lowered, conf) {
         return things;
     }
+    // A quorate node that expects more votes has not given up any node. Otherwise one false report
+    // could hide every dead node.
+    let expected = lowered.corosync().and_then(|it| it.expected_votes);
+    let is_contradicted = scene.nodes().any(|node| {
+        node.corosync()
+            .is_some_and(|it| it.quorate == Some(true) && it.expected_votes > expected)
+    });
     for (_, name) in names(conf).filter(|(id, _)| has_member(lowered, *id) == Some(false)) {
         things.extend(between(conf, &BTreeSet::from([name.clone()])));
-        if scene.node(&name).is_none() {
+        if !is_contradicted && scene.node(&name).is_none() {
             things.insert(Thing::Node(name));
         }
     }
@@ -95,7 +102,9 @@ fn given_up(scene: &Scene<'_>, lowered: &FreshNode<'_>, conf: &CorosyncConf) -> 
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{ClusterFixture, value};
+    use crate::cluster::testing::{ClusterFixture, name, value};
+    use crate::finding::Thing;
+    use crate::fleet::Hearing;
     use expect_test::expect;
 
     #[test]
@@ -115,5 +124,19 @@ mod tests {
                 .last_man_standing = Some(true);
         });
         assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn one_report_of_lowered_votes_does_not_hide_a_dead_node() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.leave(3).hearing("pve-03", Hearing::Silent);
+        let dead = Thing::Node(name("pve-03"));
+        for (node, is_explained) in [("pve-01", false), ("pve-02", true)] {
+            fixture.edit(node, |report| {
+                value(&mut report.corosync).expected_votes = Some(2);
+            });
+            let found = crate::rule::findings_of(RULE, &fixture.scene());
+            assert_eq!(found[0].takes.contains(&dead), is_explained);
+        }
     }
 }
