@@ -3,6 +3,7 @@
 use facts::name::NodeName;
 
 use super::{KeeperState, LedgerRequest, Output};
+use crate::clusters::placement::STAND_IN_EPOCH;
 use crate::keeper::Now;
 use crate::keeper::refusal::StreamRefusal;
 use crate::ledger::decision::{LedgerRecord, SpoolId};
@@ -57,6 +58,13 @@ impl KeeperState {
 
     pub(super) fn ask_ledger(&mut self, now: Now) {
         if let Some(request) = self.events.next_request(now) {
+            // The ledger can answer although this member cannot use the store. A stand-in that read
+            // it would find a higher epoch and stop sending alerts.
+            if self.own.member_epoch == Some(STAND_IN_EPOCH) {
+                let why = self.events.write_error(now).unwrap_or_default();
+                self.events.read(Err(why), now);
+                return;
+            }
             if matches!(&request, LedgerRequest::Append { decision, .. } if decision.has_steps()) {
                 self.rules.schedule.stay_awake(now.mono_ms);
             }
