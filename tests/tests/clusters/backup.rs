@@ -100,12 +100,8 @@ fn restored_collector_resumes_and_reports_gaps() {
     expect![[r#"
         It holds the CA's key: keep it secret.
         To restore it into an empty state directory: `quorate-collector restore /var/lib/quorate/backup.tar`"#]].assert_eq(advice.trim_end());
-    let mode = collector_path(&cluster, BACKUP)
-        .metadata()
-        .unwrap()
-        .permissions()
-        .mode();
-    assert_eq!(mode & 0o777, 0o600);
+    let metadata = collector_path(&cluster, BACKUP).metadata().unwrap();
+    assert_eq!(metadata.permissions().mode() & 0o777, 0o600);
     wait_until("the status to know of the backup", TIMEOUT, || {
         let status = cluster.collector.status(&cluster.rack)?;
         Ok(status["newest_backup"].is_string().then_some(()))

@@ -795,7 +795,7 @@ fn pending_alert_of_an_open_critical_incident_survives_a_clock_jump() {
     harness.opens(2, "bond-degraded", bond("pve-02"), Severity::Critical);
     harness.after(MIN);
     assert!(is_unsent(&harness));
-    let later = harness.now + 30 * DAY;
+    let later = harness.now + 2 * GIVEN_UP_AFTER_MS;
     let given_up = due::too_old(&harness.alerts, &harness.incidents, later);
     assert_eq!((harness.alerts.owed().count(), given_up.count()), (2, 1));
 }

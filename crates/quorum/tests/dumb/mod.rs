@@ -403,13 +403,8 @@ impl Dumb {
                 device_votes: self.device_votes_for.contains(node),
             };
             let released = !is_believed;
-            after.insert(
-                *node,
-                Chapter {
-                    released,
-                    ..self.judge(life, question, true)
-                },
-            );
+            let judged = self.judge(life, question, true);
+            after.insert(*node, Chapter { released, ..judged });
         }
     }
 

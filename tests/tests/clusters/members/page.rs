@@ -164,46 +164,8 @@ fn page_and_keys_survive_failover_behind_nginx() {
     );
     check_forms(&site);
 
-    let rack = &site.cluster.rack;
-    let browsers = [BALANCER, DATABASE].map(|station| Browser::open(rack, station).unwrap());
-    let [page, wall] = &browsers;
-    page.go_to(&login_link(&site)).unwrap();
-    page.click("#login button").unwrap();
-    let (balancer, key) = (
-        rack.address(BALANCER, 0).unwrap(),
-        between(&keys, "/wall/", '?'),
-    );
-    wall.go_to(&format!("http://{balancer}:8080/quorate/wall/{key}"))
-        .unwrap();
-    let all = |condition| {
-        browsers
-            .iter()
-            .all(|it| it.value(condition).is_ok_and(|is| is == true))
-    };
-    wait("verdicts on page and wall", || {
-        all(IS_LIVE) && all(SHOWS_GO)
-    });
-    assert!(all("window.isTheSame = true"));
-
-    let decider = site.deciding();
+    let decider = fail_over_with_open_browsers(&mut site, &keys);
     let living = if decider == 1 { 2 } else { 1 };
-    let first = site.sql("SELECT decider FROM head");
-    site.kill(decider);
-    let killed = Instant::now();
-    // By then a page has marked itself as not live, unless it really is.
-    wait("a takeover", || {
-        site.sql("SELECT decider FROM head") != first
-    });
-    wait("page and wall to be live", || all(IS_LIVE));
-    let live = killed.elapsed();
-    wait("verdicts on page and wall", || all(SHOWS_GO));
-    println!(
-        "page and wall are live after {live:.1?}, and show verdicts after {:.1?}",
-        killed.elapsed()
-    );
-    assert!(live < LIVE_WITHIN);
-    assert!(all("window.isTheSame"));
-    drop(browsers);
 
     check_keys(&site);
     assert_everywhere(&site, &[&format!("{PAGE}/")], "200", "pve-02");
@@ -222,4 +184,47 @@ fn page_and_keys_survive_failover_behind_nginx() {
     wait("the old file to work", || {
         site.status()["clusters"][0]["nodes"].is_array()
     });
+}
+
+/// Kills the deciding member while a page and a wall screen are open, and returns its index.
+fn fail_over_with_open_browsers(site: &mut MemberSite, keys: &str) -> usize {
+    let rack = &site.cluster.rack;
+    let browsers = [BALANCER, DATABASE].map(|station| Browser::open(rack, station).unwrap());
+    let [page, wall] = &browsers;
+    page.go_to(&login_link(site)).unwrap();
+    page.click("#login button").unwrap();
+    let (balancer, key) = (
+        rack.address(BALANCER, 0).unwrap(),
+        between(keys, "/wall/", '?'),
+    );
+    wall.go_to(&format!("http://{balancer}:8080/quorate/wall/{key}"))
+        .unwrap();
+    let all = |condition| {
+        browsers
+            .iter()
+            .all(|it| it.value(condition).is_ok_and(|is| is == true))
+    };
+    wait("verdicts on page and wall", || {
+        all(IS_LIVE) && all(SHOWS_GO)
+    });
+    assert!(all("window.isTheSame = true"));
+
+    let decider = site.deciding();
+    let first = site.sql("SELECT decider FROM head");
+    site.kill(decider);
+    let killed = Instant::now();
+    // By then a page has marked itself as not live, unless it really is.
+    wait("a takeover", || {
+        site.sql("SELECT decider FROM head") != first
+    });
+    wait("page and wall to be live", || all(IS_LIVE));
+    let live = killed.elapsed();
+    wait("verdicts on page and wall", || all(SHOWS_GO));
+    println!(
+        "page and wall are live after {live:.1?}, and show verdicts after {:.1?}",
+        killed.elapsed()
+    );
+    assert!(live < LIVE_WITHIN);
+    assert!(all("window.isTheSame"));
+    decider
 }
