@@ -174,7 +174,12 @@ impl LeaseView<'_> {
         let missing = missing.unwrap_or_default();
         let healthy_since_ms = self.view.well_since_ms;
         let healthy_since_ms = healthy_since_ms.filter(|_| is_open && missing.is_empty());
-        let revoked = self.view.seen.identities.revoked_during(lease).into_iter();
+        let revoked = self
+            .view
+            .seen
+            .identities
+            .revoked_since(&lease.grant.nodes, lease.began_unix_ms)
+            .into_iter();
         let revoked = revoked.filter(|_| is_open).map(|node| v1::PendingRecovery {
             node: node.to_string(),
             sentence: format!("{node} was revoked. {}", lease.break_advice()),

@@ -4,8 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::NodeName;
 
-use crate::lease::Lease;
-
 /// The time in which a revoked node can still get a lease, until its connection is closed.
 const REVOCATION_DELAY_MS: i64 = 10_000;
 
@@ -27,13 +25,17 @@ pub struct IdentityRecords {
 }
 
 impl NodeIdentities {
-    /// Returns the nodes of a lease that were revoked while it was held.
-    pub fn revoked_during<'a>(&self, lease: &'a Lease) -> Vec<&'a NodeName> {
-        let since_unix_ms = lease.began_unix_ms.saturating_sub(REVOCATION_DELAY_MS);
+    /// Returns those of `nodes` that were revoked since a lease on them began.
+    pub fn revoked_since<'a>(
+        &self,
+        nodes: impl IntoIterator<Item = &'a NodeName>,
+        began_unix_ms: i64,
+    ) -> Vec<&'a NodeName> {
+        let since_unix_ms = began_unix_ms.saturating_sub(REVOCATION_DELAY_MS);
         let was_revoked = |node: &&NodeName| {
             let revoked = self.records.revoked_unix_ms.get(*node);
             revoked.is_some_and(|at| *at >= since_unix_ms)
         };
-        lease.grant.nodes.iter().filter(was_revoked).collect()
+        nodes.into_iter().filter(was_revoked).collect()
     }
 }

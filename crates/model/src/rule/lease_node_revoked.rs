@@ -22,7 +22,10 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let Some(lease) = scene.leases.and_then(|leases| leases.current()) else {
         return Vec::new();
     };
-    let revoked = scene.cluster.identities.revoked_during(lease);
+    let revoked = scene
+        .cluster
+        .identities
+        .revoked_since(&lease.grant.nodes, lease.began_unix_ms);
     if revoked.is_empty() {
         return Vec::new();
     }
