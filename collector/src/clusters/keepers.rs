@@ -14,8 +14,9 @@ use tokio::sync::{Mutex, RwLock, watch};
 use tokio::time::{Instant, timeout};
 use tonic::Status;
 
-use super::placement::{ClusterPlacement, STAND_IN_EPOCH};
+use super::placement::ClusterPlacement;
 use super::redirects::RedirectCounts;
+use crate::authority::STAND_IN_EPOCH;
 use crate::declarations::Declarations;
 use crate::identity::member::CollectorMember;
 use crate::keeper::handle::ClustersWithPendingAlerts;

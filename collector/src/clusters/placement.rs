@@ -9,9 +9,7 @@ use tokio::time::Instant;
 
 use crate::identity::member::CollectorMember;
 
-/// The epoch of a member that watches a cluster without having taken it over in the store. Every
-/// decider's epoch is higher.
-pub(crate) const STAND_IN_EPOCH: u64 = 0;
+use crate::authority::STAND_IN_EPOCH;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ClusterPlacement {

@@ -1146,7 +1146,7 @@ fn question_gets_an_answer_or_an_error() {
 #[test]
 fn stand_in_never_asks_the_ledger() {
     let role = CollectorRole {
-        member_epoch: Some(crate::clusters::placement::STAND_IN_EPOCH),
+        member_epoch: Some(crate::authority::STAND_IN_EPOCH),
         ..own()
     };
     let mut now = KeeperHarness::from(Arc::new(Memory::new()), 1, Snapshot::default()).now;

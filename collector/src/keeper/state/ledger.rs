@@ -3,7 +3,7 @@
 use facts::name::NodeName;
 
 use super::{KeeperState, LedgerRequest, Output};
-use crate::clusters::placement::STAND_IN_EPOCH;
+use crate::authority::STAND_IN_EPOCH;
 use crate::keeper::Now;
 use crate::keeper::refusal::StreamRefusal;
 use crate::ledger::decision::{LedgerRecord, SpoolId};
