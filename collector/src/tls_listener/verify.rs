@@ -48,6 +48,10 @@ impl ClientVerifier {
 
     /// Checks the record of a certificate whose key the client has proved.
     fn check_record(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {
+        // The members' certificate is self-signed, so it has no record.
+        if self.identities.is_member_certificate(certificate) {
+            return Ok(());
+        }
         let known = self.identities.certificate(certificate);
         // Reject the client if the database cannot be read.
         let known = known.map_err(|error| Error::General(error_chain(&error)))?;
