@@ -150,3 +150,11 @@ fn same_seed_gives_same_messages() {
         assert_eq!(times(), times(), "seed {seed}");
     }
 }
+
+/// The loss is first reported for one node, and for the cluster once the dead node is silent.
+#[test]
+fn stale_report_beside_a_dead_node_does_not_delay_the_alert() {
+    let scenario = Scenario::new(2570);
+    assert!(scenario.nodes_die && scenario.lie == Some(Lie::RepeatsHealthyReport));
+    assert_holds([scenario].into_iter());
+}

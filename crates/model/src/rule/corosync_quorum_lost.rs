@@ -138,7 +138,18 @@ fn of_all(scene: &Scene<'_>, nodes: &[FreshNode<'_>], partitions: &Partitions<'_
     let is_disputed = nodes
         .iter()
         .any(|node| quorate(node) == Some(true) && !reporters.contains(&node.name()));
-    let settles_ms = settles_ms(nodes).max(if is_disputed { REJOINS_MS } else { 0 });
+    // The wait counts from the loss, not from this finding, whose subject may have just changed.
+    let has_waited = nodes.iter().any(|node| {
+        let lost_ms = node.node.past.lost_quorum_ms;
+        quorate(node) == Some(false)
+            && lost_ms.is_some_and(|ms| scene.now.mono_ms.saturating_sub(ms) >= REJOINS_MS)
+    });
+    let dispute_ms = if is_disputed && !has_waited {
+        REJOINS_MS
+    } else {
+        0
+    };
+    let settles_ms = settles_ms(nodes).max(dispute_ms);
     let found = lost(Thing::Cluster, text, &reporters, nodes);
     let found = because_of(found, &links).settles_in(settles_ms);
     found.takes(links).takes(outside(nodes))
