@@ -82,12 +82,14 @@ fn alerts_are_true_while_members_and_store_fail() {
     });
     // A switch counts as down only if the member has seen its ports up.
     wait("the reports of all nodes", || {
-        let status = super::json(&site.ask(living, &["status", "--json"]));
-        let nodes = status["clusters"][0]["nodes"]
-            .as_array()
-            .into_iter()
-            .flatten();
-        nodes.filter(|node| node["quorate"] == true).count() == 3
+        stand_in.iter().any(|member| {
+            let status = super::json(&site.ask(*member, &["status", "--json"]));
+            let nodes = status["clusters"][0]["nodes"]
+                .as_array()
+                .into_iter()
+                .flatten();
+            nodes.filter(|node| node["quorate"] == true).count() == 3
+        })
     });
     site.cluster.rack.kill_switch(1).unwrap();
     wait("the alert", || has_rule(&site, "switch-down"));
