@@ -352,6 +352,16 @@ impl Keepers {
         }
     }
 
+    /// Returns the current view of every running cluster, ordered by cluster id.
+    pub(crate) async fn views(&self) -> Vec<Arc<ClusterView>> {
+        self.keepers
+            .read()
+            .await
+            .values()
+            .map(Keeper::view)
+            .collect()
+    }
+
     pub(crate) async fn views_of(&self, clusters: &BTreeSet<ClusterId>) -> Vec<Arc<ClusterView>> {
         let keepers = self.keepers.read().await;
         clusters

@@ -73,7 +73,7 @@ impl Heartbeat {
 
 /// Returns the reason why a critical fault might not be reported, if there is one.
 async fn reason_to_pause(check: &SelfCheck) -> Option<String> {
-    let (views, policy) = (check.views().await, check.policy());
+    let (views, policy) = (check.keepers.views().await, check.policy());
     if let Some(why) = check.store_error(&views) {
         return Some(format!("cannot use the store: {why}"));
     }

@@ -49,7 +49,7 @@ impl SelfCheck {
         }
         let mut checked = Instant::now();
         loop {
-            let views = self.views().await;
+            let views = self.keepers.views().await;
             let (placement, policy) = (self.keepers.placement(), self.policy());
             let placement = placement.as_deref();
             let faults = self.faults(&views, placement, &policy);
@@ -75,11 +75,6 @@ impl SelfCheck {
 
     pub(super) fn policy(&self) -> Arc<Policy> {
         Arc::clone(&self.policy.borrow())
-    }
-
-    pub(super) async fn views(&self) -> Vec<Arc<ClusterView>> {
-        let keepers = self.keepers.all().await;
-        keepers.iter().map(|(_, keeper)| keeper.view()).collect()
     }
 
     /// Returns the reason why the store cannot be used, if there is one.

@@ -123,7 +123,7 @@ impl<S: RequestSender> Worker<S> {
 
     /// Resends the open alerts of all clusters and returns when to do so again.
     async fn repeat_all(&self) -> Option<Instant> {
-        self.repeat(&self.views().await).await;
+        self.repeat(&self.keepers.views().await).await;
         self.next_repeat()
     }
 
@@ -164,11 +164,6 @@ impl<S: RequestSender> Worker<S> {
         self.bring_up_to_date(&mut next).await;
         self.deliver(state, next).await;
         true
-    }
-
-    async fn views(&self) -> Vec<Arc<ClusterView>> {
-        let keepers = self.keepers.all().await;
-        keepers.iter().map(|(_, keeper)| keeper.view()).collect()
     }
 
     async fn bring_up_to_date(&self, next: &mut NextMessage) {
