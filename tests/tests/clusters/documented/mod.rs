@@ -68,7 +68,6 @@ fn is_for_a_rack(documented: &Documented) -> bool {
 }
 
 #[test]
-#[ignore = "needs root"]
 fn every_documented_command_is_covered() {
     let covered: BTreeSet<PathBuf> = [ASKED.as_slice(), &OPERATED]
         .concat()
