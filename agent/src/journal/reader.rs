@@ -71,7 +71,7 @@ enum RunOutcome {
     },
 }
 
-/// What the reader does after processing one line of journalctl's output.
+/// The reader's next action after one line of journalctl's output.
 enum LineOutcome {
     Line,
     Later,

@@ -92,7 +92,7 @@ pub(super) fn encoded_bytes(new: &NewRecord) -> usize {
     HEAD_BYTES + FIXED_BYTES + cursor_bytes + new.json.len()
 }
 
-/// What was found at one offset of a segment file.
+/// The result of reading at one offset of a segment file.
 #[derive(Debug)]
 pub(super) enum ScanItem {
     Record {

@@ -33,7 +33,7 @@ pub(super) enum ReceiverFault {
     Hangs,
 }
 
-/// What the last of three agents reports instead of the truth.
+/// A false report from the last of three agents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Lie {
     RepeatsHealthyReport,

@@ -132,7 +132,7 @@ pub struct Evidence {
 pub struct Finding {
     pub rule: RuleId,
     pub severity: Severity,
-    /// What the finding is about, such as a node or an interface. Together with `rule`, it
+    /// The affected component, such as a node or an interface. Together with `rule`, it
     /// identifies the finding, so it must not depend on measured values.
     pub subject: Thing,
     /// The affected nodes.

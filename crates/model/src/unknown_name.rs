@@ -13,7 +13,7 @@ const MAX_TYPOS: usize = 2;
 /// A name that matches nothing: `cannot find node pve-3; did you mean pve-03?`
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnknownName {
-    /// What was looked up, such as `node` or `switch`.
+    /// The kind of name that was looked up, such as `node` or `switch`.
     kind: &'static str,
     /// The name that was not found. Empty for a kind without names, such as the qdevice.
     name: String,

@@ -15,7 +15,7 @@ use super::{Args, GuardOutcome, NOT_BACK, end, is_here};
 use crate::client::Client;
 use crate::terminal;
 
-/// What `guard` is doing now, and the number of the lease that it holds.
+/// The current phase of `guard`, and the number of the lease that it holds.
 #[derive(Debug, Clone, Default)]
 struct GuardStage {
     lease: Option<u64>,

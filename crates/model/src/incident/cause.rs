@@ -103,8 +103,8 @@ pub(super) fn moves(
         };
         is_to_go.then_some(Move { number, cause })
     });
-    let recalled_again = past.told_anew(incidents, found);
-    let before = recalled_again.filter_map(|(number, last)| {
+    let superseded = past.superseded(incidents, found);
+    let before = superseded.filter_map(|(number, last)| {
         let cause = Some(cause_of(last)?);
         Some(Move { number, cause })
     });

@@ -89,7 +89,7 @@ impl FindingPast {
 
     /// The open incidents that are no longer found because their rule now reports all of their
     /// symptoms in other findings.
-    pub(super) fn told_anew<'a>(
+    pub(super) fn superseded<'a>(
         &'a self,
         incidents: &'a Incidents,
         found: &'a BTreeSet<Number>,

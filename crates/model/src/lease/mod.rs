@@ -87,7 +87,7 @@ pub struct Grant {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub switch: Option<LeasedSwitch>,
     pub action: Action,
-    /// Who holds the lease: an operator, or root on a node.
+    /// The holder of the lease: an operator, or root on a node.
     pub owner: String,
     pub reason: String,
     pub planned_s: u32,

@@ -40,7 +40,7 @@ pub struct Switch {
     pub ports: BTreeSet<PortId>,
 }
 
-/// What is known about the switch that a port is plugged into.
+/// The known facts about the switch that a port is plugged into.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SwitchOf {
     Known(SwitchId),

@@ -101,7 +101,7 @@ fn standing(
     let naming = told
         .iter()
         .filter(|it| has_address_in(&it.public) && (!has_osds || has_address_in(&it.cluster)));
-    // That Ceph does not use the other addresses is good news, so it needs a second witness.
+    // Ruling out the other addresses is good news, so it needs a second witness.
     let witnesses = case.fresh_nodes.iter().filter(|node| node.ceph().is_some());
     let are_named = naming.count() >= witnesses.count().clamp(1, witness::NEEDED);
     let worst = addresses.iter().map(|(address, standing)| {
