@@ -51,10 +51,22 @@ pub(crate) fn collect(host: &Host) -> Reading<Vec<Link>> {
 
 /// Returns the links without the data from sysfs.
 pub(crate) fn listed(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<Link>> {
-    if host.is_captured() {
+    let mut links = if host.is_captured() {
         captured(host, builder)
     } else {
         live(builder)
+    };
+    links.iter_mut().flatten().for_each(recognise_container_nic);
+    links
+}
+
+/// Reports a veth as a NIC if it has a name that Proxmox VE reserves for NICs, such as `nic0`. This
+/// is how a node that is itself a container marks its cards.
+fn recognise_container_nic(link: &mut Link) {
+    let number = link.name.as_str().strip_prefix("nic");
+    let has_nic_name = number.is_some_and(|number| number.parse::<u16>().is_ok());
+    if has_nic_name && link.kind.as_deref() == Some("veth") {
+        (link.kind, link.link) = (None, None);
     }
 }
 
@@ -112,7 +124,8 @@ fn check(host: &Host, links: &mut Option<Vec<Link>>, builder: &mut ReadingBuilde
         .value
         .iter()
         .any(|link| !named.iter().any(|name| name == link.name.as_str()));
-    *links = Some(again.value);
+    let links = links.insert(again.value);
+    links.iter_mut().for_each(recognise_container_nic);
     if !missing.is_empty() && unknown_to_sysfs {
         let why = "it shows another network namespace: speed, duplex and driver are unknown";
         builder.remark(SYSFS, why);
@@ -207,6 +220,21 @@ mod tests {
     use facts::bond::Duplex;
 
     use super::*;
+
+    #[test]
+    fn only_a_veth_with_a_nic_name_counts_as_a_nic() {
+        for (name, kind, expected) in [
+            ("nic0", "veth", None),
+            ("nic1", "bond", Some("bond")),
+            ("nice0", "veth", Some("veth")),
+            ("veth100i0", "veth", Some("veth")),
+        ] {
+            let mut link = Link::named(IfaceName::new(name).unwrap());
+            link.kind = Some(kind.to_owned());
+            recognise_container_nic(&mut link);
+            assert_eq!(link.kind.as_deref(), expected, "{name}");
+        }
+    }
 
     #[test]
     fn reads_speed_only_for_nics_and_bonds() {
