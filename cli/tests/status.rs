@@ -214,6 +214,7 @@ fn status() -> v1::GetStatusResponse {
                 incident(8, v1::Severity::Warning, Some(7)),
             ],
             unsaved_incident_updates: 0,
+            ledger_error: None,
             receivers: Vec::new(),
             undelivered_alerts: None,
             votes: vec![v1::PartitionVotes {

@@ -85,7 +85,7 @@ impl TestCluster {
         self.collector.events(&self.rack, CLUSTER_ID)
     }
 
-    /// Returns the open and closed incidents.
+    /// Returns the saved incidents, open and closed.
     pub fn incidents(&self) -> Result<Vec<v1::Incident>> {
         self.collector.incidents(&self.rack, CLUSTER_ID)
     }

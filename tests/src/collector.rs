@@ -315,19 +315,22 @@ impl Collector {
         })
     }
 
-    /// Returns the open and closed incidents of a cluster.
+    /// Returns the saved incidents of a cluster, open and closed. Waits while the ledger is slow or
+    /// unread, because the collector then shows incidents that are not saved.
     pub fn incidents(&self, rack: &Rack, cluster: &str) -> Result<Vec<v1::Incident>> {
         let request = v1::GetStatusRequest {
             cluster: cluster.to_owned(),
             with_closed_incidents: true,
         };
-        self.ask(rack, async |channel| {
-            let mut query = QueryClient::new(channel);
-            let clusters = query.get_status(request).await?.into_inner().clusters;
-            Ok(clusters
-                .into_iter()
-                .flat_map(|cluster| cluster.incidents)
-                .collect())
+        wait_until("the ledger to be written", TIMEOUT, || {
+            let request = request.clone();
+            let clusters = self.ask(rack, async |channel| {
+                let answer = QueryClient::new(channel).get_status(request).await?;
+                Ok(answer.into_inner().clusters)
+            })?;
+            let are_saved = clusters.iter().all(|one| one.ledger_error.is_none());
+            let incidents = clusters.into_iter().flat_map(|one| one.incidents);
+            Ok(are_saved.then(|| incidents.collect()))
         })
     }
 

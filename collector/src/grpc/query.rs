@@ -364,6 +364,7 @@ fn cluster_status(
         bonds: bonds(&glance, name),
         ..node_status(name, node, now)
     };
+    let ledger_error = view.ledger_error().map(str::to_owned);
     v1::ClusterStatus {
         id: view.cluster.to_string(),
         name: view.name.clone(),
@@ -371,7 +372,11 @@ fn cluster_status(
         nodes: view.nodes.iter().map(of_node).collect(),
         findings: view.findings.iter().map(FleetFinding::to_string).collect(),
         incidents: incidents(view, with_closed, now),
-        unsaved_incident_updates: view.steps_waiting as u64,
+        unsaved_incident_updates: match ledger_error {
+            Some(_) => 0,
+            None => view.steps_waiting as u64,
+        },
+        ledger_error,
         votes: votes(&glance),
         link_matrix: Some(link_matrix(&glance.links)),
         receivers: receivers::messages(receivers, view),

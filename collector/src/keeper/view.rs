@@ -62,6 +62,14 @@ impl ClusterView {
         self.claim == Claim::Held
     }
 
+    /// Returns why the ledger cannot be written, if so. `incidents` then includes pending steps.
+    pub(crate) fn ledger_error(&self) -> Option<&str> {
+        self.findings.iter().find_map(|finding| match finding {
+            FleetFinding::LedgerNotWritten { why, .. } => Some(why.as_str()),
+            _ => None,
+        })
+    }
+
     /// Whether this collector sends the cluster's alerts.
     pub(crate) fn sends_alerts(&self) -> bool {
         self.claim != Claim::Superseded

@@ -9,7 +9,6 @@ use std::time::Duration;
 use jiff::Timestamp;
 use model::alert::Policy;
 use model::finding::Severity;
-use model::fleet::FleetFinding;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep};
@@ -79,11 +78,8 @@ impl SelfCheck {
 
     /// Returns the reason why the store cannot be used, if there is one.
     pub(super) fn store_error(&self, views: &[Arc<ClusterView>]) -> Option<String> {
-        let mut findings = views.iter().flat_map(|view| &view.findings);
-        let of_cluster = findings.find_map(|finding| match finding {
-            FleetFinding::LedgerNotWritten { why, .. } => Some(why.clone()),
-            _ => None,
-        });
+        let of_cluster = views.iter().find_map(|view| view.ledger_error());
+        let of_cluster = of_cluster.map(str::to_owned);
         let of_member = self
             .keepers
             .placement()

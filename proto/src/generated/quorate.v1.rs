@@ -4365,9 +4365,12 @@ pub struct ClusterStatus {
     /// The open incidents by number, followed by closed ones if they were requested.
     #[prost(message, repeated, tag = "7")]
     pub incidents: ::prost::alloc::vec::Vec<Incident>,
-    /// The number of incident updates that the collector has not written to disk yet. `incidents` does not include them.
+    /// The number of incident updates that `incidents` lacks because they are still being written. 0 while `ledger_error` is set.
     #[prost(uint64, tag = "8")]
     pub unsaved_incident_updates: u64,
+    /// Why the ledger cannot be read or written now. While this is set, `incidents` includes updates that a restart would lose, and can lack stored incidents.
+    #[prost(string, optional, tag = "14")]
+    pub ledger_error: ::core::option::Option<::prost::alloc::string::String>,
     /// The votes of each partition, the quorate one first. Empty if no node reports its votes.
     #[prost(message, repeated, tag = "9")]
     pub votes: ::prost::alloc::vec::Vec<PartitionVotes>,

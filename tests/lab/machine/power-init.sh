@@ -37,9 +37,14 @@ until listens 7460; do sleep 0.1; done
 fleet() { "$here/fleet" --agents 8 --address 127.0.0.1:7460 --identities "$state/fleet" "$@"; }
 
 if grep -qw last /proc/cmdline; then
-  fleet --watch-incidents "$state/viewer.json" &
+  fleet --watch-incidents "$state/viewer.json" > "$state/incidents" &
+  watcher=$!
   fleet --audit "$state/viewer.json"
-  sleep 3
+  until grep -q '}$' "$state/incidents"; do
+    kill -0 "$watcher"
+    sleep 0.1
+  done
+  grep '}$' "$state/incidents"
   echo "power: audited"
   kill "$running"
   wait "$running" || true

@@ -1,4 +1,5 @@
-//! Polls a collector's incidents, and prints all of them as one JSON line whenever they change.
+//! Polls a collector's saved incidents, and prints all of them as one JSON line: at first, and
+//! whenever they change.
 
 use std::path::Path;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use super::tally::print;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) async fn run(file: &Path) -> Result<()> {
-    let mut before = Vec::new();
+    let mut before = None;
     let mut query = QueryClient::new(connect(file).await?);
     loop {
         let asked = v1::GetStatusRequest {
@@ -27,9 +28,11 @@ pub(super) async fn run(file: &Path) -> Result<()> {
             .flat_map(|one| &one.incidents)
             .map(line)
             .collect();
-        if all != before {
+        // While the ledger is slow or unread, the collector shows incidents that are not saved.
+        let are_saved = clusters.iter().all(|one| one.ledger_error.is_none());
+        if are_saved && before.as_ref() != Some(&all) {
             print(&json!({"event": "incidents", "all": all}));
-            before = all;
+            before = Some(all);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

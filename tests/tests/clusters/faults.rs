@@ -44,9 +44,11 @@ fn start_without_ledger(rack: &Rack, collector: &mut Collector, hook: &Hook, fau
     collector.run(rack).unwrap();
     let alert = expect_message(hook, fault, QUORUM_LOST, false);
     assert_eq!(alert["recorded"], false, "{fault}");
-    let incidents = collector.cluster(rack, false).unwrap().incidents;
-    let is_shown = incidents.iter().any(|one| one.rule == QUORUM_LOST);
-    assert!(is_shown, "{fault}: {incidents:#?}");
+    let status = collector.cluster(rack, false).unwrap();
+    let is_shown = status.incidents.iter().any(|one| one.rule == QUORUM_LOST);
+    assert!(is_shown, "{fault}: {status:#?}");
+    assert!(status.ledger_error.is_some(), "{fault}");
+    assert_eq!(status.unsaved_incident_updates, 0, "{fault}");
     alert
 }
 
