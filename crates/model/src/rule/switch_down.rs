@@ -43,6 +43,8 @@ const UNKNOWN: &str = "not known";
 /// The number of nodes that must lose a port together for the switch to be blamed, even if other
 /// ports of that switch are up.
 const MANY: usize = 3;
+/// The time in which all agents reach a collector that has just started.
+const CONNECT_MS: u64 = 10_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if are_all_up(scene) {
@@ -58,7 +60,14 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let Some(switch) = switch else {
             continue;
         };
-        found.extend(judged(scene, switch, ports, &mut strays));
+        let fault = judged(scene, switch, ports, &mut strays);
+        found.extend(fault.map(|fault| {
+            if lacks_first_reports(scene, ports) {
+                fault.settles_in(CONNECT_MS)
+            } else {
+                fault
+            }
+        }));
     }
     let of_silence = |finding: &Finding| {
         finding
@@ -208,6 +217,17 @@ fn judged<'a>(
         ));
     }
     None
+}
+
+/// Returns whether the ports were down before the collector started, and a node that may still have
+/// a link has not reported yet.
+fn lacks_first_reports(scene: &Scene<'_>, ports: &[SwitchPort<'_>]) -> bool {
+    let losses = ports.iter().filter_map(|port| match port.standing {
+        PortSignal::Dark(since) => Some(since),
+        PortSignal::Mute | PortSignal::Up | PortSignal::Silent => None,
+    });
+    let mut nodes = scene.cluster.nodes.values();
+    losses.max() == Some(None) && nodes.any(|node| node.held(Family::Links).is_none())
 }
 
 /// Returns whether several nodes lost these ports at once, unlike cables that fail over time. After
@@ -455,9 +475,11 @@ fn networks(scene: &Scene<'_>, takes: &BTreeSet<Thing>) -> BTreeSet<facts::name:
 
 #[cfg(test)]
 mod tests {
-    use super::RULE;
-    use crate::cluster::testing::{ClusterFixture, value};
+    use super::{CONNECT_MS, RULE};
+    use crate::cluster::testing::{ClusterFixture, iface, name, value};
+    use crate::cluster::{Cluster, NodeFacts};
     use crate::fleet::Hearing;
+    use crate::whatif::tests::declared;
     use expect_test::expect;
     use facts::report::NodeReport;
 
@@ -539,5 +561,44 @@ mod tests {
             port.partner_mac = Some("00:00:00:00:00:00".parse().unwrap());
         });
         expect!["critical switch sw-a: switch sw-a passes no traffic, though its links are up: it stopped answering LACP (eno1 of pve-01..08)"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    /// Three nodes whose eno3 was down before the collector started.
+    fn started_without_carrier(edit: impl Fn(&mut facts::link::Link)) -> ClusterFixture {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.site = declared(&[("sw-c", &["*/eno3"])]);
+        fixture.cluster = Cluster::default();
+        fixture.edit_all(|_, report| {
+            dark(report, &[2]);
+            edit(&mut value(&mut report.links)[2]);
+        });
+        fixture
+    }
+
+    #[test]
+    fn names_declared_switch_that_failed_before_the_start() {
+        let mut fixture = started_without_carrier(|_| {});
+        expect!["critical switch sw-c: switch sw-c is down: all 3 ports lost link (eno3 of pve-01..03); corosync link 1 is down"].assert_eq(&fixture.sentences(RULE));
+        let settles_ms = |fixture: &ClusterFixture| {
+            crate::rule::findings_of(RULE, &fixture.scene())[0].settles_ms
+        };
+        assert_eq!(settles_ms(&fixture), 0);
+        let (late, now) = (name("pve-04"), fixture.now);
+        fixture.cluster.apply(&late, NodeFacts::never_heard(), now);
+        assert_eq!(settles_ms(&fixture), CONNECT_MS);
+    }
+
+    #[test]
+    fn ignores_unused_ports_that_never_had_a_link() {
+        let with_link_local = started_without_carrier(|port| {
+            port.addresses.as_mut().unwrap()[0].scope = Some("link".to_owned());
+        });
+        assert!(with_link_local.found(RULE).is_empty());
+        let unused = started_without_carrier(|port| port.addresses = None);
+        assert!(unused.found(RULE).is_empty());
+        let in_bond = started_without_carrier(|port| {
+            (port.addresses, port.master) = (None, Some(iface("bond0")));
+        });
+        assert_eq!(in_bond.found(RULE), ["critical switch sw-c"]);
     }
 }

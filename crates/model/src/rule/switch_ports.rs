@@ -75,7 +75,7 @@ pub(super) fn switches<'a>(scene: &Scene<'a>) -> Switches<'a> {
     switches
 }
 
-/// Returns the node's ports that have or had a link, with their current state.
+/// Returns the node's ports that have, had or should have a link, with their current state.
 fn ports<'a>(
     scene: &Scene<'a>,
     node: &'a Node,
@@ -105,7 +105,10 @@ fn ports<'a>(
         };
         let had_link =
             past.lost_carrier_ms.is_some() || past.chassis.is_some() || past.lacp_partner.is_some();
-        let is_reported = had_link || link.carrier == Some(true);
+        // A collector that starts while a switch is down has never seen its ports up.
+        let needs_link =
+            || scene.site.switch_of(&node.name, &link.name).is_some() && is_in_use(link, links);
+        let is_reported = had_link || link.carrier == Some(true) || needs_link();
         let tuned = scene.tuned(&node.name).interface(&link.name);
         let flaps = fresh.is_some_and(|fresh| link_flapping::times(&fresh, link, &tuned).is_some());
         is_reported.then_some(SwitchPort {
@@ -117,6 +120,16 @@ fn ports<'a>(
         })
     };
     ports.filter_map(port).collect()
+}
+
+/// Returns whether the port is in a bond or bridge, or carries an address or a VLAN.
+fn is_in_use(port: &Link, links: &[Link]) -> bool {
+    // The kernel adds a link-local address to any port that once had a link.
+    let mut addresses = port.addresses.iter().flatten();
+    let is_vlan_on_it = |link: &Link| link.vlan.is_some() && link.link.as_ref() == Some(&port.name);
+    port.master.is_some()
+        || addresses.any(|address| address.scope.as_deref() != Some("link"))
+        || links.iter().any(is_vlan_on_it)
 }
 
 /// Returns whether the port had an LACP partner and lost it. A port that has just come back gets
