@@ -230,10 +230,31 @@ pub struct NodePast {
 /// How far a shutdown has come.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct ShutdownProgress {
-    /// The running guests, active HA services and systemd jobs that remain.
-    left: usize,
-    /// When `left` last fell, by the collector's wall clock.
+    /// The running guests, the active HA services and the systemd jobs, each once it is known.
+    left: [Option<Remaining>; 3],
+    /// When one of them last reached a new low, by the collector's wall clock.
     pub at_unix_ms: i64,
+}
+
+/// A count that falls during a shutdown, but can also go up and down while nothing advances.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+struct Remaining {
+    first: usize,
+    lowest: usize,
+}
+
+impl Remaining {
+    /// Records a count, and returns whether it is a new low. Starts over if the count has more than
+    /// doubled, because systemd queues its jobs after the shutdown was announced.
+    fn update(known: &mut Option<Self>, count: usize) -> bool {
+        let before = known.filter(|before| count <= before.first.saturating_mul(2));
+        let (first, lowest) = before.map_or((count, count), |it| (it.first, it.lowest));
+        *known = Some(Self {
+            first,
+            lowest: lowest.min(count),
+        });
+        count < lowest
+    }
 }
 
 impl NodePast {
@@ -263,7 +284,7 @@ impl NodePast {
             }
             RememberedValue::Stalled { since_unix_ms } => {
                 self.shutdown_progress = Some(ShutdownProgress {
-                    left: self.shutdown_progress.map_or(0, |progress| progress.left),
+                    left: self.shutdown_progress.map_or([None; 3], |it| it.left),
                     at_unix_ms: *since_unix_ms,
                 });
             }
@@ -393,11 +414,17 @@ impl NodePast {
             Fact::Power(_) => usize::try_from(power.systemd.as_ref()?.queued_jobs?).ok(),
             _ => None,
         };
-        let left = seen.facts.values().filter_map(|held| count(&held.fact));
-        let left = left.fold(0, usize::saturating_add);
-        let stalled = self.shutdown_progress.filter(|before| left >= before.left);
-        let at_unix_ms = stalled.map_or(now.unix_ms, |before| before.at_unix_ms);
-        self.shutdown_progress = Some(ShutdownProgress { left, at_unix_ms });
+        let counts = [Family::Guests, Family::Ha, Family::Power]
+            .map(|family| count(&seen.facts.get(&family)?.fact));
+        let progress = self.shutdown_progress.get_or_insert(ShutdownProgress {
+            left: [None; 3],
+            at_unix_ms: now.unix_ms,
+        });
+        for (left, count) in progress.left.iter_mut().zip(counts) {
+            if count.is_some_and(|count| Remaining::update(left, count)) {
+                progress.at_unix_ms = now.unix_ms;
+            }
+        }
     }
 
     /// Records when the conditions that start a watchdog countdown began.

@@ -93,7 +93,7 @@ fn longest_pause_ms(node: &FreshNode<'_>) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{ClusterFixture, known};
+    use crate::cluster::testing::{ClusterFixture, known, value};
     use expect_test::expect;
     use facts::power::{JobState, JobVerb, Jobs, Power, PowerState, SystemdJob, SystemdState};
     use facts::tasks::{RunningTask, Task, TaskKind, Tasks};
@@ -160,5 +160,25 @@ mod tests {
         start_migration(&mut fixture);
         assert!(fixture.advance_s(7_100).found(RULE).is_empty());
         assert_eq!(fixture.advance_s(100).found(RULE), ["warning pve-02"]);
+    }
+
+    /// Reports one of these job counts every minute, and returns whether the shutdown then hangs.
+    fn hangs_after(counts: &[u16]) -> bool {
+        let mut fixture = shutting_down();
+        for count in counts {
+            fixture.advance_s(60).edit("pve-02", |report| {
+                let systemd = value(&mut report.power).systemd.as_mut().unwrap();
+                systemd.queued_jobs = Some((*count).into());
+            });
+        }
+        !fixture.found(RULE).is_empty()
+    }
+
+    #[test]
+    fn jobs_that_come_and_go_are_no_progress() {
+        assert!(hangs_after(&[40, 41, 40, 42, 40, 41, 40]));
+        assert!(hangs_after(&[0, 1, 0, 1, 0, 1, 0, 1, 0]));
+        assert!(!hangs_after(&[40, 41, 40, 39, 40, 41, 40]));
+        assert!(!hangs_after(&[1, 90, 89, 88, 87, 86, 85]));
     }
 }
