@@ -83,16 +83,29 @@ fn given_up(scene: &Scene<'_>, lowered: &FreshNode<'_>, conf: &CorosyncConf) -> 
     if !is_complete && !is_just_forced(lowered, conf) {
         return things;
     }
-    // A quorate node that expects more votes has not given up any node. Otherwise one false report
-    // could hide every dead node.
+    // A quorate node that expects more votes has not given up anything. Otherwise one false report
+    // could hide every dead node and link.
     let expected = lowered.corosync().and_then(|it| it.expected_votes);
-    let is_contradicted = scene.nodes().any(|node| {
+    let expects_more = |node: &FreshNode<'_>| {
         node.corosync()
             .is_some_and(|it| it.quorate == Some(true) && it.expected_votes > expected)
-    });
+    };
+    let others: Vec<FreshNode<'_>> = scene.nodes().filter(expects_more).collect();
+    if !others.is_empty() {
+        // In a real split, they confirm which nodes are cut off from them.
+        let is_cut_off = |(id, _): &(u32, _)| {
+            has_member(lowered, *id) == Some(true)
+                && others.iter().all(|it| has_member(it, *id) == Some(false))
+        };
+        let cut_off: BTreeSet<_> = names(conf).filter(is_cut_off).map(|it| it.1).collect();
+        if cut_off.contains(lowered.name()) {
+            things = between(conf, &cut_off);
+        }
+        return things;
+    }
     for (_, name) in names(conf).filter(|(id, _)| has_member(lowered, *id) == Some(false)) {
         things.extend(between(conf, &BTreeSet::from([name.clone()])));
-        if !is_contradicted && scene.node(&name).is_none() {
+        if scene.node(&name).is_none() {
             things.insert(Thing::Node(name));
         }
     }
@@ -137,6 +150,8 @@ mod tests {
             });
             let found = crate::rule::findings_of(RULE, &fixture.scene());
             assert_eq!(found[0].takes.contains(&dead), is_explained);
+            let is_link = |thing: &Thing| matches!(thing, Thing::Knet { .. });
+            assert_eq!(found[0].takes.iter().any(is_link), is_explained);
         }
     }
 }

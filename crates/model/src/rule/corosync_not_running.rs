@@ -12,6 +12,7 @@ use super::outage::{
 };
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::fleet::Hearing;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::ha::{Armed, Ha};
@@ -42,7 +43,9 @@ const OVERDUE_MS: i64 = 30_000;
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
     // The reset silences the node, so its last report counts too.
-    let all = scene.cluster.nodes.values().map(|node| FreshNode {
+    let enrolled = scene.cluster.nodes.values();
+    let enrolled = enrolled.filter(|node| node.seen.hearing != Hearing::Revoked);
+    let all = enrolled.map(|node| FreshNode {
         cluster: scene.cluster,
         node,
         now: scene.now,
@@ -220,5 +223,16 @@ mod tests {
             fail(&mut fixture, ReadErrorKind::Stopped);
             assert!(fixture.found(RULE).is_empty());
         }
+    }
+
+    #[test]
+    fn last_report_counts_unless_the_node_is_revoked() {
+        let mut fixture = armed();
+        fixture.leave(2);
+        fail(&mut fixture, ReadErrorKind::Crashed);
+        fixture.hearing("pve-02", Hearing::Silent);
+        assert_eq!(fixture.found(RULE), ["critical pve-02"]);
+        fixture.hearing("pve-02", Hearing::Revoked);
+        assert!(fixture.found(RULE).is_empty());
     }
 }
