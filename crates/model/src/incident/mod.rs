@@ -204,7 +204,8 @@ impl Incident {
     pub fn impact_since(&self, unix_ms: i64) -> Impact {
         let mut total = Impact::default();
         for outage in &self.outages {
-            if outage.closed_unix_ms > unix_ms {
+            // If the clock was set back, an outage ends before it began.
+            if outage.closed_unix_ms > unix_ms || outage.opened_unix_ms >= unix_ms {
                 total.add(&outage.impact);
             }
         }

@@ -106,6 +106,23 @@ fn incident_opens_once_and_closes_after_the_fault_stays_away() {
 }
 
 #[test]
+fn duration_ignores_clock_jumps() {
+    let lasted_ms = |jump_ms: i64| {
+        let mut watched = Watched::healthy();
+        watched.port(MiiStatus::Down);
+        watched.look();
+        watched.wait_s(60);
+        watched.fixture.now.unix_ms += jump_ms;
+        watched.wait_s(60);
+        watched.port(MiiStatus::Up);
+        watched.wait_s(60);
+        let over = watched.incidents.closed().next().unwrap();
+        over.impact_since(over.opened_unix_ms).lasted_ms
+    };
+    assert_eq!([0, 1_800_000, -1_800_000].map(lasted_ms), [133_000; 3]);
+}
+
+#[test]
 fn incident_is_recovering_only_if_fresh_data_shows_no_fault() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);

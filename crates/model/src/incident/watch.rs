@@ -39,6 +39,8 @@ const OUTLIVES_MS: u64 = 150_000;
 
 /// How long an incident must no longer be explained by its cause before it is detached from it.
 const LEAVES_MS: u64 = 12_000;
+/// A smaller difference between the two clocks does not count as a jump.
+const CLOCK_JUMP_MS: u64 = 1_000;
 
 type Key = (RuleId, Thing);
 
@@ -60,8 +62,10 @@ pub struct IncidentWatch {
     /// The time since which each incident has not been found, although all of its facts are known.
     missing_ms: BTreeMap<Number, u64>,
     /// How much longer each fault lasted than its incident has been open: the time in which it
-    /// settled, minus the healthy time since.
+    /// settled, minus the healthy time and the jumps of the wall clock since.
     extra_ms: BTreeMap<Number, i64>,
+    /// The wall clock minus the monotonic clock, at the last update.
+    clock_offset_ms: Option<i64>,
     costs: CostWatch,
     changed_ms: BTreeMap<Number, u64>,
     /// For each incident, the new text that is not stored yet, and when that text appeared.
@@ -92,6 +96,7 @@ impl IncidentWatch {
             past: FindingPast::default(),
             missing_ms: BTreeMap::new(),
             extra_ms: BTreeMap::new(),
+            clock_offset_ms: None,
             costs: CostWatch::default(),
             changed_ms: BTreeMap::new(),
             pending_text: BTreeMap::new(),
@@ -156,6 +161,7 @@ impl IncidentWatch {
         scene: &Scene<'_>,
     ) -> Vec<IncidentTransition> {
         let now_ms = scene.now.mono_ms;
+        self.follow_clock(incidents, scene);
         self.costs.update(scene);
         let causes = Causes::among(findings);
         let (mut steps, numbers) = self.opened(incidents, findings, &causes, scene);
@@ -178,6 +184,20 @@ impl IncidentWatch {
             step,
         };
         steps.into_iter().map(transition).collect()
+    }
+
+    /// Keeps a jump of the wall clock out of the durations of the open incidents.
+    fn follow_clock(&mut self, incidents: &Incidents, scene: &Scene<'_>) {
+        let offset_ms = scene.now.unix_ms.saturating_sub_unsigned(scene.now.mono_ms);
+        let before_ms = self.clock_offset_ms.replace(offset_ms).unwrap_or(offset_ms);
+        let jump_ms = offset_ms.saturating_sub(before_ms);
+        if jump_ms.unsigned_abs() < CLOCK_JUMP_MS {
+            return;
+        }
+        for open in incidents.open() {
+            let extra_ms = self.extra_ms.entry(open.number).or_default();
+            *extra_ms = extra_ms.saturating_sub(jump_ms);
+        }
     }
 
     /// Returns the steps that open, reopen or change incidents, and the incident number of each
