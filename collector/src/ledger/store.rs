@@ -12,7 +12,7 @@ use facts::identity::ClusterId;
 use facts::text::error_chain;
 use tokio::sync::{Mutex, watch};
 
-use super::decision::{Decision, KeptEvent, KeptStep, LedgerRecord, Revision};
+use super::decision::{Decision, DecisionId, KeptEvent, KeptStep, LedgerRecord, Revision};
 use super::retention::Retention;
 use super::sql::SqlLedger;
 use super::sqlite_schema::existing;
@@ -41,6 +41,8 @@ pub struct LedgerStore {
     path: PathBuf,
     place: Mutex<StoreState>,
     can_write: watch::Sender<bool>,
+    /// The last append, if its result is unknown. A read that finds it shows that it succeeded.
+    in_doubt: Mutex<Option<(ClusterId, DecisionId)>>,
 }
 
 impl LedgerStore {
@@ -60,6 +62,7 @@ impl LedgerStore {
             path: path.to_owned(),
             place: Mutex::new(place),
             can_write,
+            in_doubt: Mutex::default(),
         })
     }
 
@@ -70,6 +73,7 @@ impl LedgerStore {
             path: PathBuf::new(),
             place: Mutex::new(StoreState::Open(ledger)),
             can_write: watch::Sender::new(false),
+            in_doubt: Mutex::default(),
         })
     }
 
@@ -113,6 +117,13 @@ impl LedgerStore {
             StoreState::Open(file) => Ok(Arc::clone(file)),
             StoreState::Closed { why, .. } => Err(LedgerError::Closed { why: why.clone() }),
         }
+    }
+
+    async fn record_append(&self, cluster: &ClusterId, id: DecisionId, outcome: &AppendOutcome) {
+        let is_unknown = matches!(outcome, AppendOutcome::Unknown { .. });
+        let mut in_doubt = self.in_doubt.lock().await;
+        *in_doubt = is_unknown.then(|| (cluster.clone(), id));
+        self.is_written(!is_unknown);
     }
 
     pub(crate) fn is_written(&self, is_written: bool) {
@@ -162,13 +173,14 @@ impl Ledger for LedgerStore {
         epoch: u64,
         decision: Arc<Decision>,
     ) -> AppendOutcome {
+        let id = decision.id;
         let appended = match self.file().await {
             Ok(file) => file.append(cluster, expected, epoch, decision).await,
             Err(error) => AppendOutcome::Unknown {
                 why: error.to_string(),
             },
         };
-        self.is_written(!matches!(appended, AppendOutcome::Unknown { .. }));
+        self.record_append(cluster, id, &appended).await;
         appended
     }
 
@@ -177,7 +189,15 @@ impl Ledger for LedgerStore {
         cluster: &ClusterId,
         after: Revision,
     ) -> Result<Vec<LedgerRecord>, LedgerError> {
-        self.file().await?.read(cluster, after).await
+        let records = self.file().await?.read(cluster, after).await?;
+        let is_found = |(of, id): &mut (ClusterId, DecisionId)| {
+            of == cluster && records.iter().any(|record| record.id == *id)
+        };
+        let mut in_doubt = self.in_doubt.lock().await;
+        if in_doubt.take_if(is_found).is_some() {
+            self.is_written(true);
+        }
+        Ok(records)
     }
 
     async fn snapshot(&self, cluster: &ClusterId) -> Result<Snapshot, LedgerError> {
@@ -207,6 +227,35 @@ mod tests {
 
     use super::*;
 
+    fn decision(number: u64) -> Arc<Decision> {
+        Arc::new(Decision {
+            id: DecisionId { writer: 1, number },
+            events: vec![],
+            transitions: vec![],
+            leases: vec![],
+            alerts: vec![],
+        })
+    }
+
+    #[tokio::test]
+    async fn unknown_append_counts_as_written_once_a_read_finds_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("ledger.db");
+        drop(crate::ledger::sqlite_schema::open(&path).unwrap());
+        let store = LedgerStore::open(&path).await.unwrap();
+        let cluster = ClusterId::new("0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c").unwrap();
+        store.append(&cluster, Revision(0), 1, decision(1)).await;
+        let why = "disk I/O error".to_owned();
+        let unknown = AppendOutcome::Unknown { why };
+        for (number, is_stored) in [(2, false), (1, true)] {
+            let id = decision(number).id;
+            store.record_append(&cluster, id, &unknown).await;
+            assert!(!*store.can_write().borrow());
+            store.read(&cluster, Revision(0)).await.unwrap();
+            assert_eq!(*store.can_write().borrow(), is_stored);
+        }
+    }
+
     #[tokio::test]
     async fn damaged_file_is_reported_and_left_unchanged() {
         let dir = tempfile::tempdir().unwrap();
@@ -218,17 +267,7 @@ mod tests {
         let cluster = ClusterId::new("0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c").unwrap();
         let error = store.snapshot(&cluster).await.unwrap_err().to_string();
         expect!["the ledger FILE is damaged (file is not a database): put a copy back, or start a new one with `quorate-collector reset-ledger`"].assert_eq(&error.replace(path.to_str().unwrap(), "FILE"));
-        let decision = Arc::new(Decision {
-            id: crate::ledger::decision::DecisionId {
-                writer: 1,
-                number: 1,
-            },
-            events: vec![],
-            transitions: vec![],
-            leases: vec![],
-            alerts: vec![],
-        });
-        let appended = store.append(&cluster, Revision(0), 1, decision).await;
+        let appended = store.append(&cluster, Revision(0), 1, decision(1)).await;
         assert!(
             matches!(appended, AppendOutcome::Unknown { .. }),
             "{appended:?}"
