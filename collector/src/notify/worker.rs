@@ -40,6 +40,8 @@ const STOP_GRACE: Duration = Duration::from_millis(2_500);
 const MAX_THREADS: u32 = 8;
 /// The number of attempts for a refused message. The refusal may have come from a proxy.
 const REFUSALS: u32 = 3;
+/// The pause after a failed repeat. Several attempts must fail before the receiver counts as failing.
+const REPEAT_AGAIN: Duration = Duration::from_secs(10);
 
 /// The worker's access to the network: [`Transport`], or a simulation in tests.
 pub(super) trait RequestSender: Sync {
@@ -123,8 +125,9 @@ impl<S: RequestSender> Worker<S> {
 
     /// Resends the open alerts of all clusters and returns when to do so again.
     async fn repeat_all(&self) -> Option<Instant> {
-        self.repeat(&self.keepers.views().await).await;
-        self.next_repeat()
+        let pause = self.repeat(&self.keepers.views().await).await;
+        let retry_at = pause.map(|pause| Instant::now() + pause);
+        retry_at.or_else(|| self.next_repeat())
     }
 
     /// Delivers up to `BATCH` messages. Stops at a failure, because the next message to try may
@@ -413,8 +416,9 @@ impl<S: RequestSender> Worker<S> {
         }
     }
 
-    /// Resends the open alerts, for services whose alerts expire.
-    async fn repeat(&self, views: &[Arc<ClusterView>]) {
+    /// Resends the open alerts, for services whose alerts expire. After a failure, returns the pause
+    /// before the next attempt.
+    async fn repeat(&self, views: &[Arc<ClusterView>]) -> Option<Duration> {
         let now_unix_ms = Timestamp::now().as_millisecond();
         let own = self.health.own_faults.borrow().alerts();
         let sending = views.iter().filter(|view| view.sends_alerts());
@@ -427,7 +431,7 @@ impl<S: RequestSender> Worker<S> {
                 // Stop repeating on shutdown or when alerts have changed, because new messages have
                 // priority.
                 if *self.stops.borrow() || self.news.has_changed().unwrap_or(true) {
-                    return;
+                    return None;
                 }
                 let key = format!("repeat-{head}-{now_unix_ms}");
                 let sending = OutgoingMessage {
@@ -441,20 +445,24 @@ impl<S: RequestSender> Worker<S> {
                     is_recorded,
                     now_unix_ms,
                 };
-                match self.carry(&sending).await {
+                let (after, why) = match self.carry(&sending).await {
                     None | Some(DeliveryOutcome::Delivered { .. }) => {
                         self.health.arrived(&self.receiver.name);
+                        continue;
                     }
-                    Some(DeliveryOutcome::Later { why, .. } | DeliveryOutcome::Refused { why }) => {
-                        let why = self.masked(&why);
-                        self.health
-                            .failed(&self.receiver.name, &why, is_critical(&thread.last));
-                        return;
-                    }
-                    Some(DeliveryOutcome::FirstIsGone) => {}
-                }
+                    Some(DeliveryOutcome::FirstIsGone) => continue,
+                    Some(DeliveryOutcome::Later { after, why }) => (after, why),
+                    Some(DeliveryOutcome::Refused { why }) => (None, why),
+                };
+                let why = self.masked(&why);
+                self.health
+                    .failed(&self.receiver.name, &why, is_critical(&thread.last));
+                // Open alerts expire, so a long `Retry-After` gets no more than the usual interval.
+                let every = self.receiver.chat.repeats_every()?;
+                return Some(after.unwrap_or_default().max(REPEAT_AGAIN).min(every));
             }
         }
+        None
     }
 
     /// Extracts the service's own message id from a stored receipt. Returns `None` if the receiver

@@ -451,3 +451,38 @@ async fn receiver_that_refuses_everything_stays_failing() {
     let (_, failure) = health.failures().remove(0);
     assert!(failure.is_critical && failure.needs_probe);
 }
+
+/// Like [`NumberChat`], but its alerts expire.
+#[derive(Debug)]
+struct RepeatingChat;
+
+impl Chat for RepeatingChat {
+    fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
+        NumberChat.request(sending)
+    }
+
+    fn repeats_every(&self) -> Option<Duration> {
+        Some(Duration::from_secs(60))
+    }
+
+    fn secrets(&self) -> Vec<&str> {
+        Vec::new()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn failed_repeat_is_retried_before_the_receiver_counts_as_failing() {
+    let open = [(1, 1, MessageKind::Opened, Severity::Critical)];
+    for (fault, expected) in [
+        (Fault::Unavailable, [0, 60, 70, 130]),
+        (Fault::Hangs, [0, 60, 80, 140]),
+        (Fault::RateLimited(25), [0, 60, 85, 145]),
+    ] {
+        let (health, duration) = (Arc::default(), DEADLINE * 10);
+        let fails = |_, at: Duration| (at.as_secs() == 60).then_some(fault);
+        let attempts = run(&open, RepeatingChat, Arc::clone(&health), duration, fails).await;
+        let times = Vec::from_iter(attempts.iter().map(|attempt| attempt.at.as_secs()));
+        assert_eq!(times, expected, "{fault:?}");
+        assert!(health.failures().is_empty());
+    }
+}
