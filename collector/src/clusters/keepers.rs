@@ -9,7 +9,7 @@ use facts::identity::ClusterId;
 use facts::name::NodeName;
 use facts::text::error_chain;
 use jiff::Timestamp;
-use model::alert::Policy;
+use model::alert::{AlertTransition, Policy};
 use tokio::sync::{Mutex, RwLock, watch};
 use tokio::time::{Instant, timeout};
 use tonic::Status;
@@ -74,6 +74,8 @@ pub struct Keepers {
     policy: Mutex<Arc<Policy>>,
     /// Signals that a cluster's pending alerts changed.
     alert_news: watch::Sender<ClustersWithPendingAlerts>,
+    /// The alerts of stand-ins that have stopped, until the delivery service takes them.
+    stand_in_alerts: Arc<Mutex<Vec<AlertTransition>>>,
     /// Signals that this collector took over or lost a cluster.
     moves: watch::Sender<()>,
     pub(crate) redirects: Mutex<RedirectCounts>,
@@ -115,6 +117,7 @@ impl Keepers {
             verdicts: Verdicts::default(),
             policy: Mutex::default(),
             alert_news: watch::Sender::default(),
+            stand_in_alerts: Arc::default(),
             moves: watch::Sender::default(),
             redirects: Mutex::default(),
             other_members: watch::Sender::default(),
@@ -312,7 +315,15 @@ impl Keepers {
         let has_moved = |id: &ClusterId| now.own_epoch(id) != before.own_epoch(id);
         for (cluster, keeper) in keepers.extract_if(.., |id, _| has_moved(id)) {
             tracing::info!(%cluster, "handed over");
-            tokio::spawn(keeper.stop());
+            if before.own_epoch(&cluster) == Some(STAND_IN_EPOCH) {
+                let all = Arc::clone(&self.stand_in_alerts);
+                tokio::spawn(async move {
+                    let alerts = keeper.stop_with_unsaved_alerts().await;
+                    all.lock().await.extend(alerts);
+                });
+            } else {
+                tokio::spawn(keeper.stop());
+            }
         }
         let [was, is] =
             [&before, &now].map(|placement| placement.members.values().map(|state| &state.member));
@@ -322,6 +333,12 @@ impl Keepers {
         if now.clusters.keys().any(has_moved) {
             self.moves.send_replace(());
         }
+    }
+
+    /// Takes the alerts of stand-ins that have stopped. No ledger has them, so no other keeper will
+    /// deliver or end them.
+    pub(crate) async fn take_stand_in_alerts(&self) -> Vec<AlertTransition> {
+        std::mem::take(&mut *self.stand_in_alerts.lock().await)
     }
 
     /// Asks the database whether this collector is still in charge of the cluster. After a stall it

@@ -139,7 +139,12 @@ impl Actor {
             tokio::select! {
                 Some(answer) = answers.recv() => self.ledger_answered(answer),
                 command = to_do.recv() => match command {
-                    Some(KeeperCommand::Stop) | None => break,
+                    Some(KeeperCommand::Stop(unsaved)) => {
+                        // Sending fails only if the caller does not want them.
+                        drop(unsaved.send(self.state.take_unsaved_alerts()));
+                        break;
+                    }
+                    None => break,
                     Some(command) => self.command(command),
                 },
                 Some(stream) = line.recv() => {
@@ -225,7 +230,7 @@ impl Actor {
                 self.show();
                 let _ = done.send(());
             }
-            KeeperCommand::Stop => {}
+            KeeperCommand::Stop(_) => {}
         }
     }
 

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use facts::identity::ClusterId;
 use facts::name::NodeName;
 use jiff::Timestamp;
-use model::alert::{AlertStep, Policy, SilenceRequest};
+use model::alert::{AlertStep, AlertTransition, Policy, SilenceRequest};
 use model::cluster::IdentityRecords;
 use proto::v1;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -109,7 +109,8 @@ pub(super) enum KeeperCommand {
     Turn(oneshot::Sender<()>),
     /// A liveness check that first runs the rules if their findings are outdated.
     Refresh(oneshot::Sender<()>),
-    Stop,
+    /// Stops the actor, which answers with the alert changes that it has not tried to save.
+    Stop(oneshot::Sender<Vec<AlertTransition>>),
 }
 
 /// Creates the channel to an agent, for [`Keeper::open`].
@@ -359,8 +360,19 @@ impl Keeper {
 
     /// Stops the actor and ends its streams.
     pub async fn stop(self) {
+        drop(self.begin_stop().await);
+    }
+
+    /// Like `stop`, and returns the alert changes that the actor has not tried to save.
+    pub(crate) async fn stop_with_unsaved_alerts(self) -> Vec<AlertTransition> {
+        self.begin_stop().await.await.unwrap_or_default()
+    }
+
+    async fn begin_stop(&self) -> oneshot::Receiver<Vec<AlertTransition>> {
         self.is_stopped.store(true, Ordering::Release);
-        self.send(KeeperCommand::Stop).await;
+        let (unsaved, wait) = oneshot::channel();
+        self.send(KeeperCommand::Stop(unsaved)).await;
+        wait
     }
 
     /// Whether both handles belong to the same actor.

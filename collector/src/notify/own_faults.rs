@@ -3,13 +3,16 @@
 //! These faults are not incidents. An incident belongs to one cluster, lives in the ledger and
 //! counts in verdicts. These belong to no cluster, and one of them is that the ledger fails. Their
 //! messages are ordinary [`Alerts`], which the workers deliver like those of a cluster.
+//!
+//! The alerts of a stand-in have no ledger either, so they move here when it stops.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use facts::text::is_unprintable;
 use model::alert::{
-    AlertStep, AlertTransition, Alerts, MAX_OWED, Message, MessageKind, Owed, Policy, cut, lasting,
+    AlertStep, AlertTransition, Alerts, MAX_OWED, Message, MessageKind, Owed, Policy, Thread, cut,
+    lasting,
 };
 use model::finding::Severity;
 use model::incident::Number;
@@ -215,6 +218,13 @@ impl OwnFaults {
         self.steps.push(step);
     }
 
+    /// Takes over the messages of a stand-in that has stopped, with their keys and threads.
+    pub(super) fn adopt(&mut self, steps: Vec<AlertTransition>, unix_ms: i64) {
+        for step in steps.into_iter().filter(|step| step.message() != 0) {
+            self.record(step.step, unix_ms);
+        }
+    }
+
     /// Opens and ends episodes, and decides their messages. Returns whether there is a new message.
     pub(super) fn update(&mut self, input: &OwnInput<'_>) -> bool {
         let next_message = self.alerts.next_message();
@@ -243,6 +253,9 @@ impl OwnFaults {
                     absent_ms: 0,
                 });
             }
+        }
+        if input.knows_members {
+            self.end_adopted(input);
         }
         self.prune(input);
         self.alerts.next_message() != next_message
@@ -307,6 +320,24 @@ impl OwnFaults {
         }
     }
 
+    /// Ends the threads of former stand-ins, once a deciding member reports in threads of its own.
+    /// The fault may persist, so this is no RESOLVED.
+    fn end_adopted(&mut self, input: &OwnInput<'_>) {
+        let alerts = self.alerts();
+        for (receiver, head, thread) in open_adopted(&alerts, input.policy) {
+            let detail = "the store is back; a new alert follows if the fault persists";
+            let headline = format!("handed over: {}", thread.last.text.headline);
+            let message = Message {
+                kind: MessageKind::Joined,
+                text: Text::new(headline, detail),
+                at_unix_ms: input.unix_ms,
+                quorum: String::new(),
+                ..Message::clone(&thread.last)
+            };
+            self.add(receiver, head, thread.ends_quietly, message);
+        }
+    }
+
     fn add(&mut self, receiver: &str, head: Number, ends_quietly: bool, message: Message) {
         let at_unix_ms = message.at_unix_ms;
         let pending = Owed {
@@ -331,6 +362,7 @@ impl OwnFaults {
         }
         let pending = || self.alerts.owed();
         let open = self.episodes.iter().map(|episode| episode.head);
+        let open = open.chain(open_adopted(&self.alerts, input.policy).map(|(_, head, _)| head));
         let heads: BTreeSet<_> = open.chain(pending().map(|it| it.head)).collect();
         let mut needed: BTreeSet<_> = pending().map(|it| it.id).collect();
         for step in &self.steps {
@@ -343,6 +375,18 @@ impl OwnFaults {
         }
         self.steps.retain(|step| needed.contains(&step.message()));
     }
+}
+
+/// The open threads of former stand-ins, with receiver and head. Only they are about an incident.
+fn open_adopted<'a>(
+    alerts: &'a Alerts,
+    policy: &'a Policy,
+) -> impl Iterator<Item = (&'a str, Number, &'a Thread)> {
+    let threads = policy.receivers.iter().flat_map(|receiver| {
+        let threads = alerts.threads_of(receiver);
+        threads.map(|(head, thread)| (receiver.as_str(), head, thread))
+    });
+    threads.filter(|(_, _, thread)| !thread.is_over && thread.last.incident != 0)
 }
 
 fn message(

@@ -63,6 +63,10 @@ impl SelfCheck {
                 unix_ms: Timestamp::now().as_millisecond(),
             };
             let own = &self.health.own_faults;
+            let adopted = self.keepers.take_stand_in_alerts().await;
+            if !adopted.is_empty() {
+                own.send_modify(|own| own.adopt(adopted, input.unix_ms));
+            }
             own.send_if_modified(|own| own.update(&input));
             if let Some(file) = &mut file {
                 let json = own.borrow().to_json();
@@ -232,10 +236,18 @@ fn write(path: &Path, json: &[u8]) -> Option<()> {
 
 #[cfg(test)]
 mod tests {
+    use facts::identity::ClusterId;
+    use facts::name::NodeName;
+    use model::alert::{AlertStep, MessageKind};
+
     use super::*;
     use crate::addresses::AgentAddresses;
-    use crate::clusters::placement::MemberState;
+    use crate::clusters::placement::{MemberState, PlacedCluster};
     use crate::identity::member::CollectorMember;
+    use crate::keeper::CollectorRole;
+    use crate::keeper::handle::SIMULATED_WALL_CLOCK;
+    use crate::ledger::testing::Memory;
+    use crate::notify::testing::policy;
 
     #[test]
     fn only_first_live_member_reports_a_dead_one() {
@@ -261,5 +273,78 @@ mod tests {
             let expected = (OwnFault::MemberDown("a".to_owned()), audience);
             assert_eq!(Vec::from_iter(faults), [expected]);
         }
+    }
+
+    /// Starts a member that stands in for a cluster whose nodes do not report.
+    async fn stand_in(cluster: &ClusterId) -> SelfCheck {
+        let (start, unix_ms) = (Instant::now(), Timestamp::now().as_millisecond());
+        let clock = move || unix_ms + i64::try_from(start.elapsed().as_millis()).unwrap();
+        SIMULATED_WALL_CLOCK.set(Some(Box::new(clock)));
+        let role = |_: &ClusterId| CollectorRole {
+            collector: "collector".to_owned(),
+            epoch: 1,
+            member_epoch: None,
+        };
+        let keepers = Keepers::new(Arc::new(Memory::new()), None, "0", 7, role);
+        let keepers = Arc::new(keepers.with_member_mode(true));
+        let policy = Arc::new(policy(&["down", "up"]));
+        keepers.alert_by(Arc::clone(&policy)).await;
+        let placing = keepers.place(|placement| {
+            let placed = PlacedCluster::default();
+            placement.clusters.insert(cluster.clone(), placed);
+            placement.stand_in(cluster);
+        });
+        placing.await;
+        let keeper = keepers.keeper(cluster).await.unwrap();
+        for node in ["pve-01", "pve-02"] {
+            keeper.enrolled(NodeName::new(node).unwrap()).await;
+        }
+        SelfCheck {
+            keepers,
+            health: Arc::default(),
+            can_write: watch::channel(true).1,
+            has_reload_failed: watch::channel(false).1,
+            policy: watch::channel(policy).1,
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn alerts_of_a_stand_in_are_delivered_and_ended_after_it_stops() {
+        use MessageKind::{Joined, Opened};
+
+        let cluster = ClusterId::new("00000000-0000-4000-8000-000000000001").unwrap();
+        let check = stand_in(&cluster).await;
+        let (keepers, own) = (&check.keepers, &check.health.own_faults);
+        tokio::spawn(check.clone().run(None, "collector", "b"));
+        sleep(Duration::from_secs(180)).await;
+        let keeper = keepers.keeper(&cluster).await.unwrap();
+        let alert = Arc::clone(keeper.view().alerts.owed().next().unwrap());
+        let delivered = AlertStep::Delivered {
+            id: alert.id,
+            receiver: "up".to_owned(),
+            receipt: None,
+        };
+        keeper.settled(delivered).await;
+        let pending = || {
+            let alerts = own.borrow().alerts();
+            ["down", "up"].map(|receiver| {
+                let all = alerts.owed_to(receiver);
+                let of_thread = all.filter(|one| one.thread() == alert.thread());
+                Vec::from_iter(of_thread.map(|one| one.message.kind))
+            })
+        };
+
+        // Without the store nobody may be watching, so the thread stays open, even after a restart.
+        keepers.place(|placement| placement.clusters.clear()).await;
+        sleep(EVERY * 3).await;
+        own.send_modify(|own| *own = OwnFaults::from_json(&own.to_json(), 0));
+        assert_eq!(pending(), [vec![Opened], vec![]]);
+
+        keepers
+            .place(|placement| placement.store_error = None)
+            .await;
+        sleep(EVERY * 3).await;
+        assert_eq!(pending(), [vec![Opened, Joined], vec![Joined]]);
+        SIMULATED_WALL_CLOCK.set(None);
     }
 }

@@ -173,7 +173,13 @@ impl<S: RequestSender> Worker<S> {
         if next.is_over {
             return next.message.mark_as_over();
         }
-        let Some(cluster) = &next.cluster else { return };
+        let Some(cluster) = &next.cluster else {
+            // Nothing can confirm the message of a former stand-in.
+            if next.message.incident != 0 {
+                next.message.state_age(Timestamp::now().as_millisecond());
+            }
+            return;
+        };
         let Some(keeper) = self.keepers.running(cluster).await else {
             return;
         };

@@ -104,6 +104,11 @@ impl KeeperState {
         }
     }
 
+    /// Takes the alert changes that were not sent to the ledger yet. For a stand-in, these are all.
+    pub(in crate::keeper) fn take_unsaved_alerts(&mut self) -> Vec<AlertTransition> {
+        self.events.take_unsaved_alerts()
+    }
+
     /// Handles a request for a silence or an acknowledgement. Returns the answer, or `None` if it
     /// will come as an output with the question's number.
     pub fn ask_alerts(

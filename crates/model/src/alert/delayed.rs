@@ -26,10 +26,7 @@ impl Message {
             found.rule.name == self.rule && one_line(&found.subject.to_string()) == self.subject
         });
         let Some(found) = found else {
-            if age_ms >= OUTDATED_MS {
-                self.mark_as_past(&format!("{} ago", lasting(age_ms)));
-            }
-            return;
+            return self.state_age(input.unix_ms);
         };
         let cause = self.cause.and_then(|cause| input.incidents.get(cause));
         let (text, remedy) = match input.incidents.get(self.incident).zip(cause) {
@@ -38,6 +35,14 @@ impl Message {
         };
         (self.text, self.remedy) = (printable(&text), remedy);
         self.evidence = evidence_lines(found);
+    }
+
+    /// Adds the age to an old message that no finding confirms.
+    pub fn state_age(&mut self, unix_ms: i64) {
+        let age_ms = unix_ms.saturating_sub(self.at_unix_ms);
+        if age_ms >= OUTDATED_MS && !self.kind.is_end() {
+            self.mark_as_past(&format!("{} ago", lasting(age_ms)));
+        }
     }
 
     /// Marks a message whose incident ended before it could be sent.
