@@ -181,6 +181,13 @@ impl Collector {
         self.stop(Signal::SIGTERM)
     }
 
+    /// Waits until the collector exits by itself.
+    pub fn wait_for_exit(&mut self) -> Result<()> {
+        let program = self.running.take();
+        program.context("the collector does not run")?.wait()?;
+        Ok(())
+    }
+
     fn stop(&mut self, signal: Signal) -> Result<()> {
         let Some(program) = self.running.take() else {
             bail!("the collector does not run");

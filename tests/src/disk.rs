@@ -82,6 +82,16 @@ impl Disk {
         self.mount_again(rack)
     }
 
+    /// Makes the disk read-only or writable, without an error. Files can stay open for reading.
+    pub fn set_writable(&self, rack: &Rack, is_writable: bool) -> Result<()> {
+        let options = if is_writable {
+            "remount,rw"
+        } else {
+            "remount,ro"
+        };
+        run(rack, self.station, "mount", &["-o", options, self.at])
+    }
+
     fn mount_again(&self, rack: &Rack) -> Result<()> {
         let options = ["-o", "loop,errors=remount-ro", IMAGE, self.at];
         run(rack, self.station, "mount", &options)

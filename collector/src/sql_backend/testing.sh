@@ -25,8 +25,9 @@ END
     start 1
     clone 2
     clone 3
-    sql 1 "CREATE ROLE quorate LOGIN" postgres
-    sql 1 "CREATE DATABASE quorate OWNER quorate" postgres
+    # The commands of docs/collector.md. Without a terminal, the prompt reads standard input.
+    printf 'first\nfirst\n' | PGPORT=5441 setsid --wait createuser --pwprompt quorate
+    PGPORT=5441 createdb --owner quorate quorate
 }
 
 follow() { echo "primary_conninfo = 'host=$PWD port=544$(primary)'" >"$1/postgresql.auto.conf"; }

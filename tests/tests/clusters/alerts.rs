@@ -108,7 +108,9 @@ fn dead_switch_sends_one_alert_and_one_resolution() {
 
     let before = Instant::now();
     rack.kill_switch(1).unwrap();
-    std::thread::sleep(AFTERWARDS);
+    let have_one = || hooks.iter().all(|hook| !hook.deliveries().is_empty());
+    wait_until("the alert", TIMEOUT, || Ok(have_one().then_some(()))).unwrap();
+    std::thread::sleep(AFTERWARDS.saturating_sub(before.elapsed()));
     let mut keys = BTreeSet::new();
     for hook in &hooks {
         let first = check_dead_switch(hook);

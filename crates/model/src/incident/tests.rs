@@ -497,3 +497,16 @@ fn finding_that_keeps_returning_opens_an_incident() {
     flap(&mut watched, 2, 5);
     assert_eq!(watched.open().len(), 1);
 }
+
+#[test]
+fn disagreement_is_an_incident_after_five_minutes() {
+    let mut watched = Watched::of(ClusterFixture::with_nodes(3));
+    watched.fixture.edit("pve-02", |report| {
+        value(&mut report.corosync).members.as_mut().unwrap().pop();
+    });
+    let found = rule::findings_of(rule::nodes_disagree::RULE, &watched.fixture.scene());
+    watched.found_for_s(300, &found);
+    assert!(watched.open().is_empty());
+    watched.found_for_s(1, &found);
+    assert_eq!(watched.open(), [(1, "nodes-disagree".to_owned())]);
+}

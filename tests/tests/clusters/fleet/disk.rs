@@ -195,6 +195,13 @@ fn collector_starts_on_failed_disk_and_recovers() {
     harness.wait_for_finding(&not_written(), true);
     harness.collector.kill().unwrap();
     disk.put_back(&harness.rack).unwrap();
+
+    // Once a read-only disk is writable again, the collector exits, and systemd restarts it.
+    disk.set_writable(&harness.rack, false).unwrap();
+    harness.collector.run(&harness.rack).unwrap();
+    harness.wait_for_finding(&not_written(), true);
+    disk.set_writable(&harness.rack, true).unwrap();
+    harness.collector.wait_for_exit().unwrap();
     harness.collector.run(&harness.rack).unwrap();
     harness.wait_for_connected(AGENTS);
     let heard = acknowledged(&fleet.stdout.rest());

@@ -7,6 +7,7 @@ mod page;
 mod postgres_guide;
 mod site;
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use quorate_tests::{TIMEOUT, wait_until};
@@ -19,26 +20,28 @@ use site::{MemberSite, wait};
 fn database_outage_allows_alerts_but_no_leases() {
     let mut site = MemberSite::build(2);
     let fleet = site.start_fleet();
+    let visitor = page::Visitor::log_in(&site);
     wait("a GO", || site.check() <= 1);
     site.postgres.run("crash 1").unwrap();
     let gone = Instant::now();
     assert_eq!(site.check(), 3, "UNKNOWN from the first moment");
     let begun = site.asking_to_begin(0, "pve-02").output().unwrap();
     assert_eq!(begun.status.code(), Some(3));
+    // If the agents are connected over this switch, a stand-in can take the decider's place.
     site.cluster.rack.kill_switch(1).unwrap();
-    wait("the alert", || {
-        site.alerts()
-            .iter()
-            .any(|one| one.body["incident"]["rule"] == "switch-down")
-    });
+    wait("the alert", || site.has_alert("switch-down"));
     wait("status to say it", || {
         site.status()["store"]["error"].is_string()
     });
-    site.cluster.rack.revive_switch(1).unwrap();
     let acknowledged = site::next_state(&fleet)["events_kept"].clone();
+    visitor.check_without_store(&site);
     std::thread::sleep(Duration::from_secs(60).saturating_sub(gone.elapsed()));
     assert_eq!(site::next_state(&fleet)["events_kept"], acknowledged);
     site.postgres.run("start 1").unwrap();
+    wait("the alert to be saved", || {
+        site.sql("SELECT count(*) FROM alert_step WHERE body LIKE '%switch-down%'") != "0"
+    });
+    site.cluster.rack.revive_switch(1).unwrap();
     wait("a GO", || site.check() <= 1);
     site.check_events_and_alerts(&fleet);
 }
@@ -49,12 +52,6 @@ fn alerts_are_true_while_members_and_store_fail() {
     let mut site = MemberSite::build(3);
     let cut = site.deciding();
     let station = site.member(cut).station();
-    let has_rule = |site: &MemberSite, rule: &str| {
-        let alerts = site.alerts();
-        alerts
-            .iter()
-            .any(|one| one.body["incident"]["rule"] == rule)
-    };
     // The member still reaches its receiver, so any alert that it decides on arrives.
     for link in 0..2 {
         site.cluster.rack.cut_cable(station, link).unwrap();
@@ -66,13 +63,15 @@ fn alerts_are_true_while_members_and_store_fail() {
         site.cluster.rack.plug_cable(station, link).unwrap();
     }
     site.wait_for_agents(cut);
-    assert!(!has_rule(&site, "cluster-out-of-sight"));
+    assert!(!site.has_alert("cluster-out-of-sight"));
 
     let decider = site.deciding();
     let living = (decider + 1) % 3;
     let status = super::json(&site.ask(living, &["status", "--json"]));
     site.postgres.run("crash 1").unwrap();
     site.kill(decider);
+    // No member that is left has seen this switch working.
+    site.cluster.rack.kill_switch(1).unwrap();
     // All agents end up at the same member.
     let stand_in = [living, (decider + 2) % 3];
     wait("one member to have all agents", || {
@@ -80,19 +79,7 @@ fn alerts_are_true_while_members_and_store_fail() {
             .iter()
             .any(|member| site.connected_agents(*member) == 3)
     });
-    // A switch counts as down only if the member has seen its ports up.
-    wait("the reports of all nodes", || {
-        stand_in.iter().any(|member| {
-            let status = super::json(&site.ask(*member, &["status", "--json"]));
-            let nodes = status["clusters"][0]["nodes"]
-                .as_array()
-                .into_iter()
-                .flatten();
-            nodes.filter(|node| node["quorate"] == true).count() == 3
-        })
-    });
-    site.cluster.rack.kill_switch(1).unwrap();
-    wait("the alert", || has_rule(&site, "switch-down"));
+    wait("the alert", || site.has_alert("switch-down"));
     for member in stand_in {
         assert_eq!(
             site.ask(member, &["check", "pve-02"]).status.code(),
@@ -117,7 +104,19 @@ fn alerts_are_true_while_members_and_store_fail() {
             .unwrap()
             <= 1
     });
-    assert!(!has_rule(&site, "cluster-out-of-sight"));
+    wait("the stand-in's alert to end", || {
+        let mut open = BTreeSet::new();
+        for body in site.alerts().into_iter().map(|one| one.body) {
+            let thread = body["thread"].to_string();
+            if body["kind"] == "over" || body["kind"] == "joined" {
+                open.remove(&thread);
+            } else if body["incident"]["rule"] == "switch-down" {
+                open.insert(thread);
+            }
+        }
+        open.is_empty()
+    });
+    assert!(!site.has_alert("cluster-out-of-sight"));
 }
 
 #[test]

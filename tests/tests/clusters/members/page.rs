@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use quorate_tests::{Browser, Program};
+use quorate_tests::{Browser, CLUSTER_ID, Program, TIMEOUT, wait_until};
 
 use super::site::{DATABASE, MemberSite, wait};
 use crate::{ask, json};
@@ -58,9 +58,14 @@ fn start_nginx(site: &mut MemberSite) -> Program {
 
 /// Returns the status code and the body. All calls share their cookies.
 fn curl(site: &MemberSite, args: &[&str]) -> (String, String) {
-    let mut curl = site.cluster.rack.command(BALANCER, "curl").unwrap();
+    curl_on(site, BALANCER, args)
+}
+
+fn curl_on(site: &MemberSite, station: &str, args: &[&str]) -> (String, String) {
+    let mut curl = site.cluster.rack.command(station, "curl").unwrap();
     curl.args([
         "-s",
+        "--insecure",
         "--compressed",
         "-b",
         "/var/cookies",
@@ -94,6 +99,53 @@ fn between<'a>(text: &'a str, before: &str, after: char) -> &'a str {
 fn login_link(site: &MemberSite) -> String {
     let link = json(&ask(&site.cluster, &["login", "--json"]));
     link["url"].as_str().unwrap().to_owned()
+}
+
+/// A person and a script that use the page of the first member directly.
+pub(super) struct Visitor {
+    bearer: String,
+    unused_link: String,
+}
+
+impl Visitor {
+    const PAGE: &str = "https://127.0.0.1:7462/quorate";
+
+    fn status(site: &MemberSite, args: &[&str]) -> String {
+        curl_on(site, site.member(0).station(), args).0
+    }
+
+    pub(super) fn log_in(site: &MemberSite) -> Self {
+        assert_eq!(Self::status(site, &["-d", "", &login_link(site)]), "303");
+        let words = ["key", "add", "script", "--api"];
+        let key = site.member(0).command(&site.cluster.rack, &words).unwrap();
+        Self {
+            bearer: format!("Authorization: Bearer {}", between(&key, "Bearer ", '\'')),
+            unused_link: login_link(site),
+        }
+    }
+
+    /// Checks that access cannot change, and that the session and the key still work.
+    pub(super) fn check_without_store(&self, site: &MemberSite) {
+        let [page, api] =
+            ["", "api/v1/status"].map(|path| format!("{}/{path}?cluster={CLUSTER_ID}", Self::PAGE));
+        let logout = format!("{}/logout", Self::PAGE);
+        assert!(!ask(&site.cluster, &["login"]).status.success());
+        assert_eq!(Self::status(site, &["-d", "", &self.unused_link]), "503");
+        assert_eq!(Self::status(site, &["-d", "", &logout]), "503");
+        for words in [&["node", "revoke", "pve-03"][..], &["token", "create"]] {
+            let refused = site.member(0).command(&site.cluster.rack, words);
+            let error = refused.unwrap_err().to_string();
+            assert!(error.contains("PostgreSQL"), "{error}");
+        }
+        for args in [&[page.as_str()][..], &["-H", &self.bearer, &api]] {
+            let mut last = (String::new(), String::new());
+            let works = wait_until("the page to answer", TIMEOUT, || {
+                last = curl_on(site, site.member(0).station(), args);
+                Ok((last.0 == "200" && last.1.contains("pve-03")).then_some(()))
+            });
+            assert!(works.is_ok(), "{args:?}: {last:?}");
+        }
+    }
 }
 
 /// Logs in, and uses the forms on every member.

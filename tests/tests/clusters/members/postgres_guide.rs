@@ -66,3 +66,16 @@ pub(super) fn check(site: &mut MemberSite) {
     let row = Vec::from_iter(listed.lines().nth(1).unwrap().split_whitespace());
     assert_eq!(row[..3], [member.station(), "up", "1"], "{listed}");
 }
+
+#[test]
+fn test_databases_are_created_with_the_documented_commands() {
+    let guide = include_str!("../../../../docs/collector.md");
+    let script = include_str!("../../../../collector/src/sql_backend/testing.sh");
+    let lines = guide.lines();
+    let commands = Vec::from_iter(lines.filter_map(|it| it.strip_prefix("runuser -u postgres --")));
+    assert_eq!(commands.len(), 2);
+    for command in commands {
+        let is_run = script.lines().any(|line| line.ends_with(command));
+        assert!(is_run, "{command}");
+    }
+}

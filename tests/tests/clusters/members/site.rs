@@ -23,6 +23,25 @@ pub(super) struct MemberSite {
     hooks: Vec<Hook>,
 }
 
+impl Drop for MemberSite {
+    /// Prints what explains a failed test: the delivered alerts, and the log of each member.
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            return;
+        }
+        for (number, hook) in self.hooks.iter().enumerate() {
+            let member = self.member(number);
+            eprintln!("--- alerts of {}", member.station());
+            for one in hook.deliveries() {
+                eprintln!("{:.1?} ago: {}", one.arrived.elapsed(), one.body);
+            }
+            if let Ok(program) = member.program() {
+                eprintln!("--- log of {}\n{}", member.station(), program.stderr.rest());
+            }
+        }
+    }
+}
+
 #[track_caller]
 pub(super) fn wait(what: &str, mut condition: impl FnMut() -> bool) {
     let ask = || {
@@ -219,6 +238,11 @@ impl MemberSite {
 
     pub(super) fn alerts(&self) -> Vec<Delivery> {
         self.hooks.iter().flat_map(Hook::deliveries).collect()
+    }
+
+    pub(super) fn has_alert(&self, rule: &str) -> bool {
+        let mut alerts = self.alerts().into_iter();
+        alerts.any(|one| one.body["incident"]["rule"] == rule)
     }
 
     /// Checks that each event is stored once and each alert arrived under its key. Returns both

@@ -10,14 +10,16 @@ use super::fault::{Fault, known_mut};
 use super::situation::{Collector, Device, Question, Situation, guest_of};
 use super::{Table, against, case_count, draw, is_allowed, named};
 use crate::cluster::testing::{ClusterFixture, known, node_name};
-use crate::gate::{Answer, ReasonKind, Request, Verdict, ceph_asking, check};
+use crate::gate::{Action, Answer, ReasonKind, Request, Verdict, ceph_asking, check};
 use facts::guests::GuestDisk;
 use facts::ha::{Disarm, FencingState, Ha, LrmState, ServiceState};
 use facts::ha_config::{HaRule, HaRuleKind, ShutdownPolicy};
+use facts::power::PowerState;
 use facts::read_error::ReadError;
 use facts::reading::Reading;
 use facts::report::{Fact, Family, NodeReport};
 use facts::storage::{Storage, StorageConfig, StorageKind};
+use facts::tasks::TaskKind;
 
 /// A fault that more than one node can see. It is added to a [`Situation`].
 #[derive(Debug, Clone, Copy)]
@@ -401,5 +403,40 @@ fn one_liar_never_lifts_a_no_go() {
         ReasonKind::CephNotOk,
     ] {
         assert!(refusals.contains_key(&kind), "{kind:?} was never tried");
+    }
+}
+
+/// The limit that docs/security.md states: no other node contradicts these facts.
+#[test]
+fn node_can_hide_what_only_it_knows() {
+    let (target, other) = (1, 2);
+    let (state, kind) = (PowerState::ShuttingDown, TaskKind::MigrateVm);
+    let (on, alive) = (target, Some(true));
+    for fault in [
+        Fault::PortDown(other),
+        Fault::Power { on: other, state },
+        Fault::DiskFull(target),
+        Fault::Held(target),
+        Fault::Task { on, kind, alive },
+    ] {
+        let liar = node_name(fault.on().unwrap());
+        let mut situation = Situation::nothing_wrong(3);
+        let mut healthy = NodeReport::never_heard();
+        situation
+            .fixture()
+            .edit(liar.as_str(), |report| healthy = report.clone());
+        situation.faults.push(fault.clone());
+        let verdict = |fixture: &ClusterFixture| {
+            let scene = fixture.scene();
+            let request = Request::of_nodes([node_name(target)], Action::Reboot);
+            check(&scene, &crate::rule::findings(&scene), &request)
+        };
+        let mut fixture = situation.fixture();
+        let truth = verdict(&fixture);
+        assert_ne!(truth.answer, Answer::Go, "{fault:?}");
+        let mut steps = truth.reasons.iter().flat_map(|reason| &reason.remedy);
+        assert!(!steps.any(|step| step.contains("revoke")), "{fault:?}");
+        fixture.edit(liar.as_str(), |report| *report = healthy);
+        assert_eq!(verdict(&fixture).answer, Answer::Go, "{fault:?}");
     }
 }
