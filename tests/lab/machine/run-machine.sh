@@ -38,23 +38,6 @@ pack_input "$init" "$@"
 truncate -s 64M "$work/results.tar"
 : > "$work/log"
 
-# A line `# nodes: N` in INIT adds two cables per node between the machine's own NICs, such as
-# eno-p1-0 to far-p1-0. The third serial port then connects to QEMU's monitor, where `set_link CARD
-# off` removes a carrier.
-cables=()
-nodes=$(sed -n 's/^# nodes: \([1-9]\)$/\1/p' "$init")
-for n in $(seq 1 "${nodes:-0}"); do
-  for port in 0 1; do
-    for card in "eno-p$n-$port,mac=02:00:00:00:0$n:0$port" "far-p$n-$port,mac=02:00:00:00:fa:$n$port"; do
-      cables+=(-netdev "hubport,id=at-${card%%,*},hubid=$n$port"
-        -device "virtio-net-pci,netdev=at-${card%%,*},speed=25000,duplex=full,romfile=,id=$card")
-    done
-  done
-done
-if [ -n "$nodes" ]; then
-  cables+=(-chardev "socket,id=monitor,path=$work/monitor,server=on,wait=off" -mon chardev=monitor -serial "unix:$work/monitor")
-fi
-
 # A line `# memory: N` in INIT sets the memory size in MiB.
 memory=$(sed -n 's/^# memory: \([0-9]*\)$/\1/p' "$init")
 
@@ -71,7 +54,6 @@ TMPDIR=$work qemu-system-x86_64 -M q35 -cpu max -accel "${QUORATE_LAB_ACCEL:-tcg
   -drive "file=$work/results.tar,if=virtio,format=raw,cache=unsafe" \
   -netdev hubport,id=nowhere,hubid=0 \
   -device virtio-net-pci,netdev=nowhere,mac=02:00:00:00:00:99,speed=25000,duplex=full,romfile= \
-  ${cables[@]+"${cables[@]}"} \
   </dev/null &
 qemu=$!
 

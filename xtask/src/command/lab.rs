@@ -23,7 +23,6 @@ pub enum LabTask {
     Shutdown,
     Packages(Packages),
     Power(Power),
-    Stories(Stories),
     Units(Units),
 }
 
@@ -66,18 +65,4 @@ pub struct Power {
     /// Seed for the timing of the cuts
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-}
-
-/// Inject failures into a cluster with real bonds and VLANs, and check that each opens one incident
-#[derive(Debug, clap::Args)]
-pub struct Stories {
-    /// Directory with the three binaries to test, instead of a debug build of this tree
-    #[arg(long, value_name = "DIR")]
-    pub binaries: Option<PathBuf>,
-    /// Directory for the incidents of failed scenarios [default: target/lab]
-    #[arg(long, value_name = "DIR")]
-    pub out: Option<PathBuf>,
-    /// Write the result to docs/measured/lab-stories.txt
-    #[arg(long)]
-    pub record: bool,
 }

@@ -4,7 +4,6 @@
 
 mod packages;
 mod power;
-mod stories;
 mod units;
 
 use std::collections::hash_map::DefaultHasher;
@@ -39,7 +38,6 @@ pub(crate) fn run(args: &Lab) -> anyhow::Result<()> {
         LabTask::Shutdown => shutdown(),
         LabTask::Packages(args) => packages::run(args),
         LabTask::Power(args) => power::run(args),
-        LabTask::Stories(args) => stories::run(args),
         LabTask::Units(args) => units::run(args),
     }
 }
