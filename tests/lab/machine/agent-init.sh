@@ -22,7 +22,7 @@ here=$(dirname "$0")
 # shellcheck source=agent-node.sh
 . "$here/agent-node.sh"
 
-# Under emulation one snapshot takes seconds, or minutes on a busy host.
+# One snapshot can take minutes on a busy host.
 timeout_s=600
 agent=/usr/local/bin/quorate-agent
 install -m 755 "$here/quorate-agent" "$agent"

@@ -1,5 +1,6 @@
 #!/bin/bash
-# Builds the lab machine, a Debian 13 (the base of Proxmox VE 9), as root.img, vmlinuz and initrd.
+# Builds the lab machine, a Debian 13 (the base of Proxmox VE 9), as root.img with two kernels:
+# user-mode Linux in uml/, and vmlinuz and initrd for QEMU.
 #
 #   build-machine.sh DIR
 #
@@ -10,7 +11,7 @@ set -eu
 
 dir=${1:?usage: build-machine.sh DIR}
 
-packages=systemd,systemd-sysv,systemd-container,udev,dbus,kmod,procps,util-linux,iproute2,ethtool,ifupdown2,corosync,jq,tzdata,linux-image-cloud-amd64
+packages=systemd,systemd-sysv,systemd-container,udev,dbus,kmod,procps,util-linux,iproute2,ethtool,ifupdown2,corosync,jq,tzdata,linux-image-cloud-amd64,user-mode-linux
 
 missing=
 need() { # PROGRAM PACKAGE
@@ -18,7 +19,6 @@ need() { # PROGRAM PACKAGE
 }
 need mmdebstrap mmdebstrap
 need mke2fs e2fsprogs
-need qemu-system-x86_64 qemu-system-x86
 if [ -n "$missing" ]; then
   if [ "$(id -u)" != 0 ]; then
     echo "build-machine: not installed:$missing; install them (apt-get install$missing)" >&2
@@ -52,12 +52,15 @@ unshare --mount --propagation private mmdebstrap --quiet --variant=minbase --inc
 echo 'MODULES=list' > "$root/etc/initramfs-tools/conf.d/lab"
 printf '%s\n' virtio_pci virtio_blk ext4 crc32c_generic > "$root/etc/initramfs-tools/modules"
 unshare --mount --propagation private chroot "$root" update-initramfs -u >&2
+ln -sr "$root"/usr/lib/uml/modules/* "$root/usr/lib/modules/"
 
 cat > "$root/usr/local/sbin/lab-run" <<'RUN'
 #!/bin/bash
 # ttyS0 is the console. The script's output goes to the second port.
 exec >/dev/ttyS1 2>&1
 mkdir -p /run/lab /results
+# User-mode Linux has other names for the disks.
+if [ -e /dev/ubdb ]; then ln -s ubdb /dev/vdb; ln -s ubdc /dev/vdc; fi
 if tar -xf /dev/vdb -C /run/lab; then
   bash /run/lab/init /results
   status=$?
@@ -96,6 +99,9 @@ rm -rf "$root"/var/cache/apt/*.bin "$root"/var/lib/apt/lists/*
 mkdir "$work/machine"
 cp -L "$root/vmlinuz" "$root/initrd.img" "$work/machine/"
 mv "$work/machine/initrd.img" "$work/machine/initrd"
+# linux.uml needs Debian 13's C library, so boot-uml.sh runs it in a chroot.
+mkdir "$work/machine/uml"
+(cd "$root" && cp -L --parents bin/linux.uml lib64/ld-linux-x86-64.so.2 lib/x86_64-linux-gnu/libc.so.6 "$work/machine/uml/")
 mke2fs -q -t ext4 -d "$root" "$work/machine/root.img" 2G
 rm -rf "$dir"
 mv "$work/machine" "$dir"

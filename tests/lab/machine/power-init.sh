@@ -12,7 +12,7 @@ here=/lab
 state=/mnt
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin
 ip link set lo up
-mount -t ext4 /dev/vdc "$state"
+mount -t ext4 /dev/ubdc "$state"
 
 collector() { "$here/quorate-collector" "$@" --config "$state/collector.toml"; }
 

@@ -1,5 +1,5 @@
-# Copies files into the lab machine and results out of it. Sourced by run-machine.sh and
-# run-container.sh.
+# Copies files into the lab machine and results out of it. Sourced by run-machine.sh, run-uml.sh
+# and run-container.sh.
 # shellcheck shell=bash disable=SC2154 # work, results: set by the sourcing script
 
 pack_input() { # INIT [FILE...]

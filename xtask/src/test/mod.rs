@@ -82,7 +82,7 @@ fn quick(tests: &[TestBinary]) -> Vec<Job> {
 /// Returns all jobs, the longest first.
 fn all(tests: &[TestBinary]) -> Result<Vec<Job>> {
     let mut jobs = vec![
-        lab("emulated machine", Kind::CpuBound, "lab agent"),
+        lab("agent in the lab machine", Kind::CpuBound, "lab agent"),
         lints(),
         // This job runs cargo, so it has to wait for the lint job's build lock.
         lab("packages", Kind::CpuBound, "deb --debug --install"),

@@ -39,7 +39,6 @@ const PROGRAMS: &[(&str, &str)] = &[
     ("pg_createcluster", "postgresql"),
     ("nginx", "nginx-light"),
     ("mmdebstrap", "mmdebstrap"),
-    ("qemu-system-x86_64", "qemu-system-x86"),
 ];
 
 /// The modules needed to install the Python tools (a client, Ansible, a mail server, a homeserver).

@@ -97,8 +97,8 @@ fn next(waiting: &mut Vec<Job>, running: &[Running]) -> Option<Job> {
     Some(waiting.remove(index))
 }
 
-/// Wraps a command in `nice`. The priority is lowered only moderately, because jobs with an
-/// emulated machine have timeouts.
+/// Wraps a command in `nice`. The priority is lowered only moderately, because jobs with the
+/// lab machine have timeouts.
 fn low_priority(command: &Command) -> Command {
     let mut nice = Command::new("nice");
     nice.args(["-n", "10"]);

@@ -1,6 +1,7 @@
 //! `cargo xtask lab`: boots Debian 13, captures fixtures that need a real kernel, corosync and
-//! journal, and tests agent and collector against them. The machine is emulated where bonds are
-//! needed, and a container otherwise. The scripts in `tests/lab/machine/` do the work.
+//! journal, and tests agent and collector against them. The machine is a container where the
+//! host's kernel is enough, user-mode Linux for bonds and power cuts, and QEMU for a PCI card. The
+//! scripts in `tests/lab/machine/` do the work.
 
 mod packages;
 mod power;
@@ -23,7 +24,7 @@ const RECIPE: &str = "build-machine.sh";
 /// The timeout for capturing the fixtures. An emulated machine needs about 6 minutes on two idle
 /// cores.
 const CAPTURES_DEADLINE_S: u32 = 1800;
-/// The timeout for the agent's test cases, which take about as long as capturing the fixtures.
+/// The timeout for the agent's test cases, which take a few minutes on an idle host.
 const AGENT_DEADLINE_S: u32 = 2600;
 /// The timeout for one boot and shutdown of the test machine.
 const SHUTDOWN_DEADLINE_S: u32 = 300;
@@ -81,7 +82,7 @@ fn agent(args: &Agent) -> anyhow::Result<()> {
     files.push(agent);
     let default = workspace().join("target/lab");
     let out = args.out.as_deref().unwrap_or(&default);
-    let status = run_machine(out, AGENT_DEADLINE_S, &files)?;
+    let status = run_uml(out, AGENT_DEADLINE_S, &files)?;
     ensure!(
         status == "0",
         "not everything was seen: what was not is above, its last snapshots are in {}",
@@ -116,9 +117,15 @@ fn strip(binary: &Path, to: &Path) -> anyhow::Result<()> {
     shell::run(Command::new("strip").arg("-o").arg(to).arg(binary))
 }
 
-/// Boots the machine with these files and runs the first. Returns its exit code.
+/// Boots the machine in QEMU with these files and runs the first. Returns its exit code.
 fn run_machine(results: &Path, deadline_s: u32, files: &[PathBuf]) -> anyhow::Result<String> {
     run_by("run-machine.sh", results, deadline_s, files)
+}
+
+/// Like `run_machine`, but on user-mode Linux, which is much faster and has no PCI devices.
+fn run_uml(results: &Path, deadline_s: u32, files: &[PathBuf]) -> anyhow::Result<String> {
+    ensure!(shell::is_root(), "only root can boot user-mode Linux");
+    run_by("run-uml.sh", results, deadline_s, files)
 }
 
 /// Like `run_machine`, but in a container on the host's kernel, which takes only seconds.
@@ -168,9 +175,11 @@ fn key(text: &[u8]) -> String {
     format!("{:016x}", hasher.finish())
 }
 
-/// Runs a script. Scripts log progress and errors to standard error.
+/// Runs a script. Scripts log progress and errors to standard error, and clean up if this process
+/// is killed.
 fn bash(name: &str, args: &[OsString]) -> anyhow::Result<()> {
-    let status = Command::new("bash")
+    let status = Command::new("setpriv")
+        .args(["--pdeathsig", "TERM", "bash"])
         .arg(script(name))
         .args(args)
         .status()

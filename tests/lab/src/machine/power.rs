@@ -20,8 +20,8 @@ use super::{built, machine, script, strip};
 use xtask::command::lab::Power;
 use xtask::shell;
 
-/// The timeout for an expected line in the machine's log. An emulated machine boots in about 7 s
-/// and creates its certificates on the first boot.
+/// The timeout for an expected line in the machine's log. It is generous, because the host can be
+/// busy.
 const FIRST_WORD: Duration = Duration::from_secs(300);
 /// The longest time from a boot's first acknowledgement to the power cut.
 const MAX_LIFE_MS: u64 = 8_000;
@@ -29,10 +29,11 @@ const MAX_LIFE_MS: u64 = 8_000;
 const LONG_LIFE_EVERY: u32 = 5;
 const LONG_LIFE_MS: u64 = 60_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The kernel command line of the test machine. run-machine.sh explains `no_timer_check`.
-const COMMAND_LINE: &str = r#"root=/dev/vda rw console=ttyS0 quiet no_timer_check panic=-1 init=/bin/bash -- -c "mount -t proc proc /proc; mount -t sysfs sys /sys; mkdir -p /lab; tar -xf /dev/vdb -C /lab; exec bash /lab/power-init.sh""#;
+/// The end of the kernel command line, which runs the script instead of systemd.
+const INIT: &str = r#"init=/bin/bash -- -c "mount -t proc proc /proc; mount -t sysfs sys /sys; mkdir -p /lab; tar -xf /dev/ubdb -C /lab; exec bash /lab/power-init.sh""#;
 
 pub(super) fn run(args: &Power) -> anyhow::Result<()> {
+    ensure!(shell::is_root(), "only root can boot user-mode Linux");
     let work = tempfile::tempdir().context("a directory for the machine")?;
     let lab = Lab::prepare(work.path())?;
     let mut moments = fastrand::Rng::with_seed(args.seed);
@@ -128,96 +129,57 @@ impl Lab {
 
     /// Boots once and cuts the power `life` after the first acknowledgement. Returns the log.
     fn live(&self, number: u32, life: Duration) -> anyhow::Result<String> {
-        let log = self.dir.join(format!("life-{number}"));
-        let mut machine = self.boot(&log, "")?;
-        machine.wait_for(&log, "\"event\":\"ack\"")?;
+        let mut machine = self.boot(&[INIT])?;
+        machine.wait_for("\"event\":\"ack\"")?;
         // An incident must be seen before the first cut, however slow the machine is.
         if number == 1 {
-            machine.wait_for(&log, "\"opened\":")?;
+            machine.wait_for("\"opened\":")?;
         }
         std::thread::sleep(life);
-        // Kill the machine without a shutdown.
-        drop(machine);
-        fs::read_to_string(&log).context("cannot read the machine's log")
+        machine.cut_power()
     }
 
     /// Boots a last time and asks the collector which events it has stored. Returns the log.
     fn audit(&self) -> anyhow::Result<String> {
-        let log = self.dir.join("audit");
-        let mut machine = self.boot(&log, " last")?;
-        machine.wait_for(&log, "power: audited")?;
-        drop(machine);
-        Ok(fs::read_to_string(&log)?)
+        let mut machine = self.boot(&["last", INIT])?;
+        machine.wait_for("power: audited")?;
+        machine.cut_power()
     }
 
-    fn boot(&self, log: &Path, last: &str) -> anyhow::Result<VirtualMachine> {
-        File::create(log)?;
-        let drive = |path: PathBuf, how: &str| {
-            format!("file={},if=virtio,format=raw,{how}", path.display())
-        };
-        let acceleration = std::env::var("QUORATE_LAB_ACCEL");
-        // Give the machine only one processor; run-machine.sh explains why.
-        let mut qemu = Command::new("qemu-system-x86_64");
-        qemu.env("TMPDIR", &self.dir)
-            .args([
-                "-M",
-                "q35",
-                "-cpu",
-                "max",
-                "-m",
-                "1024",
-                "-display",
-                "none",
-                "-no-reboot",
-                "-accel",
-            ])
-            .arg(acceleration.as_deref().unwrap_or("tcg"))
-            .args(["-serial", &format!("file:{}", console(log).display())])
-            .args(["-serial", &format!("file:{}", log.display())])
-            .arg("-kernel")
-            .arg(self.machine.join("vmlinuz"))
-            .arg("-initrd")
-            .arg(self.machine.join("initrd"))
-            .args([
-                "-append",
-                &COMMAND_LINE.replace(" init=", &format!("{last} init=")),
-            ])
-            .args([
-                "-drive",
-                &drive(self.machine.join("root.img"), "cache=unsafe,snapshot=on"),
-            ])
-            .args(["-drive", &drive(self.dir.join("input.tar"), "readonly=on")])
-            .args([
-                "-drive",
-                &drive(self.dir.join("state.img"), "cache=writeback"),
-            ])
-            .stdin(std::process::Stdio::null());
-        Ok(VirtualMachine(
-            qemu.spawn().context("qemu-system-x86_64 cannot be run")?,
-        ))
+    fn boot(&self, kernel_args: &[&str]) -> anyhow::Result<VirtualMachine<'_>> {
+        File::create(self.dir.join("log"))?;
+        let process = Command::new("bash")
+            .arg(script("boot-uml.sh"))
+            .args([&self.machine, &self.dir])
+            .arg("state.img")
+            .args(kernel_args)
+            .spawn()
+            .context("bash cannot be run")?;
+        Ok(VirtualMachine {
+            process,
+            dir: &self.dir,
+        })
     }
 }
 
-/// The path of a boot's kernel log.
-fn console(log: &Path) -> PathBuf {
-    log.with_extension("console")
+/// A running machine. Dropping it kills it.
+struct VirtualMachine<'a> {
+    process: Child,
+    dir: &'a Path,
 }
 
-/// A running machine. Dropping it is the power cut.
-struct VirtualMachine(Child);
-
-impl VirtualMachine {
+impl VirtualMachine<'_> {
     /// Waits until the log contains `word`, or the machine has exited.
-    fn wait_for(&mut self, log: &Path, word: &str) -> anyhow::Result<()> {
+    fn wait_for(&mut self, word: &str) -> anyhow::Result<()> {
         let end = Instant::now() + FIRST_WORD;
         loop {
-            let has_ended = self.0.try_wait()?.is_some();
-            let output = fs::read_to_string(log)?;
+            let has_ended = self.process.try_wait()?.is_some();
+            let output = fs::read_to_string(self.dir.join("log"))?;
             if output.contains(word) {
                 return Ok(());
             }
             if has_ended || Instant::now() > end {
-                let kernel = fs::read(console(log))?;
+                let kernel = fs::read(self.dir.join("console"))?;
                 let kernel = String::from_utf8_lossy(&kernel);
                 bail!(
                     "the machine did not print {word:?}; its output:\n{output}\nand its kernel:\n{kernel}"
@@ -226,12 +188,21 @@ impl VirtualMachine {
             std::thread::sleep(POLL_INTERVAL);
         }
     }
+
+    /// Kills the machine without a shutdown. Returns the log.
+    fn cut_power(self) -> anyhow::Result<String> {
+        let dir = self.dir;
+        drop(self);
+        // The machine holds this lock until its last process is gone.
+        File::open(dir)?.lock()?;
+        fs::read_to_string(dir.join("log")).context("cannot read the machine's log")
+    }
 }
 
-impl Drop for VirtualMachine {
+impl Drop for VirtualMachine<'_> {
     fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        let _ = self.process.kill();
+        let _ = self.process.wait();
     }
 }
 
