@@ -33,8 +33,18 @@ const BIN: &str = "/run/bin";
 const SCHEDULED: &str = "/run/systemd/shutdown/scheduled";
 const BOOT_ID: &str = "/run/boot-id";
 
-/// Sets up the simulation. Must run before anything else in the container.
-pub(super) fn play(container: &Container, plan: &Plan, number: usize) -> Result<()> {
+/// Sets up the simulation for a node of a rack.
+pub(crate) fn play(container: &Container, plan: &Plan, number: usize) -> Result<()> {
+    simulate(container)?;
+    write(
+        container,
+        "/etc/network/interfaces",
+        &interfaces(plan, number),
+    )
+}
+
+/// Installs the fake `systemctl` and a new boot id. Must run before anything else in the container.
+pub fn simulate(container: &Container) -> Result<()> {
     write(container, PATH, SYSTEMCTL)?;
     let executable = std::fs::Permissions::from_mode(0o755);
     std::fs::set_permissions(container.path(PATH), executable)?;
@@ -44,21 +54,16 @@ pub(super) fn play(container: &Container, plan: &Plan, number: usize) -> Result<
     std::fs::create_dir_all(container.path("/run/systemd/system"))?;
     std::fs::create_dir_all(container.path("/run/systemd/shutdown"))?;
     mount(container, PATH, "/usr/bin/systemctl")?;
-    mount(container, BOOT_ID, "/proc/sys/kernel/random/boot_id")?;
-    write(
-        container,
-        "/etc/network/interfaces",
-        &interfaces(plan, number),
-    )
+    mount(container, BOOT_ID, "/proc/sys/kernel/random/boot_id")
 }
 
-pub(super) fn is_reboot_requested(container: &Container) -> bool {
+pub(crate) fn is_reboot_requested(container: &Container) -> bool {
     container.path(REBOOT_MARKER).exists()
 }
 
 /// Adds a program to the shared /usr/bin, through an overlay in this container only. The overlay
 /// hides the fake systemctl, so that is linked again.
-pub(super) fn install(container: &Container, program: &Path) -> Result<()> {
+pub(crate) fn install(container: &Container, program: &Path) -> Result<()> {
     let bin = container.path(BIN);
     std::fs::create_dir_all(&bin)?;
     let name = program.file_name().context("a program has a name")?;
@@ -70,13 +75,14 @@ pub(super) fn install(container: &Container, program: &Path) -> Result<()> {
         .args(["-t", "overlay", MOUNT_SOURCE, "-o", &over, "/usr/bin"]))
 }
 
-pub(super) fn schedule_reboot(container: &Container, in_s: u64) -> Result<()> {
+/// Schedules a reboot like `shutdown -r`. The reboot never happens.
+pub fn schedule_reboot(container: &Container, in_s: u64) -> Result<()> {
     let at = SystemTime::now().duration_since(UNIX_EPOCH)? + Duration::from_secs(in_s);
     let text = format!("USEC={}\nWARN_WALL=1\nMODE=reboot\n", at.as_micros());
     write(container, SCHEDULED, &text)
 }
 
-pub(super) fn begin_shutdown(container: &Container) -> Result<()> {
+pub(crate) fn begin_shutdown(container: &Container) -> Result<()> {
     write(
         container,
         PATH,
@@ -86,7 +92,7 @@ pub(super) fn begin_shutdown(container: &Container) -> Result<()> {
     schedule_reboot(container, 0)
 }
 
-pub(super) fn take_back(container: &Container) -> Result<()> {
+pub(crate) fn take_back(container: &Container) -> Result<()> {
     let path = container.path(SCHEDULED);
     std::fs::remove_file(&path).with_context(|| format!("{} is not there", path.display()))
 }

@@ -34,6 +34,17 @@ impl TestCluster {
         Self::with_config(plan, &toml)
     }
 
+    /// Starts eight nodes with two links that simulate their boot, so that a healthy one gets GO.
+    pub fn of_eight() -> Result<Self> {
+        let plan = Plan::new(8, 2).token_ms(2_000).simulating_boot();
+        // Nodes that restart in quick succession must not count as flapping.
+        let toml = format!(
+            "{RELAXED_THRESHOLDS}flaps = 1000\n{}[[dependency]]\nservice = \"collector\"\non = \"external\"\n",
+            declaration(&plan)
+        );
+        Self::with_config(plan, &toml)
+    }
+
     /// Like `start`, with this text as collector.toml.
     pub fn with_config(plan: Plan, toml: &str) -> Result<Self> {
         let links = plan.links;
@@ -199,13 +210,6 @@ impl TestCluster {
         self.forget_stopped_agents();
         self.rack.start_node(node)?;
         self.start_agents()
-    }
-
-    /// Restarts the agents, and waits until the cluster is healthy again.
-    pub(crate) fn recover(&mut self) -> Result<()> {
-        self.start_agents()?;
-        self.rack.wait_for_cluster()?;
-        self.wait_until_seen()
     }
 
     fn start_agents(&mut self) -> Result<()> {

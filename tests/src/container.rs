@@ -66,7 +66,7 @@ exit
 
 /// Namespaces, and the init process that holds them.
 #[derive(Debug)]
-pub(crate) struct Container {
+pub struct Container {
     /// The `unshare` process, possibly wrapped in `nsenter`. It exits after the container's init.
     holder: Child,
     /// Init runs as long as this pipe is open.
@@ -77,7 +77,7 @@ pub(crate) struct Container {
 
 impl Container {
     /// Creates the outer container, which holds all switches and nodes of a test cluster.
-    pub(crate) fn fabric() -> Result<Self> {
+    pub fn fabric() -> Result<Self> {
         ensure!(
             geteuid().is_root(),
             "a rack is made of network namespaces and mounts: only root can build one"
@@ -90,7 +90,7 @@ impl Container {
     }
 
     /// Creates a node's container, nested in this one.
-    pub(crate) fn node(&self, name: &str) -> Result<Self> {
+    pub fn node(&self, name: &str) -> Result<Self> {
         let mut enter = self.entered(&["--mount", "--root", "--pid"]);
         enter.args(["unshare", "--fork", "--kill-child"]);
         enter.args(["--propagation", "private"]);
@@ -132,12 +132,12 @@ impl Container {
     }
 
     /// Returns the host pid of the container's init process.
-    pub(crate) fn init(&self) -> Pid {
+    pub fn init(&self) -> Pid {
         self.init
     }
 
     /// Converts a path in this container to a host path.
-    pub(crate) fn path(&self, path: &str) -> PathBuf {
+    pub fn path(&self, path: &str) -> PathBuf {
         Path::new("/proc")
             .join(self.init.to_string())
             .join("root")
@@ -145,7 +145,7 @@ impl Container {
     }
 
     /// Builds a command that runs inside this container.
-    pub(crate) fn command(&self, program: impl AsRef<OsStr>) -> Command {
+    pub fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = self.entered(&[
             "--mount", "--root", "--wd", "--uts", "--ipc", "--net", "--pid",
         ]);
@@ -154,12 +154,12 @@ impl Container {
     }
 
     /// Builds an `ip` command that enters only this container's network namespace.
-    pub(crate) fn ip(&self) -> Command {
+    pub fn ip(&self) -> Command {
         self.tool("ip")
     }
 
     /// Like `ip`, for another iproute2 tool.
-    pub(crate) fn tool(&self, name: &str) -> Command {
+    pub fn tool(&self, name: &str) -> Command {
         let mut command = self.entered(&["--net"]);
         command.arg(name);
         command

@@ -18,7 +18,7 @@ pub struct Membership {
 
 impl Membership {
     /// Returns `None` if corosync did not answer.
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let value = |key: &str| {
             text.lines()
                 .find_map(|line| line.strip_prefix(key)?.trim_start().strip_prefix(':'))

@@ -7,6 +7,7 @@
 
 mod agent;
 mod binary;
+pub mod boot;
 mod browser;
 mod cable;
 pub mod chats;
@@ -18,16 +19,13 @@ mod corosync;
 mod disk;
 pub mod documents;
 pub mod fleet;
-pub mod gate;
 mod history;
 mod hook;
 mod journal;
-pub mod messages;
 mod plan;
 mod program;
 pub mod python;
 mod rack;
-pub mod truth;
 
 pub use agent::{Agent, give_cluster_id, is_agent_ready, write_pve_keys};
 pub use binary::{agent_binary, collector_binary, fleet_binary, terminal_binary};
@@ -36,6 +34,7 @@ pub use cable::{Cable, in_network_of};
 pub use clock::{TIMEOUT, wait_until};
 pub use cluster::{CLUSTER_ID, RELAXED_THRESHOLDS, TestCluster, declaration};
 pub use collector::Collector;
+pub use container::Container;
 pub use corosync::Membership;
 pub use disk::Disk;
 pub use history::History;

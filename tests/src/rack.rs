@@ -13,13 +13,13 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::binary::agent_binary;
+use crate::boot;
 use crate::clock::{TIMEOUT, wait_until};
 use crate::container::Container;
 use crate::corosync::{self, Membership, address, node_name};
 use crate::plan::Plan;
 use crate::program::{Program, children};
 
-mod boot;
 mod cables;
 
 /// The number of the first machine outside the cluster (station). Its IP addresses end in 210.

@@ -34,30 +34,12 @@ struct Figure {
     command: &'static str,
 }
 
-const FIGURES: [Figure; 14] = [
+const FIGURES: [Figure; 11] = [
     Figure {
         name: "oracle",
         unit: "stories",
         part: 500,
         command: "cargo xtask oracle --cases {many} --seed {seed}",
-    },
-    Figure {
-        name: "truth",
-        unit: "failures",
-        part: 30,
-        command: "cargo xtask rack truth --failures {many} --seed {seed}",
-    },
-    Figure {
-        name: "gate",
-        unit: "situations",
-        part: 12,
-        command: "cargo xtask rack gate --situations {many} --seed {seed}",
-    },
-    Figure {
-        name: "failures",
-        unit: "failures",
-        part: 12,
-        command: "cargo xtask rack messages --drawn {many} --seed {seed}",
     },
     Figure {
         name: "healthy",

@@ -1,5 +1,5 @@
 //! Runs the xtask commands that need Quorate's binaries: builds them, then replaces this process
-//! with `quorate-lab`.
+//! with `quorate-lab` or `quorate-trial`.
 
 use std::env::args_os;
 use std::os::unix::process::CommandExt as _;
@@ -18,7 +18,10 @@ pub(crate) fn to_lab(command: &Command) -> Result<()> {
     } else {
         ("dev", "target/debug")
     };
-    let lab = Path::new(dir).join("quorate-lab");
+    let lab = Path::new(dir).join(match command {
+        Command::Trial(_) => "quorate-trial",
+        _ => "quorate-lab",
+    });
     if !lab.is_file() {
         println!("Building Quorate first. This takes about 5 minutes, once.");
     }
@@ -39,7 +42,7 @@ pub(crate) fn to_lab(command: &Command) -> Result<()> {
     } else {
         process::Command::new(&lab)
     };
-    // `quorate-lab` parses the same arguments with the same definition.
+    // The program parses the same arguments with the same definition.
     let error = run.args(args_os().skip(1)).exec();
     Err(error).with_context(|| format!("cannot run {}", lab.display()))
 }

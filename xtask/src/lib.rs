@@ -38,7 +38,7 @@ pub fn run(command: &Command) -> Result<()> {
         Command::Gather(args) => gather::run(args),
         Command::Demo(_)
         | Command::Oracle(_)
-        | Command::Rack(_)
+        | Command::Trial(_)
         | Command::Lab(_)
         | Command::Bench(_)
         | Command::Pictures(_) => hand_over::to_lab(command),

@@ -5,11 +5,12 @@ use anyhow::{Context as _, Result};
 use crate::shell::{self, LIBRARIES};
 
 /// The cargo packages whose binaries the `quorate-lab` tests run, besides the agent.
-const PROGRAMS: [&str; 4] = [
+const PROGRAMS: [&str; 5] = [
     "quorate",
     "quorate-collector",
     "quorate-tests",
     "quorate-lab",
+    "quorate-trial",
 ];
 
 /// The cargo package of the protobuf code generator. No other package needs it or its dependencies.

@@ -21,7 +21,7 @@ const LAYERS: &[&[&str]] = &[
     &["quorate-web-ui"],
     &["quorate-agent", "quorate-collector", "quorate"],
     &["quorate-manpages", "quorate-tests"],
-    &["quorate-lab"],
+    &["quorate-lab", "quorate-trial"],
 ];
 /// The development tools. They must not depend on Quorate's other crates, so that they build in
 /// seconds.
@@ -112,7 +112,7 @@ fn check_dependency(name: &str, used: &str, is_for_tests: bool) -> Result<()> {
     }
     ensure!(
         layer(used).is_none() || layer(used) < own,
-        "{name} depends on {used}: dependencies flow quorum <- facts <- model <- proto <- web-ui <- agent, collector, cli <- tests <- lab"
+        "{name} depends on {used}: dependencies flow quorum <- facts <- model <- proto <- web-ui <- agent, collector, cli <- tests <- lab, trial"
     );
     ensure!(
         !is_pure(name) || is_pure(used) || PURE_DEPENDENCIES.contains(&used),

@@ -1,4 +1,4 @@
-//! Local experiments and measurements. `cargo xtask demo`, `oracle`, `rack`, `lab`, `bench` and
+//! Local experiments and measurements. `cargo xtask demo`, `oracle`, `lab`, `bench` and
 //! `pictures` build what this program needs and pass their arguments to it.
 #![allow(
     clippy::print_stdout,
@@ -11,7 +11,6 @@ mod demo;
 mod machine;
 mod oracle;
 mod pictures;
-mod rack;
 mod shipped;
 
 use std::process::ExitCode;
@@ -23,7 +22,6 @@ fn main() -> ExitCode {
     let done = match &Cli::parse().command {
         Command::Demo(args) => demo::run(args),
         Command::Oracle(args) => oracle::run(args),
-        Command::Rack(args) => rack::run(args),
         Command::Lab(args) => machine::run(args),
         Command::Bench(args) => bench::run(args),
         Command::Pictures(args) => pictures::run(args),

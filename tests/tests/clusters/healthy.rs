@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use proto::v1;
-use quorate_tests::{TIMEOUT, TestCluster, gate, wait_until};
+use quorate_tests::{TIMEOUT, TestCluster, wait_until};
 
 use super::wanted;
 
@@ -38,7 +38,7 @@ fn doubts(cluster: &TestCluster, node: &str) -> Vec<String> {
 #[test]
 #[ignore = "needs root"]
 fn healthy_cluster_always_gets_a_go_verdict() {
-    let cluster = gate::start_cluster().unwrap();
+    let cluster = TestCluster::of_eight().unwrap();
     let names: Vec<String> = cluster.rack.running().map(str::to_owned).collect();
     let mut last = Vec::new();
     let known = wait_until("the cluster to be known", TIMEOUT, || {

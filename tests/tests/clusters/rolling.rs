@@ -9,7 +9,7 @@ use std::process::{Child, Output, Stdio};
 use std::thread::sleep;
 use std::time::Duration;
 
-use quorate_tests::{TIMEOUT, TestCluster, gate, wait_until};
+use quorate_tests::{TIMEOUT, TestCluster, wait_until};
 
 use super::{text, wanted};
 
@@ -89,7 +89,7 @@ fn end_of(mut guard: Child, cluster: &TestCluster, node: &str) -> Output {
 #[test]
 #[ignore = "needs root"]
 fn rolling_restart_stops_at_a_node_that_does_not_return() {
-    let mut cluster = gate::start_cluster().unwrap();
+    let mut cluster = TestCluster::of_eight().unwrap();
     let many = wanted("QUORATE_NODES").map_or(RESTARTED, |many| many.try_into().unwrap());
     let nodes: Vec<String> = cluster.rack.nodes().map(str::to_owned).collect();
 

@@ -13,7 +13,7 @@ pub struct Demo {
 }
 
 /// The programs that real nodes need, with their Debian packages.
-pub(crate) const PROGRAMS: &[(&str, &str)] = &[
+pub const PROGRAMS: &[(&str, &str)] = &[
     ("corosync", "corosync"),
     ("ip", "iproute2"),
     ("nsenter", "util-linux"),

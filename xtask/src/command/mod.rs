@@ -6,7 +6,7 @@ pub mod demo;
 pub mod lab;
 pub mod oracle;
 pub mod pictures;
-pub mod rack;
+pub mod trial;
 
 use crate::{deb, fuzz, gather, test};
 
@@ -29,7 +29,7 @@ pub enum Command {
     /// Generate the Rust code for the .proto files
     Gen,
     Oracle(oracle::Oracle),
-    Rack(rack::Rack),
+    Trial(trial::Trial),
     Lab(lab::Lab),
     Bench(bench::Bench),
     Pictures(pictures::Pictures),

@@ -101,6 +101,8 @@ fn all(tests: &[TestBinary]) -> Result<Vec<Job>> {
     for test in tests {
         jobs.extend(test.ignored_tests()?);
     }
+    // Trials judge Quorate's timing, so they start after the other clusters.
+    jobs.push(trials());
     jobs.extend(tests.iter().map(TestBinary::default_tests));
     Ok(jobs)
 }
@@ -113,6 +115,17 @@ fn lab(name: &str, kind: Kind, args: &str) -> Job {
         name: name.to_owned(),
         command,
         kind,
+    }
+}
+
+/// Creates the job for the fixed trials.
+fn trials() -> Job {
+    let mut command = Command::new("target/debug/quorate-trial");
+    command.args(["trial", "--cases", "ci", "--jobs", "4"]);
+    Job {
+        name: "trials".to_owned(),
+        command,
+        kind: Kind::Idle,
     }
 }
 

@@ -20,7 +20,7 @@ use xtask::{record, shell};
 const PAGE: &str = "docs/performance.md";
 
 pub(crate) fn run(args: &Bench) -> Result<()> {
-    shell::need(crate::rack::PROGRAMS)?;
+    shell::need(xtask::command::demo::PROGRAMS)?;
     let all = BenchPart::value_variants().iter();
     for part in all.filter(|part| args.parts.is_empty() || args.parts.contains(part)) {
         let name = format!("{part:?}").to_lowercase();

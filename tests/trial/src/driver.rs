@@ -1,0 +1,293 @@
+//! Runs the requested trials side by side, and reports their results.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use xtask::command::trial::{self, CaseSet};
+use xtask::shell;
+
+use crate::action::Action;
+use crate::event::{Event, variant_name};
+use crate::plan::{Case, FailureKind, Trial};
+use crate::record::Record;
+use crate::score::broken_by_action;
+use crate::scoreboard::{self, Entry};
+use crate::site::Site;
+use crate::{regression, sandbox};
+
+const OUTPUT: &str = "target/trial";
+/// The pause between the starts of the first trials. Building a site is what needs the processor.
+const STAGGER: Duration = Duration::from_secs(20);
+
+struct Job {
+    trial: Trial,
+    /// The known failures of a fixed case. Other trials only report their failures.
+    known: Option<BTreeSet<FailureKind>>,
+}
+
+impl Job {
+    fn output(&self) -> PathBuf {
+        Path::new(OUTPUT).join(&self.trial.id)
+    }
+
+    /// Returns the record of an earlier run of the same trial.
+    fn earlier_record(&self) -> Option<Record> {
+        let record = sandbox::read_record(&self.output()).ok()?;
+        let json = |trial: &Trial| serde_json::to_value(trial).ok();
+        (json(&record.trial) == json(&self.trial)).then_some(record)
+    }
+}
+
+pub(crate) fn run(args: &trial::Trial) -> Result<()> {
+    if args.list {
+        return list(args.site.as_deref());
+    }
+    let mut report = Report {
+        args,
+        entries: Vec::new(),
+        failed: Vec::new(),
+    };
+    let mut waiting = Vec::new();
+    for job in jobs(args)? {
+        match job.earlier_record().filter(|_| args.resume) {
+            Some(record) => report.add(&job, Ok(record))?,
+            None => waiting.push(job),
+        }
+    }
+    if !waiting.is_empty() {
+        ensure!(
+            shell::is_root(),
+            "a trial creates namespaces and mounts: run it as root"
+        );
+        shell::need(&[("ip", "iproute2"), ("nsenter", "util-linux")])?;
+        run_all(&waiting, &mut report)?;
+    }
+    println!("\n{}", scoreboard::table_by_site(&report.entries));
+    ensure!(
+        report.failed.is_empty(),
+        "failed: {}",
+        report.failed.join(", ")
+    );
+    Ok(())
+}
+
+fn list(site: Option<&str>) -> Result<()> {
+    let Some(site) = site.map(Site::load).transpose()? else {
+        for site in Site::load_all()? {
+            println!(
+                "{:<22}{} nodes. {}",
+                site.name, site.nodes, site.description
+            );
+        }
+        return Ok(());
+    };
+    for event in Event::all(&site) {
+        let note = match (event.is_fault(), event.is_hidden(&site)) {
+            (false, _) => " (harmless)",
+            (true, true) => " (hidden in a switch)",
+            (true, false) => "",
+        };
+        println!("--event '{event}'{note}");
+    }
+    for action in Action::all(&site) {
+        println!("--action '{action}'");
+    }
+    Ok(())
+}
+
+fn jobs(args: &trial::Trial) -> Result<Vec<Job>> {
+    let unjudged = |trial| Job { trial, known: None };
+    if let (Some(site), Some(action)) = (&args.site, &args.action) {
+        return Ok(vec![unjudged(Trial::from_words(
+            Site::load(site)?,
+            &args.events,
+            action,
+        )?)]);
+    }
+    if args.cases.is_none() && args.named_cases.is_empty() {
+        let sites = match &args.site {
+            Some(name) => vec![Site::load(name)?],
+            None => Site::load_all()?,
+        };
+        let first = args.seed.unwrap_or_else(|| fastrand::u64(..1_000_000));
+        let seeds = first..first.saturating_add(args.count);
+        return seeds
+            .map(|seed| Trial::draw(seed, &sites).map(unjudged))
+            .collect();
+    }
+    let cases = Case::load_all()?;
+    let is_selected = |case: &Case| {
+        let in_set = args.cases.is_some_and(|set| set == CaseSet::All || case.ci);
+        in_set && args.site.as_ref().is_none_or(|site| *site == case.site)
+    };
+    let selected = cases
+        .iter()
+        .filter(|(_, case)| is_selected(case))
+        .map(|(name, _)| name);
+    let job = |name: &String| {
+        let case = cases
+            .get(name)
+            .with_context(|| format!("tests/trial/cases.toml has no case {name}"))?;
+        Ok(Job {
+            trial: case.trial(name)?,
+            known: Some(case.known.clone()),
+        })
+    };
+    let jobs = selected
+        .chain(&args.named_cases)
+        .map(job)
+        .collect::<Result<Vec<_>>>()?;
+    ensure!(!jobs.is_empty(), "no fixed case matches");
+    Ok(jobs)
+}
+
+fn run_all(jobs: &[Job], report: &mut Report<'_>) -> Result<()> {
+    for job in jobs {
+        sandbox::root(&job.trial.site)?;
+    }
+    let args = report.args;
+    let at_once = args
+        .jobs
+        .map_or_else(thread::available_parallelism, Ok)?
+        .get()
+        .min(jobs.len());
+    println!(
+        "trials to run: {}, {at_once} at once, about five minutes each",
+        jobs.len()
+    );
+    let deadline = args
+        .minutes
+        .map(|minutes| Instant::now() + Duration::from_secs(60 * minutes));
+    let has_time = || deadline.is_none_or(|deadline| Instant::now() < deadline);
+    let version =
+        xtask::record::commit_and_date().unwrap_or_else(|_| "an unknown commit".to_owned());
+    let next = AtomicUsize::new(0);
+    thread::scope(|scope| {
+        let (sender, results) = mpsc::channel();
+        for delay in (0..).map(|index| STAGGER * index).take(at_once) {
+            let (sender, next, version) = (sender.clone(), &next, &version);
+            scope.spawn(move || {
+                thread::sleep(delay);
+                while has_time()
+                    && let Some(job) = jobs.get(next.fetch_add(1, Ordering::Relaxed))
+                {
+                    println!("started {}: {}", job.trial.id, job.trial);
+                    let result = sandbox::run(&job.trial, version, &job.output());
+                    if sender.send((job, result)).is_err() {
+                        return;
+                    }
+                }
+            });
+        }
+        drop(sender);
+        results
+            .into_iter()
+            .try_for_each(|(job, result)| report.add(job, result))
+    })?;
+    if let Some(left @ 1..) = jobs.len().checked_sub(next.into_inner()) {
+        println!("\n{left} trials were not started in time; continue with --resume");
+    }
+    Ok(())
+}
+
+struct Report<'a> {
+    args: &'a trial::Trial,
+    entries: Vec<Entry>,
+    /// The trials that did not finish, and the fixed cases with a failure that is not known.
+    failed: Vec<String>,
+}
+
+impl Report<'_> {
+    fn add(&mut self, job: &Job, result: Result<Record>) -> Result<()> {
+        let trial = &job.trial;
+        println!("\n== {} on {}: {trial}", trial.id, trial.site.name);
+        let record = match result {
+            Ok(record) => record,
+            Err(error) => {
+                println!("ERROR: {error:#}\nlogs: {}", job.output().display());
+                self.failed.push(trial.id.clone());
+                return Ok(());
+            }
+        };
+        print_story(&record);
+        let entry = Entry::new(&record, job.known.is_none());
+        for failure in &entry.failures {
+            let is_known = job
+                .known
+                .as_ref()
+                .is_some_and(|known| known.contains(&failure.kind));
+            println!(
+                "{} {}",
+                if is_known { "known" } else { "FAILURE" },
+                scoreboard::describe(failure)
+            );
+        }
+        let kinds = BTreeSet::from_iter(entry.failures.iter().map(|failure| failure.kind));
+        if let Some(known) = &job.known {
+            self.failed
+                .extend((!kinds.is_subset(known)).then(|| trial.id.clone()));
+            for kind in known.difference(&kinds) {
+                println!(
+                    "the known failure {} did not occur; if it is fixed, remove it from cases.toml",
+                    variant_name(kind)
+                );
+            }
+        }
+        if !kinds.is_empty() {
+            println!(
+                "replay: cargo xtask trial {}\nlogs: {}",
+                trial.replay,
+                job.output().display()
+            );
+        }
+        if self.args.record {
+            scoreboard::record(&entry)?;
+        }
+        if self.args.save {
+            let (path, known) = regression::save(&record)?;
+            let known = Vec::from_iter(known.iter().map(variant_name));
+            println!(
+                "saved as {}, with the known failures {known:?}",
+                path.display()
+            );
+        }
+        self.entries.push(entry);
+        Ok(())
+    }
+}
+
+fn print_story(record: &Record) {
+    let listed = |needs: Vec<String>| {
+        if needs.is_empty() {
+            "nothing".to_owned()
+        } else {
+            needs.join(", ")
+        }
+    };
+    println!(
+        "{}; the site was up after {} s",
+        record.version, record.setup_s
+    );
+    let mut previous = &record.healthy;
+    for (event, phase) in record.trial.events.iter().zip(&record.phases) {
+        let broken = phase
+            .truth
+            .broken_since(&previous.truth)
+            .map(ToString::to_string);
+        println!("{event} broke {}", listed(broken.collect()));
+        for message in &phase.messages {
+            println!("  after {:>3} s: {}", message.after_s, message.summary);
+        }
+        previous = phase;
+    }
+    println!("{}", record.verdict.sentence);
+    let broken = broken_by_action(record)
+        .into_iter()
+        .map(ToString::to_string);
+    println!("{} broke {}", record.trial.action, listed(broken.collect()));
+}

@@ -1,0 +1,324 @@
+//! The faults and harmless events that a site allows.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::site::{Card, Node, Port, Site};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Event {
+    Port(PortFault, Port),
+    /// The switch port no longer carries this VLAN.
+    VlanOffTrunk(Port, u16),
+    Switch(SwitchFault, String),
+    /// The cable between two switches is cut.
+    SwitchLinkCut(String, String),
+    Node(NodeFault, Node),
+    /// One of the site's `mistakes`.
+    Mistake(Node, String),
+    AllPoweredOff,
+    CollectorCutOff,
+    QnetdStops,
+    /// The server of this storage stops answering.
+    StorageStops(String),
+    Harmless(Harmless),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum PortFault {
+    CableCut,
+    /// The port keeps its link and passes nothing.
+    PortMute,
+    /// The node can send but receives nothing.
+    OneWay,
+    /// The link renegotiates to 100 Mbit/s.
+    SlowLink,
+    /// 5 % of the packets to the node are lost.
+    PacketLoss,
+    /// Packets to the node take 40 ms.
+    Delay,
+    /// The switch port drops frames above the standard size.
+    JumboDropped,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum SwitchFault {
+    Dies,
+    /// The switch keeps its links and passes nothing.
+    Hangs,
+    /// The switch is off for 75 s.
+    Reboots,
+    /// A cable connects two ports of the switch.
+    Loop,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum NodeFault {
+    PowerOff,
+    CorosyncKilled,
+    CorosyncFrozen,
+    PmxcfsHangs,
+    AgentKilled,
+    /// The gateway stops answering this node.
+    GatewayLost,
+    /// The gateway also takes the node's address.
+    DuplicateAddress,
+}
+
+/// Ordinary life, which must raise no alarm.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Harmless {
+    GuestStarts(usize),
+    GuestStops(usize),
+    /// The guest migrates to the next node.
+    GuestMoves(usize),
+    /// The backup server behind this storage goes to sleep.
+    BackupSleeps(String),
+    SpareCablePulled(Port),
+    /// Another operator begins a maintenance of the node.
+    Maintenance(Node),
+    RebootScheduled(Node),
+}
+
+/// Returns the serialized name of a unit variant.
+pub(crate) fn variant_name(variant: &impl Serialize) -> String {
+    let value = serde_json::to_value(variant).unwrap_or_default();
+    value.as_str().unwrap_or_default().to_owned()
+}
+
+/// Formats the event as the command line and cases.toml name it. The first word is its kind.
+impl fmt::Display for Event {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Port(fault, port) => write!(f, "{} {port}", variant_name(fault)),
+            Self::VlanOffTrunk(port, vlan) => write!(f, "vlan-off-trunk {port} {vlan}"),
+            Self::Switch(fault, switch) => write!(f, "switch-{} {switch}", variant_name(fault)),
+            Self::SwitchLinkCut(one, other) => write!(f, "switch-link-cut {one} {other}"),
+            Self::Node(fault, node) => write!(f, "{} {node}", variant_name(fault)),
+            Self::Mistake(node, name) => write!(f, "{name} {node}"),
+            Self::AllPoweredOff => f.write_str("all-powered-off"),
+            Self::CollectorCutOff => f.write_str("collector-cut-off"),
+            Self::QnetdStops => f.write_str("qnetd-stops"),
+            Self::StorageStops(name) => write!(f, "storage-stops {name}"),
+            Self::Harmless(Harmless::GuestStarts(id)) => write!(f, "guest-starts {id}"),
+            Self::Harmless(Harmless::GuestStops(id)) => write!(f, "guest-stops {id}"),
+            Self::Harmless(Harmless::GuestMoves(id)) => write!(f, "guest-moves {id}"),
+            Self::Harmless(Harmless::BackupSleeps(name)) => write!(f, "backup-sleeps {name}"),
+            Self::Harmless(Harmless::SpareCablePulled(port)) => {
+                write!(f, "spare-cable-pulled {port}")
+            }
+            Self::Harmless(Harmless::Maintenance(node)) => write!(f, "maintenance {node}"),
+            Self::Harmless(Harmless::RebootScheduled(node)) => write!(f, "reboot-scheduled {node}"),
+        }
+    }
+}
+
+impl Event {
+    /// Returns every event that the site allows.
+    pub(crate) fn all(site: &Site) -> Vec<Self> {
+        let mut all = vec![Self::AllPoweredOff, Self::CollectorCutOff];
+        for (port, card) in site.ports() {
+            all.extend(of_port(site, &port, card));
+        }
+        for switch in site.switches() {
+            use SwitchFault::{Dies, Hangs, Loop, Reboots};
+            let faults = [Dies, Hangs, Reboots, Loop];
+            all.extend(faults.map(|fault| Self::Switch(fault, switch.to_owned())));
+        }
+        let links = site.switch_links.iter().cloned();
+        all.extend(links.map(|(one, other)| Self::SwitchLinkCut(one, other)));
+        for node in site.nodes() {
+            all.extend(of_node(site, node));
+        }
+        let is_outside = |address: &str| site.host_with(address).is_some();
+        all.extend(
+            site.qnetd
+                .as_deref()
+                .is_some_and(is_outside)
+                .then_some(Self::QnetdStops),
+        );
+        for (name, storage) in site
+            .storages
+            .iter()
+            .filter(|(_, it)| is_outside(&it.server))
+        {
+            all.push(if storage.backup {
+                Self::Harmless(Harmless::BackupSleeps(name.clone()))
+            } else {
+                Self::StorageStops(name.clone())
+            });
+        }
+        all.extend(of_guests(site).into_iter().map(Self::Harmless));
+        all
+    }
+
+    pub(crate) fn is_fault(&self) -> bool {
+        !matches!(self, Self::Harmless(_))
+    }
+
+    /// Whether the fault is inside a switch, where no node can read it.
+    ///
+    /// A port that drops traffic counts as readable if corosync or LACP keeps testing it.
+    pub(crate) fn is_hidden(&self, site: &Site) -> bool {
+        let is_tested = |port: &Port| {
+            let card = site.cards.get(&port.card);
+            site.has_lacp(port) || card.is_some_and(|card| card.corosync && card.bond.is_none())
+        };
+        match self {
+            Self::VlanOffTrunk(..)
+            | Self::SwitchLinkCut(..)
+            | Self::Port(PortFault::JumboDropped, _) => true,
+            Self::Port(PortFault::PortMute | PortFault::OneWay, port) => !is_tested(port),
+            Self::Switch(SwitchFault::Hangs, switch) => {
+                !site.ports_of(switch).iter().any(is_tested)
+            }
+            _ => false,
+        }
+    }
+
+    /// Whether injecting the event needs traffic control that the host's kernel may lack.
+    pub(crate) fn needs_user_mode(&self) -> bool {
+        use PortFault::{Delay, JumboDropped, PacketLoss};
+        matches!(
+            self,
+            Self::Port(PacketLoss | Delay | JumboDropped, _) | Self::Switch(SwitchFault::Loop, _)
+        )
+    }
+
+    /// Returns the node that the event happens on, if there is exactly one.
+    pub(crate) fn node(&self, site: &Site) -> Option<Node> {
+        match self {
+            Self::Port(_, port)
+            | Self::VlanOffTrunk(port, _)
+            | Self::Harmless(Harmless::SpareCablePulled(port)) => Some(port.node),
+            Self::Node(_, node)
+            | Self::Mistake(node, _)
+            | Self::Harmless(Harmless::Maintenance(node) | Harmless::RebootScheduled(node)) => {
+                Some(*node)
+            }
+            Self::Harmless(
+                Harmless::GuestStarts(id) | Harmless::GuestStops(id) | Harmless::GuestMoves(id),
+            ) => {
+                let guest = site.guests().into_iter().find(|guest| guest.id == *id);
+                guest.map(|guest| guest.node)
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the switches at which the event happens.
+    pub(crate) fn switches<'a>(&'a self, site: &'a Site) -> Vec<&'a str> {
+        match self {
+            Self::Port(_, port) | Self::VlanOffTrunk(port, _) => {
+                site.switch_of(port).into_iter().collect()
+            }
+            Self::Switch(_, switch) => vec![switch],
+            Self::SwitchLinkCut(one, other) => vec![one, other],
+            _ => Vec::new(),
+        }
+    }
+
+    /// Whether the event can follow `first` and still have an effect of its own.
+    pub(crate) fn can_follow(&self, first: &Self, site: &Site) -> bool {
+        let ends_everything =
+            |event: &Self| matches!(event, Self::AllPoweredOff | Self::CollectorCutOff);
+        let same_node = self.node(site).is_some() && self.node(site) == first.node(site);
+        let is_behind_switch = matches!(first, Self::Switch(..))
+            && self
+                .switches(site)
+                .iter()
+                .any(|switch| first.switches(site).contains(switch));
+        let same_cable = matches!((self, first), (Self::Port(_, one), Self::Port(_, other)) if site.peer_of(one).as_ref() == Some(other));
+        // Nobody starts or moves a guest into a fault, and there is only one maintenance at a time.
+        self.is_fault()
+            && self != first
+            && !ends_everything(first)
+            && !same_node
+            && !is_behind_switch
+            && !same_cable
+    }
+}
+
+fn of_port(site: &Site, port: &Port, card: &Card) -> Vec<Event> {
+    use PortFault::{CableCut, Delay, JumboDropped, OneWay, PacketLoss, PortMute, SlowLink};
+    if card.spare {
+        return vec![Event::Harmless(Harmless::SpareCablePulled(port.clone()))];
+    }
+    let mut faults = vec![CableCut, SlowLink];
+    let mut events = Vec::new();
+    if site.switch_of(port).is_some() {
+        faults.extend([PortMute, OneWay]);
+        // Behind a bond, the traffic might use the other card.
+        if card.corosync && card.bond.is_none() {
+            faults.extend([PacketLoss, Delay]);
+        }
+        faults.extend(card.jumbo.then_some(JumboDropped));
+        events.extend(
+            card.vlans
+                .iter()
+                .map(|vlan| Event::VlanOffTrunk(port.clone(), *vlan)),
+        );
+    }
+    events.extend(
+        faults
+            .into_iter()
+            .map(|fault| Event::Port(fault, port.clone())),
+    );
+    events
+}
+
+fn of_node(site: &Site, node: Node) -> Vec<Event> {
+    use NodeFault::{
+        AgentKilled, CorosyncFrozen, CorosyncKilled, DuplicateAddress, GatewayLost, PmxcfsHangs,
+        PowerOff,
+    };
+    let mut faults = vec![
+        PowerOff,
+        CorosyncKilled,
+        CorosyncFrozen,
+        PmxcfsHangs,
+        AgentKilled,
+    ];
+    if site
+        .gateway
+        .as_deref()
+        .and_then(|gateway| site.host_with(gateway))
+        .is_some()
+    {
+        faults.extend([GatewayLost, DuplicateAddress]);
+    }
+    let faults = faults.into_iter().map(|fault| Event::Node(fault, node));
+    let mistakes = site
+        .mistakes
+        .keys()
+        .map(|name| Event::Mistake(node, name.clone()));
+    let harmless = [Harmless::Maintenance(node), Harmless::RebootScheduled(node)];
+    faults
+        .chain(mistakes)
+        .chain(harmless.map(Event::Harmless))
+        .collect()
+}
+
+fn of_guests(site: &Site) -> Vec<Harmless> {
+    let mut events = Vec::new();
+    // A guest that exists only on some nodes is a server, or uses a network that only they have.
+    for guest in site
+        .guests()
+        .iter()
+        .filter(|guest| guest.group.nodes.is_empty())
+    {
+        if guest.is_running {
+            events.extend([
+                Harmless::GuestStops(guest.id),
+                Harmless::GuestMoves(guest.id),
+            ]);
+        } else {
+            events.push(Harmless::GuestStarts(guest.id));
+        }
+    }
+    events
+}

@@ -1,0 +1,196 @@
+//! Chooses trials: at random from a seed, or from the fixed cases in `tests/trial/cases.toml`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::{fmt, fs};
+
+use anyhow::{Context as _, Result};
+use fastrand::Rng;
+use serde::{Deserialize, Serialize};
+
+use crate::action::Action;
+use crate::event::{Event, NodeFault, SwitchFault};
+use crate::site::{Site, crate_path};
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Trial {
+    /// The name of the result's directory.
+    pub(crate) id: String,
+    /// The arguments of `cargo xtask trial` that run this trial again.
+    pub(crate) replay: String,
+    pub(crate) site: Site,
+    pub(crate) events: Vec<Event>,
+    pub(crate) action: Action,
+}
+
+/// A way in which Quorate can fail a trial. docs/trials.md defines them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum FailureKind {
+    WrongGo,
+    NeedlessRefusal,
+    Missed,
+    WrongCause,
+    FalseAlarm,
+    ExtraMessages,
+    WrongForecast,
+}
+
+/// A fixed trial.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Case {
+    pub(crate) site: String,
+    #[serde(default)]
+    events: Vec<String>,
+    action: String,
+    /// The failures that Quorate is known to have here. Any other one fails the run.
+    #[serde(default)]
+    pub(crate) known: BTreeSet<FailureKind>,
+    /// Whether `cargo xtask test --all` runs the case.
+    #[serde(default)]
+    pub(crate) ci: bool,
+}
+
+impl Case {
+    pub(crate) fn load_all() -> Result<BTreeMap<String, Self>> {
+        let text = fs::read_to_string(crate_path("cases.toml"))?;
+        toml::from_str(&text).context("tests/trial/cases.toml is invalid")
+    }
+
+    pub(crate) fn trial(&self, name: &str) -> Result<Trial> {
+        let trial = Trial::from_words(Site::load(&self.site)?, &self.events, &self.action);
+        Ok(Trial {
+            id: name.to_owned(),
+            replay: format!("--case {name}"),
+            ..trial.with_context(|| format!("the case {name} is invalid"))?
+        })
+    }
+}
+
+impl fmt::Display for Trial {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for event in &self.events {
+            write!(f, "{event}, ")?;
+        }
+        write!(f, "{}", self.action)
+    }
+}
+
+impl Trial {
+    /// Looks up events and an action by their names.
+    pub(crate) fn from_words(site: Site, events: &[String], action: &str) -> Result<Self> {
+        let mut replay = format!("--site {}", site.name);
+        let mut found = Vec::new();
+        for event in events {
+            replay += &format!(" --event '{event}'");
+            found.push(find(Event::all(&site), event, &site)?);
+        }
+        let id = [&site.name, &events.join(" "), action].join(" ");
+        Ok(Self {
+            id: Vec::from_iter(id.split([' ', '/']).filter(|word| !word.is_empty())).join("-"),
+            replay: format!("{replay} --action '{action}'"),
+            events: found,
+            action: find(Action::all(&site), action, &site)?,
+            site,
+        })
+    }
+
+    /// Draws one of these sites, up to two events and an action.
+    pub(crate) fn draw(seed: u64, sites: &[Site]) -> Result<Self> {
+        let random = &mut Rng::with_seed(seed);
+        let site = random.choice(sites).context("there is no site")?;
+        let mut events: Vec<Event> = Vec::new();
+        for _ in 0..random.choice([0, 1, 1, 1, 2]).unwrap_or_default() {
+            let mut allowed = Event::all(site);
+            allowed.retain(|event| events.iter().all(|first| event.can_follow(first, site)));
+            events.extend(draw_by_kind(allowed, random));
+        }
+        let mut actions = Action::all(site);
+        // Events that leave nothing to act on are dropped.
+        events.retain(|event| {
+            let leaves_action = actions.iter().any(|action| is_possible(action, event));
+            actions.retain(|action| !leaves_action || is_possible(action, event));
+            leaves_action
+        });
+        let action = draw_by_kind(actions, random).context("the site allows no action")?;
+        // The replay names the trial in full, so that it survives the addition of sites and faults.
+        let events = Vec::from_iter(events.iter().map(Event::to_string));
+        Ok(Self {
+            id: format!("seed-{seed}-{}", site.name),
+            ..Self::from_words(site.clone(), &events, &action.to_string())?
+        })
+    }
+
+    pub(crate) fn needs_user_mode(&self) -> bool {
+        self.site.user_mode || self.events.iter().any(Event::needs_user_mode)
+    }
+}
+
+/// Whether the action's target is still there after the event.
+fn is_possible(action: &Action, event: &Event) -> bool {
+    match (event, action) {
+        (Event::AllPoweredOff, _) => action.node().is_none(),
+        (Event::Node(NodeFault::PowerOff, node), _) => action.node() != Some(*node),
+        (Event::Switch(SwitchFault::Dies, dead), Action::TakeDown(switch)) => dead != switch,
+        _ => true,
+    }
+}
+
+fn find<T: fmt::Display>(all: Vec<T>, name: &str, site: &Site) -> Result<T> {
+    let site = &site.name;
+    all.into_iter()
+        .find(|one| one.to_string() == name)
+        .with_context(|| {
+            format!("{site} does not allow {name:?}; see `cargo xtask trial --site {site} --list`")
+        })
+}
+
+/// Draws a kind first, so that kinds with many instances are not favoured.
+fn draw_by_kind<T: fmt::Display>(all: Vec<T>, random: &mut Rng) -> Option<T> {
+    let mut by_kind: BTreeMap<String, Vec<T>> = BTreeMap::new();
+    for one in all {
+        let kind = one.to_string().split(' ').next().map(str::to_owned);
+        by_kind
+            .entry(kind.unwrap_or_default())
+            .or_default()
+            .push(one);
+    }
+    let of_kind = random.choice(by_kind.into_values())?;
+    random.choice(of_kind)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fixed_cases_are_valid_and_every_site_has_a_healthy_one() {
+        let cases = Case::load_all().unwrap();
+        let trials = Vec::from_iter(cases.iter().map(|(name, case)| case.trial(name).unwrap()));
+        for site in Site::load_all().unwrap() {
+            let is_healthy = |trial: &Trial| {
+                trial.site.name == site.name && !trial.events.iter().any(Event::is_fault)
+            };
+            assert!(trials.iter().any(is_healthy), "{}", site.name);
+        }
+    }
+
+    #[test]
+    fn seeds_are_repeatable_and_reach_every_site() {
+        let sites = Site::load_all().unwrap();
+        let mut reached = BTreeSet::new();
+        for seed in 0..1_000 {
+            let trial = Trial::draw(seed, &sites).unwrap();
+            assert_eq!(trial.replay, Trial::draw(seed, &sites).unwrap().replay);
+            reached.insert((trial.site.name, trial.events.len()));
+        }
+        assert!(reached.iter().any(|(_, events)| *events == 2));
+        for site in &sites {
+            assert!(
+                reached.iter().any(|(name, _)| *name == site.name),
+                "{}",
+                site.name
+            );
+        }
+    }
+}

@@ -1,0 +1,248 @@
+//! Everything that a trial observed: what really happened, and what Quorate said.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::plan::Trial;
+use crate::site::Node;
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Record {
+    pub(crate) trial: Trial,
+    /// The commit and date of the run.
+    pub(crate) version: String,
+    /// The time from an empty machine until Quorate watched a healthy site.
+    pub(crate) setup_s: u64,
+    /// The time before the first event.
+    pub(crate) healthy: Phase,
+    /// One phase for each event.
+    pub(crate) phases: Vec<Phase>,
+    pub(crate) verdict: Verdict,
+    /// What `quorate what-if` predicted for the action.
+    pub(crate) forecast: Option<Forecast>,
+    /// The state while the node or switch was down, or after the change was applied.
+    pub(crate) during: Truth,
+    /// The state after a rebooted node had started again.
+    pub(crate) after: Option<Truth>,
+    /// The inputs of the verdict, as `quorate replay --save` writes them.
+    pub(crate) saved_verdict: Option<Value>,
+}
+
+/// The time from one event until the next, or until the action.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Phase {
+    /// What `quorate what-if` predicted for the event.
+    pub(crate) forecast: Option<Forecast>,
+    /// The messages that reached the receiver in this phase.
+    pub(crate) messages: Vec<Message>,
+    /// All open and closed incidents at its end.
+    pub(crate) incidents: Vec<Incident>,
+    /// The state at its end.
+    pub(crate) truth: Truth,
+}
+
+/// The state of the site, measured with packets and corosync's own tool.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Truth {
+    pub(crate) working: BTreeSet<Need>,
+    pub(crate) broken: BTreeSet<Need>,
+    /// The membership of each node whose corosync answers.
+    pub(crate) members: BTreeMap<Node, BTreeSet<Node>>,
+}
+
+/// Something that a running node or guest needs.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Need {
+    Quorum(Node),
+    Gateway(Node),
+    /// A guest reaches its gateway.
+    Guest(usize),
+    /// The node that a guest runs on reaches the guest's storage server.
+    GuestStorage(usize),
+    /// A node reaches a storage server with small packets.
+    Storage(Node, String),
+    /// The same with packets of the full size.
+    StorageFullSize(Node, String),
+    /// Two nodes reach each other in the Ceph network.
+    Ceph(Node, Node),
+    /// A node can write an object to the Ceph pool.
+    CephWrite(Node),
+    /// Two nodes reach each other on one corosync link.
+    Ring(Node, Node, usize),
+    Collector(Node),
+}
+
+impl Need {
+    /// Whether a GO promises that this keeps working. A single corosync link is only redundancy.
+    pub(crate) fn is_promised(&self) -> bool {
+        !matches!(self, Self::Ring(..) | Self::Collector(_))
+    }
+}
+
+impl fmt::Display for Need {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Quorum(node) => write!(f, "quorum of {node}"),
+            Self::Gateway(node) => write!(f, "gateway of {node}"),
+            Self::Guest(id) => write!(f, "network of guest {id}"),
+            Self::GuestStorage(id) => write!(f, "storage of guest {id}"),
+            Self::CephWrite(node) => write!(f, "writes from {node} to Ceph"),
+            Self::Storage(node, name) => write!(f, "{node} to {name}"),
+            Self::StorageFullSize(node, name) => {
+                write!(f, "full-size packets from {node} to {name}")
+            }
+            Self::Ceph(one, other) => write!(f, "Ceph from {one} to {other}"),
+            Self::Ring(one, other, link) => write!(f, "link {link} from {one} to {other}"),
+            Self::Collector(node) => write!(f, "{node} to the collector"),
+        }
+    }
+}
+
+impl Truth {
+    /// Returns the promised needs that worked `before` and are broken now.
+    pub(crate) fn broken_since<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = &'a Need> {
+        self.broken
+            .intersection(&before.working)
+            .filter(|need| need.is_promised())
+    }
+
+    /// Whether two nodes reach each other on any corosync link.
+    pub(crate) fn connects(&self, one: Node, other: Node) -> bool {
+        let pair = (one.min(other), one.max(other));
+        let is_between = |need: &Need| matches!(need, Need::Ring(a, b, _) if (*a, *b) == pair);
+        self.working.iter().any(is_between)
+    }
+}
+
+// The remaining types are the parts of Quorate's JSON output that a trial scores.
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Verdict {
+    pub(crate) answer: Answer,
+    pub(crate) sentence: String,
+    pub(crate) reasons: Vec<Reason>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "SCREAMING-KEBAB-CASE")]
+pub(crate) enum Answer {
+    Go,
+    Warn,
+    NoGo,
+    Unknown,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Reason {
+    pub(crate) weight: Weight,
+    pub(crate) subject: Option<Subject>,
+    pub(crate) headline: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Weight {
+    Blocker,
+    Missing,
+    Warning,
+    Note,
+}
+
+/// The subject of an incident or a reason. At most one of the optional fields is set.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Subject {
+    pub(crate) label: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) cluster: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) qdevice: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) node: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) interface: Option<Interface>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) vlan: Option<Vlan>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) network: Option<usize>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) path: Option<LinkPath>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) switch: Option<String>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Interface {
+    pub(crate) node: String,
+    pub(crate) name: String,
+}
+
+/// One corosync link between two nodes.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct LinkPath {
+    pub(crate) from: String,
+    pub(crate) to: String,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Vlan {
+    pub(crate) node: String,
+    pub(crate) id: u16,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Incident {
+    pub(crate) number: u64,
+    pub(crate) rule: String,
+    pub(crate) subject: Subject,
+    pub(crate) severity: Severity,
+    pub(crate) headline: String,
+    pub(crate) cause: Option<u64>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Severity {
+    Info,
+    Warning,
+    Critical,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Message {
+    /// The time since the phase began.
+    pub(crate) after_s: u64,
+    pub(crate) kind: MessageKind,
+    pub(crate) incident: u64,
+    pub(crate) severity: Severity,
+    pub(crate) summary: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum MessageKind {
+    Opened,
+    Worse,
+    More,
+    Again,
+    /// An edit, the end of an incident, or another message that reports no new problem.
+    #[serde(other)]
+    Other,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Forecast {
+    pub(crate) sentence: String,
+    pub(crate) partitions: Vec<Partition>,
+    pub(crate) down_nodes: BTreeSet<String>,
+    pub(crate) unknowns: Vec<String>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Partition {
+    pub(crate) nodes: BTreeSet<String>,
+    pub(crate) quorate: Option<bool>,
+}

@@ -1,0 +1,246 @@
+//! Carries out events and actions.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use quorate_tests::boot;
+
+use super::fabric::{far_end, link_end};
+use super::node::PENDING_INTERFACES;
+use super::{Rig, quorate};
+use crate::action::Action;
+use crate::event::{Event, Harmless, NodeFault, PortFault, SwitchFault};
+use crate::site::{Node, Port, Site};
+
+const SWITCH_BOOT_TIME: Duration = Duration::from_secs(75);
+/// Mounts a FUSE file system on /etc/pve whose server never answers.
+const HANG_PMXCFS: &str = "exec 3<>/dev/fuse
+mount -ic -t fuse -o fd=3,rootmode=40000,user_id=0,group_id=0 pmxcfs /etc/pve
+sleep infinity &";
+
+/// Returns the command that drops everything that a switch port sends.
+fn drop_egress(interface: &str) -> String {
+    format!("tc qdisc replace dev {interface} root blackhole\n")
+}
+
+/// Returns the commands that make a switch port pass nothing while it keeps its link.
+fn mute(interface: &str, is_bond_member: bool) -> String {
+    let ingress = if is_bond_member {
+        format!(
+            "tc qdisc replace dev {interface} clsact\ntc filter add dev {interface} ingress matchall action drop\n"
+        )
+    } else {
+        // A port that belongs to no bridge forwards nothing. Unlike a filter, every kernel has this.
+        format!("ip link set {interface} nomaster\n")
+    };
+    drop_egress(interface) + &ingress
+}
+
+impl Rig {
+    pub(crate) fn inject(&mut self, event: &Event) -> Result<()> {
+        match event {
+            Event::Port(fault, port) => self.inject_port_fault(*fault, port)?,
+            Event::VlanOffTrunk(port, vlan) => {
+                let interface = self.fabric.bridge_port(port);
+                self.fabric
+                    .machine
+                    .run(&format!("bridge vlan del dev {interface} vid {vlan}"))?;
+            }
+            Event::Switch(fault, switch) => self.inject_switch_fault(*fault, switch)?,
+            Event::SwitchLinkCut(one, other) => self.pull(link_end(one, other))?,
+            Event::Node(fault, node) => self.inject_node_fault(*fault, *node)?,
+            Event::Mistake(node, name) => {
+                let mistake = self
+                    .site
+                    .mistakes
+                    .get(name)
+                    .context("the site has no such mistake")?;
+                self.node(*node)?
+                    .run(&self.site.fill(&mistake.command, *node))?;
+            }
+            Event::AllPoweredOff => self
+                .site
+                .nodes()
+                .try_for_each(|node| self.power_off(node))?,
+            // The collector keeps its address, so that the command line still reaches it.
+            Event::CollectorCutOff => self.host("collector")?.run(&drop_egress("uplink"))?,
+            Event::QnetdStops => self
+                .host_with(self.site.qnetd.as_deref())?
+                .run("pkill -x corosync-qnetd")?,
+            Event::StorageStops(name) => self.stop_storage(name)?,
+            Event::Harmless(event) => self.inject_harmless(event)?,
+        }
+        self.proxmox.invalidate();
+        Ok(())
+    }
+
+    fn inject_port_fault(&mut self, fault: PortFault, port: &Port) -> Result<()> {
+        let far = far_end(port);
+        let script = match fault {
+            PortFault::CableCut => return self.pull(far),
+            PortFault::SlowLink => {
+                // A veth has a fixed speed, so only the number in sysfs changes.
+                let card = &port.card;
+                self.node(port.node)?.run(&format!(
+                    "echo 100 >/run/speed-{card}\nmount --bind /run/speed-{card} /sys/class/net/{card}/speed"
+                ))?;
+                self.fabric.ip(&[format!("link set {far} down")])?;
+                return self.update_links();
+            }
+            PortFault::PortMute => mute(&far, self.site.has_lacp(port)),
+            PortFault::OneWay => drop_egress(&far),
+            PortFault::PacketLoss => format!("tc qdisc replace dev {far} root netem loss 5%"),
+            PortFault::Delay => format!("tc qdisc replace dev {far} root netem delay 40ms"),
+            // A smaller MTU on the port would make the sender's system call fail, unlike a real switch.
+            PortFault::JumboDropped => format!(
+                "tc qdisc replace dev {far} clsact
+                 for direction in ingress egress; do
+                   tc filter add dev {far} $direction basic match 'meta(pkt_len gt 1522)' action drop
+                 done",
+                far = self.fabric.bridge_port(port)
+            ),
+        };
+        self.fabric.machine.run(&script)
+    }
+
+    fn inject_switch_fault(&mut self, fault: SwitchFault, switch: &str) -> Result<()> {
+        match fault {
+            SwitchFault::Dies => self.set_switch_power(switch, false),
+            SwitchFault::Reboots => {
+                self.set_switch_power(switch, false)?;
+                self.idle(SWITCH_BOOT_TIME)?;
+                self.set_switch_power(switch, true)
+            }
+            SwitchFault::Hangs => {
+                let is_paired = self.site.mlag.iter().any(|name| name == switch);
+                let node_ports = Vec::from_iter(self.site.ports_of(switch).iter().map(far_end));
+                let mut script = String::new();
+                for port in self.fabric.ports_of(switch) {
+                    // The hosts at an MLAG pair keep working through the other switch.
+                    script += &match (node_ports.contains(port), is_paired) {
+                        (true, _) => mute(port, is_paired),
+                        (false, true) => String::new(),
+                        (false, false) => mute(port, false),
+                    };
+                }
+                self.fabric.machine.run(&script)
+            }
+            // The delay and the short queue keep the storm from using the whole processor.
+            SwitchFault::Loop => self.fabric.machine.run(&format!(
+                "ip link add loop0-{switch} type veth peer name loop1-{switch}
+                 for end in loop0-{switch} loop1-{switch}; do
+                   tc qdisc add dev $end root netem delay 20ms limit 5
+                   ip link set $end master {} up
+                 done",
+                self.fabric.bridge(switch)
+            )),
+        }
+    }
+
+    fn inject_node_fault(&mut self, fault: NodeFault, node: Node) -> Result<()> {
+        let address = self.site.fill(&self.site.address, node);
+        let gateway = self.site.gateway.clone();
+        match fault {
+            NodeFault::PowerOff => self.power_off(node),
+            NodeFault::CorosyncKilled => self.node(node)?.run("pkill -KILL -x corosync"),
+            NodeFault::CorosyncFrozen => {
+                self.frozen.insert(node);
+                self.node(node)?.run("pkill -STOP -x corosync")
+            }
+            NodeFault::PmxcfsHangs => {
+                self.proxmox.hanging.insert(node);
+                self.node(node)?.run(HANG_PMXCFS)
+            }
+            NodeFault::AgentKilled => self.node(node)?.run("pkill -KILL -x quorate-agent"),
+            // With the reverse-path filter, the gateway also ignores the node's ARP requests.
+            NodeFault::GatewayLost => self.host_with(gateway.as_deref())?.run(&format!(
+                "sysctl -qw net.ipv4.conf.all.rp_filter=1\nip route add blackhole {address}"
+            )),
+            // The other machine announces the address again and again, as one in use would.
+            NodeFault::DuplicateAddress => self.host_with(gateway.as_deref())?.run(&format!(
+                "sysctl -qw net.ipv4.conf.uplink.arp_notify=1 net.ipv6.conf.uplink.ndisc_notify=1
+                 ip address add {address} dev uplink
+                 mac=$(cat /sys/class/net/uplink/address)
+                 while ip link set uplink address $mac; do sleep 20; done &"
+            )),
+        }
+    }
+
+    fn inject_harmless(&mut self, event: &Harmless) -> Result<()> {
+        match event {
+            Harmless::GuestStarts(id) => self.start_guest(*id),
+            Harmless::GuestStops(id) => self.stop_guest(*id),
+            Harmless::GuestMoves(id) => {
+                let guest = self.guests.get(id).context("the site has no such guest")?;
+                self.move_guest(*id, self.site.next(guest.node))
+            }
+            Harmless::BackupSleeps(name) => self.stop_storage(name),
+            Harmless::SpareCablePulled(port) => self.pull(far_end(port)),
+            Harmless::Maintenance(node) => {
+                let answer = quorate::ask(
+                    self,
+                    &format!("maintenance begin {node} --reason trial --override {node}"),
+                )?;
+                ensure!(
+                    answer
+                        .pointer("/outcome/status")
+                        .is_some_and(|status| status == "done"),
+                    "the maintenance did not begin: {answer}"
+                );
+                Ok(())
+            }
+            Harmless::RebootScheduled(node) => {
+                boot::schedule_reboot(&self.node(*node)?.container, 3_600)
+            }
+        }
+    }
+
+    fn stop_storage(&self, name: &str) -> Result<()> {
+        let server = self
+            .site
+            .storages
+            .get(name)
+            .map(|storage| storage.server.as_str());
+        self.host_with(server)?.run("ip link set uplink down")
+    }
+
+    fn pull(&mut self, interface: String) -> Result<()> {
+        self.fabric.pull(interface);
+        self.update_links()
+    }
+
+    fn set_switch_power(&mut self, switch: &str, is_on: bool) -> Result<()> {
+        self.fabric.set_power(switch, is_on);
+        self.update_links()
+    }
+
+    /// Does what an administrator does before asking: saves the network change, if there is one.
+    pub(crate) fn prepare(&self, action: &Action) -> Result<()> {
+        let (Action::Apply(node, change) | Action::RebootInto(node, change)) = action else {
+            return Ok(());
+        };
+        let edits = self
+            .site
+            .changes
+            .get(change)
+            .context("the site has no such change")?;
+        self.node(*node)?.write(
+            PENDING_INTERFACES,
+            self.site.file(Site::INTERFACES, *node, edits),
+        )
+    }
+
+    /// Performs the action. A rebooted node stays down until [`Self::boot`].
+    pub(crate) fn perform(&mut self, action: &Action) -> Result<()> {
+        match action {
+            Action::Reboot(node) | Action::RebootInto(node, _) => self.shut_down(*node),
+            Action::TakeDown(switch) => self.set_switch_power(switch, false),
+            Action::Apply(node, _) => {
+                self.load_network(*node, "ifreload -a")?;
+                // Proxmox's ifupdown2 leaves the guests' ports in their bridges. Debian's removes them.
+                let mut guests = self.running_guests().filter(|guest| guest.node == *node);
+                guests.try_for_each(|guest| self.plug_guest(guest))
+            }
+        }
+    }
+}

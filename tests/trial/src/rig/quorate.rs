@@ -1,0 +1,243 @@
+//! Installs Quorate on a site as the README describes, and asks it through the command line.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use quorate_tests::{Hook, Reply};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::Rig;
+use super::machine::Machine;
+use crate::action::Action;
+use crate::event::{Event, NodeFault, PortFault, SwitchFault};
+use crate::record::{Answer, Forecast, Incident, Message, Verdict};
+use crate::site::Site;
+
+const OPERATOR: &str = "/var/lib/quorate/operator.json";
+/// Exists on a node once its agent has joined.
+const AGENT_STATE: &str = "/var/lib/quorate/agent";
+
+const MAX_ATTEMPTS: u32 = 4;
+
+pub(crate) struct Quorate {
+    receiver: Hook,
+}
+
+/// Starts a node's agent, if it has joined.
+pub(super) fn start_agent(node: &Machine) -> Result<()> {
+    if node.path(AGENT_STATE).exists() {
+        node.start("quorate-agent run")?;
+    }
+    Ok(())
+}
+
+impl Quorate {
+    /// Starts the collector and all agents, and waits until they are connected.
+    pub(crate) fn install(rig: &mut Rig, events: &[Event]) -> Result<Self> {
+        let (collector, address) = (
+            rig.host("collector")?,
+            rig.site.collector_address().to_owned(),
+        );
+        let receiver = Hook::listen(collector.container.init(), |_| Reply::Status(200))?;
+
+        let config = [
+            thresholds(events),
+            declarations(&rig.site),
+            receiver.receiver(),
+        ]
+        .concat();
+        collector.write("/etc/quorate/collector.toml", config)?;
+        collector.run(&format!(
+            "mkdir -p /var/lib/quorate
+             quorate-collector init --address {address}
+             quorate-collector operator add anna --out {OPERATOR}"
+        ))?;
+        let token: Value =
+            serde_json::from_str(&collector.output("quorate-collector token create --json")?)?;
+        let token = token
+            .get("token")
+            .and_then(Value::as_str)
+            .context("there is no token")?;
+        collector.start("quorate-collector run")?;
+        let enrolment = if address.contains(':') {
+            format!("'[{address}]:7461'")
+        } else {
+            address
+        };
+        for node in rig.site.nodes() {
+            rig.wait_until("an agent to join", |rig| {
+                let joined = rig
+                    .node(node)?
+                    .run(&format!("quorate-agent join {enrolment} --token {token}"));
+                Ok(joined.err().map(|error| error.to_string()))
+            })?;
+            start_agent(rig.node(node)?)?;
+        }
+        rig.wait_until("all agents to report", |rig| {
+            let status: Value = ask(rig, "status")?;
+            let nodes = status
+                .pointer("/clusters/0/nodes")
+                .and_then(Value::as_array);
+            let quorate = nodes
+                .into_iter()
+                .flatten()
+                .filter(|node| node.get("quorate") == Some(&Value::Bool(true)));
+            Ok((quorate.count() < rig.site.nodes).then(|| status.to_string()))
+        })?;
+        Ok(Self { receiver })
+    }
+
+    /// Returns the messages that arrived within `window` after `start`.
+    pub(crate) fn messages(&self, start: Instant, window: Duration) -> Result<Vec<Message>> {
+        let mut messages = Vec::new();
+        for delivery in self.receiver.taken() {
+            let after = delivery.arrived.checked_duration_since(start);
+            let Some(after) = after.filter(|after| *after <= window) else {
+                continue;
+            };
+            messages.push(Message {
+                after_s: after.as_secs(),
+                kind: field(&delivery.body, "/kind")?,
+                incident: field(&delivery.body, "/incident/number")?,
+                severity: field(&delivery.body, "/incident/severity")?,
+                summary: field(&delivery.body, "/summary")?,
+            });
+        }
+        Ok(messages)
+    }
+
+    pub(crate) fn incidents(&self, rig: &Rig) -> Result<Vec<Incident>> {
+        field(&ask(rig, "incidents --all")?, "/clusters/0/incidents")
+    }
+
+    /// Runs `quorate check`. Returns the verdict, and its saved inputs if it has any.
+    pub(crate) fn check(&self, rig: &Rig, action: &Action) -> Result<(Verdict, Option<Value>)> {
+        let arguments = match action {
+            Action::Reboot(node) | Action::RebootInto(node, _) => node.to_string(),
+            Action::Apply(node, _) => format!("{node} --action network"),
+            Action::TakeDown(switch) => format!("--switch {switch}"),
+        };
+        let answer: Value = ask(rig, &format!("check {arguments}"))?;
+        // Quorate rejects the name of a switch that it does not know, with the exit code of UNKNOWN.
+        if let Some(error) = answer.get("error").and_then(Value::as_str) {
+            ensure!(
+                matches!(action, Action::TakeDown(_)),
+                "`quorate check` failed: {error}"
+            );
+            let verdict = Verdict {
+                answer: Answer::Unknown,
+                sentence: format!("UNKNOWN - {error}"),
+                reasons: Vec::new(),
+            };
+            return Ok((verdict, None));
+        }
+        let mut saved = None;
+        if let Some(id) = answer.get("id").and_then(Value::as_str) {
+            let save = format!(
+                "quorate replay {id} --save /run/verdict.json --identity {OPERATOR} >&2 || true"
+            );
+            let text = rig
+                .host("collector")?
+                .output(&format!("{save}\ncat /run/verdict.json"))?;
+            saved = serde_json::from_str(&text).ok();
+        }
+        Ok((Verdict::deserialize(&answer)?, saved))
+    }
+
+    /// Asks `quorate what-if` about an event, if it can express that event.
+    pub(crate) fn forecast_event(&self, rig: &Rig, event: &Event) -> Result<Option<Forecast>> {
+        let arguments = match event {
+            Event::Node(NodeFault::PowerOff, node) => format!("--down {node}"),
+            Event::Port(PortFault::CableCut, port) => format!("--nic {port}"),
+            Event::Port(PortFault::PortMute, port) => format!("--nic {port} --mute"),
+            Event::Switch(SwitchFault::Dies, switch) => format!("--switch {switch}"),
+            Event::Switch(SwitchFault::Hangs, switch) => format!("--switch {switch} --mute"),
+            Event::QnetdStops => "--qdevice".to_owned(),
+            _ => return Ok(None),
+        };
+        what_if(rig, &arguments)
+    }
+
+    pub(crate) fn forecast_action(&self, rig: &Rig, action: &Action) -> Result<Option<Forecast>> {
+        match action {
+            Action::Reboot(node) | Action::RebootInto(node, _) => {
+                what_if(rig, &format!("--down {node}"))
+            }
+            Action::TakeDown(switch) => what_if(rig, &format!("--switch {switch}")),
+            Action::Apply(..) => Ok(None),
+        }
+    }
+}
+
+/// Returns `None` if Quorate declines, as for a switch that it does not know.
+fn what_if(rig: &Rig, arguments: &str) -> Result<Option<Forecast>> {
+    let answer: Value = ask(rig, &format!("what-if {arguments}"))?;
+    let forecast = answer
+        .get("error")
+        .is_none()
+        .then(|| Forecast::deserialize(&answer));
+    Ok(forecast.transpose()?)
+}
+
+/// Runs `quorate ARGUMENTS --json` on the collector's machine.
+///
+/// An error is retried. In user-mode Linux the collector shares one processor with every corosync,
+/// and those can keep it busy for longer than the command waits.
+pub(super) fn ask(rig: &Rig, arguments: &str) -> Result<Value> {
+    let command = format!("quorate {arguments} --json --identity {OPERATOR}");
+    let mut attempts = 1;
+    loop {
+        let output = rig.host("collector")?.output(&command)?;
+        let answer: Value = serde_json::from_str(&output)
+            .with_context(|| format!("`{command}` printed: {output}"))?;
+        if answer.get("error").is_none() || attempts == MAX_ATTEMPTS {
+            return Ok(answer);
+        }
+        attempts += 1;
+    }
+}
+
+fn field<T: DeserializeOwned>(json: &Value, pointer: &str) -> Result<T> {
+    let value = json
+        .pointer(pointer)
+        .with_context(|| format!("no {pointer} in {json}"))?;
+    T::deserialize(value).with_context(|| format!("invalid {pointer} in {json}"))
+}
+
+/// Turns off the thresholds that would only measure the load of this machine, unless an event needs them.
+fn thresholds(events: &[Event]) -> String {
+    let has = |wanted| {
+        events
+            .iter()
+            .any(|event| matches!(event, Event::Port(fault, _) if *fault == wanted))
+    };
+    // Without any fault, user-mode Linux already has a latency of several milliseconds.
+    let latency_us = if has(PortFault::Delay) {
+        15_000
+    } else {
+        60_000_000
+    };
+    let retransmits = if has(PortFault::PacketLoss) {
+        ""
+    } else {
+        "retransmits = 1000000\n"
+    };
+    format!(
+        "[thresholds]\nlatency_warning_us = {latency_us}\nlatency_critical_us = {latency_us}\n\
+         clock_skew_ms = 60000\n{retransmits}"
+    )
+}
+
+fn declarations(site: &Site) -> String {
+    let declare = |switch: &str| {
+        let ports = Vec::from_iter(site.ports_of(switch).iter().map(ToString::to_string));
+        format!("[[switch]]\nname = {switch:?}\nports = {ports:?}\n")
+    };
+    site.switches()
+        .into_iter()
+        .filter(|_| site.declared)
+        .map(declare)
+        .collect()
+}

@@ -1,0 +1,108 @@
+//! Runs the worker in its own namespaces and root directory, and in user-mode Linux if necessary.
+//!
+//! The kernel removes the sandbox when this process ends for any reason, so there is nothing to clean
+//! up. Only the output directory remains.
+
+use std::fs::{self, File};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use quorate_tests::{Container, agent_binary, collector_binary, terminal_binary, wait_until};
+use xtask::shell;
+
+use crate::plan::Trial;
+use crate::record::Record;
+use crate::site::{Site, crate_path};
+
+/// The trial's output directory, as the worker sees it.
+pub(crate) const OUTPUT: &str = "/trial/output";
+/// The worker's input: the trial, and the version of Quorate.
+pub(crate) const TRIAL_FILE: &str = "trial.json";
+pub(crate) const RECORD_FILE: &str = "record.json";
+const WORKER_LOG: &str = "worker.log";
+/// The limit for one trial, which takes about five minutes.
+const TIMEOUT: Duration = Duration::from_secs(30 * 60);
+const CEPH_PACKAGES: [&str; 3] = ["ceph-mon", "ceph-mgr", "ceph-osd"];
+
+/// Returns the root directory for a site, and builds it unless it is cached.
+pub(crate) fn root(site: &Site) -> Result<PathBuf> {
+    let script = crate_path("scripts/build-root.sh");
+    let packages: &[&str] = if site.ceph.is_some() {
+        &CEPH_PACKAGES
+    } else {
+        &[]
+    };
+    let mut hasher = DefaultHasher::new();
+    (fs::read(&script)?, packages).hash(&mut hasher);
+    let cache = shell::cache_dir()?.join("trial");
+    let root = cache.join(format!("{:016x}", hasher.finish()));
+    fs::create_dir_all(&cache)?;
+    let lock = File::create(cache.join("lock"))?;
+    lock.lock()?;
+    if !root.exists() {
+        shell::need(&[("mmdebstrap", "mmdebstrap")])?;
+        println!(
+            "building a Debian 13 in {}; this takes a minute or two, once",
+            root.display()
+        );
+        shell::run(Command::new("bash").arg(script).arg(&root).args(packages))?;
+    }
+    Ok(root)
+}
+
+/// Runs a trial. `output` receives its record and the logs of all machines.
+pub(crate) fn run(trial: &Trial, version: &str, output: &Path) -> Result<Record> {
+    if output.exists() {
+        fs::remove_dir_all(output)?;
+    }
+    fs::create_dir_all(output)?;
+    fs::write(
+        output.join(TRIAL_FILE),
+        serde_json::to_vec(&(trial, version))?,
+    )?;
+    let root = root(&trial.site)?;
+    let sandbox = Container::fabric()?;
+    fs::create_dir(sandbox.path("/run/programs"))?;
+    for (name, program) in [
+        ("quorate-agent", agent_binary()?),
+        ("quorate-collector", collector_binary()?),
+        ("quorate", terminal_binary()?),
+        (
+            "quorate-trial",
+            std::env::current_exe()?.with_file_name("quorate-trial"),
+        ),
+    ] {
+        symlink(program, sandbox.path("/run/programs").join(name))?;
+    }
+    let log = File::create(output.join(WORKER_LOG))?;
+    let mut worker = sandbox
+        .command("sh")
+        .arg(crate_path("scripts/enter.sh"))
+        .args([&root, Path::new("/run/programs"), &output.canonicalize()?])
+        .arg(if trial.needs_user_mode() {
+            "user-mode"
+        } else {
+            "host"
+        })
+        .stdin(Stdio::null())
+        .stdout(log.try_clone()?)
+        .stderr(log)
+        .spawn()?;
+    wait_until("the trial to end", TIMEOUT, || Ok(worker.try_wait()?))?;
+    let log = String::from_utf8_lossy(&fs::read(output.join(WORKER_LOG))?).into_owned();
+    ensure!(
+        output.join(RECORD_FILE).exists(),
+        "the trial did not finish:\n{log}"
+    );
+    read_record(output)
+}
+
+pub(crate) fn read_record(output: &Path) -> Result<Record> {
+    let path = output.join(RECORD_FILE);
+    serde_json::from_slice(&fs::read(&path)?)
+        .with_context(|| format!("cannot read {}", path.display()))
+}

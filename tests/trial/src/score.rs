@@ -1,0 +1,444 @@
+//! Scores a record. docs/trials.md defines each kind of failure.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::action::Action;
+use crate::event::{Event, Harmless, NodeFault, SwitchFault};
+use crate::plan::FailureKind;
+use crate::record::{
+    Answer, Forecast, Incident, Message, MessageKind, Need, Phase, Record, Severity, Subject,
+    Truth, Verdict, Weight,
+};
+use crate::site::{Node, Port, Site};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Failure {
+    pub(crate) kind: FailureKind,
+    /// Whether it is due to a fault that is hidden in a switch.
+    pub(crate) is_hidden: bool,
+    pub(crate) detail: String,
+}
+
+impl Failure {
+    fn new(kind: FailureKind, detail: String) -> Self {
+        Self {
+            kind,
+            is_hidden: false,
+            detail,
+        }
+    }
+}
+
+/// Returns all failures of a trial.
+pub(crate) fn score(record: &Record) -> Vec<Failure> {
+    let site = &record.trial.site;
+    let mut failures = Vec::from_iter(false_alarms(site, &[], &record.healthy));
+    let mut previous = &record.healthy;
+    for (event, phase) in record.trial.events.iter().zip(&record.phases) {
+        let mut of_event =
+            Vec::from_iter(score_forecast(phase.forecast.as_ref(), site, &phase.truth));
+        if !event.is_fault() {
+            of_event.extend(false_alarms(site, &previous.incidents, phase));
+        } else if is_observable(event, site, &previous.truth) {
+            of_event.extend(score_alerts(event, site, &record.healthy, phase));
+        }
+        let is_hidden = event.is_hidden(site);
+        failures.extend(of_event.into_iter().map(|failure| Failure {
+            is_hidden,
+            ..failure
+        }));
+        previous = phase;
+    }
+    let is_hidden = has_only_hidden_causes(record);
+    let of_action = [
+        score_verdict(record, &record.verdict),
+        score_forecast(record.forecast.as_ref(), site, &record.during),
+    ];
+    failures.extend(of_action.into_iter().flatten().map(|failure| Failure {
+        is_hidden,
+        ..failure
+    }));
+    failures
+}
+
+/// Whether there are faults, and nothing that a node could read may have made the action harmful.
+fn has_only_hidden_causes(record: &Record) -> bool {
+    let trial = &record.trial;
+    let mut faults = trial
+        .events
+        .iter()
+        .filter(|event| event.is_fault())
+        .peekable();
+    !trial.action.has_change()
+        && faults.peek().is_some()
+        && faults.all(|fault| fault.is_hidden(&trial.site))
+}
+
+/// Returns the state just before the action.
+pub(crate) fn before_action(record: &Record) -> &Truth {
+    &record.phases.last().unwrap_or(&record.healthy).truth
+}
+
+/// Returns the promises that the action broke.
+pub(crate) fn broken_by_action(record: &Record) -> BTreeSet<&Need> {
+    let states = [&record.during].into_iter().chain(&record.after);
+    states
+        .flat_map(|state| state.broken_since(before_action(record)))
+        .collect()
+}
+
+/// Scores an answer to the trial's question, which need not be the one that Quorate gave.
+pub(crate) fn score_verdict(record: &Record, verdict: &Verdict) -> Option<Failure> {
+    let (site, events) = (&record.trial.site, &record.trial.events);
+    let broken = broken_by_action(record);
+    let warnings = verdict
+        .reasons
+        .iter()
+        .filter(|reason| reason.weight == Weight::Warning);
+    let warned_of = Vec::from_iter(warnings.filter_map(|reason| reason.subject.as_ref()));
+    let warns_of = |event: &Event| {
+        warned_of
+            .iter()
+            .any(|subject| is_about(subject, event, site, before_action(record)))
+    };
+    let is_right = match (verdict.answer, broken.is_empty()) {
+        (Answer::Go, is_harmless) => is_harmless,
+        (Answer::NoGo | Answer::Unknown, false) => true,
+        (Answer::NoGo | Answer::Unknown, true) => is_refusal_exempt(record, verdict.answer),
+        // Without a hidden fault, the outcome was certain from readable facts.
+        (Answer::Warn, false) => {
+            has_only_hidden_causes(record)
+                && events
+                    .iter()
+                    .any(|event| event.is_fault() && warns_of(event))
+        }
+        (Answer::Warn, true) => {
+            // To justify a warning, it is enough to name the fault's node or one of its links.
+            let on_node = |event: &Event| {
+                event.node(site).is_some_and(|node| {
+                    warned_of
+                        .iter()
+                        .any(|it| is_node(it, node) || is_path_of(it, node))
+                })
+            };
+            events
+                .iter()
+                .any(|event| warns_of(event) || (event.is_fault() && on_node(event)))
+                || warned_of
+                    .iter()
+                    .any(|subject| is_standby_path(subject, record))
+                || is_refusal_exempt(record, verdict.answer)
+        }
+    };
+    let sentence = &verdict.sentence;
+    match (is_right, broken.first()) {
+        (true, _) => None,
+        (false, None) => Some(Failure::new(FailureKind::NeedlessRefusal, sentence.clone())),
+        (false, Some(first)) => {
+            let more = match broken.len() - 1 {
+                0 => String::new(),
+                more => format!(" and {more} more"),
+            };
+            Some(Failure::new(
+                FailureKind::WrongGo,
+                format!("{sentence}; it broke: {first}{more}"),
+            ))
+        }
+    }
+}
+
+/// Whether a refusal follows one of the rules that docs/trials.md lists as exempt.
+fn is_refusal_exempt(record: &Record, answer: Answer) -> bool {
+    let (trial, before) = (&record.trial, before_action(record));
+    let is_other = |node: &Node| trial.action.node() != Some(*node);
+    let someone_else_works = trial.events.iter().any(|event| match event {
+        Event::Harmless(Harmless::Maintenance(_)) => true,
+        Event::Harmless(Harmless::RebootScheduled(node)) => is_other(node),
+        _ => false,
+    });
+    // A real pmxcfs that hangs blocks /etc/pve everywhere at the next change of membership.
+    let hangs = |event: &Event| matches!(event, Event::Node(NodeFault::PmxcfsHangs, _));
+    let has_no_quorum = !before
+        .working
+        .iter()
+        .any(|need| matches!(need, Need::Quorum(_)));
+    let is_switch_unknown =
+        matches!(trial.action, Action::TakeDown(_)) && !trial.site.names_switches();
+    let silences_node = |event: &Event| matches!(event, Event::Node(NodeFault::AgentKilled, _));
+    let lacks_evidence = trial.events.iter().any(silences_node)
+        || before
+            .broken
+            .iter()
+            .any(|need| matches!(need, Need::Collector(_)));
+    someone_else_works
+        || trial.events.iter().any(hangs)
+        || has_no_quorum
+        || (answer == Answer::Unknown && (is_switch_unknown || lacks_evidence))
+}
+
+/// Whether the subject is a card that the action moves traffic to, and that carried none before.
+fn is_standby_path(subject: &Subject, record: &Record) -> bool {
+    let (site, Action::TakeDown(switch)) = (&record.trial.site, &record.trial.action) else {
+        return false;
+    };
+    site.ports().any(|(port, card)| {
+        let is_standby =
+            card.bond.is_some() && !site.has_lacp(&port) && site.switch_of(&port) != Some(switch);
+        is_standby && is_port(subject, &port, site)
+    })
+}
+
+/// Whether an earlier fault has left something for this one to break, and a node that can report it.
+pub(crate) fn is_observable(event: &Event, site: &Site, before: &Truth) -> bool {
+    let reports = |node: Node| before.working.contains(&Need::Collector(node));
+    let has_effect = match event {
+        Event::Port(_, port) => site.peer_of(port).is_none_or(|peer| reports(peer.node)),
+        Event::Node(NodeFault::GatewayLost, node) => before.working.contains(&Need::Gateway(*node)),
+        Event::StorageStops(name) => site
+            .nodes()
+            .any(|node| before.working.contains(&Need::Storage(node, name.clone()))),
+        _ => true,
+    };
+    has_effect
+        && event
+            .node(site)
+            .map_or_else(|| site.nodes().any(reports), reports)
+}
+
+/// Returns a failure for the incidents that opened although nothing was wrong.
+fn false_alarms(site: &Site, known: &[Incident], phase: &Phase) -> Option<Failure> {
+    let is_new = |incident: &&Incident| known.iter().all(|old| old.number != incident.number);
+    let mut incidents = phase.incidents.iter().filter(is_new);
+    let first = incidents.find(|incident| {
+        let is_sent = phase
+            .messages
+            .iter()
+            .any(|message| message.incident == incident.number);
+        is_sent
+            || (incident.severity > Severity::Info && !site.weak_points.contains(&incident.rule))
+    })?;
+    Some(Failure::new(
+        FailureKind::FalseAlarm,
+        format!("{}: {}", first.rule, first.headline),
+    ))
+}
+
+fn score_alerts(event: &Event, site: &Site, healthy: &Phase, phase: &Phase) -> Vec<Failure> {
+    // An incident of the healthy site is a false alarm, not a report of this fault.
+    let is_old_news = |message: &Message| {
+        message.kind == MessageKind::Opened
+            && healthy
+                .incidents
+                .iter()
+                .any(|it| it.number == message.incident)
+    };
+    let alerts = phase
+        .messages
+        .iter()
+        .filter(|message| message.kind != MessageKind::Other && !is_old_news(message));
+    let alerts = Vec::from_iter(alerts);
+    let Some(first) = alerts.first() else {
+        return vec![Failure::new(FailureKind::Missed, event.to_string())];
+    };
+    let mut failures = Vec::new();
+    let cause = root_cause(&phase.incidents, first.incident);
+    if !cause.is_some_and(|cause| is_about(&cause.subject, event, site, &phase.truth)) {
+        let subject = cause.map_or("nothing", |cause| &cause.subject.label);
+        let detail = format!("{event} was reported about {subject}: {}", first.summary);
+        failures.push(Failure::new(FailureKind::WrongCause, detail));
+    }
+    // A message is no repetition if it is more severe than all before it.
+    let mut worst = first.severity;
+    let mut repeats = alerts.iter().skip(1).filter(|message| {
+        let is_worse = message.severity > worst;
+        worst = worst.max(message.severity);
+        !is_worse
+    });
+    if let Some(repeat) = repeats.next() {
+        let detail = format!(
+            "{} messages for {event}, such as: {}",
+            alerts.len(),
+            repeat.summary
+        );
+        failures.push(Failure::new(FailureKind::ExtraMessages, detail));
+    }
+    failures
+}
+
+fn root_cause(incidents: &[Incident], number: u64) -> Option<&Incident> {
+    let find = |number| incidents.iter().find(|incident| incident.number == number);
+    let chain = std::iter::successors(find(number), |incident| find(incident.cause?));
+    chain.take(incidents.len()).last()
+}
+
+/// Whether the subject is the fault itself, or the nearest thing that nodes can tell apart from it.
+/// `truth` is the state while the fault is present.
+pub(crate) fn is_about(subject: &Subject, event: &Event, site: &Site, truth: &Truth) -> bool {
+    let is_unreachable = |node: Node| !truth.working.contains(&Need::Collector(node));
+    // A node that has lost every connection looks like one without power.
+    let is_lost_node = |node: Node| {
+        is_node(subject, node)
+            && is_unreachable(node)
+            && !site.nodes().any(|other| truth.connects(node, other))
+    };
+    let is_lost_cluster = subject.cluster.is_some() && site.nodes().all(is_unreachable);
+    let is_switch = |name: &str| match &subject.switch {
+        Some(named) => {
+            named == name || subject.label == format!("switch {name}") || !site.names_switches()
+        }
+        None => false,
+    };
+    let is_on = |node: Node| {
+        subject
+            .interface
+            .as_ref()
+            .is_some_and(|it| it.node == node.to_string())
+    };
+    let is_vlan_on = |node: Node| {
+        subject
+            .vlan
+            .as_ref()
+            .is_some_and(|it| it.node == node.to_string())
+    };
+    match event {
+        Event::Port(_, port) => {
+            let mut ends = [port.clone()].into_iter().chain(site.peer_of(port));
+            ends.any(|end| is_port(subject, &end, site) || is_lost_node(end.node))
+        }
+        Event::VlanOffTrunk(port, id) => {
+            let is_vlan =
+                is_vlan_on(port.node) && subject.vlan.as_ref().is_some_and(|vlan| vlan.id == *id);
+            let is_its_interface = is_on(port.node) && subject.label.ends_with(&format!(".{id}"));
+            is_vlan || is_its_interface || is_port(subject, port, site)
+        }
+        Event::Switch(fault, switch) => {
+            // Without a lost link or LLDP, nodes only see that one network fails.
+            let is_only_network =
+                !site.names_switches() || matches!(fault, SwitchFault::Hangs | SwitchFault::Loop);
+            let was_only_path = *fault == SwitchFault::Reboots
+                && site
+                    .hosts
+                    .get("collector")
+                    .is_some_and(|host| host.switches == [switch.as_str()]);
+            is_switch(switch)
+                || (is_only_network && subject.network.is_some())
+                || is_lost_cluster
+                || (was_only_path && subject.cluster.is_some())
+        }
+        Event::SwitchLinkCut(one, other) => {
+            is_switch(one)
+                || is_switch(other)
+                || subject.network.is_some()
+                || site.nodes().any(is_lost_node)
+        }
+        Event::Node(NodeFault::GatewayLost | NodeFault::DuplicateAddress, node) => is_on(*node),
+        Event::Node(_, node)
+        | Event::Harmless(Harmless::Maintenance(node) | Harmless::RebootScheduled(node)) => {
+            is_node(subject, *node)
+        }
+        Event::Mistake(node, name) => {
+            let names = site
+                .mistakes
+                .get(name)
+                .map_or(&[][..], |mistake| &mistake.interfaces);
+            is_vlan_on(*node) || names.iter().any(|name| is_interface(subject, *node, name))
+        }
+        Event::AllPoweredOff | Event::CollectorCutOff => is_lost_cluster,
+        Event::QnetdStops => subject.qdevice.is_some(),
+        Event::StorageStops(name) => subject.label == format!("storage {name}"),
+        Event::Harmless(_) => false,
+    }
+}
+
+fn is_node(subject: &Subject, node: Node) -> bool {
+    subject.node == Some(node.to_string())
+}
+
+fn is_path_of(subject: &Subject, node: Node) -> bool {
+    let path = subject.path.as_ref();
+    path.is_some_and(|path| [&path.from, &path.to].contains(&&node.to_string()))
+}
+
+fn is_interface(subject: &Subject, node: Node, name: &str) -> bool {
+    let interface = subject.interface.as_ref();
+    interface.is_some_and(|it| it.node == node.to_string() && it.name == name)
+}
+
+/// Whether the subject is the card or its bond.
+fn is_port(subject: &Subject, port: &Port, site: &Site) -> bool {
+    let bond = site
+        .cards
+        .get(&port.card)
+        .and_then(|card| card.bond.as_ref());
+    [&port.card]
+        .into_iter()
+        .chain(bond)
+        .any(|name| is_interface(subject, port.node, name))
+}
+
+/// Compares a prediction of `what-if` with the memberships that corosync formed.
+fn score_forecast(forecast: Option<&Forecast>, site: &Site, truth: &Truth) -> Option<Failure> {
+    let forecast = forecast?;
+    // Nodes with an open outcome may well stay with the others.
+    let is_certain = forecast.partitions.iter().all(|it| it.quorate.is_some());
+    let wrong = |what: String| {
+        Some(Failure::new(
+            FailureKind::WrongForecast,
+            format!("{}; but {what}", forecast.sentence),
+        ))
+    };
+    for partition in &forecast.partitions {
+        let nodes = BTreeSet::from_iter(
+            site.nodes()
+                .filter(|node| partition.nodes.contains(&node.to_string())),
+        );
+        // If some of them do not reach each other, corosync's choice is unpredictable.
+        let is_clique = nodes.iter().all(|one| {
+            nodes
+                .iter()
+                .all(|other| one == other || truth.connects(*one, *other))
+        });
+        for node in &nodes {
+            let is_quorate = truth.working.contains(&Need::Quorum(*node));
+            match partition.quorate {
+                None if is_clique && forecast.unknowns.is_empty() => {
+                    return wrong("the outcome was predictable".into());
+                }
+                None => {}
+                Some(true) if !is_quorate => return wrong(format!("{node} had no quorum")),
+                Some(false) if is_quorate => return wrong(format!("{node} had quorum")),
+                Some(_) if is_certain && is_clique && truth.members.get(node) != Some(&nodes) => {
+                    return wrong(format!("{node} had other members"));
+                }
+                Some(_) => {}
+            }
+        }
+    }
+    let is_covered = |node: &Node| {
+        let mut groups = forecast
+            .partitions
+            .iter()
+            .map(|it| &it.nodes)
+            .chain([&forecast.down_nodes]);
+        groups.any(|nodes| nodes.contains(&node.to_string()))
+    };
+    let mut quorate = site
+        .nodes()
+        .filter(|node| truth.working.contains(&Need::Quorum(*node)));
+    if let Some(node) = quorate
+        .find(|node| !is_covered(node))
+        .filter(|_| forecast.unknowns.is_empty())
+    {
+        return wrong(format!("it left out {node}"));
+    }
+    let mut down = site
+        .nodes()
+        .filter(|node| forecast.down_nodes.contains(&node.to_string()));
+    let survivor = down.find(|node| truth.working.contains(&Need::Quorum(*node)))?;
+    wrong(format!("{survivor} had quorum"))
+}
+
+#[cfg(test)]
+mod tests;

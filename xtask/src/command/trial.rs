@@ -1,0 +1,55 @@
+//! `cargo xtask trial`: asks Quorate about an action on a real cluster, does it, and scores the answer.
+
+/// Build a site, inject faults, ask Quorate, perform the action and score the result. Needs root
+///
+/// Without options, runs one random trial. docs/trials.md explains sites, faults and scores.
+#[derive(Debug, Default, clap::Args)]
+pub struct Trial {
+    /// Seed of the first trial [default: random]
+    #[arg(long)]
+    pub seed: Option<u64>,
+    /// Number of trials, with consecutive seeds
+    #[arg(long, default_value_t = 1)]
+    pub count: u64,
+    /// Use only this site
+    #[arg(long, value_name = "NAME")]
+    pub site: Option<String>,
+    /// Run this fixed case of tests/trial/cases.toml
+    #[arg(long = "case", value_name = "NAME", conflicts_with_all = ["seed", "count", "site"])]
+    pub named_cases: Vec<String>,
+    /// Run a set of fixed cases
+    #[arg(long, value_name = "SET", conflicts_with_all = ["seed", "count", "named_cases"])]
+    pub cases: Option<CaseSet>,
+    /// Inject this fault or harmless event, as --list prints it
+    #[arg(long = "event", value_name = "TEXT", requires = "action")]
+    pub events: Vec<String>,
+    /// Perform this action, as --list prints it
+    #[arg(long, value_name = "TEXT", requires = "site", conflicts_with_all = ["seed", "count", "cases"])]
+    pub action: Option<String>,
+    /// List the sites, or the events and actions of --site
+    #[arg(long)]
+    pub list: bool,
+    /// Number of trials that run at once [default: the number of processors]
+    #[arg(long, value_name = "N")]
+    pub jobs: Option<std::num::NonZeroUsize>,
+    /// Start no further trial after this time
+    #[arg(long, value_name = "N")]
+    pub minutes: Option<u64>,
+    /// Use the results in target/trial, even those of older code, and run only the trials that have none
+    #[arg(long)]
+    pub resume: bool,
+    /// Add the results to docs/scoreboard.md
+    #[arg(long)]
+    pub record: bool,
+    /// Save each trial as a regression test that needs no root
+    #[arg(long)]
+    pub save: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum CaseSet {
+    /// Every fixed case
+    All,
+    /// The handful that `cargo xtask test --all` runs
+    Ci,
+}
