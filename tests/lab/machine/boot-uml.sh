@@ -39,5 +39,5 @@ cpu=$(cut -d' ' -f39 /proc/$$/stat)
 
 # The kernel consists of many host processes, which all end with the PID namespace.
 exec setpriv --pdeathsig KILL taskset -c "$cpu" unshare --mount --pid --kill-child bash -euc 'boot "$@"' boot \
-  mem=1024M uml_dir=/tmp ubd0=/root.img ubd1r=/work/input.tar "ubd2=/work/$disk" root=/dev/ubda rw \
+  seccomp=auto mem=1024M uml_dir=/tmp ubd0=/root.img ubd1r=/work/input.tar "ubd2=/work/$disk" root=/dev/ubda rw \
   con=null con0=null,fd:1 ssl=null ssl1=null,fd:4 quiet "$@" </dev/null >"$work/console" 2>&1 4>>"$work/log"

@@ -11,7 +11,9 @@ set -eu
 
 dir=${1:?usage: build-machine.sh DIR}
 
-packages=systemd,systemd-sysv,systemd-container,udev,dbus,kmod,procps,util-linux,iproute2,ethtool,ifupdown2,corosync,jq,tzdata,linux-image-cloud-amd64,user-mode-linux
+# User-mode Linux is from Debian 14: its seccomp mode makes system calls twice as fast.
+# Its index expires after a week. Any signed one will do, so that an older mirror works too.
+packages=systemd,systemd-sysv,systemd-container,udev,dbus,kmod,procps,util-linux,iproute2,ethtool,ifupdown2,corosync,jq,tzdata,linux-image-cloud-amd64,user-mode-linux/forky
 
 missing=
 need() { # PROGRAM PACKAGE
@@ -45,7 +47,9 @@ unshare --mount --propagation private mmdebstrap --quiet --variant=minbase --inc
   --dpkgopt='path-exclude=/usr/share/doc/*' \
   --dpkgopt='path-exclude=/usr/share/man/*' \
   --dpkgopt='path-exclude=/usr/share/locale/*' \
-  trixie "$root" >&2
+  --aptopt='APT::Default-Release "trixie"' \
+  trixie "$root" 'deb http://deb.debian.org/debian trixie main' \
+  'deb [check-valid-until=no] http://deb.debian.org/debian forky main' >&2
 
 # Include only the drivers for the root disk. Loading all of them takes half a minute under
 # emulation.
