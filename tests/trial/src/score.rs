@@ -284,12 +284,6 @@ pub(crate) fn is_about(subject: &Subject, event: &Event, site: &Site, truth: &Tr
             && !site.nodes().any(|other| truth.connects(node, other))
     };
     let is_lost_cluster = subject.cluster.is_some() && site.nodes().all(is_unreachable);
-    let is_switch = |name: &str| match &subject.switch {
-        Some(named) => {
-            named == name || subject.label == format!("switch {name}") || !site.names_switches()
-        }
-        None => false,
-    };
     let is_on = |node: Node| {
         subject
             .interface
@@ -322,14 +316,14 @@ pub(crate) fn is_about(subject: &Subject, event: &Event, site: &Site, truth: &Tr
                     .hosts
                     .get("collector")
                     .is_some_and(|host| host.switches == [switch.as_str()]);
-            is_switch(switch)
+            is_switch(subject, switch, site)
                 || (is_only_network && subject.network.is_some())
                 || is_lost_cluster
                 || (was_only_path && subject.cluster.is_some())
         }
         Event::SwitchLinkCut(one, other) => {
-            is_switch(one)
-                || is_switch(other)
+            is_switch(subject, one, site)
+                || is_switch(subject, other, site)
                 || subject.network.is_some()
                 || site.nodes().any(is_lost_node)
         }
@@ -350,6 +344,13 @@ pub(crate) fn is_about(subject: &Subject, event: &Event, site: &Site, truth: &Tr
         Event::StorageStops(name) => subject.label == format!("storage {name}"),
         Event::Harmless(_) => false,
     }
+}
+
+/// Whether the subject is this switch. Any switch counts if the site gives them no names.
+fn is_switch(subject: &Subject, name: &str, site: &Site) -> bool {
+    subject.switch.as_ref().is_some_and(|named| {
+        named == name || subject.label == format!("switch {name}") || !site.names_switches()
+    })
 }
 
 fn is_node(subject: &Subject, node: Node) -> bool {
