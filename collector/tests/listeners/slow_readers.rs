@@ -1,12 +1,12 @@
 //! Tests that the real program withstands clients without a login that send many HTTP/2 requests
 //! and read no responses.
 
-use std::io::Write as _;
-use std::net::TcpStream;
 use std::time::Duration;
 
 use reqwest::header::HeaderMap;
 use reqwest::{Response, StatusCode};
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{sleep, timeout};
 
 use super::page::PageServer;
@@ -59,14 +59,19 @@ fn requests(host: &str, path: &str, encoding: &str, window: u32) -> Vec<u8> {
     bytes
 }
 
-fn attack(host: &str, requests: &[u8]) -> Vec<TcpStream> {
-    let connect = |_| {
-        let mut tcp = TcpStream::connect(host).unwrap();
+/// Opens the connections from an address of their own. The collector tells clients apart by address,
+/// and would also evict a visitor that shares the attacker's while the flood is still being served.
+async fn attack(host: &str, requests: &[u8]) -> Vec<TcpStream> {
+    let mut connections = Vec::new();
+    for _ in 0..CONNECTIONS {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 2], 0).into()).unwrap();
+        let mut tcp = socket.connect(host.parse().unwrap()).await.unwrap();
         // The write fails if the collector has already closed the connection.
-        let _ = tcp.write_all(requests);
-        tcp
-    };
-    (0..CONNECTIONS).map(connect).collect()
+        let _ = tcp.write_all(requests).await;
+        connections.push(tcp);
+    }
+    connections
 }
 
 /// Returns the collector's peak resident memory, once it has stopped growing.
@@ -116,7 +121,7 @@ async fn unread_responses_do_not_fill_the_memory_or_lock_out_visitors() {
         ("/api/v1/status", "gzip", 0),
     ] {
         let requests = requests(host, &format!("/quorate{path}"), encoding, window);
-        attackers.extend(attack(host, &requests));
+        attackers.extend(attack(host, &requests).await);
         let growth = peak_mib(&page).await - at_rest;
         eprintln!("{path}, {encoding}: {at_rest} MiB at rest, {growth} MiB more");
         assert!(growth < MAX_GROWTH_MIB, "{path}: {growth} MiB more");
