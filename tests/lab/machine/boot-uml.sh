@@ -21,10 +21,10 @@ boot() {
   mkdir -p "$root"
   mount -t tmpfs tmpfs "$root"
   cp -R "$machine/uml/." "$machine/root.img" "$root/"
-  mkdir "$root"/{proc,dev,tmp,work}
+  mkdir "$root"/{proc,dev,tmp,disks}
   mount -t proc proc "$root/proc"
   mount --rbind /dev "$root/dev"
-  mount --bind "$work" "$root/work"
+  mount --bind "$work" "$root/disks"
   # The kernel signals its process group on exit, so it needs its own. As the group's leader it
   # also cannot start a session, where the scheduler would ignore its nice value.
   TMPDIR=/tmp perl -e 'setpgrp; exec @ARGV' setarch -R chroot "$root" /bin/linux.uml "$@" &
@@ -39,5 +39,5 @@ cpu=$(cut -d' ' -f39 /proc/$$/stat)
 
 # The kernel consists of many host processes, which all end with the PID namespace.
 exec setpriv --pdeathsig KILL taskset -c "$cpu" unshare --mount --pid --kill-child bash -euc 'boot "$@"' boot \
-  seccomp=auto mem=1024M uml_dir=/tmp ubd0=/root.img ubd1r=/work/input.tar "ubd2=/work/$disk" root=/dev/ubda rw \
+  seccomp=auto mem=1024M uml_dir=/tmp ubd0=/root.img ubd1r=/disks/input.tar "ubd2=/disks/$disk" root=/dev/ubda rw \
   con=null con0=null,fd:1 ssl=null ssl1=null,fd:4 quiet "$@" </dev/null >"$work/console" 2>&1 4>>"$work/log"
