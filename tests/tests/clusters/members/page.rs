@@ -238,15 +238,6 @@ fn page_and_keys_survive_failover_behind_nginx() {
     });
 }
 
-/// Returns how many processes share a processor, at least 1. A promised time holds only if the
-/// machine is not overloaded.
-fn slowdown() -> f64 {
-    let loads = std::fs::read_to_string("/proc/loadavg").unwrap();
-    let load: f64 = loads.split(' ').next().unwrap().parse().unwrap();
-    let processors = std::thread::available_parallelism().unwrap().get();
-    (load / f64::from(u32::try_from(processors).unwrap())).max(1.0)
-}
-
 /// Kills the deciding member while a page and a wall screen are open, and returns its index.
 fn fail_over_with_open_browsers(site: &mut MemberSite, keys: &str) -> usize {
     let rack = &site.cluster.rack;
@@ -285,7 +276,7 @@ fn fail_over_with_open_browsers(site: &mut MemberSite, keys: &str) -> usize {
         "page and wall are live after {live:.1?}, and show verdicts after {:.1?}",
         killed.elapsed()
     );
-    assert!(live < LIVE_WITHIN.mul_f64(slowdown()));
+    assert!(live < LIVE_WITHIN);
     assert!(all("window.isTheSame"));
     decider
 }
