@@ -92,11 +92,6 @@ pub(crate) fn begin_shutdown(container: &Container) -> Result<()> {
     schedule_reboot(container, 0)
 }
 
-pub(crate) fn take_back(container: &Container) -> Result<()> {
-    let path = container.path(SCHEDULED);
-    std::fs::remove_file(&path).with_context(|| format!("{} is not there", path.display()))
-}
-
 fn interfaces(plan: &Plan, number: usize) -> String {
     let mut text = String::from("auto lo\niface lo inet loopback\n");
     for link in 0..plan.links {

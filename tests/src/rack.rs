@@ -187,15 +187,6 @@ impl Rack {
         self.start_corosync(node)
     }
 
-    /// Schedules a reboot like `shutdown -r`. The reboot never happens.
-    pub fn schedule_reboot(&self, node: &str, in_s: u64) -> Result<()> {
-        ensure!(
-            self.plan.simulates_boot,
-            "nodes of this rack have no systemd"
-        );
-        boot::schedule_reboot(self.container(node)?, in_s)
-    }
-
     /// Makes the node's systemd report that it is shutting down. Nothing is stopped.
     pub fn begin_shutdown(&self, node: &str) -> Result<()> {
         ensure!(
@@ -203,11 +194,6 @@ impl Rack {
             "nodes of this rack have no systemd"
         );
         boot::begin_shutdown(self.container(node)?)
-    }
-
-    /// Cancels a scheduled reboot like `shutdown -c`.
-    pub fn cancel_reboot(&self, node: &str) -> Result<()> {
-        boot::take_back(self.container(node)?)
     }
 
     /// Returns whether `systemctl reboot` was run since the node was powered on. The reboot never

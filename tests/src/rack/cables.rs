@@ -50,21 +50,10 @@ impl Rack {
         ip_batch(&self.fabric, &batch)
     }
 
-    /// Sets the largest packet that the switch forwards to this node.
-    pub fn set_switch_mtu(&self, node: &str, link: usize, bytes: u32) -> Result<()> {
-        let port = self.port(node, link)?;
-        ip_batch(&self.fabric, &format!("link set {port} mtu {bytes}\n"))
-    }
-
     /// Drops all packets from the switch to the node on this cable. The other direction still
     /// works.
     pub fn deafen(&self, node: &str, link: usize) -> Result<()> {
         self.traffic_control(&["qdisc", "add"], node, link, &["root", "blackhole"])
-    }
-
-    /// Ends [`Rack::deafen`].
-    pub fn hear_again(&self, node: &str, link: usize) -> Result<()> {
-        self.traffic_control(&["qdisc", "del"], node, link, &["root"])
     }
 
     fn traffic_control(&self, act: &[&str], node: &str, link: usize, what: &[&str]) -> Result<()> {
@@ -100,24 +89,14 @@ impl Rack {
 
     /// Cuts the cable between the two switches of a network.
     pub fn cut_uplink(&mut self, link: usize) -> Result<()> {
-        self.set_uplink(link, "down")?;
-        self.apart.insert(link);
-        Ok(())
-    }
-
-    pub fn plug_uplink(&mut self, link: usize) -> Result<()> {
-        self.set_uplink(link, "up")?;
-        self.apart.remove(&link);
-        Ok(())
-    }
-
-    fn set_uplink(&self, link: usize, state: &str) -> Result<()> {
         self.check_link(link)?;
         ensure!(
             self.plan.has_halves,
             "a network of this rack has one switch"
         );
-        ip_batch(&self.fabric, &format!("link set up{link} {state}\n"))
+        ip_batch(&self.fabric, &format!("link set up{link} down\n"))?;
+        self.apart.insert(link);
+        Ok(())
     }
 
     fn set_switch(&self, switch: usize, state: &str) -> Result<()> {
@@ -147,16 +126,6 @@ impl Rack {
         let passes = |switch: usize| !self.dead.contains(&switch) && !self.mute.contains(&switch);
         let is_joined = here == there || !self.apart.contains(&link);
         Ok(is_cabled(one) && is_cabled(other) && passes(here) && passes(there) && is_joined)
-    }
-
-    /// Returns whether one node reaches another over any link.
-    pub fn reaches(&self, one: &str, other: &str) -> Result<bool> {
-        for link in 0..self.plan.links {
-            if self.reaches_over(one, other, link)? {
-                return Ok(true);
-            }
-        }
-        Ok(false)
     }
 
     fn check_switch(&self, switch: usize) -> Result<()> {
