@@ -233,7 +233,7 @@ impl Event {
                 .iter()
                 .any(|switch| first.switches(site).contains(switch));
         let same_cable = matches!((self, first), (Self::Port(_, one), Self::Port(_, other)) if site.peer_of(one).as_ref() == Some(other));
-        // Nobody starts or moves a guest into a fault, and there is only one maintenance at a time.
+        // A harmless event can only come first: its target may be gone after another event.
         self.is_fault()
             && self != first
             && !ends_everything(first)

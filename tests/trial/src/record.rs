@@ -21,7 +21,7 @@ pub(crate) struct Record {
     /// One phase for each event.
     pub(crate) phases: Vec<Phase>,
     pub(crate) verdict: Verdict,
-    /// What `quorate what-if` predicted for the action.
+    /// The prediction of `quorate what-if` for the action.
     pub(crate) forecast: Option<Forecast>,
     /// The state while the node or switch was down, or after the change was applied.
     pub(crate) during: Truth,
@@ -34,7 +34,7 @@ pub(crate) struct Record {
 /// The time from one event until the next, or until the action.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Phase {
-    /// What `quorate what-if` predicted for the event.
+    /// The prediction of `quorate what-if` for the event.
     pub(crate) forecast: Option<Forecast>,
     /// The messages that reached the receiver in this phase.
     pub(crate) messages: Vec<Message>,

@@ -284,9 +284,13 @@ impl Site {
             .collect()
     }
 
+    pub(crate) fn is_in_mlag(&self, switch: &str) -> bool {
+        self.mlag.iter().any(|name| name == switch)
+    }
+
     pub(crate) fn has_lacp(&self, port: &Port) -> bool {
-        let switch = self.switch_of(port);
-        self.mlag.iter().any(|name| Some(name.as_str()) == switch)
+        self.switch_of(port)
+            .is_some_and(|switch| self.is_in_mlag(switch))
     }
 
     /// Whether Quorate can know which switch a port is connected to.

@@ -68,8 +68,7 @@ impl Fabric {
             fabric.connect(&port, &card.vlans)?;
         }
         for (one, other) in &site.switch_links {
-            let ends = [link_end(one, other), link_end(other, one)];
-            let [near, far] = &ends;
+            let (near, far) = (&link_end(one, other), &link_end(other, one));
             fabric.ip(&[format!(
                 "link add {near} {JUMBO} type veth peer name {far} {JUMBO}"
             )])?;
@@ -85,8 +84,12 @@ impl Fabric {
 
     /// Returns the bridge that plays a switch.
     pub(super) fn bridge(&self, switch: &str) -> String {
-        let is_paired = self.site.mlag.iter().any(|name| name == switch);
-        if is_paired { "mlag" } else { switch }.to_owned()
+        if self.site.is_in_mlag(switch) {
+            "mlag"
+        } else {
+            switch
+        }
+        .to_owned()
     }
 
     /// Returns the bridge port that carries a card's traffic: its far end, or the switch's bond.
@@ -203,15 +206,14 @@ impl Fabric {
     pub(super) fn start_lldp(&self) -> Result<()> {
         let switches = self.site.switches().into_iter();
         for (index, switch) in switches.enumerate().filter(|_| self.site.lldp) {
-            let ports = Vec::from_iter(self.site.ports_of(switch).iter().map(far_end)).join(",");
+            let ports = Vec::from_iter(self.site.ports_of(switch).iter().map(far_end)).join(",!!");
             let config = format!(
                 "configure system hostname {switch}\nconfigure system chassisid 02:00:00:00:fa:{index:02}\n\
                  configure lldp portidsubtype ifname\nconfigure lldp tx-interval 5\nconfigure lldp tx-hold 24\n"
             );
             self.machine.write(&format!("/run/{switch}.conf"), config)?;
             self.machine.start(&format!(
-                "lldpd -d -I '!*,!!{}' -u /run/{switch}.socket -O /run/{switch}.conf",
-                ports.replace(',', ",!!")
+                "lldpd -d -I '!*,!!{ports}' -u /run/{switch}.socket -O /run/{switch}.conf"
             ))?;
         }
         Ok(())

@@ -112,17 +112,14 @@ impl Rig {
                 self.set_switch_power(switch, true)
             }
             SwitchFault::Hangs => {
-                let is_paired = self.site.mlag.iter().any(|name| name == switch);
-                let node_ports = Vec::from_iter(self.site.ports_of(switch).iter().map(far_end));
-                let mut script = String::new();
-                for port in self.fabric.ports_of(switch) {
-                    // The hosts at an MLAG pair keep working through the other switch.
-                    script += &match (node_ports.contains(port), is_paired) {
-                        (true, _) => mute(port, is_paired),
-                        (false, true) => String::new(),
-                        (false, false) => mute(port, false),
-                    };
-                }
+                let is_in_mlag = self.site.is_in_mlag(switch);
+                // The hosts at an MLAG pair keep working through the other switch.
+                let ports = if is_in_mlag {
+                    self.site.ports_of(switch).iter().map(far_end).collect()
+                } else {
+                    self.fabric.ports_of(switch).to_vec()
+                };
+                let script: String = ports.iter().map(|port| mute(port, is_in_mlag)).collect();
                 self.fabric.machine.run(&script)
             }
             // The delay and the short queue keep the storm from using the whole processor.

@@ -93,7 +93,7 @@ impl Rig {
         }
         rig.create_ceph()?;
         rig.update_proxmox()?;
-        // Nobody has read /etc/pve so far.
+        // Pauses so far do not matter, because no agent is running yet.
         rig.proxmox.longest_pause = Duration::ZERO;
         Ok(rig)
     }
