@@ -74,8 +74,8 @@ fn captured_report_matches_live_report() {
     let live: Value = serde_json::from_slice(&live.stdout).unwrap();
     let from_tree: Value = serde_json::from_slice(&from_tree.stdout).unwrap();
     for (family, reading) in live.as_object().unwrap() {
-        // A captured tree has no data about this agent or the node's load.
-        if ["agent", "host"].contains(&family.as_str()) {
+        // A captured tree has no data about this agent, the node's load or its routes.
+        if ["agent", "host", "routes"].contains(&family.as_str()) {
             continue;
         }
         // Skip failed readings too, because a tool's error message can contain the current time.

@@ -33,7 +33,7 @@ fn snapshot_text_shows_the_bond_the_votes_and_the_vlans() {
             "      partner_mac: 02:00:00:00:fa:10\n",
             "  quorate: yes\n",
             "    vlan: 30\n",
-            ": members, ha, guests, ",
+            ": routes, members, ha, guests, ",
         ],
     );
 }

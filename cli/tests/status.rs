@@ -87,6 +87,7 @@ impl Query for Collector {
             worst: v1::Rank::Fencing.into(),
             explanation: vec!["because of this".to_owned()],
             unknowns: vec!["whether that".to_owned()],
+            not_checked: vec!["the rest".to_owned()],
             ..v1::WhatIfResponse::default()
         }))
     }
@@ -118,6 +119,7 @@ impl Query for Collector {
             ..v1::Risk::default()
         };
         Ok(Response::new(v1::ListRisksResponse {
+            not_checked: vec!["this".to_owned(), "that".to_owned()],
             risks: vec![
                 risk(v1::Rank::QuorumLostEverywhere, "the worst"),
                 risk(v1::Rank::RedundancyLost, "a small one"),
@@ -703,14 +705,14 @@ fn what_if_shows_outcome_reasons_and_unknowns() {
             Result: quorum holds, no vote to spare; at worst, HA fences nodes
               - because of this
               ? whether that
-            Not simulated: guest traffic and storage.
+            Not checked: the rest.
         "#]],
     );
     check_answer(
         &["what-if", "--qdevice", "--json"],
         &expect![[r#"
-        {"sentence":"If Some(Qdevice(Absent)) fail, this follows.","premise":"Some(Qdevice(Absent)) fail","rank":"no_margin","worst":"fencing","partitions":[],"down_nodes":[],"link_losses":[],"fencing":[],"regrouping":null,"explanation":["because of this"],"unknowns":["whether that"]}
-    "#]],
+            {"sentence":"If Some(Qdevice(Absent)) fail, this follows.","premise":"Some(Qdevice(Absent)) fail","rank":"no_margin","worst":"fencing","partitions":[],"down_nodes":[],"link_losses":[],"fencing":[],"regrouping":null,"explanation":["because of this"],"unknowns":["whether that"],"need_losses":[],"not_checked":["the rest"]}
+        "#]],
     );
 }
 
@@ -724,6 +726,7 @@ fn risks_command_shows_failures_until_quorum_loss_and_hides_mild_cases() {
             Result of each failure below: all nodes lose quorum
               - the worst
             This is a simulation. `--all` shows 1 milder cases.
+            Not checked: this; that.
         "#]],
     );
 }

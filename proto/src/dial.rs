@@ -3,7 +3,8 @@
 
 use std::error::Error;
 use std::io;
-use std::sync::Arc;
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
@@ -50,6 +51,15 @@ pub enum DialError {
 /// Connects to `HOST:PORT`. Drop the channel when the connection breaks: the caller decides when to
 /// retry.
 pub async fn dial(address: &str, tls: Arc<ClientConfig>) -> Result<Channel, DialError> {
+    let (channel, _) = dial_with_peer(address, tls).await?;
+    Ok(channel)
+}
+
+/// Like [`dial`], and also returns which of the host's addresses answered.
+pub async fn dial_with_peer(
+    address: &str,
+    tls: Arc<ClientConfig>,
+) -> Result<(Channel, Option<IpAddr>), DialError> {
     let bad = || DialError::Address {
         address: address.to_owned(),
     };
@@ -61,14 +71,23 @@ pub async fn dial(address: &str, tls: Arc<ClientConfig>) -> Result<Channel, Dial
     }
     let endpoint = Endpoint::from_shared(format!("https://{address}")).map_err(|_| bad())?;
     let to = address.to_owned();
+    let peer = Arc::new(OnceLock::new());
+    let answered = Arc::clone(&peer);
     let connector = service_fn(move |_: Uri| {
-        let (to, tls) = (to.clone(), Arc::clone(&tls));
-        async move { connect(&to, tls).await.map(TokioIo::new) }
+        let (to, tls, answered) = (to.clone(), Arc::clone(&tls), Arc::clone(&answered));
+        async move {
+            let stream = connect(&to, tls).await?;
+            if let Ok(peer) = stream.get_ref().0.peer_addr() {
+                answered.get_or_init(|| peer.ip());
+            }
+            io::Result::Ok(TokioIo::new(stream))
+        }
     });
     endpoint
         .connect_timeout(DEADLINE)
         .connect_with_connector(connector)
         .await
+        .map(|channel| (channel, peer.get().copied()))
         .map_err(|source| {
             let address = address.to_owned();
             match tls_error(&source) {

@@ -5,7 +5,7 @@ use std::fmt;
 use facts::name::{BadName, IfaceName, NodeName, VlanId};
 use model::whatif::{Failure, FailureMode, Part};
 
-use crate::v1::{self, Absent, NodeInterface, failure};
+use crate::v1::{self, Absent, NodeInterface, SwitchLink, failure};
 
 /// The error for a `Failure` message that names no valid component.
 #[derive(Debug, thiserror::Error)]
@@ -37,6 +37,10 @@ impl From<&Part> for failure::Part {
             }),
             Part::Switch(id) => Self::Switch(id.clone()),
             Part::System(id) => Self::LacpSystem(id.clone()),
+            Part::SwitchLink(one, other) => Self::SwitchLink(SwitchLink {
+                one: one.clone(),
+                other: other.clone(),
+            }),
             Part::UnknownSwitches => Self::UnknownSwitches(Absent {}),
             Part::Vlan(id) => Self::Vlan(id.get().into()),
             Part::Network(link) => Self::Network((*link).into()),
@@ -79,6 +83,9 @@ impl TryFrom<&failure::Part> for Part {
             }
             failure::Part::Switch(id) => Self::Switch(id.clone()),
             failure::Part::LacpSystem(id) => Self::System(id.clone()),
+            failure::Part::SwitchLink(SwitchLink { one, other }) => {
+                Self::SwitchLink(one.clone(), other.clone())
+            }
             failure::Part::UnknownSwitches(Absent {}) => Self::UnknownSwitches,
             failure::Part::Vlan(id) => Self::Vlan(VlanId::new((*id).into())?),
             failure::Part::Network(link) => {
@@ -97,6 +104,24 @@ impl fmt::Display for v1::Failure {
             // A newer collector can name a kind of part that this version does not know.
             Err(_) => f.write_str("an unknown part"),
         }
+    }
+}
+
+impl SwitchLink {
+    /// Reads `SWITCH/SWITCH`, as it is written in options and URLs.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (one, other) = text.split_once('/')?;
+        Some(Self {
+            one: one.to_owned(),
+            other: other.to_owned(),
+        })
+    }
+}
+
+/// Formats as `SWITCH/SWITCH`, such as `sw-a/sw-b`.
+impl fmt::Display for SwitchLink {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.one, self.other)
     }
 }
 
@@ -130,6 +155,7 @@ mod tests {
             Part::Iface(node, IfaceName::new("eno1").unwrap()),
             Part::Switch("sw-a".to_owned()),
             Part::System("02:00:00:00:00:01".to_owned()),
+            Part::SwitchLink("sw-a".to_owned(), "sw-b".to_owned()),
             Part::UnknownSwitches,
             Part::Vlan(VlanId::new(20).unwrap()),
             Part::Network(1),

@@ -2,9 +2,32 @@
 //! a reason is about.
 
 use model::finding::Thing;
+use model::purpose::Purpose;
 
 use crate::v1::subject::Kind;
-use crate::v1::{Absent, Incident, InterfaceVlan, KnetPath, NodeInterface, Subject};
+use crate::v1::{self, Absent, Incident, InterfaceVlan, KnetPath, NodeInterface, Subject};
+
+impl From<&Purpose> for v1::Purpose {
+    fn from(purpose: &Purpose) -> Self {
+        use v1::purpose::Kind;
+        let kind = match purpose {
+            Purpose::Storage(id) => Kind::Storage(id.clone()),
+            Purpose::CephPublic => Kind::CephPublic(Absent {}),
+            Purpose::CephCluster => Kind::CephCluster(Absent {}),
+            Purpose::Guests { bridge, vlan } => Kind::Guests(v1::GuestNetwork {
+                bridge: bridge.to_string(),
+                vlan: vlan.map(u32::from),
+            }),
+            Purpose::Corosync(link) => Kind::CorosyncLink((*link).into()),
+            Purpose::Qdevice => Kind::Qdevice(Absent {}),
+            Purpose::Gateway => Kind::Gateway(Absent {}),
+            Purpose::Management => Kind::Management(Absent {}),
+            Purpose::Migration => Kind::Migration(Absent {}),
+            Purpose::Collector => Kind::Collector(Absent {}),
+        };
+        Self { kind: Some(kind) }
+    }
+}
 
 impl From<&Thing> for Subject {
     fn from(thing: &Thing) -> Self {
@@ -32,6 +55,12 @@ impl From<&Thing> for Subject {
             Thing::Service(service) => Kind::HaService(service.clone()),
             Thing::Guest(number) => Kind::Guest(*number),
             Thing::Ceph(name) => Kind::Ceph(name.clone()),
+            Thing::Storage(id) => Kind::Storage(id.clone()),
+            Thing::Gateway(address) => Kind::Gateway(address.clone()),
+            Thing::Need(node, purpose) => Kind::Need(v1::NodeNeed {
+                node: node.to_string(),
+                purpose: Some(purpose.into()),
+            }),
         };
         Self {
             label: thing.to_string(),

@@ -3,7 +3,9 @@
 use facts::ha::Armed;
 use facts::name::NodeName;
 use model::risks::FailureMargin;
-use model::whatif::{Certainty, Fencing, NetworkLoss, Outcome, Partition, Rank, Reforming, Risk};
+use model::whatif::{
+    Certainty, Fencing, NeedLoss, NetworkLoss, Outcome, Partition, Rank, Reforming, Risk,
+};
 
 use crate::v1;
 
@@ -21,6 +23,8 @@ impl From<Outcome> for v1::WhatIfResponse {
             regrouping: outcome.reforming.map(regrouping),
             explanation: outcome.trace,
             unknowns: outcome.unknown,
+            need_losses: outcome.needs.iter().map(need_loss).collect(),
+            not_checked: outcome.not_checked,
         }
     }
 }
@@ -74,6 +78,7 @@ impl From<Rank> for v1::Rank {
             Rank::Nothing => Self::Nothing,
             Rank::RedundancyLost => Self::RedundancyLost,
             Rank::NoMargin => Self::NoMargin,
+            Rank::NetworkLost => Self::NetworkLost,
             Rank::QuorumLostForSome => Self::QuorumLostForSome,
             Rank::Fencing => Self::Fencing,
             Rank::QuorumLostEverywhere => Self::QuorumLostEverywhere,
@@ -86,9 +91,10 @@ impl v1::Rank {
     pub fn label(self) -> &'static str {
         match self {
             Self::Unspecified => "unknown",
-            Self::Nothing => "nothing changes",
+            Self::Nothing => "no known traffic is affected",
             Self::RedundancyLost => "quorum holds, less redundancy",
             Self::NoMargin => "quorum holds, no vote to spare",
+            Self::NetworkLost => "a network or storage is lost",
             Self::QuorumLostForSome => "some nodes lose quorum",
             Self::Fencing => "HA fences nodes",
             Self::QuorumLostEverywhere => "all nodes lose quorum",
@@ -117,6 +123,15 @@ fn partition(partition: Partition) -> v1::Partition {
             Certainty::Unknown => None,
         },
         reason: partition.reason,
+    }
+}
+
+fn need_loss(loss: &NeedLoss) -> v1::NeedLoss {
+    v1::NeedLoss {
+        purpose: Some((&loss.purpose).into()),
+        nodes: names(&loss.nodes),
+        is_certain: loss.is_certain,
+        guests: loss.guests.clone(),
     }
 }
 

@@ -9,7 +9,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::os::fd::RawFd;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use facts::cmap::Cmap;
 use facts::corosync::Corosync;
@@ -22,6 +22,7 @@ use super::error::CorosyncError;
 use super::keys::{Keys, MapPart, Maps, PeerLink, retry_while_busy};
 use super::links::{self, PeerLinks};
 use super::map;
+use super::pings::Pings;
 use super::votes;
 use crate::host::Host;
 
@@ -150,6 +151,7 @@ pub(super) struct CorosyncConnection {
     membership: RingMembership,
     keys: Keys,
     links: Vec<PeerLink>,
+    pings: Pings,
 }
 
 impl Drop for CorosyncConnection {
@@ -190,6 +192,7 @@ impl CorosyncConnection {
             membership: RingMembership::default(),
             keys: Keys::default(),
             links: Vec::new(),
+            pings: Pings::default(),
         };
         retry_while_busy(|| quorum::trackstart(&connection.quorum, TrackFlags::Changes))
             .map_err(CorosyncError::lost("quorum_trackstart"))?;
@@ -274,6 +277,18 @@ impl CorosyncConnection {
             self.links = links::to_peers(&self.keys.known, self.own_id);
         }
         Ok(changed)
+    }
+
+    /// Rereads the statistics, and replaces knet's ping counters with the recent latency and loss.
+    pub(super) fn measure(&mut self) -> Result<(), CorosyncError> {
+        self.read(MapPart::Measures)?;
+        self.pings
+            .update(&mut self.keys.known, &self.links, Instant::now());
+        Ok(())
+    }
+
+    pub(super) fn has_lost_pings(&self) -> bool {
+        self.pings.has_losses()
     }
 
     /// Returns the number of links whose statistics are read.

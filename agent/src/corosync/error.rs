@@ -14,7 +14,7 @@ const PID: &str = "run/corosync.pid";
 /// The reason why corosync did not answer, or stopped answering.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum CorosyncError {
-    #[error("corosync is not running: its {service} socket does not answer ({error})")]
+    #[error("no answer on corosync's {service} socket ({error})")]
     NotRunning {
         service: &'static str,
         error: CsError,
@@ -76,13 +76,22 @@ impl CorosyncError {
     pub(super) fn to_read_error(&self, host: &Host) -> ReadError {
         let kind = match self {
             Self::NotAllowed { .. } => ReadErrorKind::Denied,
+            // Only a running corosync asks to try again, as it does while it forms a membership.
+            Self::Lost {
+                error: CsError::CsErrTryAgain,
+                ..
+            } => ReadErrorKind::Other,
             Self::NotRunning { .. } | Self::Lost { .. } => ending(host),
             Self::NotReady { .. }
             | Self::NoRoom { .. }
             | Self::NoMembership
             | Self::Here { .. } => ReadErrorKind::Other,
         };
-        ReadError::caused_by(kind, self)
+        let mut error = ReadError::caused_by(kind, self);
+        if matches!(kind, ReadErrorKind::Stopped | ReadErrorKind::Crashed) {
+            error.detail.insert_str(0, "corosync is not running: ");
+        }
+        error
     }
 }
 
@@ -127,5 +136,15 @@ mod tests {
             fs::write(root.path().join(PID), pid).unwrap();
             assert_eq!(error.to_read_error(&host).kind, kind, "{pid:?}");
         }
+    }
+
+    #[test]
+    fn busy_corosync_is_not_stopped() {
+        let root = tempfile::tempdir().unwrap();
+        fs::create_dir(root.path().join("run")).unwrap();
+        let host = Host::captured(root.path()).unwrap();
+        let error = CorosyncError::lost("cmap_get")(CsError::CsErrTryAgain).to_read_error(&host);
+        assert_eq!(error.kind, ReadErrorKind::Other);
+        assert!(!error.detail.contains("not running"));
     }
 }

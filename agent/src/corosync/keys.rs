@@ -51,8 +51,9 @@ const LINK_STATE: &[&str] = &["enabled", "connected", "mtu"];
 /// Link counter and measurement fields below `stats.knet.nodeX.linkY.`.
 const LINK_MEASURES: &[&str] = &[
     "latency_ave",
-    "latency_max",
     "latency_samples",
+    "tx_ping_packets",
+    "rx_pong_packets",
     "up_count",
     "down_count",
     "tx_total_errors",

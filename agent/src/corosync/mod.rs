@@ -18,6 +18,7 @@ mod error;
 mod keys;
 mod links;
 pub(crate) mod map;
+mod pings;
 mod supervisor;
 #[cfg(test)]
 mod testing;

@@ -29,6 +29,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_PEERS_PER_POLL: usize = 8;
 /// Interval for reading counters and knet measurements, and for resending all facts.
 const MEASURE_EVERY: Duration = Duration::from_secs(30);
+/// Replaces `MEASURE_EVERY` after a lost ping, to tell a sustained loss from a short outage sooner.
+const MEASURE_LOSS_EVERY: Duration = Duration::from_secs(10);
 /// Number of links whose statistics can be read at the normal interval. With more links the
 /// interval grows, to keep the cost constant.
 const LINKS_PER_INTERVAL: usize = 16;
@@ -228,7 +230,7 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
             changed |= is_wanted && connection.read(part)?;
         }
         if want.measures {
-            connection.read(MapPart::Measures)?;
+            connection.measure()?;
         }
         let answer = connection.answer()?;
         let is_new = !is_same(&self.reported, &answer.corosync);
@@ -241,6 +243,16 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
         }
         Ok(is_new || changed)
     }
+}
+
+fn measure_interval(connection: &CorosyncConnection) -> Duration {
+    let every = if connection.has_lost_pings() {
+        MEASURE_LOSS_EVERY
+    } else {
+        MEASURE_EVERY
+    };
+    let share = connection.link_count().div_ceil(LINKS_PER_INTERVAL).max(1);
+    every * u32::try_from(share).unwrap_or(u32::MAX)
 }
 
 /// Compares two readings, ignoring their timestamps.
@@ -289,7 +301,8 @@ impl ReadPlan {
 struct Round {
     began: Instant,
     next_poll: Instant,
-    measures: Instant,
+    /// When the statistics were last due. Each poll checks whether they are due again.
+    measured: Instant,
     configuration: Instant,
     settled: Instant,
     last_read: Instant,
@@ -305,7 +318,7 @@ impl Round {
         Self {
             began: now,
             next_poll: now + POLL_INTERVAL,
-            measures: now + MEASURE_EVERY,
+            measured: now,
             configuration: now + CONFIGURATION_EVERY,
             settled: now + SETTLING,
             last_read: now,
@@ -318,7 +331,7 @@ impl Round {
 
     fn next(&self) -> Instant {
         let reading = self.noticed.map(|_| self.last_read + BETWEEN_READINGS);
-        let next = self.next_poll.min(self.measures).min(self.configuration);
+        let next = self.next_poll.min(self.configuration);
         reading.map_or(next, |reading| reading.min(next))
     }
 
@@ -352,9 +365,8 @@ impl Round {
                 self.notice(now);
             }
         }
-        if now >= self.measures {
-            let share = connection.link_count().div_ceil(LINKS_PER_INTERVAL).max(1);
-            self.measures = now + MEASURE_EVERY * u32::try_from(share).unwrap_or(u32::MAX);
+        if now >= self.measured + measure_interval(connection) {
+            self.measured = now;
             self.want.measures = true;
             self.noticed.get_or_insert(now);
         }

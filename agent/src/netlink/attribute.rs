@@ -72,11 +72,7 @@ pub(super) fn each<'a>(
             }
         };
         let kind = whole.kind();
-        // Slice the payload by hand. The library's `value()` borrows from the `NlaBuffer`, but the
-        // slice must live as long as the message.
-        let length = usize::from(whole.length());
-        let bytes = whole.into_inner().get(4..length).unwrap_or_default();
-        if let Err(BadAttribute(why)) = take(Attribute { kind, bytes, whole }) {
+        if let Err(BadAttribute(why)) = take(Attribute::new(whole)) {
             bad(format!("attribute {kind}: {why}"));
         }
     }
@@ -98,7 +94,16 @@ impl From<&str> for BadAttribute {
     }
 }
 
-impl Attribute<'_> {
+impl<'a> Attribute<'a> {
+    pub(super) fn new(whole: NlaBuffer<&'a [u8]>) -> Self {
+        let kind = whole.kind();
+        // Slice the payload by hand. The library's `value()` borrows from the `NlaBuffer`, but the
+        // slice must live as long as the message.
+        let length = usize::from(whole.length());
+        let bytes = whole.into_inner().get(4..length).unwrap_or_default();
+        Self { kind, bytes, whole }
+    }
+
     pub(super) fn u8(&self) -> Result<u8, BadAttribute> {
         Ok(parse_u8(self.bytes)?)
     }

@@ -28,11 +28,11 @@ pub(super) fn own(
                 _ => {}
             }
         }
-        "bridge" => {
-            if let InfoBridge::VlanFiltering(on) = InfoBridge::parse(whole)? {
-                link.vlan_filtering = Some(on);
-            }
-        }
+        "bridge" => match InfoBridge::parse(whole)? {
+            InfoBridge::VlanFiltering(on) => link.vlan_filtering = Some(on),
+            InfoBridge::StpState(state) => link.stp = u32::from(state) != 0,
+            _ => {}
+        },
         "vlan" => {
             if let InfoVlan::Id(id) = InfoVlan::parse(whole)? {
                 link.vlan = Some(vlan_id(id)?);

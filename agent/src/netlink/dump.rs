@@ -61,8 +61,10 @@ pub(super) struct DumpRequest {
     message_type: u16,
     answer_type: u16,
     family: u8,
-    /// Length of the request's fixed header, which holds the address family followed by zeros.
+    /// Length of the request's fixed header. It is all zeros, except for `family` and `port`.
     fixed_bytes: usize,
+    /// The index of the only interface to list, or zero for all.
+    port: u32,
     /// `RTEXT_FILTER_*` flags that request extra link data.
     filter: Option<u32>,
 }
@@ -81,6 +83,7 @@ impl DumpRequest {
         answer_type: libc::RTM_NEWLINK,
         family: libc::AF_UNSPEC as u8,
         fixed_bytes: LINK_BYTES,
+        port: 0,
         filter: Some(RTEXT_FILTER_VF),
     };
     pub(super) const ADDRESSES: Self = Self {
@@ -89,6 +92,7 @@ impl DumpRequest {
         answer_type: libc::RTM_NEWADDR,
         family: libc::AF_UNSPEC as u8,
         fixed_bytes: ADDRESS_BYTES,
+        port: 0,
         filter: None,
     };
     pub(super) const BRIDGE_VLANS: Self = Self {
@@ -97,15 +101,8 @@ impl DumpRequest {
         answer_type: libc::RTM_NEWLINK,
         family: libc::AF_BRIDGE as u8,
         fixed_bytes: LINK_BYTES,
+        port: 0,
         filter: Some(RTEXT_FILTER_BRVLAN_COMPRESSED),
-    };
-    pub(super) const FORWARDING: Self = Self {
-        what: "learnt addresses",
-        message_type: libc::RTM_GETNEIGH,
-        answer_type: libc::RTM_NEWNEIGH,
-        family: libc::AF_BRIDGE as u8,
-        fixed_bytes: NEIGHBOUR_BYTES,
-        filter: None,
     };
     pub(super) const NEIGHBOURS: Self = Self {
         what: "neighbours",
@@ -113,13 +110,38 @@ impl DumpRequest {
         answer_type: libc::RTM_NEWNEIGH,
         family: libc::AF_UNSPEC as u8,
         fixed_bytes: NEIGHBOUR_BYTES,
+        port: 0,
         filter: None,
     };
+    pub(super) const ROUTES: Self = Self {
+        what: "routes",
+        message_type: libc::RTM_GETROUTE,
+        answer_type: libc::RTM_NEWROUTE,
+        // `struct rtmsg` has the size of `struct ndmsg`.
+        ..Self::NEIGHBOURS
+    };
+
+    /// The forwarding entries of one bridge port. The kernel applies this filter only if the
+    /// request has the header of a link message.
+    pub(super) const fn forwarding(port: u32) -> Self {
+        Self {
+            what: "learnt addresses",
+            message_type: libc::RTM_GETNEIGH,
+            answer_type: libc::RTM_NEWNEIGH,
+            family: libc::AF_BRIDGE as u8,
+            fixed_bytes: LINK_BYTES,
+            port,
+            filter: None,
+        }
+    }
 
     fn bytes(&self) -> Vec<u8> {
         let mut body = vec![0; self.fixed_bytes];
         if let Some(first) = body.first_mut() {
             *first = self.family;
+        }
+        if let Some(index) = body.get_mut(4..8) {
+            index.copy_from_slice(&self.port.to_ne_bytes());
         }
         if let Some(filter) = self.filter {
             const ATTRIBUTE_BYTES: u16 = 8;

@@ -30,13 +30,23 @@ pub(crate) struct LearntPort {
 
 pub(crate) type Learnt = BTreeMap<LearntPort, u32>;
 
-#[derive(Default)]
 pub(super) struct ForwardingDump {
+    /// The number of counts that earlier dumps have left for this one.
+    room: usize,
     pub(super) learnt: Learnt,
     pub(super) unread: UnreadParts,
 }
 
 impl ForwardingDump {
+    /// Starts the dump of one more port.
+    pub(super) fn after(earlier: &Learnt) -> Self {
+        Self {
+            room: MAX_COUNTS.saturating_sub(earlier.len()),
+            learnt: Learnt::new(),
+            unread: UnreadParts::default(),
+        }
+    }
+
     pub(super) fn take(&mut self, message: &[u8]) {
         let Some((place, is_learnt)) = self.place(message) else {
             return;
@@ -46,7 +56,7 @@ impl ForwardingDump {
         }
         if let Some(count) = self.learnt.get_mut(&place) {
             *count = count.saturating_add(1);
-        } else if self.learnt.len() < MAX_COUNTS {
+        } else if self.learnt.len() < self.room {
             self.learnt.insert(place, 1);
         } else {
             let port = place.port;

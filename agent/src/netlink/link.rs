@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use facts::hardware_address::HardwareAddress;
 use facts::link::{Address, Link, OperState};
-use facts::name::IfaceName;
+use facts::name::{IfaceName, is_guest_interface};
 use facts::parse::ip::{MAX_LINKS, MAX_PER_LINK};
-use netlink_packet_core::{parse_u16, parse_u32};
+use netlink_packet_core::{NlasIterator, parse_u16, parse_u32};
 use netlink_packet_route::link::Stats64;
 use nix::libc;
 
@@ -24,6 +24,8 @@ const STATISTICS_BYTES: usize = 200;
 #[derive(Default)]
 pub(super) struct LinkDump {
     links: Vec<(Link, RelatedLinks)>,
+    /// The guests' interfaces. Only their names are read, because other messages refer to them.
+    of_guests: Names,
     pub(super) unread: UnreadParts,
     beyond_bound: usize,
 }
@@ -62,18 +64,10 @@ pub(super) fn index_and_attributes(message: &[u8]) -> Option<(u32, &[u8])> {
 
 /// Finds the interface name in the attributes of a link message.
 pub(super) fn name_in(attributes: &[u8]) -> Option<Result<IfaceName, BadAttribute>> {
-    let mut name = None;
-    each(
-        attributes,
-        |attribute| {
-            if attribute.kind == libc::IFLA_IFNAME {
-                name = Some(attribute.name());
-            }
-            Ok(())
-        },
-        |_| {},
-    );
-    name
+    // The name comes first, so this skips nearly all of a long message.
+    let mut attributes = NlasIterator::new(attributes).map_while(Result::ok);
+    let name = attributes.find(|attribute| attribute.kind() == libc::IFLA_IFNAME)?;
+    Some(Attribute::new(name).name())
 }
 
 impl LinkDump {
@@ -99,6 +93,10 @@ impl LinkDump {
                 return;
             }
         };
+        if is_guest_interface(name.as_str()) {
+            self.of_guests.insert(index, name);
+            return;
+        }
         let mut reader = LinkReader {
             link: Link::named(name),
             others: RelatedLinks::default(),
@@ -120,7 +118,9 @@ impl LinkDump {
 
     pub(super) fn names(&self) -> Names {
         let named = |(link, _): &(Link, RelatedLinks)| Some((link.ifindex?, link.name.clone()));
-        self.links.iter().filter_map(named).collect()
+        let mut names = self.of_guests.clone();
+        names.extend(self.links.iter().filter_map(named));
+        names
     }
 
     /// Assigns each link its addresses. A link without any gets an empty list instead of `None`.
@@ -133,6 +133,7 @@ impl LinkDump {
             let own = link.ifindex.and_then(|index| addresses.remove(&index));
             link.addresses = Some(own.unwrap_or_default());
         }
+        addresses.retain(|index, _| !self.of_guests.contains_key(index));
         for index in addresses.into_keys() {
             unread.add(format!(
                 "interface {index} has addresses, but is not listed"

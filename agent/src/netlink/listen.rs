@@ -9,21 +9,26 @@
 //! hold and reports the overrun. 10,000 flaps a second cost no more than 1,280.
 //!
 //! The subscribed groups are links (including bonds and bridge ports with their LACP and STP
-//! state), IPv4 and IPv6 addresses, and bridge VLANs. Counters have no notifications. Wireless
-//! events, which a WLAN card sends on every scan, are ignored.
+//! state), IPv4 and IPv6 addresses, and bridge VLANs. Counters have no notifications. The
+//! interfaces of guests are ignored, and so are wireless events, which a WLAN card sends on every
+//! scan. Changes of an interface that flaps are reported late (see [`Damper`]).
 
+use std::collections::BTreeSet;
 use std::io;
 use std::time::{Duration, Instant};
 
-use netlink_packet_core::NetlinkBuffer;
+use facts::name::is_guest_interface;
+use facts::parse::ip::MAX_LINKS;
+use netlink_packet_core::{NetlinkBuffer, parse_u32};
 use netlink_sys::protocols::NETLINK_ROUTE;
 use netlink_sys::{AsyncSocket as _, AsyncSocketExt as _, SocketAddr, TokioSocket};
 use nix::errno::Errno;
 use nix::libc;
-use tokio::time::sleep_until;
+use tokio::time::{sleep, sleep_until, timeout_at};
 
 use super::attribute::each;
-use super::link::index_and_attributes;
+use super::damper::Damper;
+use super::link::{index_and_attributes, name_in};
 
 const GROUPS: &[u32] = &[
     libc::RTNLGRP_LINK,
@@ -34,8 +39,12 @@ const GROUPS: &[u32] = &[
 /// Maximum number of notifications read per window.
 const BUDGET: u32 = 128;
 const WINDOW: Duration = Duration::from_millis(100);
+/// The pause between two reads while an interface flaps. Waking up costs more than reading.
+const BATCH: Duration = Duration::from_millis(50);
 /// Receive buffer size. Longer notifications are truncated, as only their start is needed.
 const ROOM_BYTES: usize = 4 << 10;
+/// The interface index for lost and unreadable notifications. No interface has it.
+const UNKNOWN: u32 = 0;
 
 /// A notice that the network configuration changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,8 +59,8 @@ pub(crate) struct KernelNotice {
     pub(crate) overruns: u64,
 }
 
-/// Calls `woke` whenever something changed, once per batch of pending notifications. Returns when
-/// the socket fails.
+/// Calls `woke` whenever something changed, at most once per batch of pending notifications.
+/// Returns when the socket fails.
 ///
 /// The caller must read the state once after first polling this future, because earlier changes are
 /// not reported.
@@ -84,25 +93,30 @@ async fn receive_notices(socket: &TokioSocket, mut woke: impl FnMut(KernelNotice
         overruns: 0,
     };
     let mut window = Window::begin(Instant::now());
+    let (mut filter, mut damper) = (Filter::default(), Damper::default());
     loop {
         room.clear();
-        let mut next = socket.recv(&mut room).await;
-        let mut first = None;
+        let mut next = match damper.due() {
+            Some(due) => timeout_at(due.into(), socket.recv(&mut room)).await.ok(),
+            None => Some(socket.recv(&mut room).await),
+        };
+        let began = Instant::now();
         // Combine all pending notifications into one notice.
-        loop {
-            match next {
+        let mut changed = BTreeSet::new();
+        while let Some(received) = next {
+            match received {
                 Ok(()) => {
                     notice.messages += 1;
-                    if is_noise(&room) {
-                        notice.passed_over += 1;
-                    } else {
-                        first.get_or_insert_with(Instant::now);
-                    }
+                    let index = filter.changed_interface(&room);
+                    notice.passed_over += u64::from(index.is_none());
+                    changed.extend(index);
                 }
                 Err(error) => match error.raw_os_error().map(Errno::from_raw) {
                     Some(Errno::ENOBUFS) => {
                         notice.overruns += 1;
-                        first.get_or_insert_with(Instant::now);
+                        changed.insert(UNKNOWN);
+                        // The lost notifications may have removed or renamed interfaces.
+                        filter = Filter::default();
                     }
                     Some(Errno::EINTR) => {}
                     Some(Errno::EAGAIN) => break,
@@ -113,17 +127,17 @@ async fn receive_notices(socket: &TokioSocket, mut woke: impl FnMut(KernelNotice
                 break;
             }
             room.clear();
-            next = socket
-                .socket_ref()
-                .recv_from(&mut room, libc::MSG_DONTWAIT)
-                .map(|_| ());
+            let received = socket.socket_ref().recv_from(&mut room, libc::MSG_DONTWAIT);
+            next = Some(received.map(|_| ()));
         }
-        if let Some(at) = first {
+        if let Some(at) = damper.take(&changed, began) {
             notice.at = at;
             woke(notice);
         }
         if let Some(end) = window.is_spent() {
             sleep_until(end.into()).await;
+        } else if damper.due().is_some() {
+            sleep(BATCH).await;
         }
     }
 }
@@ -157,32 +171,60 @@ impl Window {
     }
 }
 
-/// Returns whether the notification is certainly irrelevant: a wireless event.
-fn is_noise(bytes: &[u8]) -> bool {
-    // A long message may be truncated, so the length in its header is not checked against the
-    // buffer.
-    if bytes.len() < HEADER_BYTES {
-        return false;
+/// Tells relevant notifications from irrelevant ones.
+#[derive(Default)]
+struct Filter {
+    /// The indexes of guests' interfaces, as far as notifications have shown them. Those about
+    /// addresses and VLANs have no name.
+    of_guests: BTreeSet<u32>,
+}
+
+impl Filter {
+    /// Returns the index of the interface that changed, or `None` if the notification is certainly
+    /// irrelevant.
+    fn changed_interface(&mut self, bytes: &[u8]) -> Option<u32> {
+        // Link, address and VLAN messages all have the index at the same offset.
+        let Some(Ok(index)) = bytes.get(HEADER_BYTES + 4..HEADER_BYTES + 8).map(parse_u32) else {
+            return Some(UNKNOWN);
+        };
+        // A long message may be truncated, so the length in its header can exceed the buffer.
+        let message = NetlinkBuffer::new(bytes);
+        let end = usize::try_from(message.length()).unwrap_or(usize::MAX);
+        let payload = bytes.get(HEADER_BYTES..end.min(bytes.len()));
+        let is_link = [libc::RTM_NEWLINK, libc::RTM_DELLINK].contains(&message.message_type());
+        let Some((_, attributes)) = payload.filter(|_| is_link).and_then(index_and_attributes)
+        else {
+            return (!self.of_guests.contains(&index)).then_some(index);
+        };
+        let name = name_in(attributes).and_then(Result::ok);
+        if !name.is_some_and(|name| is_guest_interface(name.as_str())) {
+            self.of_guests.remove(&index);
+            return (!is_noise(attributes)).then_some(index);
+        }
+        if message.message_type() == libc::RTM_DELLINK {
+            self.of_guests.remove(&index);
+        } else if self.of_guests.len() < MAX_LINKS {
+            self.of_guests.insert(index);
+        }
+        None
     }
-    let message = NetlinkBuffer::new(bytes);
-    if message.message_type() != libc::RTM_NEWLINK {
-        return false;
-    }
-    let end = usize::try_from(message.length()).unwrap_or(usize::MAX);
-    let payload = bytes.get(HEADER_BYTES..end.min(bytes.len()));
-    let Some((_, attributes)) = payload.and_then(index_and_attributes) else {
-        return false;
-    };
-    let mut wireless = false;
+}
+
+/// Matches wireless events and changes of offload features. A bridge announces the latter whenever
+/// a guest's port joins or leaves.
+fn is_noise(attributes: &[u8]) -> bool {
+    const IFLA_EVENT_FEATURES: u32 = 2;
+    let mut is_noise = false;
     each(
         attributes,
         |attribute| {
-            wireless |= attribute.kind == libc::IFLA_WIRELESS;
+            is_noise |= attribute.kind == libc::IFLA_WIRELESS
+                || (attribute.kind == libc::IFLA_EVENT && attribute.u32()? == IFLA_EVENT_FEATURES);
             Ok(())
         },
         |_| {},
     );
-    wireless
+    is_noise
 }
 
 const HEADER_BYTES: usize = 16;
@@ -202,17 +244,44 @@ mod tests {
         assert_eq!(window.is_spent(), None);
     }
 
+    /// Builds a notification about interface 7.
+    fn message(message_type: u16, attributes: &[u8]) -> Vec<u8> {
+        let mut bytes = vec![0; 32];
+        bytes.extend(attributes);
+        let length = bytes.len() as u32;
+        bytes[..4].copy_from_slice(&length.to_ne_bytes());
+        bytes[4..6].copy_from_slice(&message_type.to_ne_bytes());
+        bytes[20..24].copy_from_slice(&7_u32.to_ne_bytes());
+        bytes
+    }
+
     #[test]
-    fn only_wireless_events_are_ignored() {
-        let mut message = vec![44, 0, 0, 0, 16, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
-        message.extend([0; 16]);
-        let mtu = [8, 0, 4, 0, 220, 5, 0, 0];
-        assert!(!is_noise(&[&message[..], &mtu].concat()));
-        let wireless = [&message[..], &[8, 0, 11, 0, 0, 0, 0, 0]].concat();
-        assert!(!is_noise(&wireless[..20]));
-        let mut whole = wireless;
-        whole[0] = whole.len() as u8;
-        assert!(is_noise(&whole));
-        assert!(!is_noise(&[1, 2]));
+    fn wireless_and_feature_events_are_ignored() {
+        let changed = |bytes: &[u8]| Filter::default().changed_interface(bytes);
+        let mtu = message(libc::RTM_NEWLINK, &[8, 0, 4, 0, 220, 5, 0, 0]);
+        assert_eq!(changed(&mtu), Some(7));
+        let wireless = message(libc::RTM_NEWLINK, &[8, 0, 11, 0, 0, 0, 0, 0]);
+        assert_eq!(changed(&wireless), None);
+        assert_eq!(changed(&wireless[..28]), Some(7));
+        assert_eq!(changed(&[1, 2]), Some(UNKNOWN));
+        let event = |event| message(libc::RTM_NEWLINK, &[8, 0, 44, 0, event, 0, 0, 0]);
+        let (features, bond_failover) = (event(2), event(3));
+        assert_eq!(changed(&features), None);
+        assert_eq!(changed(&bond_failover), Some(7));
+    }
+
+    #[test]
+    fn interface_is_ignored_while_it_belongs_to_a_guest() {
+        let (tap, nic) = (b"\x0c\0\x03\0tap100i0", b"\x08\0\x03\0eno1");
+        let address = message(libc::RTM_NEWADDR, &[]);
+        let mut filter = Filter::default();
+        let mut changed = |bytes: &[u8]| filter.changed_interface(bytes);
+        assert_eq!(changed(&message(libc::RTM_NEWLINK, tap)), None);
+        assert_eq!(changed(&address), None);
+        assert_eq!(changed(&message(libc::RTM_DELLINK, tap)), None);
+        assert_eq!(changed(&address), Some(7));
+        assert_eq!(changed(&message(libc::RTM_NEWLINK, tap)), None);
+        assert_eq!(changed(&message(libc::RTM_NEWLINK, nic)), Some(7));
+        assert_eq!(changed(&address), Some(7));
     }
 }

@@ -15,6 +15,7 @@
 
 mod address;
 mod attribute;
+mod damper;
 mod details;
 mod dump;
 mod forwarding;
@@ -22,6 +23,7 @@ mod link;
 mod listen;
 mod names;
 mod neighbour;
+pub(crate) mod routing;
 mod vlan;
 
 use core::net::IpAddr;
@@ -53,7 +55,7 @@ pub(crate) struct KernelAnswer<T> {
 /// Interface names by interface index, as they were at the time of one netlink dump.
 pub(crate) type Names = BTreeMap<u32, IfaceName>;
 
-/// Returns every interface of this network namespace with its addresses.
+/// Returns the interfaces of this network namespace with their addresses, except those of guests.
 pub(crate) fn links() -> Result<KernelAnswer<Vec<Link>>, NetlinkError> {
     let mut found = ask(
         &DumpRequest::LINKS,
@@ -84,7 +86,7 @@ pub(crate) fn links() -> Result<KernelAnswer<Vec<Link>>, NetlinkError> {
     })
 }
 
-/// Returns the VLANs of every bridge and bridge port that has any.
+/// Returns the VLANs of every bridge and bridge port that has any, except those of guests.
 pub(crate) fn bridge_vlans(names: &Names) -> Result<KernelAnswer<Vec<PortVlans>>, NetlinkError> {
     let found = ask(
         &DumpRequest::BRIDGE_VLANS,
@@ -100,18 +102,25 @@ pub(crate) fn bridge_vlans(names: &Names) -> Result<KernelAnswer<Vec<PortVlans>>
     ))
 }
 
-/// Returns how many addresses each bridge has learnt, by port and VLAN.
-pub(crate) fn learnt() -> Result<KernelAnswer<Learnt>, NetlinkError> {
-    let found = ask(
-        &DumpRequest::FORWARDING,
-        forwarding::ForwardingDump::default,
-        forwarding::ForwardingDump::take,
-    )?;
-    Ok(answer(
-        found.value.learnt,
-        found.value.unread,
-        found.problems,
-    ))
+/// Returns how many addresses the bridge ports with these indexes have learnt, by port and VLAN.
+///
+/// Each port is queried by itself. The whole table also has a permanent entry for each VLAN of each
+/// guest's port: 400,000 for 100 guests with VLANs 2-4094, too many to list in time.
+pub(crate) fn learnt(
+    ports: impl IntoIterator<Item = u32>,
+) -> Result<KernelAnswer<Learnt>, NetlinkError> {
+    let (mut learnt, mut unread) = (Learnt::new(), UnreadParts::default());
+    for port in ports {
+        let found = ask(
+            &DumpRequest::forwarding(port),
+            || forwarding::ForwardingDump::after(&learnt),
+            forwarding::ForwardingDump::take,
+        )?;
+        learnt.extend(found.value.learnt);
+        unread.merge(found.value.unread);
+        unread.extend(found.problems);
+    }
+    Ok(answer(learnt, unread, Vec::new()))
 }
 
 /// Returns the hardware addresses of a neighbour, if it is on a directly connected network.

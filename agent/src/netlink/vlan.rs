@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use facts::bridge::{PortVlans, VlanRange};
-use facts::name::IfaceName;
+use facts::name::{IfaceName, is_guest_interface};
 use facts::parse::bridge_vlan::MAX_PORTS;
 use netlink_packet_core::Parseable as _;
 use netlink_packet_route::link::{AfSpecBridge, BridgeVlanInfo, BridgeVlanInfoFlags};
@@ -24,7 +24,7 @@ pub(super) struct VlanDump {
 }
 
 impl VlanDump {
-    /// Parses one message. A port without VLANs is omitted, as in iproute2.
+    /// Parses one message. A port without VLANs is omitted, as in iproute2. So is a guest's port.
     pub(super) fn take(&mut self, message: &[u8], names: &Names) {
         let Some((index, attributes)) = index_and_attributes(message) else {
             self.unread
@@ -40,6 +40,9 @@ impl VlanDump {
                 return;
             }
         };
+        if is_guest_interface(name.as_str()) {
+            return;
+        }
         let mut vlans = Ranges::default();
         let mut bad = Vec::new();
         let mut inner = Vec::new();

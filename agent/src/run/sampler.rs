@@ -18,7 +18,7 @@ use crate::cost;
 use crate::host::{Host, Timeouts};
 use crate::run::hub::HubEvent;
 use crate::run::wakes::{Subscriber, Wakes};
-use crate::source::Source;
+use crate::source::{Source, due_in};
 
 /// Minimum idle time after a read, as a multiple of the read's CPU time. This limits each data
 /// source to 5 % of a core.
@@ -116,6 +116,7 @@ impl SourceLoop {
             }
         };
         let pause = self.pause_after(&fact.standing());
+        let pause = due_in(&fact).map_or(pause, |due| due.min(pause));
         self.hand_on(fact, noticed, began).await?;
         Some(SampleTiming { pause, cost })
     }

@@ -73,6 +73,10 @@ impl SourceSet {
         // Start the listeners first, so that no change during the first readings is missed.
         tokio::spawn(listen_to_the_kernel(wakes.clone(), limits.clone()));
         files::listen(wakes.clone(), limits)?;
+        if is_wanted(&Family::Routes) {
+            let wakes = wakes.clone();
+            source::routes::listen(move |noticed| wakes.wake(Wake::Routes, noticed))?;
+        }
         if is_wanted(&Family::Ovs) {
             let wakes = wakes.clone();
             tokio::spawn(source::ovs::listen(move |kind| {

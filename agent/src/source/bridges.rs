@@ -5,11 +5,11 @@
 //!
 //! The VLAN table names ports but not their bridges; the links name each port's master.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use facts::bridge::{Bridge, BridgePort, LearntAddresses, PortVlans, VlanRange};
 use facts::link::Link;
-use facts::name::{IfaceName, VlanId};
+use facts::name::{IfaceName, VlanId, is_guest_interface};
 use facts::parse::bridge_vlan;
 use facts::reading::Reading;
 use facts::text::{Parsed, error_chain};
@@ -68,7 +68,10 @@ fn live(host: &Host) -> Reading<Vec<Bridge>> {
         }
     };
     let mut bridges = join(&links, table);
-    match netlink::learnt() {
+    let masters: HashSet<&IfaceName> = bridge_names(&links).into_iter().collect();
+    let is_port = |link: &&Link| link.master.as_ref().is_some_and(|it| masters.contains(it));
+    let ports = links.iter().filter(is_port);
+    match netlink::learnt(ports.filter_map(|port| port.ifindex)) {
         Ok(answer) => {
             answer
                 .problems
@@ -117,7 +120,9 @@ fn captured(host: &Host) -> Reading<Vec<Bridge>> {
         Reading::Failed(error) if table.is_none() => return Reading::Failed(error),
         Reading::Failed(_) | Reading::Absent | Reading::NeverHeard => Vec::new(),
     };
-    let bridges = join(&links, table.unwrap_or_default());
+    let mut table = table.unwrap_or_default();
+    table.retain(|port| !is_guest_interface(port.name.as_str()));
+    let bridges = join(&links, table);
     builder.finish((!bridges.is_empty()).then_some(bridges))
 }
 
@@ -266,6 +271,20 @@ mod tests {
         check(
             &captured,
             &expect!["?[?]: vmbr0[5-5] bond0[2-4094] stray0[7-7]"],
+        );
+    }
+
+    #[test]
+    fn interfaces_of_guests_are_left_out() {
+        let links = r#"[{"ifname":"vmbr0v30","linkinfo":{"info_kind":"bridge"}},
+            {"ifname":"fwbr100i0","linkinfo":{"info_kind":"bridge"}},
+            {"ifname":"tap100i0","master":"fwbr100i0"},
+            {"ifname":"fwpr100p0","master":"vmbr0v30"},
+            {"ifname":"bond0.30","master":"vmbr0v30"}]"#;
+        let vlans = r#"[{"ifname":"fwpr100p0","vlans":[{"vlan":1}]}]"#;
+        check(
+            &[("ip_-j_-d_addr", links), ("bridge_vlan", vlans)],
+            &expect!["vmbr0v30[?]: bond0.30[?]"],
         );
     }
 

@@ -8,7 +8,7 @@ use crate::host::Host;
 use crate::source::reading_builder::ReadingBuilder;
 
 const CLUSTER: &str = "etc/pve/corosync.conf";
-const LOCAL: &str = "etc/corosync/corosync.conf";
+pub(super) const LOCAL: &str = "etc/corosync/corosync.conf";
 pub(crate) const FILES: &[&str] = &[CLUSTER, LOCAL];
 
 pub(crate) fn collect(host: &Host) -> Reading<Box<CorosyncConfFiles>> {

@@ -22,7 +22,7 @@ use crate::source::reading_builder::{NotRead, ReadingBuilder};
 mod qnetd;
 mod running;
 
-use running::RunningGuests;
+use running::{RunningGuests, VerifiedPids};
 
 const LIST: &str = "etc/pve/.vmlist";
 /// The directories of this node's VM and container configurations. They are symbolic links on a
@@ -42,12 +42,14 @@ struct GuestCache {
     /// The start time of pmxcfs. Versions are valid only within one run of it.
     start_time: Option<i64>,
     configs: BTreeMap<u32, (u64, Parsed<GuestConfig>)>,
+    pids: VerifiedPids,
 }
 
 /// The cache between reads of a live node. A captured tree is always read in full.
 static REMEMBERED: Mutex<GuestCache> = Mutex::new(GuestCache {
     start_time: None,
     configs: BTreeMap::new(),
+    pids: BTreeMap::new(),
 });
 
 /// Reads this node's guests. Returns `Absent` if this is not Proxmox VE or `/etc/pve` is not
@@ -77,7 +79,7 @@ fn collect_with(host: &Host, remembered: &mut GuestCache) -> Reading<Guests> {
         return builder.fail();
     };
     let anything = list.is_some() || !files.is_empty();
-    let running = RunningGuests::read(host, &files, &mut builder);
+    let running = RunningGuests::read(host, &files, &mut remembered.pids, &mut builder);
     let here = read(
         host,
         files,

@@ -28,7 +28,7 @@ const COMMANDS_WAITING: &str = "etc/pve/ha/crm_commands";
 const RESOURCES: &str = "etc/pve/ha/resources.cfg";
 const GROUPS: &str = "etc/pve/ha/groups.cfg";
 const RULES: &str = "etc/pve/ha/rules.cfg";
-const DATACENTER: &str = "etc/pve/datacenter.cfg";
+pub(super) const DATACENTER: &str = "etc/pve/datacenter.cfg";
 pub(crate) const FILES: &[&str] = &[
     "etc/pve/nodes/*/lrm_status",
     LOCAL,

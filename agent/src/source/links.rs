@@ -3,11 +3,14 @@
 //!
 //! On a live node no process is run. Speed and duplex are read only for NICs and bonds: the values
 //! of a veth or a bridge are made up.
+//!
+//! The interfaces of single guests are left out. There can be thousands, they change with every
+//! guest that starts, and the guests' configuration already says where each one is connected.
 
 use std::collections::HashSet;
 
 use facts::link::Link;
-use facts::name::IfaceName;
+use facts::name::{IfaceName, is_guest_interface};
 use facts::parse::{ip, net_class};
 use facts::reading::Reading;
 use facts::text::{Parsed, Unreadable, error_chain};
@@ -86,7 +89,9 @@ fn live(builder: &mut ReadingBuilder) -> Option<Vec<Link>> {
 }
 
 fn captured(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<Link>> {
-    builder.answer(host, &IP, ip::parse)
+    let mut links = builder.answer(host, &IP, ip::parse)?;
+    links.retain(|link| !is_guest_interface(link.name.as_str()));
+    Some(links)
 }
 
 /// Compares the netlink interface list with `/sys/class/net`, and reports interfaces that netlink
@@ -100,7 +105,7 @@ fn check(host: &Host, links: &mut Option<Vec<Link>>, builder: &mut ReadingBuilde
         // Skip `bonding_masters`, a file of the bonding driver that is not an interface.
         Ok(names
             .into_iter()
-            .filter(|name| name != "bonding_masters")
+            .filter(|name| name != "bonding_masters" && !is_guest_interface(name))
             .collect())
     };
     let named = match in_sysfs() {

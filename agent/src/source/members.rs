@@ -9,7 +9,7 @@ use facts::reading::Reading;
 use crate::host::Host;
 use crate::source::reading_builder::ReadingBuilder;
 
-const MEMBERS: &str = "etc/pve/.members";
+pub(super) const MEMBERS: &str = "etc/pve/.members";
 const HOSTNAME: &str = "etc/hostname";
 pub(crate) const FILES: &[&str] = &[MEMBERS, HOSTNAME];
 

@@ -26,6 +26,7 @@ mod power;
 pub(crate) mod pve_version;
 mod quorumtool;
 mod reading_builder;
+pub(crate) mod routes;
 mod storage;
 mod tasks;
 
@@ -61,6 +62,10 @@ pub(crate) struct Source {
 pub(crate) enum Wake {
     /// The kernel reported a changed link, address or VLAN.
     Network,
+    /// A route or a neighbour entry changed that the node needs.
+    Routes,
+    /// The database of Open vSwitch changed.
+    Ovs,
     /// corosync logged to the journal.
     Corosync,
     /// The membership or quorum changed.
@@ -87,6 +92,7 @@ pub(crate) const SOURCES: &[Source] = &[
     source(Family::Bonds, |host| Fact::Bonds(bonding::collect(host))).woken_by(&[Wake::Network]),
     source(Family::Links, |host| Fact::Links(links::collect(host))).woken_by(&[Wake::Network]),
     source(Family::Bridges, |host| Fact::Bridges(bridges::collect(host))).woken_by(&[Wake::Network]),
+    source(Family::Routes, |host| Fact::Routes(routes::collect(host))).woken_by(&[Wake::Routes, Wake::Pve, Wake::Boot]),
     source(Family::Interfaces, |host| Fact::Interfaces(interfaces::collect(host))).woken_by(&[Wake::Boot]),
     source(Family::Corosync, |host| Fact::Corosync(corosync::collect(host))).woken_by(&[Wake::Corosync]),
     source(Family::CorosyncConf, |host| Fact::CorosyncConf(corosync_conf::collect(host))).woken_by(&[Wake::Pve]),
@@ -94,13 +100,13 @@ pub(crate) const SOURCES: &[Source] = &[
     source(Family::Quorumtool, |host| Fact::Quorumtool(quorumtool::collect(host))).woken_by(&[Wake::Membership]).once_settled_for(Duration::from_secs(5)),
     source(Family::Members, |host| Fact::Members(members::collect(host))).woken_by(&[Wake::Pve]),
     source(Family::Ha, |host| Fact::Ha(ha::collect(host))).woken_by(&[Wake::Pve]),
-    source(Family::Guests, |host| Fact::Guests(guests::collect(host))).woken_by(&[Wake::Guests, Wake::Tasks]),
+    source(Family::Guests, |host| Fact::Guests(guests::collect(host))).woken_by(&[Wake::Guests, Wake::Tasks]).once_settled_for(Duration::from_millis(20)),
     source(Family::Tasks, |host| Fact::Tasks(tasks::collect(host))).woken_by(&[Wake::Tasks]),
     source(Family::Storage, |host| Fact::Storage(storage::collect(host))).woken_by(&[Wake::Pve]),
     source(Family::Certificates, |host| Fact::Certificates(certificates::collect(host))),
     source(Family::Packages, |host| Fact::Packages(packages::collect(host))).woken_by(&[Wake::Boot]),
     source(Family::Lldp, |host| Fact::Lldp(lldp::collect(host))),
-    source(Family::Ovs, |host| Fact::Ovs(ovs::collect(host))).woken_by(&[Wake::Network]),
+    source(Family::Ovs, |host| Fact::Ovs(ovs::collect(host))).woken_by(&[Wake::Network, Wake::Ovs]),
     source(Family::Ceph, |host| Fact::Ceph(ceph::collect(host))),
     source(Family::Journal, |host| Fact::Journal(journal::collect(host))).woken_by(&[Wake::Journal]),
     source(Family::Power, |host| Fact::Power(power::collect(host))).woken_by(&[Wake::Power]),
@@ -143,6 +149,16 @@ impl Source {
             let why = format!("the source panicked: {message}; this is a bug in quorate-agent");
             self.family.failed(ReadError::other(why))
         })
+    }
+}
+
+/// Returns the time after which this fact must be read again, if its content needs more than the
+/// family's interval.
+pub(crate) fn due_in(fact: &Fact) -> Option<Duration> {
+    match fact {
+        Fact::Storage(reading) => storage::due_in(reading.known()?),
+        Fact::Tasks(reading) => tasks::due_in(reading.known()?),
+        _ => None,
     }
 }
 

@@ -4,17 +4,35 @@
 //! Storages are not probed here, because a hung storage would hang the probe. Each node's pvestatd
 //! probes them and reports the responsive ones to pmxcfs.
 
+use std::time::Duration;
+
+use facts::name::NodeName;
 use facts::parse::storage;
 use facts::reading::Reading;
-use facts::storage::Storage;
+use facts::storage::{Storage, StorageConfig, StorageSeen};
+use jiff::Timestamp;
 
 use crate::host::Host;
 use crate::source::reading_builder::ReadingBuilder;
+use crate::source::{members, pve_version};
 
-const CONFIG: &str = "etc/pve/storage.cfg";
+pub(super) const CONFIG: &str = "etc/pve/storage.cfg";
 const STATISTICS: &str = "etc/pve/.rrd";
 const JOBS: &str = "etc/pve/replication.cfg";
 pub(crate) const FILES: &[&str] = &[CONFIG, STATISTICS, JOBS];
+
+/// The interval between reads if a storage depends on the network.
+const REMOTE_INTERVAL: Duration = Duration::from_secs(20);
+/// A storage is inactive if its row is this much older than the node's newest. pvestatd gives all
+/// rows of a round the time at which the round began, so a slow round causes no lag.
+const MAX_LAG_S: i64 = 30;
+/// The age of the newest row up to which it shows that all storages are active.
+const MAX_AGE_OF_GOOD_NEWS_S: i64 = 120;
+/// The age up to which it shows that some are not. Each dead NFS server adds up to 12 s to a round,
+/// and a row is up to two rounds old.
+const MAX_AGE_OF_BAD_NEWS_S: i64 = 280;
+/// pmxcfs keeps the rows in memory, so they are missing after its start.
+const MIN_PMXCFS_UPTIME_S: i64 = 90;
 
 /// Reads the storages and replication jobs. Returns `Absent` if this is not Proxmox VE or
 /// `/etc/pve` is not mounted.
@@ -23,14 +41,22 @@ pub(crate) fn collect(host: &Host) -> Reading<Storage> {
     let configured = builder
         .found(CONFIG, host.read(CONFIG))
         .and_then(|text| builder.take(&text, storage::parse(&text.text)));
-    let seen = builder
-        .found(STATISTICS, host.read(STATISTICS))
-        .and_then(|text| builder.take(&text, storage::parse_rrd(&text.text)));
+    let statistics = builder.found(STATISTICS, host.read(STATISTICS));
+    let read_at = statistics.as_ref().map(|text| text.at);
+    let seen = statistics.and_then(|text| builder.take(&text, storage::parse_rrd(&text.text)));
+    let inactive = match (&configured, &seen, read_at) {
+        (Some(configured), Some(seen), Some(now)) if has_pmxcfs_settled(host, now) => {
+            let node = members::own_name(host, &mut builder);
+            node.and_then(|node| inactive(&NodeName::new(node).ok()?, configured, seen, now))
+        }
+        _ => None,
+    };
     let jobs = builder.file(host, JOBS, storage::parse_replication);
     // A missing job list means "no jobs" only if pmxcfs answers at all.
     let has_pmxcfs = configured.is_some() || seen.is_some();
     let anything = has_pmxcfs || matches!(jobs, Ok(Some(_)));
     let storage = Storage {
+        inactive,
         configured,
         seen,
         replication: match jobs {
@@ -40,6 +66,56 @@ pub(crate) fn collect(host: &Host) -> Reading<Storage> {
         },
     };
     builder.finish(anything.then_some(storage))
+}
+
+/// Returns the interval for a cluster with remote storage, whose loss must be noticed soon.
+pub(super) fn due_in(storage: &Storage) -> Option<Duration> {
+    let is_remote = |it: &StorageConfig| it.server.is_some() || it.is_shared() != Some(false);
+    let mut enabled = storage
+        .configured
+        .iter()
+        .flatten()
+        .filter(|it| !it.disabled);
+    enabled.any(is_remote).then_some(REMOTE_INTERVAL)
+}
+
+/// Returns whether pvestatd has had time to report since pmxcfs started. A capture does not have
+/// that start time.
+fn has_pmxcfs_settled(host: &Host, now: Timestamp) -> bool {
+    let started = || pve_version::read(host).ok()??.start_time;
+    let is_old = |started: i64| now.as_second().saturating_sub(started) >= MIN_PMXCFS_UPTIME_S;
+    host.is_captured() || started().is_some_and(is_old)
+}
+
+/// Returns the enabled storages that pvestatd on `node` has left out of its last rounds, sorted.
+fn inactive(
+    node: &NodeName,
+    configured: &[StorageConfig],
+    seen: &[StorageSeen],
+    now: Timestamp,
+) -> Option<Vec<String>> {
+    let own = || seen.iter().filter(|row| row.node == *node);
+    let newest = own().filter_map(|row| row.at).max()?.as_second();
+    let is_current = |row: &StorageSeen| {
+        row.at
+            .is_some_and(|at| newest - at.as_second() <= MAX_LAG_S)
+    };
+    let mut inactive: Vec<String> = configured
+        .iter()
+        .filter(|it| it.is_for(node) && !own().any(|row| row.storage == it.id && is_current(row)))
+        .map(|it| it.id.clone())
+        .collect();
+    inactive.sort();
+    let max_age_s = if inactive.is_empty() {
+        MAX_AGE_OF_GOOD_NEWS_S
+    } else {
+        MAX_AGE_OF_BAD_NEWS_S
+    };
+    // After the clock was set back, the newest row can be one that is no longer updated.
+    let age_s = now.as_second() - newest;
+    (-MAX_LAG_S..=max_age_s)
+        .contains(&age_s)
+        .then_some(inactive)
 }
 
 #[cfg(test)]
@@ -79,5 +155,57 @@ mod tests {
         assert_eq!((&storage.seen, &storage.replication), (&None, &None));
         assert_eq!(read(&[]), Reading::Absent);
         assert!(matches!(read(&[(JOBS, "\0\0")]), Reading::Failed(_)));
+    }
+
+    const STORAGES: &str = "dir: local\n\nnfs: nas\n\tserver x\n\nnfs: off\n\tdisable\n\n\
+                            nfs: other\n\tnodes b\n";
+
+    #[test]
+    fn storage_is_inactive_if_its_row_lags_or_is_missing() {
+        let check = |local_age: i64, nas_age: Option<i64>| {
+            let row = |key: &str, age: i64| format!("pve2-storage/{key}:{}:2:1\n", 1000 - age);
+            let nas = nas_age.map(|age| row("a/nas", age)).unwrap_or_default();
+            let rows = row("b/nas", 0) + &row("a/local", local_age) + &nas;
+            let found = inactive(
+                &NodeName::new("a").unwrap(),
+                &storage::parse(STORAGES).unwrap().value,
+                &storage::parse_rrd(&rows).unwrap().value,
+                Timestamp::from_second(1000).unwrap(),
+            );
+            found.map_or("unknown".to_owned(), |ids| ids.join(" "))
+        };
+        assert_eq!(check(5, Some(35)), "");
+        assert_eq!(check(5, Some(36)), "nas");
+        assert_eq!(check(5, None), "nas");
+        assert_eq!(check(121, Some(121)), "unknown");
+        assert_eq!(check(121, None), "nas");
+        assert_eq!(check(281, None), "unknown");
+        assert_eq!(check(5, Some(-3600)), "unknown");
+    }
+
+    #[test]
+    fn inactive_storages_are_unknown_just_after_pmxcfs_started() {
+        let root = tempfile::tempdir().unwrap();
+        fs::create_dir_all(root.path().join("etc/pve")).unwrap();
+        let write = |path: &str, text: &str| fs::write(root.path().join(path), text).unwrap();
+        let now = Timestamp::now().as_second();
+        write("etc/hostname", "a\n");
+        write(CONFIG, STORAGES);
+        write(STATISTICS, &format!("pve2-storage/a/local:{now}:2:1\n"));
+        let timeouts = crate::host::Timeouts::new(Duration::from_secs(60));
+        let inactive = |started: i64| {
+            write("etc/pve/.version", &format!(r#"{{"starttime":{started}}}"#));
+            let reading = collect(&Host::live_below(root.path(), &timeouts));
+            reading.known().unwrap().inactive.clone()
+        };
+        assert_eq!(inactive(now), None);
+        assert_eq!(inactive(now - 90), Some(vec!["nas".to_owned()]));
+    }
+
+    #[test]
+    fn only_remote_storage_is_read_often() {
+        let due = |config| due_in(read(&[(CONFIG, config)]).known().unwrap());
+        assert_eq!(due(STORAGES), Some(REMOTE_INTERVAL));
+        assert_eq!(due("dir: local\n\nnfs: off\n\tdisable\n"), None);
     }
 }

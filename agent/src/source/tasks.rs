@@ -3,10 +3,13 @@
 //! A listed task without an end time runs only if its process exists with the start time from its
 //! UPID. This cannot be checked in a captured tree.
 
+use std::io::Read as _;
+use std::time::Duration;
+
 use facts::name::NodeName;
 use facts::parse::tasks;
 use facts::reading::Reading;
-use facts::tasks::{Backups, Task, Tasks};
+use facts::tasks::{Backups, RunningTask, Task, TaskKind, Tasks};
 
 use crate::host::Host;
 use crate::source::reading_builder::{NotRead, ReadingBuilder};
@@ -20,6 +23,10 @@ pub(crate) const FILES: &[&str] = &[ACTIVE, INDEX, OLDER_INDEX];
 
 /// Number of bytes read from the end of each task index. This covers more than 5,000 tasks.
 const MAX_INDEX_BYTES: u64 = 512 << 10;
+/// Number of bytes read from the start of a backup's log.
+const LOG_START_BYTES: u64 = 16 << 10;
+/// The interval between reads while a running backup has not logged its storage.
+const BACKUP_START_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Reads the node's tasks. Returns `Absent` if there are no task lists, and `Failed` if the running
 /// tasks cannot be read, even if other data could.
@@ -41,6 +48,8 @@ pub(crate) fn collect(host: &Host) -> Reading<Tasks> {
             running.alive = is_alive(host, &running.task, &mut builder);
             if running.task.kind.is_migration() {
                 running.to = migrates_to(host, &running.task);
+            } else if running.task.kind == TaskKind::Backup {
+                running.storage = backs_up_to(host, &running.task);
             }
         }
     }
@@ -81,6 +90,25 @@ fn index(
 fn migrates_to(host: &Host, task: &Task) -> Option<NodeName> {
     let log = host.read(&format!("{LOGS}/{}", task.log())).ok()??;
     tasks::migrates_to(&log.text)
+}
+
+fn backs_up_to(host: &Host, task: &Task) -> Option<String> {
+    let log = host.open(&format!("{LOGS}/{}", task.log())).ok()??;
+    let mut start = Vec::new();
+    log.lines
+        .take(LOG_START_BYTES)
+        .read_to_end(&mut start)
+        .ok()?;
+    tasks::backs_up_to(&String::from_utf8_lossy(&start))
+}
+
+/// A task is listed before it writes its log, and writing the log does not wake this source.
+pub(super) fn due_in(tasks: &Tasks) -> Option<Duration> {
+    let lacks_storage = |it: &RunningTask| {
+        it.task.kind == TaskKind::Backup && it.alive == Some(true) && it.storage.is_none()
+    };
+    let is_waiting = tasks.running.iter().any(lacks_storage);
+    is_waiting.then_some(BACKUP_START_INTERVAL)
 }
 
 /// Returns whether the task's process still exists with the same start time, or `None` if that is
@@ -205,6 +233,31 @@ mod tests {
             .unwrap()
             .to_string();
         assert_eq!(to, "pve-04");
+    }
+
+    #[test]
+    fn backup_is_read_again_until_its_log_names_the_storage() {
+        let root = tempfile::tempdir().unwrap();
+        let write = |path: &str, text: &str| {
+            let path = root.path().join(path);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
+        };
+        write(ACTIVE, &format!("{BACKUP} 0\n"));
+        write(
+            "proc/1282/stat",
+            &format!("1282 (x){} 2306", " 0".repeat(19)),
+        );
+        let timeouts = crate::host::Timeouts::new(Duration::from_secs(60));
+        let read = || {
+            let reading = collect(&Host::live_below(root.path(), &timeouts));
+            let tasks = reading.known().unwrap();
+            (tasks.running[0].storage.clone(), due_in(tasks))
+        };
+        assert_eq!(read(), (None, Some(BACKUP_START_INTERVAL)));
+        let log = "INFO: starting new backup job: vzdump 100 --storage nas\n";
+        write(&format!("{LOGS}/0/{BACKUP}"), log);
+        assert_eq!(read(), (Some("nas".to_owned()), None));
     }
 
     #[test]

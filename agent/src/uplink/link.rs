@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use proto::broken::BrokenOff;
-use proto::dial::{DialError, dial};
+use proto::dial::{DialError, dial_with_peer};
 use proto::redirect::AddressQueue;
 use proto::tls::PeerCertificates;
 use proto::v1;
@@ -32,6 +32,7 @@ use crate::identity::enrolled::{EnrolledError, NodeEnrolment};
 use crate::identity::enrolment_client::ExchangeError;
 use crate::identity::join_file::renew_join_file;
 use crate::identity::renewal::{Renewal, renew};
+use crate::source::routes;
 use crate::spool::{SpoolError, SpoolItem};
 
 /// The time that the collector has to accept the stream.
@@ -155,7 +156,13 @@ impl CollectorLink {
         let for_tls = Arc::clone(&enrolled);
         let tls = spawn_blocking(move || for_tls.tls_seeing()).await;
         let (tls, shown) = tls.map_err(|_| StreamEnd::NotTaken)??;
-        let channel = dial(address, tls).await?;
+        if let Some(first) = enrolled.addresses.first() {
+            routes::note_collector(first);
+        }
+        let (channel, peer) = dial_with_peer(address, tls).await?;
+        if let Some(peer) = peer {
+            routes::note_connection(peer);
+        }
         let since = Instant::now();
         let now = ClockReading::read(since);
         let mut session = Session::new(self.shared.hello(&enrolled).await, now);

@@ -1,9 +1,9 @@
-//! The colours for how severe a simulated failure is (its rank), in `what-if` and `risks`.
+//! Output that `what-if` and `risks` share: the colour of a rank, and the limits of a simulation.
 
 use anstyle::Style;
 use proto::v1::Rank;
 
-use crate::terminal::{BAD, DOUBTFUL, GOOD, PLAIN};
+use crate::terminal::{self, BAD, DOUBTFUL, GOOD, PLAIN};
 
 pub(super) fn style(rank: Rank) -> Style {
     match rank {
@@ -11,8 +11,18 @@ pub(super) fn style(rank: Rank) -> Style {
         Rank::RedundancyLost => PLAIN,
         Rank::NoMargin => DOUBTFUL,
         Rank::Unspecified
+        | Rank::NetworkLost
         | Rank::QuorumLostForSome
         | Rank::Fencing
         | Rank::QuorumLostEverywhere => BAD,
     }
+}
+
+/// Renders the things that a simulation cannot tell as one paragraph.
+pub(super) fn not_checked(things: &[String], width: Option<usize>) -> String {
+    if things.is_empty() {
+        return String::new();
+    }
+    let line = format!("Not checked: {}.", terminal::foreign(&things.join("; ")));
+    terminal::wrap(&line, 2, width)
 }

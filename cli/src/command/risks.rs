@@ -84,7 +84,7 @@ fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> Str
         text.insert_str(
             0,
             &terminal::wrap(
-                "Good: the cluster keeps quorum after any single failure.",
+                "Good: the cluster keeps quorum and its networks after any single failure.",
                 2,
                 width,
             ),
@@ -120,14 +120,14 @@ fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> Str
             format!("This is a simulation. `--all` shows {rest} milder cases.")
         }
     };
-    text + &terminal::wrap(&line, 2, width)
+    text + &terminal::wrap(&line, 2, width) + &rank::not_checked(&found.not_checked, width)
 }
 
 /// The most failures listed for one kind of result, unless `--all` is given. Further ones are
 /// mostly the same failure on other nodes.
 const MAX_PER_KIND: usize = 5;
 
-/// Whether the surviving nodes keep quorum after this failure, assuming the worst for unknown data.
+/// Whether the surviving nodes keep quorum and their networks after this failure, assuming the worst for unknown data.
 fn is_harmless(risk: &v1::Risk) -> bool {
     (v1::Rank::Nothing..=v1::Rank::NoMargin).contains(&risk.worst())
 }

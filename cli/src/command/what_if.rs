@@ -10,7 +10,7 @@ use crate::client::{Client, ClientArgs, ClientError};
 use crate::command::rank;
 use crate::{answer, terminal};
 
-/// Simulate a failure: who keeps quorum, who resets itself
+/// Simulate a failure: who loses a network, a storage or quorum
 ///
 /// Starts from the cluster as it is now, and touches nothing. Everything you name fails at once. Without options,
 /// shows the current state. The exit code says only if the simulation ran.
@@ -38,6 +38,9 @@ pub(crate) struct Args {
     /// All switches with this LACP system id, such as both halves of an MLAG pair
     #[arg(long, value_name = "ID", value_delimiter = ',')]
     lacp_system: Vec<String>,
+    /// The link between two switches
+    #[arg(long, value_name = "ID/ID", value_delimiter = ',', value_parser = switch_link)]
+    switch_link: Vec<v1::SwitchLink>,
     /// A port, bond, bridge or VLAN interface that loses its carrier
     #[arg(long, value_name = "NODE/IFACE", value_delimiter = ',', value_parser = interface)]
     nic: Vec<v1::NodeInterface>,
@@ -75,6 +78,10 @@ fn interface(text: &str) -> Result<v1::NodeInterface, &'static str> {
     v1::NodeInterface::parse(text).ok_or("an interface is NODE/IFACE, as in pve-03/eno1")
 }
 
+fn switch_link(text: &str) -> Result<v1::SwitchLink, &'static str> {
+    v1::SwitchLink::parse(text).ok_or("a link between switches is ID/ID, as in sw-a/sw-b")
+}
+
 pub(crate) fn run(args: &Args) -> ExitCode {
     answer::give(ask(args), args.json)
 }
@@ -104,6 +111,8 @@ fn failures(args: &Args) -> Vec<v1::Failure> {
     all.extend(switches.map(|part| failure(part, true)));
     let systems = args.lacp_system.iter().cloned().map(Part::LacpSystem);
     all.extend(systems.map(|part| failure(part, true)));
+    let links = args.switch_link.iter().cloned().map(Part::SwitchLink);
+    all.extend(links.map(|part| failure(part, false)));
     let nics = args.nic.iter().cloned().map(Part::Interface);
     all.extend(nics.map(|part| failure(part, true)));
     let networks = args.network.iter().copied().map(Part::Network);
@@ -149,6 +158,5 @@ fn render(simulation: &v1::WhatIfResponse, width: Option<usize>) -> String {
             width,
         ));
     }
-    let scope = "Not simulated: guest traffic and storage.";
-    text + &terminal::wrap(scope, 0, width)
+    text + &rank::not_checked(&simulation.not_checked, width)
 }

@@ -80,6 +80,7 @@ pub(crate) fn risks(
         margin: Some((&risks::edge(&mut present)).into()),
         simulated: u32::try_from(found.singles_played + found.pairs_played).unwrap_or(u32::MAX),
         risks: proto::what_if::risks(&found.risks),
+        not_checked: found.not_checked,
     })
 }
 

@@ -35,14 +35,18 @@ async fn half_open_connections_lock_nobody_out() {
     let good = fixture.agent("pve-01").await;
     let mut opened = fixture.stream(&good).await.unwrap();
     let mut open = Vec::new();
-    for number in 0..HALF_OPEN {
+    for number in 0..2 * HALF_OPEN {
+        // On a slow machine, the first connections time out before the limit is reached.
+        if number >= HALF_OPEN && fixture.refusals.count(RefusalReason::GaveWay) > 0 {
+            break;
+        }
         let mut tcp = TcpStream::connect(fixture.fleet).await.unwrap();
         if number % 2 == 0 {
             // The write fails if the connection was already evicted.
             let _ = tcp.write_all(SLOW).await;
         }
         open.push(tcp);
-        if number % 1_000 == 999 {
+        if number < HALF_OPEN && number % 1_000 == 999 {
             fixture.assert_serves(&good).await;
         }
     }

@@ -129,7 +129,8 @@ async fn unread_responses_do_not_fill_the_memory_or_lock_out_visitors() {
         let style = page.get(&asset, HeaderMap::new()).await.bytes().await;
         assert_eq!(style.unwrap(), web_ui::assets::STYLE.bytes);
         let wall = page.get(&format!("/wall/{key}"), HeaderMap::new()).await;
-        assert!(wall.text().await.unwrap().contains("</html>"));
+        let (status, text) = (wall.status(), wall.text().await.unwrap());
+        assert!(text.contains("</html>"), "{path}: {status}: {text}");
     }
     // Buffered events arrive at once, and a closed stream would end right after them.
     let mut count = 0;

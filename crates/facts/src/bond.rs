@@ -73,8 +73,12 @@ impl BondPort {
 /// 32 distributing, 64 defaulted, 128 expired.
 pub fn is_passing(port_state: u32) -> bool {
     const GROUPED: u32 = 4 | 8 | 16 | 32;
-    const UNANSWERED: u32 = 64 | 128;
-    port_state & GROUPED == GROUPED && port_state & UNANSWERED == 0
+    port_state & GROUPED == GROUPED && !is_timed_out(port_state)
+}
+
+/// Whether an LACP port state is expired or defaulted: that side receives no LACP frames.
+pub fn is_timed_out(port_state: u32) -> bool {
+    port_state & (64 | 128) != 0
 }
 
 words! {

@@ -19,7 +19,8 @@ pub struct Bridge {
     pub vlans: Option<Vec<VlanRange>>,
     pub ports: Vec<BridgePort>,
     /// The number of learnt hardware addresses per port and VLAN, which shows the actual traffic. A
-    /// port or VLAN without traffic has no row. `None` if not queried or unreadable.
+    /// port or VLAN without traffic has no row, nor has a guest's port.
+    /// `None` if not queried or unreadable.
     pub seen: Option<Vec<LearntAddresses>>,
 }
 
@@ -30,6 +31,12 @@ pub struct LearntAddresses {
     /// The VLAN in which the addresses were learnt. `None` if the bridge is not VLAN-aware.
     pub vlan: Option<VlanId>,
     pub addresses: u32,
+}
+
+impl LearntAddresses {
+    /// The number of addresses from which a VLAN counts as busy. One or two hosts can send nothing
+    /// to a node for a while.
+    pub const BUSY: u32 = 3;
 }
 
 /// A port of a bridge.

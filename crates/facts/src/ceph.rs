@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
+use crate::name::NodeName;
 use crate::word::words;
 
 /// The output of `ceph` on one node, with Ceph's own field names. Unused fields are omitted.
@@ -140,6 +141,15 @@ pub struct Daemon {
     pub id: String,
     /// The kernel host name where the daemon last ran. On Proxmox VE this is the node name.
     pub host: String,
+}
+
+impl Daemon {
+    /// Whether the daemon runs on this node. Ceph uses the kernel's host name, which can include the
+    /// domain.
+    pub fn is_on(&self, node: &NodeName) -> bool {
+        let is = |host: &str| host.eq_ignore_ascii_case(node.as_str());
+        is(&self.host) || self.host.split_once('.').is_some_and(|(host, _)| is(host))
+    }
 }
 
 /// The networks that the daemons use, from ceph.conf.

@@ -6,6 +6,12 @@ use std::sync::Arc;
 use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+/// The field below `stats.knet.nodeX.linkY.` with the round-trip time of the last minute, in
+/// microseconds. The running agent derives it; corosync has no such key.
+pub const RECENT_LATENCY: &str = "recent_latency_us";
+/// Like [`RECENT_LATENCY`], for the share of unanswered pings. Missing unless the loss is sustained.
+pub const RECENT_LOSS: &str = "recent_loss_permille";
+
 /// Every key of the map and of the statistics map, in order: `totem.cluster_name` -> `lab`.
 ///
 /// In JSON one object: numbers as numbers, strings as strings, binary values that were not shown as

@@ -27,6 +27,8 @@ const NAMES: &[&[&str]] = &[
     &["guest", "target"],
     // An interface can have several neighbours.
     &["interface", "port"],
+    &["address", "interface"],
+    &["destination", "metric"],
 ];
 
 pub(crate) type Named<'a> = BTreeMap<String, &'a Value>;

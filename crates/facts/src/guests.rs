@@ -3,6 +3,7 @@
 //! Includes the settings that decide whether a guest can migrate: disks, bridges, VLANs and host
 //! devices. The storage fact says whether a disk's storage is shared.
 
+use core::net::IpAddr;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
@@ -68,7 +69,7 @@ pub struct GuestDisk {
     pub shared: bool,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GuestNet {
     /// The network card's key in the configuration, such as `net0`.
     pub slot: String,
@@ -76,6 +77,15 @@ pub struct GuestNet {
     /// The bridge that the card is attached to. `None` for QEMU's user-mode network.
     pub bridge: Option<String>,
     pub vlan: Option<VlanId>,
+    /// The card's own MTU. `None` if it is not set, or follows the bridge.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mtu_bytes: Option<u32>,
+    /// Whether the card is unplugged on purpose (`link_down`).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unplugged: bool,
+    /// The static addresses of a container's card.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub addresses: Vec<IpAddr>,
 }
 
 /// A host device passed through to a guest.

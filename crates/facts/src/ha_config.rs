@@ -63,6 +63,41 @@ pub struct Datacenter {
     pub fencing: Option<String>,
 }
 
+/// The nodes that a rule or a group prefers for a resource.
+#[derive(Debug, Clone, Copy)]
+pub struct NodePreference<'a> {
+    /// The group's name. `None` for a rule.
+    pub group: Option<&'a str>,
+    /// The nodes with their priorities; higher is preferred.
+    pub nodes: &'a [(NodeName, Option<u32>)],
+    /// Whether no other node is allowed.
+    pub is_strict: bool,
+}
+
+impl HaConfig {
+    /// Returns the node affinity rules and the group of a resource such as `vm:100`.
+    pub fn node_preferences(&self, id: &str) -> impl Iterator<Item = NodePreference<'_>> {
+        let rules = self.rules.iter().flatten().filter(move |rule| {
+            let is_about = rule.resources.iter().any(|of| of == id);
+            !rule.disabled && rule.kind != HaRuleKind::ResourceAffinity && is_about
+        });
+        let rules = rules.map(|rule| NodePreference {
+            group: None,
+            nodes: &rule.nodes,
+            is_strict: rule.strict,
+        });
+        let groups = self.groups.iter().flatten().filter(move |group| {
+            let mut resources = self.resources.iter().flatten();
+            resources.any(|it| it.id == id && it.group.as_ref() == Some(&group.id))
+        });
+        rules.chain(groups.map(|group| NodePreference {
+            group: Some(&group.id),
+            nodes: &group.nodes,
+            is_strict: group.restricted,
+        }))
+    }
+}
+
 words! {
     pub enum RequestedState {
         Started = "started" | "enabled",

@@ -28,6 +28,10 @@ impl HardwareAddress {
             .then(|| Self(bytes.into()))
     }
 
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.0
+    }
+
     /// Whether all bytes are zero, which the kernel uses for "no LACP partner answered".
     pub fn is_zero(&self) -> bool {
         self.0.iter().all(|byte| *byte == 0)

@@ -4,9 +4,13 @@
 
 use core::net::IpAddr;
 
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
+use crate::bond::{BondMode, LacpRate};
 use crate::name::VlanId;
+use crate::ovs::OvsBondMode;
+use crate::word::words;
 
 /// A node's current and pending network configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,6 +32,10 @@ pub struct Configuration {
     /// The interfaces, in the order in which their names first appear.
     pub interfaces: Vec<Interface>,
     pub sources: Vec<IncludeLine>,
+    /// Whether the files say more than `interfaces` shows: they use templates, name ranges,
+    /// `mapping`, `inherits` or `rename`, or include files outside `/etc/network`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_incomplete: bool,
 }
 
 impl Configuration {
@@ -66,8 +74,147 @@ pub struct Interface {
     /// `bridge-vids 2-4094`. On a bridge: the VLANs of every port that has none of its own.
     pub vids: Vec<VlanSpan>,
     pub vlan: Option<ConfVlan>,
+    /// The other ends of a VXLAN tunnel (`vxlan-remoteip`).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tunnel_peers: Vec<IpAddr>,
     /// Whether Open vSwitch creates the interface.
     pub is_ovs: bool,
+    /// The remaining options. `None` in the reports of older agents, and without a stanza.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub details: Option<Box<Details>>,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+/// Declares a struct whose fields are serialised only if they are set.
+macro_rules! sparse {
+    ($(#[$about:meta])* pub struct $name:ident { $($(#[$doc:meta])* pub $field:ident: $type:ty,)+ }) => {
+        $(#[$about])*
+        #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+        #[serde(default)]
+        pub struct $name {
+            $($(#[$doc])* #[serde(skip_serializing_if = "is_default")] pub $field: $type,)+
+        }
+    };
+}
+
+sparse! {
+    /// The options that [`crate::planned`] needs. `None` means that the files do not set one.
+    pub struct Details {
+        /// The classes of its `allow-` lines, such as `hotplug`.
+        pub classes: Vec<String>,
+        /// [`Interface::addresses`] with their prefixes.
+        pub addresses: Vec<ConfAddress>,
+        /// The gateways whose stanza has a `metric`.
+        pub gateway_metrics: Vec<(IpAddr, u32)>,
+        /// Whether DHCP, PPP or the like assigns IPv4 addresses.
+        pub is_dynamic_v4: bool,
+        /// Whether DHCP or SLAAC assigns IPv6 addresses.
+        pub is_dynamic_v6: bool,
+        /// `link-down yes`.
+        pub stays_down: bool,
+        /// The kind of a virtual device other than a bond, bridge or VLAN: `veth`, `vxlan`, `vrf`.
+        pub link_kind: Option<String>,
+        pub veth_peer: Option<String>,
+        pub vrf: Option<String>,
+        pub vlan_raw_device: Option<String>,
+        pub bond_mode: Option<BondMode>,
+        pub bond_primary: Option<String>,
+        pub lacp_rate: Option<LacpRate>,
+        pub min_links: Option<u32>,
+        pub mii_polling_ms: Option<u32>,
+        pub arp_polling_ms: Option<u32>,
+        /// Whether the ports of a bridge are given as a pattern.
+        pub has_port_patterns: bool,
+        pub vlan_aware: Option<bool>,
+        /// Whether a Linux or Open vSwitch bridge runs STP or RSTP.
+        pub stp: Option<bool>,
+        /// `bridge-pvid`. On a bridge: that of every port that has none of its own.
+        pub pvid: Option<VlanId>,
+        /// `bridge-access`.
+        pub access: Option<VlanId>,
+        /// `bridge-allow-untagged no`.
+        pub drops_untagged: bool,
+        pub ovs: ConfOvs,
+        pub hooks: Hooks,
+    }
+}
+
+sparse! {
+    /// The `ovs_` options.
+    pub struct ConfOvs {
+        pub kind: Option<OvsType>,
+        pub bridge: Option<String>,
+        /// The members of a bond.
+        pub members: Vec<String>,
+        /// `ovs_mtu`. ifupdown2 ignores `mtu` on these interfaces.
+        pub mtu_bytes: Option<u32>,
+        pub tag: Option<u16>,
+        pub trunks: Vec<u16>,
+        /// Whether `vlan_mode` is `access`.
+        pub is_access: Option<bool>,
+        pub bond_mode: Option<OvsBondMode>,
+        pub has_lacp: bool,
+        pub tunnel_type: Option<String>,
+    }
+}
+
+words! {
+    /// The values of `ovs_type`.
+    pub enum OvsType {
+        Bridge = "OVSBridge",
+        Bond = "OVSBond",
+        IntPort = "OVSIntPort",
+        Port = "OVSPort",
+        PatchPort = "OVSPatchPort",
+        Tunnel = "OVSTunnel",
+    }
+}
+
+sparse! {
+    /// The effects of the `pre-up`, `up` and `post-up` commands. Their text is not stored, because
+    /// it can contain secrets.
+    pub struct Hooks {
+        /// The interfaces that the commands create or change.
+        pub links: Vec<String>,
+        /// The interfaces whose VLAN table the commands change.
+        pub vlan_tables: Vec<String>,
+        pub mtus: Vec<(String, u32)>,
+        pub addresses: Vec<(String, ConfAddress)>,
+        /// The routes that are added to the main table.
+        pub routes: Vec<ConfRoute>,
+        /// Whether the commands add policy routing.
+        pub has_policy: bool,
+        /// Whether a command has unknown effects on the network, as a script does.
+        pub has_unknown: bool,
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ConfAddress {
+    pub address: IpAddr,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prefix_len: Option<u8>,
+    /// The other end of a point-to-point address.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peer: Option<IpAddr>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ConfRoute {
+    pub destination: IpNet,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<IpAddr>,
+    /// `None` if the kernel chooses the interface by the gateway.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interface: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub metric: Option<u32>,
+    /// Whether the gateway may be outside the interface's networks.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_onlink: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -49,6 +49,9 @@ pub struct Link {
     pub bond_port: Option<BondPortDetails>,
     /// Whether a bridge is VLAN-aware. If false, it ignores VLAN tags and its VLAN table.
     pub vlan_filtering: Option<bool>,
+    /// Whether a bridge runs the spanning tree protocol.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stp: bool,
     /// The port state, if the interface is a bridge port.
     pub bridge_port: Option<BridgePortState>,
     /// The IP addresses. `None` if they could not be read, empty if there are none.
@@ -80,6 +83,7 @@ impl Link {
             bond: None,
             bond_port: None,
             vlan_filtering: None,
+            stp: false,
             bridge_port: None,
             addresses: None,
             statistics: None,

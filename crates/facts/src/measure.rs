@@ -2,10 +2,14 @@
 //! themselves. A changed fact is sent to the collector at once. A changed measure is sent with it,
 //! or after a delay. Otherwise eight idle nodes would send all day.
 //!
-//! Error counters are not measures, because every increase matters.
+//! Error counters are not measures, because every increase matters. The number of learnt addresses
+//! is one, but not whether a VLAN is silent, quiet or busy.
 
 use serde_json::Value;
 
+use crate::bridge::{Bridge, LearntAddresses};
+use crate::cmap::{RECENT_LATENCY, RECENT_LOSS};
+use crate::name::{IfaceName, VlanId};
 use crate::reading::Reading;
 use crate::report::{Fact, Family};
 
@@ -33,10 +37,13 @@ const MEASURES: &[Row] = &[
     (Family::Ceph, &[("pgs_by_state", 0.0)], &[]),
     (
         Family::Cmap,
-        &[("latency_ave", 500.0)],
+        &[(RECENT_LATENCY, 500.0), (RECENT_LOSS, 5.0)],
         &[
+            "latency_ave",
             "latency_max",
             "latency_samples",
+            "tx_ping_packets",
+            "rx_pong_packets",
             "tx_total_packets",
             "rx_total_packets",
             "avg_backlog_calc",
@@ -75,6 +82,9 @@ const MEASURES: &[Row] = &[
     (Family::Storage, &[], &["at"]),
 ];
 
+/// A latency that changes by this many microseconds is a fault or its end, and is sent at once.
+const LATENCY_JUMP_US: f64 = 2_000.0;
+
 /// For a fluctuating field, returns its send delay and the minimum difference at which that delay
 /// applies. Returns `None` for other fields.
 fn measure(family: Family, field: &str) -> Option<(SendDelay, f64)> {
@@ -106,24 +116,44 @@ pub fn without(family: Family, value: &Value) -> Value {
 /// Returns how long a new reading may wait, given the previous one. Returns `None` if there is
 /// nothing new to send.
 pub fn send_delay(before: &Fact, now: &Fact) -> Option<SendDelay> {
-    let is_new = match (before.to_json(), now.to_json()) {
-        (
-            Reading::Known {
-                value: was,
-                problems: before,
-                ..
-            },
-            Reading::Known {
-                value: is,
-                problems,
-                ..
-            },
-        ) if before == problems => return difference(now.family(), &was, &is),
+    match before.has_same_value(now) {
+        Some(true) => return None,
+        Some(false) => return delay_of_change(before, now),
+        None => {}
+    }
+    let is_new = match (before.without_value(), now.without_value()) {
         (Reading::Failed(was), Reading::Failed(is)) => !is.repeats(&was),
         (Reading::Absent, Reading::Absent) | (_, Reading::NeverHeard) => false,
         _ => true,
     };
     is_new.then_some(SendDelay::AtOnce)
+}
+
+/// Returns how long a known value may wait that differs from the previous one.
+fn delay_of_change(before: &Fact, now: &Fact) -> Option<SendDelay> {
+    let family = now.family();
+    // Converting to JSON costs more than reading most facts, so it is done only to find measures.
+    if !MEASURES.iter().any(|(of, ..)| *of == family) {
+        return Some(SendDelay::AtOnce);
+    }
+    if let (Fact::Bridges(was), Fact::Bridges(is)) = (before, now)
+        && let Some((was, is)) = was.known().zip(is.known())
+        && !traffic(was).eq(traffic(is))
+    {
+        return Some(SendDelay::AtOnce);
+    }
+    let (was, is) = (before.to_json(), now.to_json());
+    let both = was.known().zip(is.known());
+    both.and_then(|(was, is)| difference(family, was, is))
+}
+
+/// Returns what rules use of the learnt addresses: each port and VLAN that has any, and whether it
+/// is busy. A change needs no delay, because an idle node reads its bridges only once a minute.
+fn traffic(bridges: &[Bridge]) -> impl Iterator<Item = (&IfaceName, Option<VlanId>, bool)> {
+    let rows = bridges
+        .iter()
+        .flat_map(|bridge| bridge.seen.iter().flatten());
+    rows.map(|row| (&row.port, row.vlan, row.addresses >= LearntAddresses::BUSY))
 }
 
 fn difference(family: Family, was: &Value, is: &Value) -> Option<SendDelay> {
@@ -138,6 +168,10 @@ fn difference(family: Family, was: &Value, is: &Value) -> Option<SendDelay> {
                     .then(|| {
                         if is_near(was, is, step) {
                             SendDelay::QuarterHour
+                        } else if key.ends_with(RECENT_LATENCY)
+                            && !is_near(was, is, LATENCY_JUMP_US)
+                        {
+                            SendDelay::AtOnce
                         } else {
                             due
                         }
@@ -170,7 +204,7 @@ mod tests {
     fn only_fluctuating_values_are_sent_with_a_delay() {
         let cmap = |latency: u64, packets: u64, retransmits: u64| {
             json!({
-                "stats.knet.node2.link0.latency_ave": latency,
+                "stats.knet.node2.link0.recent_latency_us": latency,
                 "stats.knet.node2.link0.rx_total_packets": packets,
                 "stats.srp.mcast_retx": retransmits,
             })
@@ -179,6 +213,7 @@ mod tests {
         assert_eq!(delay(cmap(200, 1000, 0)), None);
         assert_eq!(delay(cmap(600, 1000, 0)), Some(SendDelay::QuarterHour));
         assert_eq!(delay(cmap(700, 2000, 0)), Some(SendDelay::Minute));
+        assert_eq!(delay(cmap(2200, 2000, 0)), Some(SendDelay::AtOnce));
         assert_eq!(delay(cmap(200, 2000, 0)), Some(SendDelay::QuarterHour));
         assert_eq!(delay(cmap(300, 2000, 1)), Some(SendDelay::AtOnce));
     }
@@ -189,6 +224,25 @@ mod tests {
         let delay = |was, is| difference(Family::Host, was, is);
         assert_eq!(delay(&known, &unknown), Some(SendDelay::AtOnce));
         assert_eq!(delay(&unknown, &known), Some(SendDelay::AtOnce));
+    }
+
+    #[test]
+    fn learnt_addresses_wait_only_if_no_vlan_changes_its_state() {
+        let bridges = |rows: &[(u16, u32)]| {
+            let row = |(vlan, count): &(u16, u32)| json!({"port": "bond0", "vlan": vlan, "addresses": count});
+            let seen: Vec<Value> = rows.iter().map(row).collect();
+            let json = json!([{"name": "vmbr0", "ports": [], "seen": seen}]).to_string();
+            let at = jiff::Timestamp::UNIX_EPOCH;
+            Family::Bridges.known(&json, at, Vec::new()).unwrap()
+        };
+        let delay = |rows: &[(u16, u32)]| send_delay(&bridges(&[(1, 20), (30, 2)]), &bridges(rows));
+        assert_eq!(delay(&[(1, 20), (30, 2)]), None);
+        assert_eq!(delay(&[(1, 3), (30, 1)]), Some(SendDelay::QuarterHour));
+        assert_eq!(delay(&[(1, 20), (30, 3)]), Some(SendDelay::AtOnce));
+        assert_eq!(delay(&[(1, 2), (30, 2)]), Some(SendDelay::AtOnce));
+        assert_eq!(delay(&[(1, 20)]), Some(SendDelay::AtOnce));
+        assert_eq!(delay(&[(1, 20), (31, 2)]), Some(SendDelay::AtOnce));
+        assert_eq!(delay(&[(1, 20), (30, 2), (31, 1)]), Some(SendDelay::AtOnce));
     }
 
     #[test]

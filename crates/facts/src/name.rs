@@ -78,6 +78,33 @@ impl IfaceName {
     }
 }
 
+/// Returns whether Proxmox VE creates an interface of this name for one network card of one guest,
+/// such as `tap100i0`. Interfaces that guests share, such as `vmbr0v30`, do not match.
+pub fn is_guest_interface(name: &str) -> bool {
+    guest_of_interface(name).is_some()
+}
+
+/// Returns the guest that Proxmox VE creates this interface for: 100 for `tap100i0`.
+pub fn guest_of_interface(name: &str) -> Option<u32> {
+    /// The text before the guest's id, and the letter between the id and the card's number.
+    const PATTERNS: [(&str, char); 6] = [
+        ("tap", 'i'),
+        ("veth", 'i'),
+        ("fwbr", 'i'),
+        ("fwln", 'i'),
+        ("fwln", 'o'),
+        ("fwpr", 'p'),
+    ];
+    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    PATTERNS.iter().find_map(|(prefix, letter)| {
+        let (guest, card) = name.strip_prefix(prefix)?.split_once(*letter)?;
+        guest
+            .parse()
+            .ok()
+            .filter(|_| is_number(guest) && is_number(card))
+    })
+}
+
 /// An 802.1Q VLAN id: `1 <= id <= 4094`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "u64", into = "u64")]
@@ -164,6 +191,16 @@ mod tests {
         }
         for name in ["", ".", "..", "a/b", "has blank", "longer-than-fifteen"] {
             assert!(IfaceName::new(name).is_err(), "{name}");
+        }
+    }
+
+    #[test]
+    fn guest_interfaces_are_recognised_by_their_whole_name() {
+        for name in "tap100i0 veth101i12 fwbr100i0 fwln100i0 fwln100o0 fwpr100p0".split(' ') {
+            assert!(is_guest_interface(name), "{name}");
+        }
+        for name in "vmbr0v30 bond0.30 ln_zone pr_zone tap0 veth0 tapi0 tap100i0.5".split(' ') {
+            assert!(!is_guest_interface(name), "{name}");
         }
     }
 

@@ -20,6 +20,9 @@ pub struct Ovs {
 pub struct OvsBridge {
     pub name: Option<String>,
     pub ports: Vec<OvsPort>,
+    /// Whether the bridge runs STP or RSTP.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stp: bool,
 }
 
 /// A port of a bridge: one interface, or a bond of several.
@@ -28,6 +31,12 @@ pub struct OvsPort {
     pub name: Option<String>,
     /// The access (or native) VLAN, 0 to 4095.
     pub tag: Option<u16>,
+    /// The tagged VLANs that the port is limited to. Empty means all, unless it is an access port.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub trunks: Vec<u16>,
+    /// Whether the port carries only the VLAN `tag`, untagged.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_access: bool,
     /// A port with more than one interface is a bond.
     pub interfaces: Vec<OvsInterface>,
 }

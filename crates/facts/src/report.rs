@@ -32,6 +32,7 @@ use crate::packages::Packages;
 use crate::power::Power;
 use crate::read_error::ReadError;
 use crate::reading::{Problem, Reading, ReadingState};
+use crate::routes::Routes;
 use crate::storage::Storage;
 use crate::tasks::Tasks;
 
@@ -146,6 +147,25 @@ macro_rules! families {
                 }
             }
 
+            /// The state of the reading, with its time and problems.
+            pub(crate) fn without_value(&self) -> Reading<()> {
+                match self {
+                    $(Self::$family(reading) => reading.as_ref().map(|_| ()),)+
+                }
+            }
+
+            /// If both facts are known and have the same problems, returns whether their values are
+            /// equal.
+            pub(crate) fn has_same_value(&self, other: &Self) -> Option<bool> {
+                match (self, other) {
+                    $((
+                        Self::$family(Reading::Known { value, problems, .. }),
+                        Self::$family(Reading::Known { value: other, problems: others, .. }),
+                    ) if problems == others => Some(value == other),)+
+                    _ => None,
+                }
+            }
+
             pub fn standing(&self) -> ReadingState<'_> {
                 match self {
                     $(Self::$family(reading) => ReadingState::from_reading(reading),)+
@@ -224,6 +244,7 @@ families! {
     bonds: Bonds(Vec<Bond>) every 2 s,
     links: Links(Vec<Link>) every 30 s,
     bridges: Bridges(Vec<Bridge>) every 60 s,
+    routes: Routes(Routes) every 30 s,
     interfaces: Interfaces(Interfaces) every 300 s,
     corosync: Corosync(Corosync) every 30 s,
     corosync_conf: CorosyncConf(Box<CorosyncConfFiles>) every 300 s,

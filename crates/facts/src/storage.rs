@@ -14,6 +14,11 @@ pub struct Storage {
     pub configured: Option<Vec<StorageConfig>>,
     /// The storages that nodes reported in the last minutes. `None` if pmxcfs could not be queried.
     pub seen: Option<Vec<StorageSeen>>,
+    /// The storages of this node that pvestatd has stopped reporting, while it still reports
+    /// others. A storage that was just added or enabled is listed until pvestatd's next round.
+    /// `None` if that cannot be told.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inactive: Option<Vec<String>>,
     /// Jobs that copy a guest's disks to another node. `None`: they could not be read.
     pub replication: Option<Vec<ReplicationJob>>,
 }
@@ -30,9 +35,19 @@ pub struct StorageConfig {
     /// The server of a remote storage, which can become unreachable.
     pub server: Option<String>,
     pub path: Option<String>,
+    /// For a volume group: the storage that it is on, such as an iSCSI target.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub base: Option<String>,
 }
 
 impl StorageConfig {
+    /// Returns the addresses or host names in `server`, without ports. External Ceph has several.
+    pub fn hosts(&self) -> impl Iterator<Item = &str> {
+        let words = self.server.iter();
+        let words = words.flat_map(|list| list.split([' ', ',', ';']));
+        words.filter(|word| !word.is_empty()).map(without_port)
+    }
+
     /// Whether all nodes with this storage see the same data. `None` for an unknown kind without a
     /// `shared` option.
     pub fn is_shared(&self) -> Option<bool> {
@@ -98,5 +113,16 @@ impl StorageKind {
             self,
             Self::Directory | Self::Btrfs | Self::Lvm | Self::LvmThin | Self::Zfs | Self::Other(_)
         )
+    }
+}
+
+/// Strips the port from `host:3260` or `[fd00::1]:6789`.
+pub fn without_port(host: &str) -> &str {
+    if let Some(bracketed) = host.strip_prefix('[') {
+        return bracketed.split(']').next().unwrap_or(bracketed);
+    }
+    match host.split_once(':') {
+        Some((host, port)) if !port.contains(':') => host,
+        _ => host,
     }
 }

@@ -34,6 +34,10 @@ pub struct RunningTask {
     /// The target of a migration, from the task's log. `None` if unknown or not a migration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<NodeName>,
+    /// The storage that a backup writes to, from the task's log. `None` if not a backup, while it
+    /// waits for another one, or if it uses the default of `vzdump.conf`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

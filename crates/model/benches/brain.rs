@@ -16,15 +16,22 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use facts::guests::{Guest, GuestKind, Guests};
+use facts::ha::Ha;
+use facts::ha_config::{HaConfig, HaResource};
+use facts::interfaces::Interfaces;
 use facts::name::NodeName;
+use facts::parse;
 use facts::report::NodeReport;
-use model::cluster::NodeFacts;
-use model::cluster::testing::{ClusterFixture, iface, name, value};
+use facts::storage::Storage;
+use model::cluster::testing::{ClusterFixture, iface, known, name, value};
+use model::cluster::{Cache, NodeFacts};
+use model::gate::{self, Action, Request};
 use model::incident::{IncidentWatch, Incidents};
 use model::risks::{self, Depth};
 use model::rule;
 use model::topology::Site;
-use model::whatif::WhatIf;
+use model::whatif::{Part, WhatIf};
 
 const REFORMING_WARNING_MS: u32 = 25_000;
 
@@ -34,6 +41,35 @@ fn main() -> ExitCode {
         rules(32, Duration::from_millis(1)),
         failures(Depth::Singles, 300, Duration::from_millis(2)),
         failures(Depth::Pairs, 20, Duration::from_millis(200)),
+        with_guests("check of a node", Duration::from_millis(100), |fixture| {
+            check(
+                fixture,
+                &Request::of_nodes([name("pve-03")], Action::Reboot),
+            );
+        }),
+        with_guests("check of a switch", Duration::from_millis(100), |fixture| {
+            let things = [Part::Switch("sw-a".to_owned())].into();
+            check(
+                fixture,
+                &Request {
+                    things,
+                    ..Request::of_nodes([], Action::Reboot)
+                },
+            );
+        }),
+        with_guests("risks", Duration::from_secs(1), |fixture| {
+            let what_if = WhatIf::new(
+                &fixture.cluster,
+                fixture.now,
+                &fixture.site,
+                REFORMING_WARNING_MS,
+            );
+            let mut what_if = what_if.unwrap();
+            drop((
+                risks::risks(&mut what_if, Depth::Singles),
+                risks::edge(&mut what_if),
+            ));
+        }),
     ];
     let mut code = ExitCode::SUCCESS;
     for figure in &figures {
@@ -137,6 +173,93 @@ fn failures(depth: Depth, runs: usize, limit: Duration) -> Figure {
     };
     Figure {
         what: format!("{simulated} {what} of 32 nodes, 4 switches and 128 ports"),
+        took,
+        limit,
+    }
+}
+
+fn check(fixture: &ClusterFixture, request: &Request) {
+    let scene = fixture.scene();
+    drop(gate::check(&scene, &rule::findings(&scene), request));
+}
+
+/// Creates 32 nodes with 3,008 HA guests in 50 VLANs and on NFS.
+fn cluster_with_guests() -> ClusterFixture {
+    const PER_NODE: u32 = 94;
+    let guest = |id: u32| {
+        let text = format!(
+            "scsi0: nas:vm-{id}-disk-0\nnet0: virtio=02:00:00:00:{:02x}:{:02x},bridge=vmbr0,tag={}\n",
+            id / 256,
+            id % 256,
+            100 + id % 50
+        );
+        let config = parse::guests::config::parse(&GuestKind::Machine, &text).value;
+        Guest {
+            id,
+            kind: GuestKind::Machine,
+            running: Some(true),
+            config: Some(config),
+        }
+    };
+    let resource = |id| HaResource {
+        id: format!("vm:{id}"),
+        group: None,
+        state: None,
+    };
+    let resources = Some((0..32 * PER_NODE).map(resource).collect());
+    let ha = Ha {
+        config: HaConfig {
+            resources,
+            ..HaConfig::default()
+        },
+        ..Ha::default()
+    };
+    let mut fixture = ClusterFixture::with_nodes(32);
+    fixture.edit_all(|node, report| {
+        let number: u32 = node.as_str()["pve-".len()..].parse().unwrap();
+        let here = ((number - 1) * PER_NODE..number * PER_NODE)
+            .map(guest)
+            .collect();
+        report.guests = known(Guests {
+            here,
+            ..Guests::default()
+        });
+        report.ha = known(ha.clone());
+        let configured = Some(
+            parse::storage::parse("nfs: nas\n\tserver 10.0.0.200\n")
+                .unwrap()
+                .value,
+        );
+        report.storage = known(Storage {
+            configured,
+            ..Storage::default()
+        });
+        let file = format!(
+            "auto bond0\niface bond0\n bond-slaves eno1 eno2\n bond-mode 802.3ad\n\
+             auto vmbr0\niface vmbr0\n address 10.0.0.{number}/24\n bridge-ports bond0\n \
+             bridge-vlan-aware yes\n bridge-vids 2-4094\n\
+             auto eno3\niface eno3\n address 10.1.0.{number}/24\n"
+        );
+        let current = Some(parse::interfaces::parse("interfaces", &file).unwrap().value);
+        report.interfaces = known(Interfaces {
+            current,
+            pending: None,
+        });
+    });
+    fixture
+}
+
+/// Measures `ask` on [`cluster_with_guests`]. Each run includes building the graph.
+fn with_guests(what: &str, limit: Duration, ask: impl Fn(&ClusterFixture)) -> Figure {
+    let mut fixture = cluster_with_guests();
+    let took = median(15, |_| {
+        fixture.cluster.cache = Cache::default();
+        let begun = Instant::now();
+        ask(&fixture);
+        begun.elapsed()
+    });
+    Figure {
+        what: format!("{what}, 32 nodes and 3,008 guests"),
         took,
         limit,
     }

@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::RememberedValue;
+use crate::purpose::Purpose;
 use crate::rule_spec::{InMaintenance, RuleId};
 use crate::text::Text;
 use facts::name::{IfaceName, LinkNumber, NodeName};
@@ -65,6 +66,12 @@ pub enum Thing {
     Guest(u32),
     /// An OSD, monitor or other daemon of Ceph, `osd.3`, or one of its complaints: `OSD_DOWN`.
     Ceph(String),
+    /// A storage, by its id in `storage.cfg`.
+    Storage(String),
+    /// A router that several nodes use, by its address.
+    Gateway(String),
+    /// One node's path for one purpose.
+    Need(NodeName, Purpose),
 }
 
 impl fmt::Display for Thing {
@@ -82,6 +89,9 @@ impl fmt::Display for Thing {
             Self::Service(service) => f.write_str(service),
             Self::Guest(number) => write!(f, "guest {number}"),
             Self::Ceph(daemon) => f.write_str(daemon),
+            Self::Storage(id) => write!(f, "storage {id}"),
+            Self::Gateway(address) => write!(f, "gateway {address}"),
+            Self::Need(node, purpose) => write!(f, "{purpose} on {node}"),
         }
     }
 }
@@ -90,7 +100,10 @@ impl Thing {
     /// The nodes that this thing belongs to.
     pub fn nodes(&self) -> Vec<&NodeName> {
         match self {
-            Self::Node(node) | Self::Iface(node, _) | Self::Vlan(node, _, _) => vec![node],
+            Self::Node(node)
+            | Self::Iface(node, _)
+            | Self::Vlan(node, _, _)
+            | Self::Need(node, _) => vec![node],
             Self::Knet { from, to, .. } => vec![from, to],
             Self::Cluster
             | Self::Network(_)
@@ -99,7 +112,9 @@ impl Thing {
             | Self::Margin
             | Self::Service(_)
             | Self::Guest(_)
-            | Self::Ceph(_) => Vec::new(),
+            | Self::Ceph(_)
+            | Self::Storage(_)
+            | Self::Gateway(_) => Vec::new(),
         }
     }
 
@@ -109,7 +124,9 @@ impl Thing {
             return true;
         }
         match (self, other) {
-            (Self::Node(node), Self::Iface(of, _) | Self::Vlan(of, _, _)) => node == of,
+            (Self::Node(node), Self::Iface(of, _) | Self::Vlan(of, _, _) | Self::Need(of, _)) => {
+                node == of
+            }
             (Self::Node(node), Self::Knet { from, to, .. }) => node == from || node == to,
             (Self::Network(network), Self::Knet { link, .. }) => network == link,
             (Self::Iface(node, iface), Self::Vlan(of, on, _)) => (node, iface) == (of, on),

@@ -45,6 +45,14 @@ kinds! {
     Reforming = "reforming",
     PathsGone = "paths-gone",
     MayBeMute = "may-be-mute",
+    /// Nodes that stay, or their guests, would lose a network or a storage.
+    NetworkLost = "network-lost",
+    NetworkUnknown = "network-unknown",
+    NetworkKept = "network-kept",
+    /// Traffic would move to a standby port that was never seen carrying it.
+    StandbyUntested = "standby-untested",
+    /// HA could move a guest to a node that lacks its network or storage.
+    GuestStranded = "guest-stranded",
     NodeDown = "node-down",
     NodeGoing = "node-going",
     NodeComing = "node-coming",
@@ -86,4 +94,6 @@ kinds! {
     OwnWordAlone = "own-word-alone",
     GuestsStop = "guests-stop",
     NoBackupSeen = "no-backup-seen",
+    /// Something that no node can read.
+    NotChecked = "not-checked",
 }

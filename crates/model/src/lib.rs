@@ -7,6 +7,8 @@
 // Monitoring: modules that turn the nodes' facts into findings, incidents and alerts.
 pub mod cluster;
 pub mod fleet;
+pub mod purpose;
+
 pub mod topology;
 
 pub mod scene;

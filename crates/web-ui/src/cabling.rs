@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use facts::name::NodeName;
-use model::topology::{PathState, PortGrouping, Stack, SwitchOf, Topology};
+use model::purpose::Purpose;
+use model::topology::{PathState, PortGrouping, SwitchOf, Topology};
 
 use crate::parts;
 
@@ -119,41 +120,40 @@ impl Cabling {
 }
 
 fn ports(topology: &Topology, node: &NodeName) -> Vec<CablingPort> {
-    let corosync = topology.stacks.iter().filter(|((of, _), _)| of == node);
-    let corosync =
-        corosync.filter_map(|((_, link), stack)| Some((u32::from(*link), stack.as_ref().ok()?)));
-    let corosync: Vec<(u32, &Stack)> = corosync.collect();
-    let others = topology.others.get(node).into_iter().flatten();
-    let all: Vec<&Stack> = corosync
-        .iter()
-        .map(|(_, stack)| *stack)
-        .chain(others)
-        .collect();
+    let Some(part) = topology
+        .graph
+        .nodes
+        .get(node)
+        .filter(|part| part.is_current)
+    else {
+        return Vec::new();
+    };
     let mut ports = Vec::new();
-    for ((of, name), port) in &topology.ports {
-        let stands_on = |stack: &&&Stack| stack.ports.contains(name);
-        let Some(first) = all.iter().find(stands_on).filter(|_| of == node) else {
+    for (name, port) in &part.ports {
+        let mut stacks = part.needs_on(name).flat_map(|need| need.stacks());
+        let Some(first) = stacks.find(|stack| stack.has_port(name)) else {
             continue;
         };
-        let links = corosync
-            .iter()
-            .filter(|(_, stack)| stack.ports.contains(name));
+        let links = part.needs_on(name).filter_map(|need| match need.purpose {
+            Purpose::Corosync(link) => Some(u32::from(link)),
+            _ => None,
+        });
         ports.push(CablingPort {
             name: name.to_string(),
-            bond: match &first.gathered {
+            bond: match &first.grouping {
                 PortGrouping::Bond(bond) => Some(bond.bond.to_string()),
-                PortGrouping::Single | PortGrouping::Several => None,
+                PortGrouping::Single | PortGrouping::SpanningTree | PortGrouping::Several => None,
             },
-            is_up: match port.standing {
+            is_up: match port.state {
                 PathState::Up => Some(true),
                 PathState::Down => Some(false),
                 PathState::Unknown => None,
             },
-            switch: match &port.switch {
+            switch: match topology.switch_of(node, name) {
                 SwitchOf::Known(id) | SwitchOf::System(id) => Some(id.0.clone()),
-                SwitchOf::OneOf(_) | SwitchOf::Unknown => None,
+                SwitchOf::OneOf(_) | SwitchOf::None | SwitchOf::Unknown => None,
             },
-            links: links.map(|(link, _)| *link).collect(),
+            links: links.collect(),
         });
     }
     ports.sort_by(|one, other| (&one.bond, &one.name).cmp(&(&other.bond, &other.name)));

@@ -2,7 +2,7 @@
 
 use facts::name::enumerated;
 use proto::v1::failure::Part;
-use proto::v1::{Absent, Failure, NodeInterface};
+use proto::v1::{Absent, Failure, NodeInterface, SwitchLink};
 
 use crate::text::quoted;
 
@@ -19,6 +19,7 @@ pub fn word(failure: &Failure) -> Option<String> {
         Part::Interface(name) => format!("port:{name}"),
         Part::Switch(id) => format!("switch:{id}"),
         Part::LacpSystem(id) => format!("lacp:{id}"),
+        Part::SwitchLink(link) => format!("between:{link}"),
         Part::Network(link) => format!("link:{link}"),
         Part::Vlan(id) => format!("vlan:{id}"),
         Part::Qdevice(Absent {}) => QDEVICE.to_owned(),
@@ -55,6 +56,7 @@ fn part(word: &str) -> Part {
         Some(("switch", id)) => Some(Part::Switch(id.to_owned())),
         Some(("lacp", id)) => Some(Part::LacpSystem(id.to_owned())),
         Some(("port", name)) => NodeInterface::parse(name).map(Part::Interface),
+        Some(("between", ids)) => SwitchLink::parse(ids).map(Part::SwitchLink),
         Some(("link", link)) => number(link).map(Part::Network),
         Some(("vlan", id)) => number(id).map(Part::Vlan),
         _ => None,
@@ -69,6 +71,7 @@ pub(crate) fn name(failure: &Failure) -> String {
         Some(Part::Interface(interface)) => interface.to_string(),
         Some(Part::LacpSystem(id)) => format!("LACP system {id}"),
         Some(Part::Switch(id)) => format!("switch {id}"),
+        Some(Part::SwitchLink(link)) => format!("switch link {link}"),
         Some(Part::Network(link)) => format!("corosync link {link}"),
         Some(Part::Vlan(id)) => format!("VLAN {id}"),
         Some(Part::Qdevice(Absent {})) => "qdevice".to_owned(),
@@ -115,6 +118,7 @@ fn option(part: &Part) -> (&'static str, Option<String>) {
         Part::Switch(id) => ("--switch", Some(id.clone())),
         Part::LacpSystem(id) => ("--lacp-system", Some(id.clone())),
         Part::Interface(interface) => ("--nic", Some(interface.to_string())),
+        Part::SwitchLink(link) => ("--switch-link", Some(link.to_string())),
         Part::Network(link) => ("--network", Some(link.to_string())),
         Part::Vlan(id) => ("--vlan", Some(id.to_string())),
         Part::Qdevice(Absent {}) => ("--qdevice", None),

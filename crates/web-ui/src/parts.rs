@@ -71,7 +71,10 @@ impl Symbol {
             Rank::RedundancyLost => Self::Plain,
             Rank::NoMargin => Self::Doubtful,
             Rank::Unspecified => Self::Unknown,
-            Rank::QuorumLostForSome | Rank::Fencing | Rank::QuorumLostEverywhere => Self::Bad,
+            Rank::NetworkLost
+            | Rank::QuorumLostForSome
+            | Rank::Fencing
+            | Rank::QuorumLostEverywhere => Self::Bad,
         }
     }
 }

@@ -210,6 +210,8 @@ pub enum Family {
     Host = 23,
     #[serde(rename = "agent")]
     Agent = 24,
+    #[serde(rename = "routes")]
+    Routes = 25,
 }
 impl Family {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -243,6 +245,7 @@ impl Family {
             Self::Time => "FAMILY_TIME",
             Self::Host => "FAMILY_HOST",
             Self::Agent => "FAMILY_AGENT",
+            Self::Routes => "FAMILY_ROUTES",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -273,6 +276,7 @@ impl Family {
             "FAMILY_TIME" => Some(Self::Time),
             "FAMILY_HOST" => Some(Self::Host),
             "FAMILY_AGENT" => Some(Self::Agent),
+            "FAMILY_ROUTES" => Some(Self::Routes),
             _ => None,
         }
     }
@@ -284,7 +288,10 @@ pub struct Subject {
     /// The name for people, such as `pve-03/eno1` or `switch sw-a`. Silences match it. Programs use the other fields.
     #[prost(string, tag = "1")]
     pub label: ::prost::alloc::string::String,
-    #[prost(oneof = "subject::Kind", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
+    #[prost(
+        oneof = "subject::Kind",
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16"
+    )]
     #[serde(flatten)]
     pub kind: ::core::option::Option<subject::Kind>,
 }
@@ -325,6 +332,14 @@ pub mod subject {
         /// A Ceph daemon, such as `osd.3`, or a Ceph health check, such as `OSD_DOWN`.
         #[prost(string, tag = "13")]
         Ceph(::prost::alloc::string::String),
+        /// A storage, by its id in `storage.cfg`.
+        #[prost(string, tag = "14")]
+        Storage(::prost::alloc::string::String),
+        /// A router that several nodes use, by its address.
+        #[prost(string, tag = "15")]
+        Gateway(::prost::alloc::string::String),
+        #[prost(message, tag = "16")]
+        Need(super::NodeNeed),
     }
 }
 /// A port, bond, bridge or VLAN interface of a node.
@@ -357,6 +372,62 @@ pub struct KnetPath {
     pub to: ::prost::alloc::string::String,
     #[prost(uint32, tag = "3")]
     pub link: u32,
+}
+/// One node's path for one purpose.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeNeed {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub purpose: ::core::option::Option<Purpose>,
+}
+/// Something that a node needs the network for.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Purpose {
+    #[prost(oneof = "purpose::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    #[serde(flatten)]
+    pub kind: ::core::option::Option<purpose::Kind>,
+}
+/// Nested message and enum types in `Purpose`.
+pub mod purpose {
+    #[derive(serde::Serialize, schemars::JsonSchema)]
+    #[serde(rename_all = "snake_case")]
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Kind {
+        /// The server of a storage, by the storage's id.
+        #[prost(string, tag = "1")]
+        Storage(::prost::alloc::string::String),
+        #[prost(message, tag = "2")]
+        CephPublic(super::Absent),
+        #[prost(message, tag = "3")]
+        CephCluster(super::Absent),
+        #[prost(message, tag = "4")]
+        Guests(super::GuestNetwork),
+        #[prost(uint32, tag = "5")]
+        CorosyncLink(u32),
+        #[prost(message, tag = "6")]
+        Qdevice(super::Absent),
+        #[prost(message, tag = "7")]
+        Gateway(super::Absent),
+        /// The other nodes, at the addresses that their names resolve to.
+        #[prost(message, tag = "8")]
+        Management(super::Absent),
+        #[prost(message, tag = "9")]
+        Migration(super::Absent),
+        #[prost(message, tag = "10")]
+        Collector(super::Absent),
+    }
+}
+/// The network of all guest cards with this bridge and VLAN tag.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuestNetwork {
+    #[prost(string, tag = "1")]
+    pub bridge: ::prost::alloc::string::String,
+    #[prost(uint32, optional, tag = "2")]
+    pub vlan: ::core::option::Option<u32>,
 }
 /// A person's part in something. Names and typed reasons are never in a headline, a detail or a remedy.
 #[derive(serde::Serialize, schemars::JsonSchema)]
@@ -4878,7 +4949,7 @@ pub struct Failure {
     /// Whether the part keeps its carrier and drops all traffic. Otherwise the carrier is lost.
     #[prost(bool, tag = "8")]
     pub is_mute: bool,
-    #[prost(oneof = "failure::Part", tags = "1, 2, 3, 4, 5, 6, 7, 9")]
+    #[prost(oneof = "failure::Part", tags = "1, 2, 3, 4, 5, 6, 7, 9, 10")]
     #[serde(flatten)]
     pub part: ::core::option::Option<failure::Part>,
 }
@@ -4909,7 +4980,18 @@ pub mod failure {
         /// All switches with this LACP system id, such as both halves of an MLAG pair.
         #[prost(string, tag = "9")]
         LacpSystem(::prost::alloc::string::String),
+        #[prost(message, tag = "10")]
+        SwitchLink(super::SwitchLink),
     }
+}
+/// The connection between two switches, each by its name or LLDP chassis id.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SwitchLink {
+    #[prost(string, tag = "1")]
+    pub one: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub other: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WhatIfRequest {
@@ -4964,6 +5046,26 @@ pub struct WhatIfResponse {
     /// The missing information that makes the outcome uncertain, each with how to provide it.
     #[prost(string, repeated, tag = "11")]
     pub unknowns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "12")]
+    pub need_losses: ::prost::alloc::vec::Vec<NeedLoss>,
+    /// The things that no simulation can tell, for people.
+    #[prost(string, repeated, tag = "13")]
+    pub not_checked: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// A storage, or a network other than corosync's, that running nodes lose.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NeedLoss {
+    #[prost(message, optional, tag = "1")]
+    pub purpose: ::core::option::Option<Purpose>,
+    #[prost(string, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether they lose it for certain. Otherwise they might.
+    #[prost(bool, tag = "3")]
+    pub is_certain: bool,
+    /// The running guests that depend on it.
+    #[prost(uint32, repeated, tag = "4")]
+    pub guests: ::prost::alloc::vec::Vec<u32>,
 }
 /// Nodes that share a membership after the failures.
 #[derive(serde::Serialize, schemars::JsonSchema)]
@@ -5048,6 +5150,9 @@ pub struct ListRisksResponse {
     /// The worst first.
     #[prost(message, repeated, tag = "3")]
     pub risks: ::prost::alloc::vec::Vec<Risk>,
+    /// The things that no simulation can tell, for people.
+    #[prost(string, repeated, tag = "4")]
+    pub not_checked: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// How many failures at once it takes to lose quorum.
 #[derive(serde::Serialize, schemars::JsonSchema)]
@@ -5094,7 +5199,7 @@ pub struct Risk {
     /// The consequence alone, for people: `quorum is kept: 7 of 8 votes, 5 needed`.
     #[prost(string, tag = "5")]
     pub consequence: ::prost::alloc::string::String,
-    /// Risks of one answer with the same number have the same effect on links, quorum and fencing.
+    /// Risks of one answer with the same number have the same effect on networks, storage, quorum and fencing.
     #[prost(uint32, tag = "6")]
     pub effect_group: u32,
 }
@@ -5363,7 +5468,7 @@ impl AgentState {
 pub enum Rank {
     #[serde(rename = "unknown")]
     Unspecified = 0,
-    /// Nothing changes.
+    /// No traffic that Quorate knows of is affected.
     #[serde(rename = "nothing")]
     Nothing = 1,
     /// Quorum holds, with less redundancy.
@@ -5372,15 +5477,18 @@ pub enum Rank {
     /// Quorum holds, with no vote to spare.
     #[serde(rename = "no_margin")]
     NoMargin = 3,
+    /// Quorum holds, but running nodes or guests lose a network or a storage.
+    #[serde(rename = "network_lost")]
+    NetworkLost = 4,
     /// Some nodes lose quorum.
     #[serde(rename = "quorum_lost_for_some")]
-    QuorumLostForSome = 4,
+    QuorumLostForSome = 5,
     /// HA resets nodes.
     #[serde(rename = "fencing")]
-    Fencing = 5,
+    Fencing = 6,
     /// All nodes lose quorum.
     #[serde(rename = "quorum_lost_everywhere")]
-    QuorumLostEverywhere = 6,
+    QuorumLostEverywhere = 7,
 }
 impl Rank {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -5393,6 +5501,7 @@ impl Rank {
             Self::Nothing => "RANK_NOTHING",
             Self::RedundancyLost => "RANK_REDUNDANCY_LOST",
             Self::NoMargin => "RANK_NO_MARGIN",
+            Self::NetworkLost => "RANK_NETWORK_LOST",
             Self::QuorumLostForSome => "RANK_QUORUM_LOST_FOR_SOME",
             Self::Fencing => "RANK_FENCING",
             Self::QuorumLostEverywhere => "RANK_QUORUM_LOST_EVERYWHERE",
@@ -5405,6 +5514,7 @@ impl Rank {
             "RANK_NOTHING" => Some(Self::Nothing),
             "RANK_REDUNDANCY_LOST" => Some(Self::RedundancyLost),
             "RANK_NO_MARGIN" => Some(Self::NoMargin),
+            "RANK_NETWORK_LOST" => Some(Self::NetworkLost),
             "RANK_QUORUM_LOST_FOR_SOME" => Some(Self::QuorumLostForSome),
             "RANK_FENCING" => Some(Self::Fencing),
             "RANK_QUORUM_LOST_EVERYWHERE" => Some(Self::QuorumLostEverywhere),

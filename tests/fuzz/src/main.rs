@@ -117,6 +117,7 @@ const PARSERS: &[(&str, Parser)] = &[
     ("ceph", |text| {
         let _ = parse::ceph::parse(text);
         let _ = parse::ceph::conf::parse(text);
+        let _ = parse::ceph::conf::monitor_hosts(text);
         let _ = parse::ceph::ok_to_stop::parse(DaemonKind::Osd, text);
     }),
     ("chronyc", |text| {
@@ -209,6 +210,7 @@ const PARSERS: &[(&str, Parser)] = &[
         let _ = parse::tasks::parse_index(text, true);
         let _ = parse::tasks::start_ticks(text);
         let _ = parse::tasks::migrates_to(text);
+        let _ = parse::tasks::backs_up_to(text);
     }),
     ("timedatectl", |text| {
         let _ = parse::timedatectl::parse(text);

@@ -46,6 +46,8 @@ impl Seat {
                         Some("latency_ave") => LATENCY_US.into(),
                         _ => rename(value, from, id)?,
                     };
+                    // A running agent sends the recent latency instead of knet's average.
+                    let rest = rest.replace("latency_ave", "recent_latency_us");
                     all.insert(format!("{}{}.{rest}", branch.0, id - branch.1), value);
                 }
                 continue;

@@ -21,7 +21,8 @@ const BACKUP: &str = "/var/lib/quorate/backup.tar";
 const STATE: &str = "/var/lib/quorate/collector";
 const LOST: &str = "/var/lib/quorate/lost";
 const PULLED: &str = "pve-02";
-const LINK_DOWN: &str = "corosync-link-down";
+const PULLED_PORT: &str = "pve-02/eth1";
+const PORT_DOWN: &str = "port-down";
 /// The number of new events, from all nodes together, to wait for between two steps of the test.
 const SOME: usize = 200;
 
@@ -89,7 +90,7 @@ fn restored_collector_resumes_and_reports_gaps() {
     cluster.rack.wait_for_cluster().unwrap();
     wait_for_more_events(&cluster);
     cluster.rack.cut_cable(PULLED, 1).unwrap();
-    let number = cluster.wait_for_incident(LINK_DOWN, PULLED).unwrap();
+    let number = cluster.wait_for_incident(PORT_DOWN, PULLED_PORT).unwrap();
     let before = cluster.events().unwrap();
     let incidents = cluster.incidents().unwrap();
     let output = cluster
@@ -121,7 +122,7 @@ fn restored_collector_resumes_and_reports_gaps() {
     history.observe(&incidents).unwrap();
     history.observe(&cluster.incidents().unwrap()).unwrap();
     assert_eq!(
-        cluster.wait_for_incident(LINK_DOWN, PULLED).unwrap(),
+        cluster.wait_for_incident(PORT_DOWN, PULLED_PORT).unwrap(),
         number,
         "the incident keeps its number"
     );

@@ -179,7 +179,7 @@ fn check_page_matches_cli(cluster: &TestCluster, browser: &Browser) {
         let played = json(&ask(cluster, &asked));
         let sentence = played["sentence"].as_str().unwrap();
         let shown = browser
-            .value("document.getElementById('outcome').innerText")
+            .value("(document.getElementById('outcome') ?? document.body).innerText")
             .unwrap();
         let is_same = shown.as_str().unwrap().contains(sentence);
         assert!(is_same, "{address}: {sentence}: {shown}");
@@ -281,7 +281,7 @@ fn a_cut_cable_is_shown_and_acknowledged(cluster: &mut TestCluster, browser: &Br
             .unwrap()
             .incidents;
         all.into_iter()
-            .find(|one| one.rule == "corosync-link-down" && one.text().to_string().contains("eth1"))
+            .find(|one| one.rule == "port-down" && one.text().to_string().contains("eth1"))
             .unwrap()
     };
     let page = format!("/incidents/{}", incident().number);

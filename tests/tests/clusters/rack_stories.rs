@@ -92,10 +92,10 @@ fn switch_that_stops_forwarding_opens_one_network_incident() {
 
 #[test]
 #[ignore = "needs root"]
-fn one_way_cable_opens_one_incident_for_its_node() {
+fn one_way_cable_opens_one_incident_for_its_card() {
     let cluster = start_cluster(4, 2);
     cluster.rack.deafen("pve-03", 1).unwrap();
-    let reported = expect_one_cause(&cluster, "corosync-link-down", "pve-03");
+    let reported = expect_one_cause(&cluster, "corosync-link-down", "pve-03/eth1");
     assert!(
         reported.text().to_string().contains("link 1"),
         "{reported:#?}"

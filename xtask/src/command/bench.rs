@@ -16,7 +16,7 @@ pub struct Bench {
     /// footprint: the duration of the measurement
     #[arg(long, default_value_t = 240)]
     pub seconds: u64,
-    /// footprint: the agent binary to measure, instead of a release build of this tree
+    /// footprint, busy: the agent binary to measure, instead of a release build of this tree
     #[arg(long, value_name = "PATH")]
     pub agent: Option<PathBuf>,
     /// commands: the number of runs of each command
@@ -31,7 +31,9 @@ pub enum BenchPart {
     /// Resource usage of an agent, compared with node_exporter, netdata, zabbix-agent2 and collectd
     /// (6 min)
     Footprint,
-    /// Events written to disk per second, compared with two other sinks (3 min)
+    /// Resource usage of an agent with a flapping port, or with hundreds of guests (8 min)
+    Busy,
+    /// Events written to disk per second, compared with two other sinks (5 min)
     Ingest,
     /// Memory and CPU usage of a collector with 8 to 10,000 agents (18 min)
     Fleet,

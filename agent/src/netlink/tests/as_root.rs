@@ -33,6 +33,21 @@ fn run(line: &str) {
 
 #[test]
 #[ignore = "needs root"]
+fn bridge_reports_spanning_tree() {
+    in_namespace(|| {
+        run("ip link add vmbr0 type bridge");
+        run("ip link add vmbr1 type bridge stp_state 1");
+        let links = links().unwrap().value;
+        let with_stp = links.iter().filter(|link| link.stp);
+        assert_eq!(
+            Vec::from_iter(with_stp.map(|it| it.name.as_str())),
+            ["vmbr1"]
+        );
+    });
+}
+
+#[test]
+#[ignore = "needs root"]
 fn neighbour_lookup_returns_resolved_addresses() {
     in_namespace(|| {
         run("ip link add vmbr0 type bridge");
@@ -63,7 +78,7 @@ fn neighbour_lookup_returns_resolved_addresses() {
 
 #[test]
 #[ignore = "needs root"]
-fn learnt_addresses_are_counted_by_port() {
+fn learnt_addresses_are_counted_for_the_given_ports() {
     in_namespace(|| {
         run("ip link add vmbr0 type bridge");
         run("ip link add eno1 type veth peer name eno1p");
@@ -82,9 +97,22 @@ fn learnt_addresses_are_counted_by_port() {
         add("02", "dynamic");
         add("03", "static");
         add("04", "local");
+        run("ip link add eno2 up master vmbr0 type veth peer name eno2p");
+        run("ip link set eno2p up");
+        wait_until(|| {
+            links()
+                .unwrap()
+                .value
+                .into_iter()
+                .filter(is_forwarding)
+                .count()
+                == 2
+        });
+        run("bridge fdb add 02:00:00:00:00:05 dev eno2 master dynamic");
         let found = links().unwrap();
         let names = names_of(&found.value);
-        let learnt = learnt().unwrap();
+        let eno1 = names.iter().find(|(_, name)| name.as_str() == "eno1");
+        let learnt = learnt([*eno1.unwrap().0]).unwrap();
         assert_eq!((found.problems, learnt.problems), (vec![], vec![]));
         let rows: Vec<String> = learnt
             .value
@@ -98,6 +126,24 @@ fn learnt_addresses_are_counted_by_port() {
             ["vmbr0 eno1 2", "vmbr0 eno1 3"].contains(&rows.join("; ").as_str()),
             "{rows:?}"
         );
+    });
+}
+
+#[test]
+#[ignore = "needs root"]
+fn interfaces_of_guests_are_left_out() {
+    in_namespace(|| {
+        run("ip link add vmbr0v30 type bridge");
+        run("ip link add ln_zone type veth peer name pr_zone");
+        run("ip link add fwbr100i0 type bridge");
+        run("ip link add fwln100i0 master fwbr100i0 type veth peer name fwpr100p0");
+        run("ip link set fwpr100p0 master vmbr0v30");
+        run("ip addr add 169.254.0.1/16 dev fwbr100i0");
+        let found = links().unwrap();
+        assert_eq!(found.problems, Vec::<String>::new());
+        let has = |name: &str| found.value.iter().any(|link| link.name.as_str() == name);
+        assert_eq!(["vmbr0v30", "ln_zone", "pr_zone"].map(has), [true; 3]);
+        assert_eq!(["fwbr100i0", "fwln100i0", "fwpr100p0"].map(has), [false; 3]);
     });
 }
 

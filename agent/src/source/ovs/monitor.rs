@@ -37,9 +37,9 @@ pub(super) async fn listen_at(path: &Path, pause: Duration, woke: &mut impl FnMu
         if let Ok(stream) = UnixStream::connect(path).await {
             // Signal a change, to pick up anything missed while disconnected. Connection errors are
             // ignored here, because the next read of Open vSwitch reports them.
-            woke(Wake::Network);
+            woke(Wake::Ovs);
             let _ = read_updates(stream, woke).await;
-            woke(Wake::Network);
+            woke(Wake::Ovs);
         }
         sleep(pause).await;
     }
@@ -75,7 +75,7 @@ async fn read_updates(mut stream: UnixStream, woke: &mut impl FnMut(Wake)) -> st
             if let Some(echo) = echo_of(&message) {
                 stream.write_all(echo.as_bytes()).await?;
             } else {
-                woke(Wake::Network);
+                woke(Wake::Ovs);
             }
             message.clear();
             rest = tail;

@@ -197,7 +197,7 @@ fn configuration_change_triggers_a_notification() {
     switch.vsctl(&["--no-wait", "add-br", "vmbr7"]);
     assert_eq!(
         wakes.recv_timeout(MINUTE).unwrap(),
-        crate::source::Wake::Network
+        crate::source::Wake::Ovs
     );
     drop(listener);
 }

@@ -101,17 +101,6 @@ pub fn changes(before: &Fact, after: &Fact) -> Vec<Change> {
         }
         (Fact::Tasks(before), Fact::Tasks(after)) => compare(family, before, after, task::changes),
         (Fact::Power(before), Fact::Power(after)) => compare(family, before, after, power::changes),
-        // These facts produce no changes of value: journal entries are reported one by one, and
-        // cmap and quorumtool repeat the corosync fact.
-        (Fact::Journal(before), Fact::Journal(after)) => {
-            compare(family, before, after, |_, _| Vec::new())
-        }
-        (Fact::Cmap(before), Fact::Cmap(after)) => {
-            compare(family, before, after, |_, _| Vec::new())
-        }
-        (Fact::Quorumtool(before), Fact::Quorumtool(after)) => {
-            compare(family, before, after, |_, _| Vec::new())
-        }
         _ => plainly(before, after),
     };
     if changes.len() > MAX_CHANGES {
@@ -155,19 +144,24 @@ fn compare<T: PartialEq>(
 /// from `news`.
 fn plainly(before: &Fact, after: &Fact) -> Vec<Change> {
     let family = after.family();
+    let Some(news) = news(family).filter(|_| before.has_same_value(after) != Some(true)) else {
+        let (before, after) = (before.without_value(), after.without_value());
+        return compare(family, &before, &after, |(), ()| Vec::new());
+    };
     // Remove fluctuating values first, so that they cannot affect a list that is compared as one
     // value.
     let facts = |fact: &Fact| fact.to_json().map(|value| measure::without(family, &value));
     compare(family, &facts(before), &facts(after), |before, after| {
         let found = value::differences(before, after);
-        let sentence = news(family).filter(|_| !found.is_empty());
+        let sentence = (!found.is_empty()).then_some(news);
         let change = sentence.map(|news| Change::new(family, family.key(), news).with(found));
         change.into_iter().collect()
     })
 }
 
 /// Returns the generic sentence for a change in this kind of fact. Returns `None` for kinds whose
-/// changes are better described by corosync, the tasks or the journal.
+/// changes are better described by corosync, the tasks or the journal, and for routes, which a
+/// routing daemon can change all day.
 fn news(family: Family) -> Option<&'static str> {
     Some(match family {
         Family::Interfaces => "/etc/network/interfaces was changed",

@@ -281,3 +281,15 @@ fn restored_carrier_is_reported_with_its_speed() {
         &expect!["eth0: lost its carrier"],
     );
 }
+
+#[test]
+fn changed_routes_are_not_events() {
+    let routes = |gateway: &str| {
+        let json = format!(
+            r#"{{"table":[{{"destination":"0.0.0.0/0","metric":0,"origin":"daemon",
+                "next_hops":[{{"interface":"vmbr0","gateway":"{gateway}"}}]}}]}}"#
+        );
+        Fact::Routes(known(serde_json::from_str(&json).unwrap()))
+    };
+    assert_eq!(changes(&routes("10.0.0.1"), &routes("10.0.0.2")), []);
+}

@@ -29,6 +29,8 @@ words! {
         CarrierLost = "carrier_lost",
         QdeviceLost = "qdevice_lost",
 
+        /// A bridge received a frame with its own source address. Only many of these mean a loop.
+        OwnFrameReturned = "own_frame_returned",
         /// A card's link came up, or the card was reset.
         CardIsBack = "card_is_back",
         WatchdogIsFed = "watchdog_is_fed",

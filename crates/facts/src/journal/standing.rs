@@ -2,13 +2,21 @@
 //! them, such as a watchdog alarm. The monitoring rules read them from the node's report. All
 //! events are also sent to the collector individually.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use super::{Journal, JournalEvent, Meaning};
 use crate::name::IfaceName;
 
 /// The maximum number of events still in effect that are kept per node. The newest are kept.
 const MAX_EVENTS: usize = 100;
+/// A port has a loop if this many of its frames returned within `LOOP_SPAN_MS`. The kernel logs at
+/// most ten such lines in five seconds, so this takes a third of that rate.
+const LOOP_LINES: usize = 40;
+/// A shorter span is a single burst, as after a failover.
+const LOOP_SPAN_MS: RangeInclusive<i64> = 10_000..=60_000;
+/// The maximum number of ports whose loops are kept. Those with the newest lines are kept.
+const MAX_LOOPS: usize = 4;
 
 impl Journal {
     pub fn only_standing(mut self) -> Self {
@@ -16,8 +24,30 @@ impl Journal {
         self
     }
 
+    /// Returns the bridge ports whose latest lines show a loop, each with these lines, oldest first.
+    /// The loop may have ended since.
+    pub fn loops(&self) -> Vec<(&IfaceName, Vec<&JournalEvent>)> {
+        let mut by_port: BTreeMap<&IfaceName, Vec<&JournalEvent>> = BTreeMap::new();
+        for event in &self.events {
+            if let (Some(Meaning::OwnFrameReturned), Some(port)) = (&event.meaning, &event.card) {
+                by_port.entry(port).or_default().push(event);
+            }
+        }
+        let sustained = by_port.into_iter().filter_map(|(port, mut lines)| {
+            let lines = lines.split_off(lines.len().checked_sub(LOOP_LINES)?);
+            let (first, last) = (lines.first()?.time?, lines.last()?.time?);
+            let span_ms = last.as_millisecond() - first.as_millisecond();
+            LOOP_SPAN_MS.contains(&span_ms).then_some((port, lines))
+        });
+        let mut loops: Vec<_> = sustained.collect();
+        loops.sort_by_key(|(_, lines)| std::cmp::Reverse(lines.last().and_then(|line| line.time)));
+        loops.truncate(MAX_LOOPS);
+        loops.sort_by_key(|(port, _)| *port);
+        loops
+    }
+
     /// Returns the unresolved watchdog alarm, and all hangs and recoveries of cards that hung,
-    /// oldest first.
+    /// oldest first. The lines of [`Self::loops`] follow, so that they never displace an alarm.
     pub fn standing(&self) -> Vec<&JournalEvent> {
         let mut of_watchdog = self
             .events
@@ -37,6 +67,7 @@ impl Journal {
         };
         let mut standing: Vec<&JournalEvent> = self.events.iter().filter(stands).collect();
         standing.drain(..standing.len().saturating_sub(MAX_EVENTS));
+        standing.extend(self.loops().into_iter().flat_map(|(_, lines)| lines));
         standing
     }
 }
@@ -99,5 +130,29 @@ mod tests {
         let other = r#""meaning": "card_is_back", "card": "eno2""#;
         check(&[up, hang, other, up], &[0, 1, 3]);
         check(&[up, other], &[]);
+    }
+
+    #[test]
+    fn returned_frames_are_kept_only_at_a_sustained_rate() {
+        let kept = |count: i64, every_ms: i64| {
+            let line = |number| JournalEvent {
+                time: jiff::Timestamp::from_millisecond(number * every_ms).ok(),
+                meaning: Some(Meaning::OwnFrameReturned),
+                card: IfaceName::new("bond0").ok(),
+                ..JournalEvent::default()
+            };
+            let events = (0..count).map(line).collect();
+            let journal = Journal {
+                events,
+                ..Journal::default()
+            }
+            .only_standing();
+            assert_eq!(journal.clone().only_standing(), journal);
+            journal.events.len()
+        };
+        assert_eq!(kept(400, 500), LOOP_LINES);
+        assert_eq!(kept(30, 500), 0);
+        assert_eq!(kept(400, 5_000), 0);
+        assert_eq!(kept(400, 1), 0);
     }
 }

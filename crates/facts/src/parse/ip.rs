@@ -58,6 +58,7 @@ struct Data {
     min_links: Option<u32>,
     ad_lacp_rate: Option<LacpRate>,
     vlan_filtering: Option<u8>,
+    stp_state: Option<u32>,
 }
 
 #[derive(Default, Deserialize)]
@@ -138,6 +139,7 @@ impl ListedLink {
                 partner_port_state: port.ad_partner_oper_port_state,
             }),
             vlan_filtering: data.vlan_filtering.map(|on| on != 0),
+            stp: data.stp_state.is_some_and(|state| state != 0),
             bridge_port: word(port.state)
                 .filter(|_| is_port_of("bridge"))
                 .map(|state| BridgePortState::from_word(&state)),
@@ -205,6 +207,16 @@ mod tests {
         assert_eq!(link("vmbr0.30").vlan.unwrap().get(), 30);
         assert_eq!(link("vmbr0.30").link.unwrap().as_str(), "vmbr0");
         assert_eq!(link("eno1").altnames, ["enp3s0f0np0", "enxaabbccddeeff"]);
+    }
+
+    #[test]
+    fn spanning_tree_runs_in_the_kernel_or_in_a_daemon() {
+        let stp = |state: u8| {
+            let info = format!(r#"{{"info_kind":"bridge","info_data":{{"stp_state":{state}}}}}"#);
+            let text = format!(r#"[{{"ifindex":4,"ifname":"vmbr0","linkinfo":{info}}}]"#);
+            parse(&text).unwrap().value[0].stp
+        };
+        assert_eq!([0, 1, 2].map(stp), [false, true, true]);
     }
 
     #[test]

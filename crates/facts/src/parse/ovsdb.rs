@@ -15,8 +15,11 @@ pub const DATABASE: &str = "Open_vSwitch";
 /// The tables and columns to query, in order.
 pub const TABLES: &[(&str, &[&str])] = &[
     ("Open_vSwitch", &["bridges"]),
-    ("Bridge", &["name", "ports"]),
-    ("Port", &["name", "tag", "interfaces"]),
+    ("Bridge", &["name", "ports", "stp_enable", "rstp_enable"]),
+    (
+        "Port",
+        &["name", "tag", "trunks", "vlan_mode", "interfaces"],
+    ),
     ("Interface", &["name", "type"]),
 ];
 
@@ -79,12 +82,17 @@ pub fn parse(text: &str) -> Result<Ovs, Unreadable> {
     };
     let mut port = |row: Columns| OvsPort {
         name: word(&row, "name"),
-        tag: first(&row, "tag").and_then(|tag| u16::try_from(tag.as_u64()?).ok()),
+        tag: vlans(&row, "tag").first().copied(),
+        trunks: vlans(&row, "trunks"),
+        is_access: is_access(&row),
         interfaces: referred(interfaces, &row, "interfaces")
             .map(interface)
             .collect(),
     };
     let bridges = referred(bridges, &root, "bridges").map(|row| OvsBridge {
+        stp: ["stp_enable", "rstp_enable"]
+            .iter()
+            .any(|column| row.get(*column) == Some(&Value::Bool(true))),
         name: word(&row, "name"),
         ports: referred(ports, &row, "ports").map(&mut port).collect(),
     });
@@ -107,6 +115,21 @@ fn referred(
     uuids
         .into_iter()
         .filter_map(|uuid| table.remove(uuid.get(1)?.as_str()?))
+}
+
+/// Without a `vlan_mode`, a port with a tag is an access port. A `dot1q-tunnel` port also puts all
+/// its frames into the VLAN `tag`.
+fn is_access(port: &Columns) -> bool {
+    match word(port, "vlan_mode") {
+        Some(mode) => mode == "access" || mode == "dot1q-tunnel",
+        None => first(port, "tag").is_some(),
+    }
+}
+
+fn vlans(row: &Columns, column: &str) -> Vec<u16> {
+    let ids = row.get(column).map(atoms).unwrap_or_default().into_iter();
+    ids.filter_map(|id| u16::try_from(id.as_u64()?).ok())
+        .collect()
 }
 
 /// Returns a string column, or `None` if it is empty.
@@ -139,6 +162,31 @@ mod tests {
         let ports: Vec<&OvsPort> = bridges.iter().flat_map(|bridge| &bridge.ports).collect();
         assert!(ports.iter().any(|port| port.tag == Some(30)));
         assert!(ports.iter().any(|port| port.interfaces.len() == 2));
+    }
+
+    #[test]
+    fn parses_vlan_modes_and_spanning_tree() {
+        let text = include_str!("../../fixtures/ovsdb/ovs-3.1.0-vlan-modes-stp.json");
+        let mut lines = Vec::new();
+        for bridge in parse(text).unwrap().bridges {
+            lines.push(format!("{} stp {}", bridge.name.unwrap(), bridge.stp));
+            for port in bridge.ports {
+                let (name, tag, trunks) = (port.name.unwrap(), port.tag, port.trunks);
+                if !name.starts_with("vmbr") {
+                    lines.push(format!("{name} {tag:?} {trunks:?} {}", port.is_access));
+                }
+            }
+        }
+        lines.sort();
+        expect_test::expect![[r#"
+            access Some(30) [] true
+            all None [] false
+            native Some(10) [20, 30] false
+            one None [20] false
+            vmbr0 stp false
+            vmbr1 stp true
+            vmbr2 stp true"#]]
+        .assert_eq(&lines.join("\n"));
     }
 
     #[test]

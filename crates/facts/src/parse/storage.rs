@@ -15,7 +15,7 @@ const MAX_ENTRIES: usize = 4096;
 
 /// The options of `storage.cfg` that are read. Others can hold credentials.
 pub const READ_OPTIONS: &[&str] = &[
-    "nodes", "disable", "shared", "server", "monhost", "portal", "path",
+    "nodes", "disable", "shared", "server", "monhost", "portal", "path", "base",
 ];
 
 /// Reads `storage.cfg`.
@@ -37,6 +37,9 @@ pub fn parse(text: &str) -> Result<Parsed<Vec<StorageConfig>>, Unreadable> {
             shared: section.flag("shared", &mut bad_lines),
             server,
             path: section.text("path"),
+            base: section
+                .text("base")
+                .and_then(|volume| Some(volume.split_once(':')?.0.to_owned())),
         });
     }
     Ok(bad_lines.with(storages))
@@ -170,6 +173,22 @@ mod tests {
         assert!(CONFIG.contains("hunter2"));
         let kept = serde_json::to_string(&whole(parse(CONFIG))).unwrap();
         assert!(!kept.contains("hunter2"), "{kept}");
+    }
+
+    #[test]
+    fn hosts_have_no_ports() {
+        let hosts = |option: &str| {
+            let storages = whole(parse(&format!("rbd: a\n\t{option}\n")));
+            Vec::from_iter(storages[0].hosts()).join(" ")
+        };
+        assert_eq!(hosts("server nas.example"), "nas.example");
+        assert_eq!(hosts("server fd00::1"), "fd00::1");
+        assert_eq!(hosts("portal 10.0.0.1:3260"), "10.0.0.1");
+        assert_eq!(
+            hosts("monhost 10.0.0.1:6789;[fd00::2]:6789, mon3"),
+            "10.0.0.1 fd00::2 mon3"
+        );
+        assert_eq!(hosts("pool rbd"), "");
     }
 
     #[test]

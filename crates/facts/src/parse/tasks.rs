@@ -56,6 +56,7 @@ fn keep(tasks: &mut Tasks, entry: ListedTask) {
                 task,
                 alive: None,
                 to: None,
+                storage: None,
             });
         }
         ListedTask::Ended(task) if tasks.ended.len() < MAX_TASKS => tasks.ended.push(task),
@@ -212,6 +213,17 @@ pub fn migrates_to(log: &str) -> Option<NodeName> {
         .find(|line| line.contains("starting migration of "))?;
     let (_, after) = line.split_once(" to node '")?;
     NodeName::new(after.split('\'').next()?).ok()
+}
+
+/// Finds a backup's storage in its log:
+/// `INFO: starting new backup job: vzdump 100 --storage nas --notes-template '{{guestname}}'`.
+pub fn backs_up_to(log: &str) -> Option<String> {
+    let mut lines = log.lines();
+    let command = lines.find_map(|line| line.strip_prefix("INFO: starting new backup job: "))?;
+    let unquoted = command.split('\'').step_by(2);
+    let words = unquoted.flat_map(str::split_whitespace);
+    let storage = words.skip_while(|word| *word != "--storage").nth(1)?;
+    Some(storage.to_owned())
 }
 
 /// Returns the start time in `/proc/PID/stat` (field 22), in clock ticks since boot. Counting

@@ -4,11 +4,14 @@
 //! read the cluster and [`Now`]; nothing here reads a clock. They see only fresh facts: a reading
 //! that is too old, or comes from a silent node, counts as unknown.
 
+mod cache;
 mod freshness;
 mod identities;
-mod latency;
+#[cfg(test)]
+pub(crate) mod network_testing;
 mod node;
 mod past;
+mod port_use;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod witness;
@@ -18,12 +21,13 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+pub use cache::Cache;
+pub(crate) use cache::Derived;
 pub use freshness::limit_ms;
 pub use identities::{IdentityRecords, NodeIdentities};
-pub use latency::LatencyPast;
 pub use node::{HeldFact, Node, NodeFacts};
 pub use past::{
-    BondPast, GoingDown, NodePast, PortPast, RememberedValue, Sample, ShutdownProgress,
+    BondPast, GoingDown, NodePast, PortPast, RememberedValue, Return, Sample, ShutdownProgress,
     SwitchChassis, TransitionTimes,
 };
 
@@ -58,6 +62,7 @@ pub struct Cluster {
     /// Historical values, such as a port's best speed, that were restored from open incidents for
     /// nodes that have not reported yet.
     pub recalled: BTreeMap<NodeName, BTreeSet<RememberedValue>>,
+    pub cache: Cache,
 }
 
 impl Cluster {
@@ -102,6 +107,7 @@ impl Cluster {
             Arc::make_mut(&mut kept.past).recall(&recall);
         }
         kept.apply(seen, now);
+        self.cache.update(kept, now);
     }
 
     /// Restores historical values, such as a port's best speed, from open incidents after a
@@ -112,7 +118,10 @@ impl Cluster {
     ) {
         for (node, recall) in recalls {
             match self.nodes.get_mut(node) {
-                Some(node) => Arc::make_mut(&mut Arc::make_mut(node).past).recall(recall),
+                Some(node) => {
+                    Arc::make_mut(&mut Arc::make_mut(node).past).recall(recall);
+                    self.cache = Cache::default();
+                }
                 None => {
                     let later = self.recalled.entry(node.clone()).or_default();
                     later.insert(recall.clone());
@@ -124,6 +133,7 @@ impl Cluster {
     /// Removes the node from the cluster.
     pub fn forget(&mut self, node: &NodeName) {
         self.nodes.remove(node);
+        self.cache = Cache::default();
         if self.gone.len() < MAX_NODES {
             self.gone.insert(node.clone());
         }

@@ -87,6 +87,7 @@ impl Node {
         if !self.seen.is_same_but_ages(&seen) || self.past.going_down.is_some() {
             let past = Arc::make_mut(&mut self.past);
             past.learn(&self.seen, &seen, now);
+            past.learn_port_use(&seen, now);
             past.learn_countdowns(&self.name, &seen, now);
             past.learn_shutdown(&self.name, &seen, now);
         }

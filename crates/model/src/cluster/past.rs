@@ -8,10 +8,11 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::latency::LatencyPast;
+use super::port_use::ActiveDuty;
 use super::{NodeFacts, Now};
 use crate::fleet::Hearing;
 use facts::bond::Bond;
+use facts::bridge::Bridge;
 use facts::cmap::Cmap;
 use facts::corosync::Corosync;
 use facts::ha::{FencingState, Ha, HaNodeState, LrmState};
@@ -122,12 +123,22 @@ pub struct PortPast {
     pub lost_carrier_ms: Option<u64>,
     /// When the carrier last came back.
     pub got_carrier_ms: Option<u64>,
+    /// When the port last began to learn MAC addresses from scratch: it was created, got a carrier,
+    /// or changed its bridge, state or VLANs. `None` if that was before the first report.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub learns_since_ms: Option<u64>,
     /// The times at which the carrier was lost or came back.
     pub carrier: TransitionTimes,
     /// Damaged frames received: `rx_crc_errors`, or `rx_errors` if the driver reports only that.
     pub damaged: Counter,
     pub tx_errors: Counter,
     pub carrier_changes: Counter,
+    /// When a routing daemon last used the port. Its routes vanish with the carrier.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub routed_ms: Option<u64>,
+    /// Set for the ports of an active-backup bond that have been active.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub duty: Option<ActiveDuty>,
 }
 
 /// A value from a node's history that a rule compared the current state with, such as a port's best
@@ -149,6 +160,10 @@ pub enum RememberedValue {
         port: IfaceName,
         chassis: Option<SwitchChassis>,
         lacp_partner: Option<HardwareAddress>,
+    },
+    /// A routing daemon has used the port.
+    Routed {
+        port: IfaceName,
     },
     /// The node was shutting down. A collector that restarts while the node is off cannot learn
     /// that from the node.
@@ -197,6 +212,9 @@ pub struct NodePast {
     pub retransmits: Counter,
     /// When the node went silent. `None` while it is not silent.
     pub silent_since_ms: Option<u64>,
+    /// The end of the last silence.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_return: Option<Return>,
     /// The times of observed boots, on the collector's monotonic clock.
     pub boots: TransitionTimes,
     /// When the node lost quorum, or its corosync. `None` once it has quorum again.
@@ -209,9 +227,6 @@ pub struct NodePast {
     pub regained_pmxcfs_ms: Option<u64>,
     /// When corosync last stopped in an orderly way.
     pub stopped_corosync_ms: Option<u64>,
-    /// The latency of each corosync link to a peer, by the same keys as `knet`.
-    #[serde(default)]
-    pub latency: BTreeMap<String, LatencyPast>,
     /// The wall-clock times at which pmxcfs stopped answering and (below) the LRM lost its lock.
     pub lost_pmxcfs_unix_ms: Option<i64>,
     /// The wall-clock time at which the node's HA resource manager (LRM) lost its lock.
@@ -225,6 +240,15 @@ pub struct NodePast {
     pub going_down: Option<GoingDown>,
     /// Set while the node shuts down.
     pub shutdown_progress: Option<ShutdownProgress>,
+}
+
+/// The return of a silent node.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub struct Return {
+    pub at_ms: u64,
+    pub silent_for_ms: u64,
+    /// Whether the node has reported quorum since.
+    pub has_had_quorum: bool,
 }
 
 /// How far a shutdown has come.
@@ -279,6 +303,13 @@ impl NodePast {
                 past.chassis = past.chassis.take().or_else(|| chassis.clone());
                 past.lacp_partner = past.lacp_partner.take().or_else(|| lacp_partner.clone());
             }
+            RememberedValue::Routed { port } => {
+                self.ports
+                    .entry(port.clone())
+                    .or_default()
+                    .routed_ms
+                    .get_or_insert(0);
+            }
             RememberedValue::GoingDown(going) => {
                 self.going_down.get_or_insert_with(|| going.clone());
             }
@@ -291,11 +322,22 @@ impl NodePast {
         }
     }
 
-    pub(super) fn learn(&mut self, before: &NodeFacts, seen: &NodeFacts, now: Now) {
+    fn hearing(&mut self, seen: &NodeFacts, now: Now) {
+        if let (Some(since_ms), Hearing::Connected) = (self.silent_since_ms, seen.hearing) {
+            self.last_return = Some(Return {
+                at_ms: now.mono_ms,
+                silent_for_ms: now.mono_ms.saturating_sub(since_ms),
+                has_had_quorum: false,
+            });
+        }
         self.silent_since_ms = match seen.hearing {
             Hearing::Silent => self.silent_since_ms.or(Some(now.mono_ms)),
             Hearing::Connected | Hearing::NeverHeard | Hearing::Revoked => None,
         };
+    }
+
+    pub(super) fn learn(&mut self, before: &NodeFacts, seen: &NodeFacts, now: Now) {
+        self.hearing(seen, now);
         if !before.boot_id.is_empty() && before.boot_id != seen.boot_id {
             self.boots.happened(now);
             (self.lost_quorum_ms, self.had_quorum) = (None, false);
@@ -322,6 +364,11 @@ impl NodePast {
             };
             self.links(was, links, now);
         }
+        if let Some((Some(Fact::Bridges(was)), Fact::Bridges(is))) = news(Family::Bridges)
+            && let Some((was, is)) = was.known().zip(is.known())
+        {
+            self.bridges(was, is, now);
+        }
         if let Some((_, Fact::Bonds(bonds))) = news(Family::Bonds)
             && let Some(bonds) = bonds.known()
         {
@@ -342,13 +389,11 @@ impl NodePast {
         if let Some((was, Fact::Cmap(cmap))) = news(Family::Cmap)
             && let Some(cmap) = cmap.known()
         {
-            let has_restarted = was.is_some_and(|was| was.standing().failed.is_some());
             let was = match was {
                 Some(Fact::Cmap(was)) => was.known(),
                 _ => None,
             };
             self.knet(was, cmap, now);
-            self.latency(cmap, has_restarted, now);
         }
         if let Some((_, Fact::Ha(ha))) = news(Family::Ha)
             && let Some(ha) = ha.known()
@@ -373,26 +418,13 @@ impl NodePast {
                 self.regained_quorum_ms = Some(now.mono_ms);
             }
             self.had_quorum = true;
+            if let Some(back) = &mut self.last_return {
+                back.has_had_quorum = true;
+            }
         } else if (is_quorate.is_some() || matches!(failure, Some(Crashed | Stopped | Timeout)))
             && std::mem::take(&mut self.had_quorum)
         {
             self.lost_quorum_ms = Some(now.mono_ms);
-        }
-    }
-
-    fn latency(&mut self, cmap: &Cmap, has_restarted: bool, now: Now) {
-        for (key, value) in cmap.entries() {
-            let Some((link, average_us)) = key.strip_suffix(".latency_ave").zip(value.as_count())
-            else {
-                continue;
-            };
-            if let Some(past) = self.latency.get_mut(link) {
-                let is_down = cmap.count(&format!("{link}.connected")) == Some(0);
-                past.learn(average_us, is_down || has_restarted, now);
-            } else if self.latency.len() < MAX_REMEMBERED {
-                let past = LatencyPast::new(average_us);
-                self.latency.insert(link.to_owned(), past);
-            }
         }
     }
 
@@ -492,6 +524,10 @@ impl NodePast {
             let port = self.ports.entry(link.name.clone()).or_default();
             port.best_speed_mbps = port.best_speed_mbps.max(link.speed_mbps);
             let before = was.iter().find(|before| before.name == link.name);
+            let is_same = |it: &Link| (it.ifindex, it.carrier) == (link.ifindex, link.carrier);
+            if !was.is_empty() && !before.is_some_and(is_same) {
+                port.learns_since_ms = Some(now.mono_ms);
+            }
             if let Some((was, is)) = before.and_then(|before| before.carrier.zip(link.carrier))
                 && was != is
             {
@@ -516,6 +552,19 @@ impl NodePast {
             for (counter, count) in counters {
                 if let Some(count) = count {
                     counter.count(count, now);
+                }
+            }
+        }
+    }
+
+    fn bridges(&mut self, was: &[Bridge], bridges: &[Bridge], now: Now) {
+        for bridge in bridges {
+            let before = was.iter().find(|before| before.name == bridge.name);
+            for port in &bridge.ports {
+                if before.is_none_or(|before| !before.ports.contains(port))
+                    && let Some(past) = self.ports.get_mut(&port.name)
+                {
+                    past.learns_since_ms = Some(now.mono_ms);
                 }
             }
         }

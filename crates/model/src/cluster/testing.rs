@@ -31,6 +31,7 @@ use facts::bond::{Bond, BondMode, BondPort, Churn, Duplex, Lacp, LacpRate, MiiSt
 use facts::bridge::{Bridge, BridgePort, VlanRange};
 use facts::corosync::{Corosync, LinkPeer, LinkStatus, Member};
 use facts::corosync_conf::{ConfNode, CorosyncConf, CorosyncConfFiles};
+use facts::guests::{Guest, GuestConfig, GuestKind, GuestNet};
 use facts::hardware_address::HardwareAddress;
 use facts::link::{Address, Link, OperState};
 use facts::lldp::{Chassis, Neighbour};
@@ -86,6 +87,27 @@ pub fn value<T>(reading: &mut Reading<T>) -> &mut T {
         Reading::Known { value, .. } => value,
         Reading::Failed(_) | Reading::Absent | Reading::NeverHeard => panic!("not known"),
     }
+}
+
+/// Adds a guest with one network card to a node's report.
+pub fn add_guest(report: &mut NodeReport, bridge: &str, tag: Option<u64>, running: bool) {
+    let mut guests = report.guests.known().cloned().unwrap_or_default();
+    let net = GuestNet {
+        slot: "net0".to_owned(),
+        bridge: Some(bridge.to_owned()),
+        vlan: tag.map(|tag| VlanId::new(tag).unwrap()),
+        ..GuestNet::default()
+    };
+    guests.here.push(Guest {
+        id: guests.here.last().map_or(100, |last| last.id + 1),
+        kind: GuestKind::Machine,
+        running: Some(running),
+        config: Some(GuestConfig {
+            nets: vec![net],
+            ..GuestConfig::default()
+        }),
+    });
+    report.guests = known(guests);
 }
 
 impl ClusterFixture {
@@ -270,6 +292,7 @@ fn report(id: u32, nodes: u32) -> NodeReport {
     report.bonds = known(vec![bond()]);
     report.links = known(links(id));
     report.bridges = known(vec![bridge()]);
+    report.routes = known(facts::routes::Routes::default());
     report.corosync = known(corosync(id, nodes));
     report.members = known(facts::members::Members::default());
     report.corosync_conf = known(corosync_conf(nodes));

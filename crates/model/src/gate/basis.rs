@@ -144,6 +144,7 @@ impl Basis {
             gone: field(&mut json, "gone")?,
             identities: crate::cluster::NodeIdentities::default(),
             nodes_not_kept: 0,
+            cache: crate::cluster::Cache::default(),
             recalled: field(&mut json, "recalled")?,
         };
         Ok(Self {

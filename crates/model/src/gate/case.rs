@@ -10,6 +10,7 @@ use crate::finding::{Finding, Thing};
 use crate::kind::ReasonKind;
 use crate::lease::accepted::Acceptance;
 use crate::rule::membership::{all_have, names, nodelist};
+use crate::rule::{findings_of, port_unreachable};
 use crate::scene::Scene;
 use crate::text::Text;
 use facts::name::NodeName;
@@ -87,6 +88,13 @@ impl<'a> Case<'a> {
     pub(super) fn accepted(&self, key: &(ReasonKind, Thing)) -> Option<&'a Acceptance> {
         let accepted = self.scene.leases?.accepted();
         accepted.covering(key, self.scene.now.unix_ms)
+    }
+
+    /// Returns the repair for a node whose agent is silent because a port has failed.
+    pub(super) fn repair_of_silence(&self, name: &NodeName) -> Option<String> {
+        let found = findings_of(port_unreachable::RULE, self.scene);
+        let found = found.into_iter().find(|it| it.nodes.contains(name))?;
+        Some(found.remedy.join(" "))
     }
 
     pub(super) fn evidence(

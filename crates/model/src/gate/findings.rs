@@ -16,8 +16,9 @@ use facts::name::{NodeName, enumerated};
 use facts::report::{Facts as _, Family};
 
 /// The kinds of data that most rules read. If a node does not report one, a fault can go unnoticed.
-const READ: [Family; 8] = [
+const READ: [Family; 9] = [
     Family::Links,
+    Family::Routes,
     Family::Bonds,
     Family::Bridges,
     Family::Corosync,

@@ -335,6 +335,23 @@ fn watchdog(
     )
 }
 
+/// Whether all witnesses agree that HA migrates this guest before its node shuts down.
+pub(super) fn is_migrated_first(case: &Case<'_>, guest: u32) -> bool {
+    let witnesses = witnesses(&case.fresh_nodes);
+    let migrates = |ha: &Ha| {
+        // A container restarts when it moves.
+        let mut services = ha
+            .services()
+            .filter(|(id, _)| **id == format!("vm:{guest}"));
+        let is_started = services.any(|(_, it)| it.state == Some(ServiceState::Started));
+        let fate = what_becomes(&ha.config, case.request.action);
+        is_started && fate == ServiceFate::Moves && !ha.is_disarmed() && !ha.is_disarming()
+    };
+    case.request.action.stops_guests()
+        && !witnesses.is_empty()
+        && witnesses.iter().all(|(_, ha)| migrates(ha))
+}
+
 /// The fate of a service when its node goes down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ServiceFate {

@@ -6,15 +6,18 @@
 use std::collections::BTreeMap;
 
 use super::case::Case;
-use super::verdict::Reason;
+use super::ha::is_migrated_first;
+use super::verdict::{Reason, Weight};
 use crate::cluster::FreshNode;
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
+use crate::purpose::Purpose;
 use crate::rule::ha_view::witnesses;
 use crate::text::Text;
+use crate::topology::{Effect, Failures, Graph, PathState, cards, storages};
 use facts::guests::{Guest, GuestDisk};
-use facts::ha::HaNodeState;
-use facts::ha_config::HaRuleKind;
+use facts::ha::{HaNodeState, ServiceState};
+use facts::ha_config::{HaRuleKind, NodePreference};
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 use facts::storage::{ReplicationJob, Storage};
@@ -59,6 +62,7 @@ pub(super) fn evaluate(case: &Case<'_>, leaving: &[MovingService<'_>], reasons: 
     if leaving.is_empty() {
         return;
     }
+    stranded(case, leaving, reasons);
     let mut wanting: Vec<(u64, MovingService<'_>)> = Vec::new();
     for one in leaving {
         let MovingService { node, service, .. } = *one;
@@ -88,6 +92,109 @@ pub(super) fn evaluate(case: &Case<'_>, leaving: &[MovingService<'_>], reasons: 
             )),
         }
     }
+}
+
+/// Finds the services that HA could move to a node without their network or storage.
+///
+/// HA knows nothing of networks. It takes the node with the highest priority, then the one with the
+/// fewest services, then the first by name. That node blocks; any other one warns.
+fn stranded(case: &Case<'_>, leaving: &[MovingService<'_>], reasons: &mut Vec<Reason>) {
+    let graph = case.scene.cluster.graph(case.scene.now);
+    let failures = Failures {
+        nodes: case.request.nodes.clone(),
+        ..Failures::default()
+    };
+    let mut lost = graph.evaluate(&failures);
+    lost.retain(|effect| {
+        let hosts = effect.need.paths.iter().flat_map(|path| &path.hosts);
+        let mut guests = hosts.filter_map(|host| host.guest.as_ref());
+        effect.after == PathState::Down && !guests.any(|(id, _)| is_migrated_first(case, *id))
+    });
+    let mut arrived: BTreeMap<&NodeName, usize> = BTreeMap::new();
+    let mut reported = Vec::new();
+    for one in leaving {
+        let guest = id_of(one.service).and_then(|id| guest(one.node, id));
+        let Some((guest, ha)) = guest.zip(one.witness.ha()) else {
+            continue;
+        };
+        let preferences = Vec::from_iter(ha.config.node_preferences(one.service));
+        let priority = |name: &NodeName| {
+            let mut nodes = preferences.iter().flat_map(|it| it.nodes);
+            nodes
+                .find(|(it, _)| it == name)
+                .map(|(_, priority)| priority.unwrap_or(0))
+        };
+        let online = |name: &NodeName| {
+            let manager = ha.manager.as_ref();
+            manager.is_some_and(|it| it.node_status.get(name) == Some(&HaNodeState::Online))
+        };
+        let is_allowed =
+            |name| priority(name).is_some() || preferences.iter().all(|it| !it.is_strict);
+        let mut nodes = Vec::from_iter(
+            case.others()
+                .filter(|it| online(it.name()) && is_allowed(it.name())),
+        );
+        let highest = nodes.iter().map(|node| priority(node.name())).max();
+        nodes.retain(|node| Some(priority(node.name())) == highest);
+        let load = |name: &NodeName| {
+            let services = ha
+                .services()
+                .filter(|(_, it)| it.node.as_ref() == Some(name));
+            let active = services.filter(|(_, it)| it.state != Some(ServiceState::Stopped));
+            active.count() + arrived.get(name).copied().unwrap_or(0)
+        };
+        nodes.sort_by_cached_key(|node| load(node.name()));
+        for (rank, node) in nodes.iter().enumerate() {
+            let (name, is_chosen) = (node.name(), rank == 0);
+            if let Some(purpose) = lacking(&graph, &lost, node, guest)
+                && !reported.contains(&(name, is_chosen))
+            {
+                reported.push((name, is_chosen));
+                reasons.push(strands(one.service, name, purpose, is_chosen));
+            }
+        }
+        if let Some(chosen) = nodes.first() {
+            *arrived.entry(chosen.name()).or_default() += 1;
+        }
+    }
+}
+
+/// Returns a network or storage of the guest that is broken on this node, or `lost` with the targets.
+fn lacking(
+    graph: &Graph,
+    lost: &[Effect<'_>],
+    node: &FreshNode<'_>,
+    guest: &Guest,
+) -> Option<Purpose> {
+    let is_down = |purpose: &Purpose| {
+        let need = graph.need(node.name(), purpose);
+        need.is_some_and(|need| graph.state(node.name(), need) == PathState::Down)
+            || lost
+                .iter()
+                .any(|it| it.node == node.name() && it.need.purpose == *purpose)
+    };
+    let inactive = node.storage().and_then(|storage| storage.inactive.as_ref());
+    let is_inactive = |id: &&str| inactive.is_some_and(|all| all.iter().any(|it| it == id));
+    let storage = |id: &str| Purpose::Storage(id.to_owned());
+    let needs = cards(guest).map(|(_, network)| network);
+    let mut needs = needs.chain(storages(guest).map(storage));
+    needs
+        .find(is_down)
+        .or_else(|| storages(guest).find(is_inactive).map(storage))
+}
+
+fn strands(service: &str, node: &NodeName, purpose: Purpose, is_chosen: bool) -> Reason {
+    let (weight, verb) = match is_chosen {
+        true => (Weight::Blocker, "would"),
+        false => (Weight::Warning, "might"),
+    };
+    let text = Text::new(
+        format!("HA {verb} move {service} to {node}"),
+        format!("{purpose} would not work there"),
+    );
+    Reason::new(weight, ReasonKind::GuestStranded, Thing::Need(node.clone(), purpose), text).remedy(format!(
+        "Repair that on {node} first, or migrate the guest to another node: `ha-manager migrate {service} NODE`."
+    ))
 }
 
 fn too_large(service: &str, bytes: u64, largest: Option<(&NodeName, u64)>) -> Reason {
@@ -168,7 +275,7 @@ fn may_run(one: MovingService<'_>, other: &NodeName) -> bool {
     has_disks
         && kept_to(one.witness, service)
             .iter()
-            .all(|set| set.has(other))
+            .all(|set| set.nodes.iter().any(|(name, _)| name == other))
 }
 
 /// Whether the disk is usable on `other`. The storage must be active there according to pvestatd,
@@ -249,7 +356,10 @@ fn strictly_here(case: &Case<'_>, one: MovingService<'_>) -> Option<String> {
     let is_other = |name: &NodeName| name != one.node.name() && !case.is_target(name);
     let mut sets = kept_to(one.witness, one.service).into_iter();
     let here = sets.find(|set| !set.nodes.iter().any(|(name, _)| is_other(name)))?;
-    Some(format!("{} keeps it there", here.by))
+    Some(match here.group {
+        Some(group) => format!("group {group} keeps it there"),
+        None => "a strict rule keeps it there".to_owned(),
+    })
 }
 
 /// Returns an explanation if an affinity rule keeps the service with or apart from other services.
@@ -263,39 +373,11 @@ fn beside_others(node: &FreshNode<'_>, service: &str) -> Option<String> {
     Some(format!("the HA rule {} might forbid it", rule.id))
 }
 
-/// The only nodes on which a service is allowed to run.
-struct NodeRestriction<'a> {
-    by: String,
-    nodes: &'a [(NodeName, Option<u32>)],
-}
-
-impl NodeRestriction<'_> {
-    fn has(&self, other: &NodeName) -> bool {
-        self.nodes.iter().any(|(name, _)| name == other)
-    }
-}
-
-fn kept_to<'a>(node: &'a FreshNode<'_>, service: &str) -> Vec<NodeRestriction<'a>> {
-    let Some(config) = node.ha().map(|ha| &ha.config) else {
-        return Vec::new();
-    };
-    let rules = config.rules.iter().flatten();
-    let strict = rules.filter(|rule| {
-        !rule.disabled && rule.strict && rule.resources.iter().any(|of| of == service)
-    });
-    let strict = strict.map(|rule| NodeRestriction {
-        by: "a strict rule".to_owned(),
-        nodes: &rule.nodes,
-    });
-    let mut resources = config.resources.iter().flatten();
-    let resource = resources.find(|of| of.id == service);
-    let group = resource.and_then(|resource| {
-        let mut groups = config.groups.iter().flatten();
-        groups.find(|of| of.restricted && Some(&of.id) == resource.group.as_ref())
-    });
-    let group = group.map(|group| NodeRestriction {
-        by: format!("group {}", group.id),
-        nodes: &group.nodes,
-    });
-    strict.chain(group).collect()
+/// Returns the rules and groups that allow a service only on some nodes.
+fn kept_to<'a>(node: &'a FreshNode<'_>, service: &str) -> Vec<NodePreference<'a>> {
+    let all = node
+        .ha()
+        .into_iter()
+        .flat_map(|ha| ha.config.node_preferences(service));
+    all.filter(|preference| preference.is_strict).collect()
 }

@@ -74,7 +74,9 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
             );
             reasons.push(
                 Reason::warning(ReasonKind::AgentSilent, Thing::Node((*one).clone()), text).remedy(
-                    format!("Run `systemctl restart quorate-agent` on {one}, then check again."),
+                    case.repair_of_silence(one).unwrap_or_else(|| {
+                        format!("Run `systemctl restart quorate-agent` on {one}, then check again.")
+                    }),
                 ),
             );
         }

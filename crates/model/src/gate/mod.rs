@@ -21,10 +21,10 @@ mod local;
 mod members;
 mod next_boot;
 mod outcome;
+mod paths;
 mod tasks;
 #[cfg(test)]
-mod tests;
-mod things;
+pub(crate) mod tests;
 mod verdict;
 mod votes;
 mod witnesses;

@@ -3,11 +3,10 @@
 
 use super::Action;
 use super::case::Case;
-use super::verdict::Reason;
+use super::verdict::{Reason, Weight};
 use crate::cluster::FreshNode;
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
-use crate::rule::prepared_network::prepared_network;
 use crate::text::Text;
 use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
@@ -45,9 +44,12 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
     let before = reasons.len();
     for name in case.silent_targets().filter(|name| !case.is_out(name)) {
         let text = format!("the agent on {name} does not report");
+        let remedy = case.repair_of_silence(name);
+        let remedy =
+            remedy.unwrap_or_else(|| format!("Run `systemctl status quorate-agent` on {name}."));
         reasons.push(
             Reason::missing(ReasonKind::TargetSilent, Thing::Node(name.clone()), text)
-                .remedy(format!("Run `systemctl status quorate-agent` on {name}.")),
+                .remedy(remedy),
         );
     }
     for node in case.targets() {
@@ -104,21 +106,48 @@ fn state(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
     reasons.push(weight(kind, Thing::Node(name.clone()), text).seen(seen));
 }
 
-/// Describes pending network changes. Those that cut the node off are a separate, blocking finding.
+/// Describes what applying the node's network files does. Fatal harm is a separate, blocking finding.
 fn network(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
-    let prepared = prepared_network(node).filter(|prepared| !prepared.changes.is_empty())?;
-    let name = node.name();
-    let text = Text::new(
-        format!("this applies the pending network changes on {name}"),
-        prepared.changes.join("; "),
-    );
-    let subject = Thing::Node(name.clone());
-    let reason = if prepared.costs_a_link {
-        Reason::warning(ReasonKind::NetworkWaits, subject, text)
-    } else {
-        Reason::note(ReasonKind::NetworkWaits, subject, text)
+    let (name, files) = (node.name(), node.interfaces()?);
+    let graph = case.scene.cluster.graph(case.scene.now);
+    let change = graph.nodes.get(name)?.change.as_ref();
+    let is_pending = files.pending.is_some();
+    let mut risks = change
+        .map(|change| change.describe(false))
+        .unwrap_or_default();
+    let missing = change
+        .into_iter()
+        .flat_map(|change| &change.missing_ports)
+        .filter(|_| is_pending);
+    risks.extend(missing.map(|(owner, port)| format!("port {port} of {owner} does not exist")));
+    let is_fatal = change.is_some_and(|change| !change.describe(true).is_empty());
+    let (weight, detail) = match change {
+        _ if is_fatal => return None,
+        _ if !risks.is_empty() => (Weight::Warning, risks.join("; ")),
+        _ if !is_pending => return None,
+        Some(_) => (Weight::Note, "no path that is in use changes".to_owned()),
+        None => (
+            Weight::Warning,
+            "their effect cannot be predicted".to_owned(),
+        ),
     };
-    let reason = reason.seen(case.evidence(node, Family::Interfaces, "interfaces.new"));
+    let (what, file) = match is_pending {
+        true => ("the pending network changes", "interfaces.new"),
+        false => ("the edits to /etc/network/interfaces", "interfaces"),
+    };
+    let text = Text::new(format!("this applies {what} on {name}"), detail);
+    let reason = Reason::new(
+        weight,
+        ReasonKind::NetworkWaits,
+        Thing::Node(name.clone()),
+        text,
+    )
+    .seen(case.evidence(node, Family::Interfaces, file));
+    if !is_pending {
+        return Some(reason.remedy(format!(
+            "`ifquery -a -c` on {name} shows how the file differs from the running network."
+        )));
+    }
     if case.request.action != Action::Network {
         return Some(reason.remedy(format!(
             "`rm /etc/network/interfaces.new` on {name} discards them."

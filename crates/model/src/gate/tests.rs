@@ -28,10 +28,11 @@ mod findings;
 mod ha;
 mod ha_capacity;
 mod local;
+mod network;
 mod properties;
 
 /// A healthy cluster with guests but no HA, no Ceph, and two switches.
-fn ordinary(nodes: u32) -> ClusterFixture {
+pub(crate) fn ordinary(nodes: u32) -> ClusterFixture {
     let mut fixture = ClusterFixture::with_nodes(nodes);
     fixture.edit_all(|_, report| {
         report.power = known(Power {
@@ -52,6 +53,7 @@ fn ordinary(nodes: u32) -> ClusterFixture {
             ..Guests::default()
         });
         report.host = known(free_memory(32));
+        report.storage = Reading::Absent;
         report.ha = Reading::Absent;
         report.ceph = Reading::Absent;
     });
@@ -326,6 +328,7 @@ fn unreachable_member_counts_as_down() {
 fn task(kind: TaskKind, alive: Option<bool>) -> RunningTask {
     RunningTask {
         to: None,
+        storage: None,
         task: Task {
             node: "pve-03".to_owned(),
             pid: 4711,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use super::case::Case;
-use super::things;
+use super::paths;
 use super::verdict::{Reason, ReasonEvidence};
 use super::witnesses::disputed;
 use crate::cluster::FreshNode;
@@ -96,7 +96,7 @@ fn simulate(
         }
     };
     one_more(case, &mut what_if, reasons);
-    things::evaluate(case, &mut what_if, &outcome, reasons);
+    paths::evaluate(case, &mut what_if, &outcome, reasons);
     reforming(&outcome, reasons);
     let kept = remaining_part(case, before, &outcome, reasons)?;
     let before = before?;

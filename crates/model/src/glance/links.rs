@@ -10,7 +10,8 @@ use serde::Serialize;
 use crate::cluster::witness::nodelist;
 use crate::cluster::{Cluster, FreshNode, Now};
 use crate::fleet::Hearing;
-use crate::topology::dark_ports;
+use crate::purpose::Purpose;
+use crate::topology::PathState;
 
 use facts::name::{LinkNumber, NodeName};
 use facts::report::Facts as _;
@@ -115,10 +116,19 @@ impl<'a> MatrixInput<'a> {
     }
 
     fn add_node(&mut self, node: &FreshNode<'a>, names: &BTreeMap<u32, NodeName>) {
+        let graph = node.cluster.graph(node.now);
         let links = node.corosync().and_then(|corosync| corosync.links.as_ref());
         for link in links.into_iter().flatten() {
             self.links.insert(link.link);
-            let has_carrier = dark_ports(node, link).is_none();
+            // Corosync needs seconds to notice that all ports of a link are down.
+            let need = graph.need(node.name(), &Purpose::Corosync(link.link));
+            let mut ports = need
+                .into_iter()
+                .flat_map(|it| it.stacks())
+                .flat_map(|it| &it.ports)
+                .peekable();
+            let has_carrier =
+                ports.peek().is_none() || ports.any(|port| port.state != PathState::Down);
             for peer in link.peers.iter().flatten() {
                 if let (Some(connected), Some(to)) = (peer.connected, names.get(&peer.node_id)) {
                     let key = (link.link, node.name(), to.clone());

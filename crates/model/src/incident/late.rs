@@ -39,7 +39,10 @@ fn words(meaning: &Meaning) -> Option<&'static str> {
         Meaning::PortLost => "had a bond that lost a port",
         Meaning::CarrierLost => "had a network card that lost its carrier",
         Meaning::QdeviceLost => "lost the qdevice",
-        Meaning::CardIsBack | Meaning::WatchdogIsFed | Meaning::Other(_) => return None,
+        Meaning::OwnFrameReturned
+        | Meaning::CardIsBack
+        | Meaning::WatchdogIsFed
+        | Meaning::Other(_) => return None,
     })
 }
 

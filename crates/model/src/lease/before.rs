@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::purpose::Purpose;
 use crate::topology::PortId;
 use facts::name::{IfaceName, LinkNumber, NodeName, VlanId};
 
@@ -41,6 +42,8 @@ pub enum Sign {
         link: LinkNumber,
         peer: NodeName,
     },
+    /// The node had a working path for this purpose.
+    Need(Purpose),
     LrmActive,
     ClockSynchronised,
     /// HA managed this service on the node, and the service was not in the error state.

@@ -32,6 +32,7 @@ impl UnplannedShutdown {
             RememberedValue::Speed { .. }
             | RememberedValue::Ports { .. }
             | RememberedValue::Switch { .. }
+            | RememberedValue::Routed { .. }
             | RememberedValue::Stalled { .. } => None,
         });
         let is_away = |(node, going): &(&NodeName, &GoingDown)| {

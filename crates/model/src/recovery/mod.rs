@@ -7,9 +7,11 @@ use std::collections::BTreeSet;
 
 use crate::cluster::{FreshNode, witness};
 use crate::lease::{HealthBefore, Lease, LeaseState, Sign};
+use crate::purpose::Purpose;
 use crate::request::Action;
 use crate::rule::membership::{all_have, id_of, is_quorate, name_of, nodelist};
 use crate::scene::Scene;
+use crate::topology::PathState;
 use facts::bond::MiiStatus;
 use facts::ceph::{Ceph, Daemon, DaemonKind, PgMap, PgState};
 use facts::ha::{Ha, HaService, LrmMode, ServiceState};
@@ -65,6 +67,7 @@ fn signs(scene: &Scene<'_>, node: &FreshNode<'_>) -> BTreeSet<Sign> {
         }));
     }
     signs.extend(knet(scene, node));
+    signs.extend(needs(scene, node.name(), PathState::Up).map(Sign::Need));
     let lrm = |ha: &Ha| ha.lrm.get(node.name())?.mode.clone();
     if node.ha().and_then(lrm) == Some(LrmMode::Active) {
         signs.insert(Sign::LrmActive);
@@ -81,6 +84,19 @@ fn signs(scene: &Scene<'_>, node: &FreshNode<'_>) -> BTreeSet<Sign> {
             .flat_map(|ceph| ceph_signs(node, ceph)),
     );
     signs
+}
+
+/// Returns the purposes for which the node's path is in this state. Corosync reports its own links.
+fn needs(scene: &Scene<'_>, name: &NodeName, state: PathState) -> impl Iterator<Item = Purpose> {
+    let graph = scene.cluster.graph(scene.now);
+    let needs = graph
+        .nodes
+        .get(name)
+        .into_iter()
+        .flat_map(|node| &node.needs);
+    let needs = needs.filter(|it| !matches!(it.purpose, Purpose::Corosync(_)));
+    let needs = needs.filter(|need| need.is_traced() && graph.state(name, need) == state);
+    Vec::from_iter(needs.map(|need| need.purpose.clone())).into_iter()
 }
 
 /// Like `signs`, but Ceph's numbers are the worst that a witness reports.
@@ -312,7 +328,7 @@ fn missing_for_switch(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<M
                 let now = confirmed_signs(scene, &node);
                 let gone = before.signs.difference(&now);
                 let gone = gone.filter(|sign| {
-                    sign.is_of_network() && sign.is_demanded(scene, lease.grant.action, &now)
+                    sign.is_of_network() && sign.is_demanded(scene, name, lease.grant.action, &now)
                 });
                 gone.map(|sign| sign.missing(name, &now)).collect()
             }
@@ -349,7 +365,7 @@ fn not_as_before(scene: &Scene<'_>, lease: &Lease, node: &FreshNode<'_>) -> Vec<
     let is_demanded = |sign: &&Sign| match sign {
         // The HA service can be on another node by now, so only its error state counts.
         Sign::Service(id) => has_given_up(id),
-        sign => sign.is_demanded(scene, lease.grant.action, &now),
+        sign => sign.is_demanded(scene, name, lease.grant.action, &now),
     };
     let gone = gone.filter(is_demanded);
     sentences.extend(gone.map(|sign| sign.missing(name, &now)));
@@ -360,7 +376,13 @@ impl Sign {
     /// Whether this sign of health must return before the lease can end. It need not if the peer is
     /// down or silent (reported separately), if the VLANs are only listed in other ranges, or if a
     /// planned network change affects the port.
-    fn is_demanded(&self, scene: &Scene<'_>, action: Action, now: &BTreeSet<Self>) -> bool {
+    fn is_demanded(
+        &self,
+        scene: &Scene<'_>,
+        node: &NodeName,
+        action: Action,
+        now: &BTreeSet<Self>,
+    ) -> bool {
         let is_there = |peer| is_member(scene, peer) == Some(true);
         match self {
             Self::To { peer, .. } => is_there(peer),
@@ -370,6 +392,9 @@ impl Sign {
                     .is_some_and(|peer| peer.corosync().is_some());
                 is_there(peer) && is_reporting
             }
+            // A guest can have left, and its network with it. The gateway is always needed.
+            Self::Need(Purpose::Gateway) => true,
+            Self::Need(purpose) => needs(scene, node, PathState::Down).any(|it| it == *purpose),
             Self::Link(_) | Self::BondPort { .. } => action != Action::Network,
             Self::Vlans { port, first, last } => {
                 let covers = |vlan: u16| {
@@ -393,6 +418,7 @@ impl Sign {
         match self {
             Self::Link(_)
             | Self::BondPort { .. }
+            | Self::Need(_)
             | Self::To { .. }
             | Self::From { .. }
             | Self::CephMonitor(_)
@@ -420,6 +446,7 @@ impl Sign {
                 }
                 None => format!("{node} does not report Ceph's placement groups yet"),
             },
+            Self::Need(purpose) => format!("{node} has no path for {purpose} yet"),
             Self::Link(iface) => format!("{iface} of {node} is not reported up yet"),
             Self::BondPort { bond, port } => {
                 format!("{port} is not reported up in {bond} of {node} yet")

@@ -67,7 +67,11 @@ pub fn edge(what_if: &mut WhatIf) -> FailureMargin {
 
 fn search(what_if: &mut WhatIf, nodes: &[Part], possibly: bool) -> Option<Vec<Part>> {
     let is_tried = |part: &&Part| match part {
-        Part::Switch(_) | Part::Vlan(_) | Part::Network(_) | Part::Qdevice => true,
+        Part::Switch(_)
+        | Part::SwitchLink(..)
+        | Part::Vlan(_)
+        | Part::Network(_)
+        | Part::Qdevice => true,
         Part::System(_) | Part::UnknownSwitches => possibly,
         Part::Node(_) | Part::Iface(..) => false,
     };

@@ -16,6 +16,8 @@ pub struct Risks {
     pub risks: Vec<Risk>,
     pub singles_played: usize,
     pub pairs_played: usize,
+    /// The things that no simulation can tell, each as a noun phrase.
+    pub not_checked: Vec<String>,
 }
 
 /// How many simultaneous failures to simulate.
@@ -35,6 +37,7 @@ pub fn risks(what_if: &mut WhatIf, depth: Depth) -> Risks {
         risks: Vec::new(),
         singles_played: 0,
         pairs_played: 0,
+        not_checked: what_if.not_checked(None),
     };
     for (id, can_be_mute) in mutes.iter().enumerate() {
         let dark = what_if.risk(&[(id, FailureMode::Dark)]);

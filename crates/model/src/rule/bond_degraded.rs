@@ -1,7 +1,7 @@
 //! Finds bonds that run with some ports down. The next port failure reduces them further, or takes
 //! them down.
 
-use super::NodeThresholds;
+use super::{NodeThresholds, port_down};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
@@ -37,7 +37,11 @@ fn degraded(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     };
     let down: Vec<&BondPort> = bond.slaves.iter().filter(is_down).collect();
     let left = bond.slaves.len() - down.len();
-    if down.is_empty() || left == 0 {
+    if left == 0
+        || down
+            .iter()
+            .all(|port| port_down::is_cable(node, &port.name))
+    {
         return None;
     }
     let name = node.name();

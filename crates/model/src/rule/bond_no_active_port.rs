@@ -3,7 +3,7 @@
 //! The kernel keeps `MII Status: up` for a bond that was taken down by hand, so the rule checks the
 //! ports, not the bond.
 
-use super::{NodeThresholds, stack};
+use super::{NodeThresholds, port_down, stack};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
@@ -37,23 +37,30 @@ fn dead(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         .slaves
         .iter()
         .all(|port| is_down(port.mii_status.as_ref()));
-    if !all_down {
+    let is_cable = |port: &facts::bond::BondPort| port_down::is_cable(node, &port.name);
+    if !all_down || (!bond.slaves.is_empty() && bond.slaves.iter().all(is_cable)) {
         return None;
     }
     let name = node.name();
     let subject = Thing::Iface(name.clone(), bond.name.clone());
+    let graph = node.cluster.graph(node.now);
+    let ports = Vec::from_iter(bond.slaves.iter().map(|port| &port.name));
+    let damage = Some(stack::Damage::of_ports(&graph, name, &ports).describe());
+    let damage = damage
+        .filter(|it| !it.is_empty())
+        .unwrap_or_else(|| "no traffic passes".to_owned());
     let text = match bond.slaves.len() {
         0 => Text::new(
             format!("{} of {name} has no port at all", bond.name),
-            "no traffic passes",
+            damage,
         ),
         1 => Text::new(
             format!("the only port of {} of {name} is down", bond.name),
-            "no traffic passes",
+            damage,
         ),
         ports => Text::new(
             format!("all {ports} ports of {} of {name} are down", bond.name),
-            "no traffic passes",
+            damage,
         ),
     };
     let ports = bond
@@ -96,7 +103,7 @@ mod tests {
             }
         });
         expect![
-            "critical pve-03/bond0: all 2 ports of bond0 of pve-03 are down: no traffic passes"
+            "critical pve-03/bond0: all 2 ports of bond0 of pve-03 are down: corosync link 0 is down"
         ]
         .assert_eq(&fixture.sentences(RULE));
     }

@@ -1,6 +1,7 @@
 //! Finds ports or whole bonds whose LACP frames get no answer. The switch port is not in a link
-//! aggregation group, or the group is static.
+//! aggregation group, the group is static, or the port has stopped passing frames.
 
+use super::outage::is_within;
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
@@ -27,13 +28,18 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 /// How long the problem must last before it is reported. A restarted switch answers one bond after
 /// another, and at the slow LACP rate only every 30 s.
 const SETTLES_MS: u64 = 35_000;
+/// Replaces `SETTLES_MS` if the port states are known. They show a timeout from the moment that a
+/// link comes up, so this includes LACP's minute to find a partner.
+const NEW_LINK_SETTLES_MS: u64 = 60_000 + SETTLES_MS;
+/// Replaces both for a port that had a partner and kept its link. LACP has already waited for three
+/// frames.
+const LOST_PARTNER_SETTLES_MS: u64 = 10_000;
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let bonds = node.bonds().into_iter().flatten();
     bonds
         .filter(|bond| lacp::is_lacp(bond))
         .flat_map(|bond| unanswered(node, bond))
-        .map(|found| found.settles_in(SETTLES_MS))
         .collect()
 }
 
@@ -51,12 +57,26 @@ fn unanswered(node: &FreshNode<'_>, bond: &Bond) -> Vec<Finding> {
     if up.is_empty() {
         Vec::new()
     } else if is_bond_alone || alone.len() == up.len() {
-        vec![bond_alone(node, bond, &up)]
+        let settles_ms = up.iter().map(|port| settles_ms(node, port)).max();
+        vec![bond_alone(node, bond, &up).settles_in(settles_ms.unwrap_or(SETTLES_MS))]
     } else {
         alone
             .into_iter()
-            .map(|port| port_alone(node, bond, port))
+            .map(|port| port_alone(node, bond, port).settles_in(settles_ms(node, port)))
             .collect()
+    }
+}
+
+fn settles_ms(node: &FreshNode<'_>, port: &BondPort) -> u64 {
+    let past = node.node.past.ports.get(&port.name);
+    let has_lost_partner = past.is_some_and(|past| {
+        past.lacp_partner.is_some() && !is_within(past.got_carrier_ms, NEW_LINK_SETTLES_MS, node)
+    });
+    let has_booted = node.node.past.boots.within(NEW_LINK_SETTLES_MS, node.now) > 0;
+    match port.actor_port_state {
+        None => SETTLES_MS,
+        Some(_) if has_lost_partner && !has_booted => LOST_PARTNER_SETTLES_MS,
+        Some(_) => NEW_LINK_SETTLES_MS,
     }
 }
 
@@ -93,7 +113,7 @@ fn bond_alone(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Finding {
     found.seen_in(
         name,
         Family::Bonds,
-        format!("{}: partner 00:00:00:00:00:00", bond.name),
+        format!("{}: no LACP partner answers", bond.name),
     )
 }
 
@@ -109,9 +129,9 @@ fn port_alone(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Finding {
     let thing = Thing::Iface(name.clone(), port.clone());
     Finding::new(Severity::Warning, thing.clone(), text)
         .takes([thing])
-        .seen_in(name, Family::Bonds, format!("{port}: partner 00:00:00:00:00:00"))
+        .seen_in(name, Family::Bonds, format!("{port}: no LACP partner answers"))
         .remedy(format!(
-            "Check the switch port of {port}: it must be in the same LACP group as the other ports of {}, and the cable in the right port.",
+            "Check the switch port of {port}: it must pass frames and be in the same LACP group as the other ports of {}, and the cable must be in the right port.",
             bond.name
         ))
         .undo("Take the switch port out of the group again.")
@@ -176,5 +196,36 @@ mod tests {
             bond.slaves[1].mii_status = Some(MiiStatus::Up);
         });
         assert!(fixture.found(RULE).is_empty());
+    }
+
+    fn settles_ms(fixture: &ClusterFixture) -> u64 {
+        crate::rule::findings_of(RULE, &fixture.scene())[0].settles_ms
+    }
+
+    #[test]
+    fn reports_mute_port_as_soon_as_its_state_shows_it() {
+        // Expired and defaulted as the kernel shows them, and a switch that does not hear the port.
+        for (actor, partner) in [(143, 55), (71, 0), (15, 135)] {
+            let mut fixture = ClusterFixture::healthy();
+            fixture.edit("pve-03", |report| {
+                let port = &mut value(&mut report.bonds)[0].slaves[1];
+                port.actor_churn = Some(Churn::Monitoring);
+                (port.actor_port_state, port.partner_port_state) = (Some(actor), Some(partner));
+            });
+            assert_eq!(fixture.found(RULE), ["warning pve-03/eno2"]);
+            assert_eq!(settles_ms(&fixture), super::LOST_PARTNER_SETTLES_MS);
+        }
+    }
+
+    #[test]
+    fn new_link_gets_time_to_find_its_partner() {
+        let mut fixture = ClusterFixture::healthy();
+        for carrier in [false, true] {
+            fixture.edit("pve-03", |report| {
+                value(&mut report.links)[1].carrier = Some(carrier);
+                value(&mut report.bonds)[0].slaves[1].actor_port_state = Some(199);
+            });
+        }
+        assert_eq!(settles_ms(&fixture), super::NEW_LINK_SETTLES_MS);
     }
 }

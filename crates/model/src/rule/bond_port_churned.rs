@@ -39,6 +39,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 fn churned(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding> {
     let is_churned = [&port.actor_churn, &port.partner_churn].contains(&&Some(Churn::Churned));
     let is_reported_elsewhere = port.partner_mac.as_ref().is_some_and(|mac| mac.is_zero())
+        || lacp::is_unanswered(port)
         || lacp::outside(bond)
             .iter()
             .any(|other| other.name == port.name);

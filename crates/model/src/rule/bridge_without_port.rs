@@ -1,16 +1,15 @@
-//! Finds a bridge that lacks a configured port, or that has no uplink port while it has one on the
-//! other nodes. The usual cause is a NIC that was renamed by a new kernel or a new card.
+//! Finds a Linux bridge that lacks a port which its configuration names. The usual cause is a NIC
+//! that was renamed by a new kernel or a new card.
 
-use std::collections::BTreeMap;
-
-use super::{Scene, configured, peers, stack, vlans};
+use super::vlans::Uplinks;
+use super::{NodeThresholds, configured, stack};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bridge::Bridge;
 use facts::interfaces::ConfBridge;
-use facts::name::{IfaceName, NodeName};
+use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -31,40 +30,22 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 /// The maximum number of unused NICs listed in the advice on how to fix the bridge.
 const MAX_SPARE: usize = 6;
 
-pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let mut found = Vec::new();
-    let mut unsaid: BTreeMap<&IfaceName, (Vec<&NodeName>, Vec<&FreshNode<'_>>)> = BTreeMap::new();
-    for node in nodes.iter().filter(|node| node.links().is_some()) {
-        for bridge in node.bridges().into_iter().flatten() {
-            let Some(name) = &bridge.name else {
-                continue;
-            };
-            let has_way_out = !vlans::uplinks(node, bridge).is_empty();
-            if let Some(conf) = conf_of(node, name) {
-                found.extend(missing(node, name, bridge, conf, has_way_out));
-            }
-            let (have, lack) = unsaid.entry(name).or_default();
-            if has_way_out {
-                have.push(node.name());
-            } else if conf_of(node, name).is_none() {
-                lack.push(node);
-            }
-        }
-    }
-    for (bridge, (have, lack)) in unsaid {
-        if peers::is_missing(have.len(), lack.len()) {
-            found.extend(lack.into_iter().map(|node| alone(node, bridge, &have)));
-        }
-    }
-    found
+pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
+    let uplinks = Uplinks::among(node.links());
+    let bridges = node.bridges().into_iter().flatten();
+    let found = bridges.filter_map(|bridge| {
+        let name = bridge.name.as_ref()?;
+        let conf = conf_of(node, name)?;
+        missing(node, name, bridge, conf, !uplinks.of(bridge).is_empty())
+    });
+    found.collect()
 }
 
 /// Returns the bridge's entry in the node's network configuration, if there is one.
 fn conf_of<'a>(node: &'a FreshNode<'_>, bridge: &IfaceName) -> Option<&'a ConfBridge> {
     let mut interfaces = configured::interfaces(node).iter();
     interfaces
-        .find(|interface| interface.name == bridge.as_str())?
+        .find(|interface| interface.name == bridge.as_str() && !interface.is_ovs)?
         .bridge
         .as_ref()
 }
@@ -115,18 +96,6 @@ fn missing(
         format!("{name}: bridge-ports {}", conf.ports.join(" ")),
     );
     Some(found)
-}
-
-fn alone(node: &FreshNode<'_>, bridge: &IfaceName, have: &[&NodeName]) -> Finding {
-    let text = format!(
-        "{bridge} of {} has no uplink port, unlike on {} other nodes",
-        node.name(),
-        have.len()
-    );
-    let found = finding(node, bridge, text.into(), false);
-    have.iter().fold(found, |found, peer| {
-        found.seen_in(peer, Family::Bridges, format!("{bridge} has an uplink"))
-    })
 }
 
 fn finding(node: &FreshNode<'_>, bridge: &IfaceName, text: Text, has_way_out: bool) -> Finding {
@@ -231,15 +200,26 @@ mod tests {
     }
 
     #[test]
-    fn unconfigured_bridge_is_reported_if_only_its_peers_have_an_uplink() {
-        let mut fixture = ClusterFixture::healthy();
-        fixture.edit("pve-03", |report| {
-            value(&mut report.bridges)[0].ports.clear()
-        });
-        expect![
-            "critical pve-03/vmbr0: vmbr0 of pve-03 has no uplink port, unlike on 7 other nodes"
-        ]
-        .assert_eq(&fixture.sentences(RULE));
+    fn ignores_open_vswitch_and_port_patterns() {
+        let stanzas = [
+            "ovs_type OVSBridge\n ovs_ports eno9",
+            "bridge-ports regex eno.*",
+            "bridge-ports glob eno1-4",
+            "bridge-ports all",
+        ];
+        for stanza in stanzas {
+            let text = format!("auto vmbr0\niface vmbr0 inet manual\n {stanza}\n");
+            let parsed = facts::parse::interfaces::parse("interfaces", &text).unwrap();
+            let mut fixture = ClusterFixture::healthy();
+            fixture.edit("pve-03", |report| {
+                value(&mut report.bridges)[0].ports.clear();
+                report.interfaces = known(Interfaces {
+                    current: Some(parsed.value),
+                    pending: None,
+                });
+            });
+            assert!(fixture.found(RULE).is_empty(), "{stanza}");
+        }
     }
 
     #[test]

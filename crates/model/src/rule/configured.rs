@@ -4,6 +4,7 @@
 use crate::cluster::FreshNode;
 use facts::interfaces::Interface;
 use facts::link::Link;
+use facts::name::IfaceName;
 use facts::report::Facts as _;
 
 /// Finds an interface by its name or one of its alternative names.
@@ -21,15 +22,16 @@ pub(super) fn interfaces<'a>(node: &'a FreshNode<'_>) -> &'a [Interface] {
     current.map_or(&[], |conf| &conf.interfaces)
 }
 
-/// Returns the configured `auto` interfaces that do not exist.
-pub(super) fn not_there<'a>(
-    node: &'a FreshNode<'_>,
+/// Returns the names of the configured `auto` interfaces that do not exist.
+pub(super) fn not_there(
+    node: &FreshNode<'_>,
     is_wanted: impl Fn(&Interface) -> bool,
-) -> impl Iterator<Item = &'a Interface> {
+) -> impl Iterator<Item = IfaceName> {
     let links = node.links().map(Vec::as_slice);
     let is_missing = move |interface: &&Interface| {
         let is_there = links.is_none_or(|links| called(links, &interface.name).is_some());
         interface.auto && !is_there && is_wanted(interface)
     };
-    interfaces(node).iter().filter(is_missing)
+    let missing = interfaces(node).iter().filter(is_missing);
+    missing.filter_map(|interface| IfaceName::new(interface.name.clone()).ok())
 }

@@ -1,18 +1,18 @@
 //! Finds corosync links that are down on both sides while the rest of their network is up. Links
 //! that share a node are one finding.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::Scene;
 use super::membership::{
     FaultGroup, NodePair, counted, groups, is_any_down, listed, pairs, reforming_ms, things_of,
 };
+use super::stack::culprit;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
-use crate::topology::dark_ports;
-use facts::name::{IfaceName, LinkNumber, NodeName};
+use facts::name::{LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -36,20 +36,14 @@ pub(super) const SETTLES_MS: u64 = 7_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let dark = dark_links(&nodes);
-    if dark.is_empty() && !is_any_down(&nodes) {
+    if !is_any_down(&nodes) {
         return Vec::new();
     }
     let pairs = pairs(&nodes);
     let known: BTreeSet<NodePair> = pairs.keys().cloned().collect();
     let down: BTreeSet<NodePair> = pairs
         .iter()
-        .filter(|(pair, is_down)| {
-            **is_down
-                || [&pair.one, &pair.other]
-                    .iter()
-                    .any(|end| dark.contains_key(&(end, pair.link)))
-        })
+        .filter(|(_, is_down)| **is_down)
         .map(|(pair, _)| pair.clone())
         .collect();
     let waits_ms = SETTLES_MS.saturating_add(reforming_ms(&nodes));
@@ -58,7 +52,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         // reported instead of its links.
         let is_cut_off =
             matches!(&group, FaultGroup::Node(node, links) if has_no_more(node, links.len(), &known));
-        let (found, about) = finding(group, &known, &dark)?;
+        let (found, about) = finding(scene, group, &known, is_cut_off)?;
         Some((
             if is_cut_off {
                 found.settles_in(waits_ms)
@@ -73,35 +67,6 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .collect()
 }
 
-/// A corosync link of a node whose ports have all lost their carrier.
-struct DarkLink {
-    ports: Vec<IfaceName>,
-    /// The carrier was lost just now. The cause is certain, so there is no need to wait for
-    /// corosync.
-    is_news: bool,
-}
-
-type DarkLinks<'a> = BTreeMap<(&'a NodeName, LinkNumber), DarkLink>;
-
-fn dark_links<'a>(nodes: &[FreshNode<'a>]) -> DarkLinks<'a> {
-    let mut dark = DarkLinks::new();
-    for node in nodes {
-        let links = node.corosync().and_then(|corosync| corosync.links.as_ref());
-        for link in links.into_iter().flatten() {
-            let Some(ports) = dark_ports(node, link) else {
-                continue;
-            };
-            let lost_ms = ports
-                .iter()
-                .filter_map(|port| node.node.past.ports.get(port)?.lost_carrier_ms)
-                .max();
-            let is_news = lost_ms.is_some_and(|lost_ms| node.now.mono_ms < lost_ms + SETTLES_MS);
-            dark.insert((node.name(), link.link), DarkLink { ports, is_news });
-        }
-    }
-    dark
-}
-
 fn has_no_more(node: &NodeName, down: usize, known: &BTreeSet<NodePair>) -> bool {
     let of_node = known
         .iter()
@@ -112,35 +77,34 @@ fn has_no_more(node: &NodeName, down: usize, known: &BTreeSet<NodePair>) -> bool
 
 /// Returns the finding for one group of failed links, and the links that it covers.
 fn finding(
+    scene: &Scene<'_>,
     group: FaultGroup,
     known: &BTreeSet<NodePair>,
-    dark: &DarkLinks<'_>,
+    is_cut_off: bool,
 ) -> Option<(Finding, BTreeSet<Thing>)> {
-    let mut settles_ms = SETTLES_MS;
-    let mut remedy = "Ping between the nodes over this link; `corosync-cfgtool -n` shows the addresses. Then check cables, \
-                      switch ports, VLANs and the firewall (UDP 5405 and up)."
-        .to_owned();
+    let remedy = "Ping between the nodes over this link; `corosync-cfgtool -n` shows the addresses. Then check cables, \
+         switch ports, VLANs and the firewall (UDP 5405 and up).";
     let (subject, text, about) = match group {
         // A whole network that is down has its own rule.
         FaultGroup::Network(_) => return None,
         FaultGroup::Node(node, links) => {
-            let dark: Vec<&DarkLink> = links
-                .keys()
-                .filter_map(|link| dark.get(&(&node, *link)))
-                .collect();
-            if dark.iter().any(|link| link.is_news) {
-                settles_ms = 0;
-            }
-            let dark_ports: BTreeSet<_> = dark.iter().flat_map(|link| &link.ports).collect();
-            let text = links_down(&node, &Vec::from_iter(links.keys().copied()), &dark_ports);
-            if !dark_ports.is_empty() {
-                remedy = format!(
-                    "Check the cable and the switch port of {} on {node}.",
-                    listed(dark_ports)
-                );
-            }
-            let about = things_of(&node, &links);
-            (Thing::Node(node), text, about)
+            let subject = match is_cut_off {
+                true => Thing::Node(node.clone()),
+                false => culprit(scene, &node, links.keys()),
+            };
+            let headline = match links.len() {
+                1 => format!("corosync link {} of {node} is down", listed(links.keys())),
+                _ => format!("corosync links {} of {node} are down", listed(links.keys())),
+            };
+            let detail = match &subject {
+                Thing::Iface(_, interface) => format!("no peer answers on {interface}"),
+                _ => String::new(),
+            };
+            (
+                subject,
+                Text::new(headline, detail),
+                things_of(&node, &links),
+            )
         }
         FaultGroup::Part(link, pairs) => {
             let all = known.iter().filter(|pair| pair.link == link).count();
@@ -175,29 +139,10 @@ fn finding(
         }
     };
     let found = Finding::new(Severity::Warning, subject, text)
-        .settles_in(settles_ms)
+        .settles_in(SETTLES_MS)
         .is_loss_of(about.clone())
         .remedy(remedy);
     Some((found, about))
-}
-
-/// Describes the links of one node that are down. `dark_ports` are their ports without carrier.
-fn links_down(node: &NodeName, links: &[LinkNumber], dark_ports: &BTreeSet<&IfaceName>) -> Text {
-    let ports = listed(dark_ports);
-    match (links, dark_ports.is_empty()) {
-        ([link], true) => format!("corosync link {link} of {node} is down").into(),
-        ([link], false) => {
-            format!("{ports} of {node} lost carrier, so its corosync link {link} is down").into()
-        }
-        (_, has_carrier) => Text::new(
-            format!("corosync links {} of {node} are down", listed(links)),
-            if has_carrier {
-                String::new()
-            } else {
-                format!("{ports} lost carrier")
-            },
-        ),
-    }
 }
 
 fn with_evidence(mut found: Finding, about: &BTreeSet<Thing>, nodes: &[FreshNode<'_>]) -> Finding {
@@ -253,7 +198,7 @@ mod tests {
         for other in [1, 2, 4, 5, 6, 7, 8] {
             cut(&mut fixture, 3, other);
         }
-        expect!["warning pve-03: corosync link 1 of pve-03 is down"]
+        expect!["warning pve-03/eno3: corosync link 1 of pve-03 is down: no peer answers on eno3"]
             .assert_eq(&fixture.sentences(RULE));
     }
 

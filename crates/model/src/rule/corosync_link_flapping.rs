@@ -49,7 +49,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             ),
             FaultGroup::Node(node, links) => {
                 let what = format!("link {} of {node} flaps to all its peers", listed(links.keys()));
-                (Thing::Node(node), what)
+                (super::stack::culprit(scene, &node, links.keys()), what)
             }
             FaultGroup::Pair(pair) => {
                 let what = format!("corosync link {} between {} and {} flaps", pair.link, pair.one, pair.other);

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Scene;
 use super::membership::listed;
-use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::purpose::Purpose;
 use crate::rule_spec::*;
 use crate::text::Text;
-use crate::topology::{Site, Stack, stacks_of_links, switch_label};
+use crate::topology::{Need, SwitchOf, Topology};
 use facts::name::NodeName;
 use facts::report::Family;
 
@@ -33,8 +33,9 @@ enum Common {
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let mut of: BTreeMap<Common, Vec<NodeName>> = BTreeMap::new();
+    let topology = Topology::from_cluster(scene.cluster, scene.now, scene.site);
     for node in scene.nodes() {
-        if let Some(common) = common(&node, scene.site) {
+        if let Some(common) = common(&topology, node.name()) {
             of.entry(common).or_default().push(node.name().clone());
         }
     }
@@ -45,27 +46,34 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 /// Returns the hardware that all corosync links of the node share. `None` if they share nothing, or
 /// if the path of one link is unknown.
-fn common(node: &FreshNode<'_>, site: &Site) -> Option<Common> {
-    let stacks = stacks_of_links(node)?;
-    let [first, others @ ..] = stacks.as_slice() else {
+fn common(topology: &Topology, name: &NodeName) -> Option<Common> {
+    let needs = topology.graph.nodes.get(name)?.needs.iter();
+    let links = Vec::from_iter(needs.filter(|need| matches!(need.purpose, Purpose::Corosync(_))));
+    let ports = |need: &Need| -> BTreeSet<_> {
+        let ports = need.stacks().flat_map(|stack| &stack.ports);
+        ports.map(|port| port.name.clone()).collect()
+    };
+    let ports = Vec::from_iter(links.into_iter().map(ports));
+    let [first, _, ..] = ports.as_slice() else {
         return None;
     };
-    if others.is_empty() {
+    if ports.iter().any(BTreeSet::is_empty) {
         return None;
     }
-    let ports = |stack: &Stack| stack.ports.iter().cloned().collect::<BTreeSet<_>>();
-    if others.iter().all(|other| ports(other) == ports(first)) {
+    if ports.iter().all(|other| other == first) {
         return Some(Common::Ports);
     }
-    let mut switches = BTreeSet::new();
-    for port in stacks.iter().flat_map(|stack| &stack.ports) {
-        switches.insert(switch_label(node, site, port)?);
-    }
-    let mut switches = switches.into_iter();
+    let mut switches = ports
+        .iter()
+        .flatten()
+        .map(|port| topology.switch_of(name, port));
+    let first @ SwitchOf::Known(id) = switches.next()? else {
+        return None;
+    };
+    let label = &topology.switches.get(id)?.label;
     switches
-        .next()
-        .filter(|_| switches.next().is_none())
-        .map(Common::Switch)
+        .all(|other| other == first)
+        .then(|| Common::Switch(label.clone()))
 }
 
 fn finding(common: &Common, nodes: &[NodeName]) -> Finding {

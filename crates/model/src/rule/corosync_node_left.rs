@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 
 use super::Scene;
 use super::membership::{between, has_member, names, nodelist};
-use super::outage::{guests_of, guests_without_room, resets, votes_left};
+use super::outage::{corosync_failure, guests_of, guests_without_room, resets, votes_left};
 use crate::cluster::{FreshNode, witness};
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
+use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -103,11 +104,7 @@ fn left(
     nodes: &[FreshNode<'_>],
 ) -> Finding {
     let itself = nodes.iter().find(|node| node.name() == name);
-    let what = match itself {
-        None => "is down or cut off",
-        Some(node) if node.corosync().is_none() => "runs without corosync, and has no vote",
-        Some(_) => "runs, but is cut off from the others",
-    };
+    let (what, remedy) = state_and_remedy(name, itself);
     let (no_room, make_room) = guests_without_room(scene, nodes, name).unzip();
     let more = match no_room {
         Some(_) => [resets(scene, itself), no_room, votes_left(nodes)],
@@ -119,17 +116,6 @@ fn left(
     };
     let more: Vec<String> = more.into_iter().flatten().collect();
     let text = Text::new(format!("{name} {what}"), more.join("; "));
-    let remedy = match itself {
-        None => format!(
-            "Check the console and the power of {name}. Do not reboot another node before {name} is back."
-        ),
-        Some(node) if node.corosync().is_none() => {
-            format!("On {name}: `systemctl status corosync`, then `systemctl start corosync`.")
-        }
-        Some(_) => format!(
-            "Check the cables and switch ports of {name}'s corosync networks; `corosync-cfgtool -s` there shows which are down."
-        ),
-    };
     let found = Finding::new(Severity::Critical, Thing::Node(name.clone()), text)
         .recovers_as(format!("{name} is back in the cluster"))
         .remedy(Vec::from_iter(make_room.into_iter().chain([remedy])).join(" "));
@@ -143,12 +129,51 @@ fn left(
     peers.iter().fold(found, words)
 }
 
+fn state_and_remedy(name: &NodeName, itself: Option<&FreshNode<'_>>) -> (&'static str, String) {
+    match itself {
+        None => (
+            "is down or cut off",
+            format!(
+                "Check the console and the power of {name}. Do not reboot another node before {name} is back."
+            ),
+        ),
+        Some(node) if node.corosync().is_some() => (
+            "runs, but is cut off from the others",
+            format!(
+                "Check the cables and switch ports of {name}'s corosync networks; `corosync-cfgtool -s` there shows which are down."
+            ),
+        ),
+        Some(node)
+            if matches!(
+                corosync_failure(node),
+                Some(ReadErrorKind::Stopped | ReadErrorKind::Crashed)
+            ) =>
+        {
+            (
+                "runs without corosync, and has no vote",
+                format!("On {name}: `systemctl status corosync`, then `systemctl start corosync`."),
+            )
+        }
+        // Corosync refuses requests while it forms a membership, and a network fault on any node
+        // can keep it from finishing.
+        Some(_) => (
+            "has no vote, and its corosync does not answer",
+            format!(
+                "Read `journalctl -u corosync` on {name}. If corosync keeps forming a membership, a network drops \
+                 packets, possibly at another node: check the links and bonds of all nodes."
+            ),
+        ),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::RULE;
     use crate::cluster::testing::{ClusterFixture, value};
     use crate::fleet::Hearing;
     use expect_test::expect;
+    use facts::read_error::{ReadError, ReadErrorKind};
+    use facts::reading::Reading;
 
     fn leaves(fixture: &mut ClusterFixture, id: u32) {
         let gone = format!("pve-{id:02}");
@@ -185,5 +210,20 @@ mod tests {
                 .retain(|member| member.node_id != 3);
         });
         assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn advises_a_start_only_if_corosync_is_known_to_be_gone() {
+        use ReadErrorKind::{Crashed, Denied, Other, Stopped, Timeout};
+        let mut fixture = ClusterFixture::with_nodes(3);
+        leaves(&mut fixture, 3);
+        for kind in [Stopped, Crashed, Denied, Timeout, Other] {
+            let error = ReadError::new(kind, "no answer");
+            fixture.edit("pve-03", |report| report.corosync = Reading::Failed(error));
+            let found = crate::rule::findings_of(RULE, &fixture.scene());
+            let advises_start = found[0].remedy.concat().contains("systemctl start");
+            assert_eq!(advises_start, matches!(kind, Stopped | Crashed), "{kind:?}");
+        }
+        expect!["critical pve-03: pve-03 has no vote, and its corosync does not answer: 3 of 3 votes left, can lose 1 more"].assert_eq(&fixture.sentences(RULE));
     }
 }

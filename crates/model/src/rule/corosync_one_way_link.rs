@@ -86,7 +86,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let bad: BTreeSet<NodePair> = ways.iter().map(OneWay::pair).collect();
     groups(&bad, &known)
         .into_iter()
-        .map(|group| finding(&group, &ways))
+        .map(|group| finding(scene, &group, &ways))
         .collect()
 }
 
@@ -104,7 +104,7 @@ fn connected(from: &FreshNode<'_>, to: &FreshNode<'_>, link: LinkNumber) -> Opti
 }
 
 #[allow(clippy::too_many_lines, reason = "a sentence for each kind of group")]
-fn finding(group: &FaultGroup, ways: &BTreeSet<OneWay>) -> Finding {
+fn finding(scene: &Scene<'_>, group: &FaultGroup, ways: &BTreeSet<OneWay>) -> Finding {
     let is_of_it = |way: &&OneWay| match group {
         FaultGroup::Network(link) => way.link == *link,
         FaultGroup::Part(_, pairs) => pairs.contains(&way.pair()),
@@ -143,7 +143,7 @@ fn finding(group: &FaultGroup, ways: &BTreeSet<OneWay>) -> Finding {
                 ),
                 parts.join(", and "),
             );
-            (Thing::Node(node.clone()), text)
+            (super::stack::culprit(scene, node, links.keys()), text)
         }
         (FaultGroup::Network(link) | FaultGroup::Part(link, _), _) => {
             let text = format!(

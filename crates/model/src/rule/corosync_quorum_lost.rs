@@ -13,6 +13,7 @@ use super::outage::{
 };
 use crate::cluster::{FreshNode, witness};
 use crate::finding::{Finding, Severity, Thing};
+use crate::fleet::Hearing;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
@@ -41,6 +42,10 @@ const REJOINS_MS: u64 = 10_000;
 /// The time that a booted node gets to join. Spanning tree and LACP can block its corosync ports
 /// for much longer than `REJOINS_MS`.
 const BOOT_JOINS_MS: u64 = 120_000;
+/// The time that corosync gets to form a membership after the network of all nodes has come back.
+const NETWORK_RETURNS_MS: u64 = 15_000;
+/// Once all nodes have been silent for this long, `cluster-out-of-sight` has sent its alert.
+const ALERTED_SILENCE_MS: u64 = 25_000;
 
 /// A partition's members and votes, as reported by the nodes in it.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -149,10 +154,28 @@ fn of_all(scene: &Scene<'_>, nodes: &[FreshNode<'_>], partitions: &Partitions<'_
     } else {
         0
     };
-    let settles_ms = settles_ms(nodes).max(dispute_ms);
+    let return_ms = if is_network_returning(scene, &reporters) {
+        NETWORK_RETURNS_MS
+    } else {
+        0
+    };
+    let settles_ms = settles_ms(nodes).max(dispute_ms).max(return_ms);
     let found = lost(Thing::Cluster, text, &reporters, nodes);
     let found = because_of(found, &links).settles_in(settles_ms);
     found.takes(links).takes(outside(nodes))
+}
+
+/// Returns whether the loss dates from an outage of all nodes that was alerted and is just ending.
+/// Agents can reconnect seconds before corosync has its membership back.
+fn is_network_returning(scene: &Scene<'_>, reporters: &[&NodeName]) -> bool {
+    scene.cluster.nodes.values().all(|node| {
+        let is_just_back = node.past.last_return.is_some_and(|back| {
+            back.silent_for_ms >= ALERTED_SILENCE_MS
+                && scene.now.mono_ms < back.at_ms.saturating_add(NETWORK_RETURNS_MS)
+                && !(back.has_had_quorum && reporters.contains(&&node.name))
+        });
+        is_just_back || node.seen.hearing != Hearing::Connected
+    })
 }
 
 /// Without a spare vote, every restart of corosync costs quorum for a few seconds.
@@ -331,6 +354,7 @@ fn lost(subject: Thing, text: Text, reporters: &[&NodeName], nodes: &[FreshNode<
 mod tests {
     use super::RULE;
     use crate::cluster::testing::{ClusterFixture, value};
+    use crate::fleet::Hearing;
     use expect_test::expect;
 
     fn without_quorum(fixture: &mut ClusterFixture, nodes: &[u32]) {
@@ -383,5 +407,40 @@ mod tests {
         without_quorum(&mut fixture, &[2]);
         expect!["critical the cluster: no quorum: 1 vote in the largest of 2 parts, 2 needed"]
             .assert_eq(&fixture.sentences(RULE));
+    }
+
+    /// Creates three nodes of which these were silent for so long. pve-01 is back.
+    fn after_silence(silent: &[&str], seconds: u64) -> ClusterFixture {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        for node in silent {
+            fixture.hearing(node, Hearing::Silent);
+        }
+        fixture
+            .advance_s(seconds)
+            .hearing("pve-01", Hearing::Connected);
+        fixture
+    }
+
+    #[test]
+    fn waits_only_for_the_end_of_an_outage_that_was_alerted() {
+        let all = ["pve-01", "pve-02", "pve-03"];
+        let settles_ms = |fixture: &mut ClusterFixture| {
+            without_quorum(fixture, &[1]);
+            crate::rule::findings_of(RULE, &fixture.scene())[0].settles_ms
+        };
+        let mut rebooted_switch = after_silence(&all, 45);
+        assert_eq!(settles_ms(&mut rebooted_switch), super::NETWORK_RETURNS_MS);
+        assert_eq!(settles_ms(rebooted_switch.advance_s(15)), super::SETTLES_MS);
+
+        assert_eq!(settles_ms(&mut after_silence(&all, 10)), super::SETTLES_MS);
+        assert_eq!(
+            settles_ms(&mut after_silence(&["pve-02", "pve-03"], 45)),
+            super::SETTLES_MS
+        );
+        let mut new_loss = after_silence(&all, 45);
+        new_loss.edit("pve-01", |report| {
+            value(&mut report.corosync).total_votes = Some(2)
+        });
+        assert_eq!(settles_ms(&mut new_loss), super::SETTLES_MS);
     }
 }

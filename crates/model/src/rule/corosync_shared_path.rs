@@ -1,22 +1,19 @@
 //! Finds corosync links that share ports with storage, backup or migration traffic. Corosync needs
 //! little bandwidth, but low latency.
 
-use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
-
-use ipnet::IpNet;
 
 use super::Scene;
 use super::membership::counted;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::purpose::Purpose;
 use crate::rule_spec::*;
 use crate::text::Text;
-use crate::topology::{Stack, stacks_of_addresses, stacks_of_links};
-use facts::link::{Address, Link};
-use facts::name::{IfaceName, LinkNumber, NodeName};
+use crate::topology::{GraphNode, Need};
+use facts::name::{LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
-use facts::storage::{StorageConfig, StorageKind};
+use facts::storage::StorageKind;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-shared-path",
@@ -34,8 +31,12 @@ type Sharing = BTreeMap<LinkNumber, BTreeMap<String, BTreeSet<NodeName>>>;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let (mut sharing, mut links, mut nodes) = (Sharing::new(), BTreeSet::new(), BTreeSet::new());
+    let graph = scene.cluster.graph(scene.now);
     for node in scene.nodes() {
-        for (link, with) in of_node(&node, &mut links) {
+        let Some(part) = graph.nodes.get(node.name()) else {
+            continue;
+        };
+        for (link, with) in of_node(&node, part, &mut links) {
             nodes.insert(node.name().clone());
             let who = sharing.entry(link).or_default();
             with.into_iter().for_each(|what| {
@@ -54,101 +55,58 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 /// traffic. Also adds all of the node's link numbers to `links`.
 fn of_node(
     node: &FreshNode<'_>,
+    part: &GraphNode,
     links: &mut BTreeSet<LinkNumber>,
 ) -> BTreeMap<LinkNumber, BTreeSet<String>> {
     let mut shared: BTreeMap<LinkNumber, BTreeSet<String>> = BTreeMap::new();
-    let numbers = node.corosync().and_then(|corosync| corosync.links.as_ref());
-    let Some((numbers, stacks)) = numbers.zip(stacks_of_links(node)) else {
-        return shared;
-    };
-    links.extend(numbers.iter().map(|link| link.link));
-    let loads = loads(node);
-    if loads.is_empty() {
-        return shared;
-    }
-    let all = stacks_of_addresses(node);
-    for (what, way) in &loads {
-        let Some(loaded) = way.iter().find_map(|address| {
-            all.iter()
-                .find(|stack| stack.address == address.to_string())
-        }) else {
+    for need in &part.needs {
+        let Purpose::Corosync(link) = need.purpose else {
             continue;
         };
-        let touches = |stack: &&(LinkNumber, &Stack)| {
-            let has = |port: &IfaceName| loaded.ports.contains(port);
-            stack.1.ports.iter().any(has)
+        links.insert(link);
+        let shares = |other: &&Need| {
+            other
+                .stacks()
+                .any(|it| need.stacks().any(|own| own.shares_a_port_with(it)))
         };
-        let of_links = numbers.iter().map(|link| link.link).zip(&stacks);
-        let pairs: Vec<(LinkNumber, &Stack)> = of_links.collect();
-        for (link, _) in pairs.iter().filter(touches) {
-            shared.entry(*link).or_default().insert(what.clone());
+        let others = part
+            .needs
+            .iter()
+            .filter(|it| is_heavy(&it.purpose))
+            .filter(shares);
+        for other in others {
+            shared
+                .entry(link)
+                .or_default()
+                .insert(called(node, &other.purpose));
         }
     }
     shared
 }
 
-/// Returns the traffic that can saturate a port, with the node's addresses in its network. Servers
-/// behind a router are not covered.
-fn loads(node: &FreshNode<'_>) -> Vec<(String, Vec<IpAddr>)> {
-    let configured = node
+/// Whether this traffic can saturate a port.
+fn is_heavy(purpose: &Purpose) -> bool {
+    matches!(
+        purpose,
+        Purpose::Storage(_) | Purpose::CephPublic | Purpose::CephCluster | Purpose::Migration
+    )
+}
+
+fn called(node: &FreshNode<'_>, purpose: &Purpose) -> String {
+    let mut configured = node
         .storage()
-        .and_then(|storage| storage.configured.as_ref());
-    let mine = configured
         .into_iter()
-        .flatten()
-        .filter(|one| one.is_for(node.name()));
-    let storages = mine.filter_map(|storage| {
-        let server: IpAddr = storage.server.as_ref()?.parse().ok()?;
-        Some((
-            called(storage),
-            own_addresses(node, |own| contains(own, server)),
-        ))
-    });
-    let datacenter = node.ha().and_then(|ha| ha.config.datacenter.as_ref());
-    let network = datacenter.and_then(|datacenter| datacenter.migration_network.as_deref());
-    let migrations = network.and_then(cidr).map(|(network, prefix)| {
-        let inside = |own: &Address| shares_network(own.address, network, prefix);
-        ("migrations".to_owned(), own_addresses(node, inside))
-    });
-    storages
-        .chain(migrations)
-        .filter(|(_, own)| !own.is_empty())
-        .collect()
-}
-
-fn called(storage: &StorageConfig) -> String {
-    let what = if storage.kind == StorageKind::BackupServer {
-        "backups to"
-    } else {
-        "storage"
-    };
-    format!("{what} {}", storage.id)
-}
-
-fn own_addresses(node: &FreshNode<'_>, is_in: impl Fn(&Address) -> bool) -> Vec<IpAddr> {
-    let links = node.links().map_or(&[][..], Vec::as_slice);
-    let addresses = links
-        .iter()
-        .flat_map(|link: &Link| link.addresses.iter().flatten());
-    addresses
-        .filter(|own| is_in(own))
-        .map(|own| own.address)
-        .collect()
-}
-
-fn contains(own: &Address, other: IpAddr) -> bool {
-    own.prefix_len
-        .is_some_and(|prefix| shares_network(own.address, other, prefix))
-}
-
-fn cidr(text: &str) -> Option<(IpAddr, u8)> {
-    let (address, prefix) = text.split_once('/')?;
-    Some((address.parse().ok()?, prefix.parse().ok()?))
-}
-
-/// Returns whether both addresses are in one network. A prefix length of zero never matches.
-fn shares_network(one: IpAddr, other: IpAddr, prefix: u8) -> bool {
-    prefix > 0 && IpNet::new(one, prefix).is_ok_and(|network| network.contains(&other))
+        .flat_map(|it| it.configured.iter().flatten());
+    match purpose {
+        Purpose::Storage(id)
+            if configured.any(|it| it.id == *id && it.kind == StorageKind::BackupServer) =>
+        {
+            format!("backups to {id}")
+        }
+        Purpose::Migration => "migrations".to_owned(),
+        Purpose::CephPublic | Purpose::CephCluster => "Ceph".to_owned(),
+        other => other.to_string(),
+    }
 }
 
 fn finding(sharing: &Sharing, nodes: &BTreeSet<NodeName>, is_free: bool) -> Finding {
@@ -191,10 +149,11 @@ mod tests {
     use super::*;
     use crate::cluster::testing::{ClusterFixture, known, value};
     use expect_test::expect;
-    use facts::storage::Storage;
+    use facts::storage::{Storage, StorageConfig};
 
     fn give_storage(fixture: &mut ClusterFixture, server: &str) {
         let storage = StorageConfig {
+            base: None,
             id: "nas1".to_owned(),
             kind: StorageKind::Nfs,
             nodes: None,
@@ -230,17 +189,5 @@ mod tests {
             corosync.links.as_mut().unwrap().truncate(1);
         });
         expect!["warning the cluster: corosync shares ports with other traffic: corosync link 0 shares its ports with storage nas1 on 3 nodes; no corosync link has dedicated ports"].assert_eq(&fixture.sentences(RULE));
-    }
-
-    #[test]
-    fn networks_are_compared_by_their_prefix() {
-        let is = |one: &str, other: &str, prefix| {
-            shares_network(one.parse().unwrap(), other.parse().unwrap(), prefix)
-        };
-        assert!(is("10.0.0.1", "10.0.0.200", 24));
-        assert!(!is("10.0.1.1", "10.0.0.200", 24));
-        assert!(is("fd00::1", "fd00::2:1", 64));
-        assert!(!is("10.0.0.1", "fd00::1", 8));
-        assert!(!is("10.0.0.1", "10.0.0.1", 0));
     }
 }

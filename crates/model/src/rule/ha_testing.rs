@@ -9,7 +9,7 @@ use facts::ha::{
     Ha, HaNodeState, HaService, LrmMode, LrmState, LrmStatus, ManagerStatus, ServiceState,
 };
 
-pub(super) fn with_ha(fixture: &mut ClusterFixture) {
+pub(crate) fn with_ha(fixture: &mut ClusterFixture) {
     let at = Timestamp::from_millisecond(fixture.now.unix_ms).ok();
     let names: Vec<_> = fixture.cluster.nodes.keys().cloned().collect();
     let service = |(place, node): (usize, &facts::name::NodeName)| {

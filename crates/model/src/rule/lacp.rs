@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::Thing;
-use facts::bond::{Bond, BondMode, BondPort, Churn, Duplex};
+use facts::bond::{Bond, BondMode, BondPort, Churn, Duplex, is_timed_out};
 use facts::hardware_address::HardwareAddress;
 use facts::name::NodeName;
 
@@ -18,11 +18,15 @@ pub(super) fn up(bond: &Bond) -> impl Iterator<Item = &BondPort> {
     bond.slaves.iter().filter(|port| port.is_up())
 }
 
-/// Returns whether the port has no LACP partner. `false` during the first minute, while LACP is
-/// still looking for one.
+/// Returns whether the port or its partner receives no LACP frames. Without the port states, that is
+/// known only after a minute, when LACP has given up looking for a partner.
 pub(super) fn is_unanswered(port: &BondPort) -> bool {
+    let mut states = [port.actor_port_state, port.partner_port_state]
+        .into_iter()
+        .flatten();
     let is_settling = [&port.actor_churn, &port.partner_churn].contains(&&Some(Churn::Monitoring));
-    port.partner_mac.as_ref().is_some_and(|mac| mac.is_zero()) && !is_settling
+    states.any(is_timed_out)
+        || (port.partner_mac.as_ref().is_some_and(|mac| mac.is_zero()) && !is_settling)
 }
 
 /// Groups the ports that are up by their LACP partner.

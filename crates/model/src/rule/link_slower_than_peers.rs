@@ -1,13 +1,13 @@
-//! Finds ports that run slower than the port of the same name on other nodes. The ports must have
-//! the same driver and the same bond or bridge, and at least three must agree.
+//! Finds ports that run slower than the port of the same name on other nodes. The ports must be in
+//! use, and have the same driver and the same bond or bridge.
 //!
-//! A port that is slower than it was before has its own rule, which takes precedence.
+//! The rule compares each port's best speed, which stays known without a link. A port that is
+//! slower than it was before has its own rule.
 
 use std::collections::BTreeMap;
 
-use super::peers::{self, Majority};
+use super::peers::{self, Difference, Peer, Ties, Voters};
 use super::{Scene, stack};
-use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -30,120 +30,182 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the link is as fast as the others again",
 });
 
+/// The number of nodes that must agree before any lower speed is reported. Small clusters often
+/// have mixed cards and switch ports.
+const MIN_AGREE: usize = 3;
+
 /// The key that groups comparable ports across nodes: name, driver, and the bond or bridge that the
 /// port is in.
 type Kin<'a> = (&'a IfaceName, &'a str, Option<&'a IfaceName>);
 
-struct LinkSpeed<'a> {
-    node: &'a FreshNode<'a>,
-    link: &'a Link,
-    mbps: u32,
-}
-
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let mut kin: BTreeMap<Kin<'_>, Vec<LinkSpeed<'_>>> = BTreeMap::new();
-    for node in &nodes {
-        for link in node.links().into_iter().flatten() {
-            let is_up = link.carrier == Some(true) && stack::is_nic(link);
-            if let (true, Some(mbps), Some(driver)) = (is_up, link.speed_mbps, &link.driver) {
-                let alike = kin
-                    .entry((&link.name, driver, link.master.as_ref()))
-                    .or_default();
-                alike.push(LinkSpeed { node, link, mbps });
+    let voters = Voters::of(scene);
+    let (mut found, mut ties, mut values) = (Vec::new(), Ties::default(), Vec::new());
+    for ((iface, ..), ports) in comparable(&voters) {
+        match voters.compare(&ports, |mbps| *mbps) {
+            Some(Difference::Majority { value, agree }) => {
+                let is_slow =
+                    |mbps| mbps < value && (agree >= MIN_AGREE || is_fallback(mbps, value));
+                let slow = peers::live(&ports).filter(|port| is_slow(port.value));
+                found.extend(slow.map(|port| finding(port, value, agree, &ports)));
             }
+            Some(Difference::Tie) => {
+                let speeds = || peers::live(&ports).map(|port| port.value);
+                let range = speeds().min().zip(speeds().max());
+                if range.is_some_and(|(slow, fast)| is_fallback(slow, fast)) {
+                    ties.add(iface.as_str(), &ports, |mbps| format!("{mbps} Mbps"));
+                    values.extend(ports.iter().map(|port| port.value));
+                }
+            }
+            None => {}
         }
     }
-    kin.values().flat_map(|alike| slower(alike)).collect()
+    let tie = ties.finding("port speeds differ between nodes", Family::Links);
+    found.extend(tie.map(|tie| {
+        tie.identified_by(values)
+            .remedy(
+                "Check the cables and switch ports; `ethtool PORT` shows what both sides offer.",
+            )
+            .recovers_as("the port speeds match again")
+    }));
+    found
 }
 
-fn slower(alike: &[LinkSpeed<'_>]) -> Vec<Finding> {
-    let speeds: Vec<u32> = alike.iter().map(|port| port.mbps).collect();
-    let odd = peers::odd(&speeds).into_iter();
-    let odd = odd.filter_map(|(place, agreed)| Some((alike.get(place)?, agreed)));
-    let odd = odd.filter(|(port, agreed)| port.mbps < agreed.value && !was_faster(port));
-    odd.map(|(port, agreed)| finding(port, &agreed, alike))
-        .collect()
+/// Returns whether the slow speed is what a gigabit link falls back to with a damaged cable.
+fn is_fallback(slow_mbps: u32, fast_mbps: u32) -> bool {
+    slow_mbps <= 100 && fast_mbps >= 1_000
 }
 
-fn was_faster(port: &LinkSpeed<'_>) -> bool {
-    let past = port.node.node.past.ports.get(&port.link.name);
-    past.is_some_and(|past| past.best_speed_mbps > Some(port.mbps))
+fn comparable<'a>(voters: &'a Voters<'_>) -> BTreeMap<Kin<'a>, Vec<Peer<'a, u32>>> {
+    let mut kin: BTreeMap<Kin<'a>, Vec<Peer<'a, u32>>> = BTreeMap::new();
+    for node in &voters.nodes {
+        let links = node.links().map_or(&[][..], Vec::as_slice);
+        for link in links
+            .iter()
+            .filter(|link| stack::is_nic(link) && is_in_use(link, links))
+        {
+            let past = node.node.past.ports.get(&link.name);
+            let best = past
+                .and_then(|past| past.best_speed_mbps)
+                .max(link.speed_mbps);
+            let Some((mbps, driver)) = best.zip(link.driver.as_deref()) else {
+                continue;
+            };
+            let runs_at_best = link.carrier == Some(true) && link.speed_mbps == best;
+            let key = (&link.name, driver, link.master.as_ref());
+            kin.entry(key).or_default().push(Peer {
+                node: &node.node.name,
+                iface: &link.name,
+                value: mbps,
+                is_live: node.is_fresh(Family::Links) && runs_at_best,
+            });
+        }
+    }
+    kin
 }
 
-fn finding(port: &LinkSpeed<'_>, agreed: &Majority<u32>, alike: &[LinkSpeed<'_>]) -> Finding {
-    let (name, iface) = (port.node.name(), &port.link.name);
+fn is_in_use(port: &Link, links: &[Link]) -> bool {
+    let mut addresses = port.addresses.iter().flatten();
+    port.master.is_some()
+        || addresses.any(|address| address.scope.as_deref() != Some("link"))
+        || links
+            .iter()
+            .any(|link| link.link.as_ref() == Some(&port.name))
+}
+
+fn finding(port: &Peer<'_, u32>, usual: u32, agree: usize, ports: &[Peer<'_, u32>]) -> Finding {
+    let (name, iface) = (port.node, port.iface);
     let text = Text::new(
-        format!("{iface} of {name} runs at {} Mbps", port.mbps),
+        format!("{iface} of {name} runs at {} Mbps", port.value),
         format!(
-            "on {} of {} other nodes {iface} runs at {} Mbps",
-            agreed.agree, agreed.of, agreed.value
+            "on {agree} of {} other nodes {iface} runs at {usual} Mbps",
+            ports.len() - 1
         ),
     );
     let thing = Thing::Iface(name.clone(), iface.clone());
-    let found = Finding::new(Severity::Warning, thing.clone(), text).takes([thing]).identified_by([port.mbps]).remedy(format!(
-        "Replace the cable of {iface} and check its switch port; `ethtool {iface}` on {name} shows what both sides offer."
-    ));
-    let words = |found: Finding, other: &LinkSpeed<'_>| {
-        found.seen_in(
-            other.node.name(),
-            Family::Links,
-            format!("{iface}: {} Mbps", other.mbps),
-        )
-    };
-    let found = words(found, port);
-    let peers = alike.iter().filter(|other| other.node.name() != name);
-    peers
-        .fold(found, words)
-        .undo("Put the old cable back, or restore the switch port's settings.")
+    let found = Finding::new(Severity::Warning, thing.clone(), text)
+        .takes([thing])
+        .identified_by([port.value])
+        .remedy(format!(
+            "Replace the cable of {iface} and check its switch port; `ethtool {iface}` on {name} shows what both \
+             sides offer."
+        ))
+        .undo("Put the old cable back, or restore the switch port's settings.");
+    peers::with_evidence(found, Family::Links, ports, |mbps| format!("{mbps} Mbps"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::NodePast;
-    use crate::cluster::testing::{ClusterFixture, value};
+    use crate::cluster::testing::{ClusterFixture, iface, value};
     use expect_test::expect;
+    use facts::link::Link;
 
-    fn slow(fixture: &mut ClusterFixture, node: &str) {
-        fixture.edit(node, |report| {
-            value(&mut report.links)[2].speed_mbps = Some(1_000)
-        });
-    }
-
-    fn forget(fixture: &mut ClusterFixture) {
+    /// Creates one node for each speed that eno3 always had.
+    fn with_speeds(speeds: &[u32]) -> ClusterFixture {
+        let mut fixture = ClusterFixture::with_nodes(speeds.len().try_into().unwrap());
         for node in fixture.cluster.nodes.values_mut() {
-            std::sync::Arc::make_mut(node).past = NodePast::default().into();
+            std::sync::Arc::make_mut(node).past = std::sync::Arc::default();
+        }
+        for (id, mbps) in (1..).zip(speeds) {
+            edit(&mut fixture, &format!("pve-{id:02}"), |port| {
+                (port.speed_mbps, port.ifindex) = (Some(*mbps), Some(4))
+            });
+        }
+        fixture
+    }
+
+    fn edit(fixture: &mut ClusterFixture, node: &str, change: impl FnOnce(&mut Link)) {
+        fixture.edit(node, |report| change(&mut value(&mut report.links)[2]));
+    }
+
+    #[test]
+    fn reports_port_that_is_slower_than_the_majority() {
+        expect!["warning pve-03/eno3: eno3 of pve-03 runs at 1000 Mbps: on 3 of 3 other nodes eno3 runs at 10000 Mbps"].assert_eq(&with_speeds(&[10_000, 10_000, 1_000, 10_000]).sentences(RULE));
+        let mut fixture = with_speeds(&[1_000, 1_000, 100]);
+        assert_eq!(fixture.found(RULE), ["warning pve-03/eno3"]);
+        edit(&mut fixture, "pve-01", |port| {
+            (port.carrier, port.speed_mbps) = (Some(false), None)
+        });
+        assert_eq!(fixture.found(RULE), ["warning pve-03/eno3"], "still no tie");
+    }
+
+    #[test]
+    fn tie_blames_nobody() {
+        expect!["warning the cluster: port speeds differ between nodes: eno3 has 1000 Mbps on pve-01, but 100 Mbps on pve-02"].assert_eq(&with_speeds(&[1_000, 100]).sentences(RULE));
+    }
+
+    #[test]
+    fn ignores_mixed_hardware() {
+        let mixed = [
+            &[10_000, 1_000][..],
+            &[2_500, 2_500, 1_000],
+            &[10_000, 10_000, 1_000, 1_000],
+            &[1_000, 1_000, 1_000, 10_000],
+        ];
+        for speeds in mixed {
+            assert!(with_speeds(speeds).found(RULE).is_empty(), "{speeds:?}");
         }
     }
 
     #[test]
-    fn reports_slow_port_among_comparable_ports() {
-        let mut fixture = ClusterFixture::healthy();
-        assert!(fixture.found(RULE).is_empty());
-        slow(&mut fixture, "pve-03");
-        assert!(fixture.found(RULE).is_empty(), "its own past tells it");
-        forget(&mut fixture);
-        expect!["warning pve-03/eno3: eno3 of pve-03 runs at 1000 Mbps: on 7 of 7 other nodes eno3 runs at 10000 Mbps"].assert_eq(&fixture.sentences(RULE));
+    fn ignores_other_driver_other_role_and_unused_port() {
+        let changes: [fn(&mut Link); 3] = [
+            |port| port.driver = Some("tg3".to_owned()),
+            |port| port.master = Some(iface("vmbr9")),
+            |port| port.addresses = Some(Vec::new()),
+        ];
+        for change in changes {
+            let mut fixture = with_speeds(&[1_000, 100]);
+            edit(&mut fixture, "pve-02", change);
+            assert!(fixture.found(RULE).is_empty());
+        }
     }
 
     #[test]
-    fn finds_nothing_without_a_majority_of_comparable_ports() {
-        let mut fixture = ClusterFixture::healthy();
-        for node in ["pve-01", "pve-02"] {
-            slow(&mut fixture, node);
-        }
-        fixture.edit("pve-01", |report| {
-            value(&mut report.links)[2].driver = Some("tg3".to_owned())
-        });
-        fixture.edit("pve-02", |report| {
-            value(&mut report.links)[2].master = Some(crate::cluster::testing::iface("vmbr9"));
-        });
-        forget(&mut fixture);
-        assert!(fixture.found(RULE).is_empty());
-        let mut fixture = ClusterFixture::with_nodes(3);
-        slow(&mut fixture, "pve-01");
-        forget(&mut fixture);
+    fn ignores_port_that_was_faster_before() {
+        let mut fixture = ClusterFixture::with_nodes(2);
+        edit(&mut fixture, "pve-02", |port| port.speed_mbps = Some(100));
         assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -88,7 +88,7 @@ impl NodePair {
         }
     }
 
-    fn has(&self, node: &NodeName) -> bool {
+    pub(super) fn has(&self, node: &NodeName) -> bool {
         self.one == *node || self.other == *node
     }
 
@@ -147,6 +147,42 @@ pub(super) fn pairs(nodes: &[FreshNode<'_>]) -> BTreeMap<NodePair, bool> {
         }
     }
     pairs
+}
+
+/// Returns the values that the two ends of each connected link report in this field of knet's
+/// statistics. Empty if no value reaches `limit`, so that a healthy cluster costs little.
+pub(super) fn link_measures<'a>(
+    nodes: &[FreshNode<'a>],
+    field: &str,
+    limit: u64,
+) -> BTreeMap<NodePair, BTreeMap<&'a NodeName, u64>> {
+    let mut by_pair: BTreeMap<NodePair, BTreeMap<&NodeName, u64>> = BTreeMap::new();
+    let maps = || {
+        nodes
+            .iter()
+            .filter_map(|node| Some((node.name(), node.cmap()?)))
+    };
+    let mut all = maps().flat_map(|(_, cmap)| cmap.below("stats.knet.node"));
+    if !all.any(|(key, value)| key.ends_with(field) && value.as_count() >= Some(limit)) {
+        return by_pair;
+    }
+    let Some((_, conf)) = nodelist(nodes) else {
+        return by_pair;
+    };
+    for (name, cmap) in maps() {
+        let measures = cmap.below("stats.knet.node").filter_map(|(key, value)| {
+            let path = key.strip_suffix(field)?.strip_suffix('.')?;
+            let (id, link) = path.split_once(".link")?;
+            let peer = name_of(conf, id.parse().ok()?).filter(|peer| peer != name)?;
+            let pair = NodePair::new(link.parse().ok()?, name.clone(), peer);
+            let is_connected = cmap.count(&format!("stats.knet.node{path}.connected")) != Some(0);
+            is_connected.then_some((pair, value.as_count()?))
+        });
+        for (pair, value) in measures {
+            by_pair.entry(pair).or_default().insert(name, value);
+        }
+    }
+    by_pair
 }
 
 /// Returns whether any node reports a link as down. If not, the rules can skip grouping.

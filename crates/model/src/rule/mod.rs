@@ -6,19 +6,19 @@
 
 mod configured;
 #[cfg(test)]
-mod ha_testing;
+pub(crate) mod ha_testing;
 pub(crate) mod ha_view;
 mod lacp;
 mod lowered_votes;
 pub(crate) mod membership;
 mod outage;
 mod peers;
-pub(crate) mod prepared_network;
 mod stack;
 mod switch_ports;
 mod vlans;
 
 // The rules.
+pub mod address_duplicate;
 pub mod bond_aggregators_differ;
 pub mod bond_degraded;
 pub mod bond_flapping;
@@ -30,12 +30,11 @@ pub mod bond_port_churned;
 pub mod bond_ports_missing;
 pub mod bond_speed_unknown;
 pub mod bond_speeds_differ;
+pub mod bridge_loop;
 pub mod bridge_missing;
-pub mod bridge_not_vlan_aware;
 pub mod bridge_without_port;
 pub mod cluster_out_of_sight;
 pub mod corosync_address_differs;
-pub mod corosync_captured_ring;
 pub mod corosync_config_drift;
 pub mod corosync_even_votes;
 pub mod corosync_expected_lowered;
@@ -49,15 +48,18 @@ pub mod corosync_node_left;
 pub mod corosync_not_running;
 pub mod corosync_one_way_link;
 pub mod corosync_over_bond;
+pub mod corosync_packet_loss;
 pub mod corosync_qdevice_not_voting;
 pub mod corosync_quorum_lost;
 pub mod corosync_retransmits;
+pub mod corosync_route_diverted;
 pub mod corosync_shared_path;
 pub mod corosync_single_link;
 pub mod corosync_slow_reforming;
 pub mod corosync_tool_disagrees;
 pub mod corosync_two_quorate_parts;
 pub mod dependency_inside;
+pub mod gateway_down;
 pub mod ha_disarmed;
 pub mod ha_lrm_lost_lock;
 pub mod ha_lrm_silent;
@@ -90,7 +92,11 @@ pub mod node_silent;
 pub mod node_versions_differ;
 pub mod node_would_not_return;
 pub mod nodes_disagree;
+pub mod path_broken;
 pub mod pmxcfs_silent;
+pub mod port_down;
+pub mod port_unreachable;
+pub mod storage_inactive;
 pub mod switch_contradicted;
 pub mod switch_down;
 pub mod switch_in_maintenance;
@@ -218,6 +224,8 @@ registry! {
     Cluster(lease_node_revoked),
     Cluster(node_key_copied),
     Cluster(switch_down),
+    Cluster(port_down),
+    Cluster(port_unreachable),
     Node(bond_no_active_port),
     Node(bond_ports_missing),
     Node(bond_flapping),
@@ -229,6 +237,7 @@ registry! {
     Node(bond_speed_unknown),
     Node(bond_degraded),
     Node(bond_no_monitoring),
+    Cluster(bridge_loop),
     Node(link_hung),
     Node(link_flapping),
     Node(link_errors),
@@ -237,13 +246,16 @@ registry! {
     Cluster(mtu_peers_differ),
     Cluster(mtu_path_smaller),
     Node(link_slower_than_before),
-    Cluster(bridge_without_port),
-    Cluster(bridge_missing),
-    Cluster(bridge_not_vlan_aware),
+    Node(bridge_without_port),
+    Node(bridge_missing),
     Cluster(vlan_missing_on_bridge),
-    Cluster(vlan_interface_missing),
+    Node(vlan_interface_missing),
     Cluster(vlan_missing_on_switch),
     Cluster(vlan_not_seen),
+    Cluster(path_broken),
+    Cluster(address_duplicate),
+    Cluster(gateway_down),
+    Cluster(storage_inactive),
     Cluster(switch_contradicted),
     Cluster(cluster_out_of_sight),
     Cluster(late_history),
@@ -272,9 +284,10 @@ registry! {
     Cluster(corosync_config_drift),
     Cluster(nodes_disagree),
     Node(corosync_address_differs),
+    Cluster(corosync_packet_loss),
     Cluster(corosync_link_flapping),
     Cluster(corosync_latency),
-    Node(corosync_captured_ring),
+    Cluster(corosync_route_diverted),
     Cluster(corosync_over_bond),
     Cluster(corosync_single_link),
     Cluster(corosync_links_together),

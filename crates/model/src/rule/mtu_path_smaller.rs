@@ -7,8 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Scene;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::purpose::Purpose;
 use crate::rule_spec::*;
 use crate::text::Text;
+use crate::topology::{Graph, Stack};
 use facts::name::{LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
 
@@ -47,14 +49,14 @@ struct PathMtu<'a> {
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().filter(|node| is_unlimited(node)).collect();
+    let graph = scene.cluster.graph(scene.now);
     let mut ends = BTreeMap::new();
     for node in &nodes {
         let Some(corosync) = node.corosync() else {
             continue;
         };
         for link in corosync.links.iter().flatten() {
-            if let (Some(id), Some(mtu)) = (corosync.node_id, mtu_of(node, link.address.as_deref()))
-            {
+            if let (Some(id), Some(mtu)) = (corosync.node_id, mtu_of(&graph, node, link.link)) {
                 ends.insert((id, link.link), mtu);
             }
         }
@@ -104,13 +106,10 @@ fn is_unlimited(node: &FreshNode<'_>) -> bool {
     node.cmap().is_some() && set("runtime.config.totem.knet_mtu") == 0 && set("totem.knet_mtu") == 0
 }
 
-fn mtu_of(node: &FreshNode<'_>, address: Option<&str>) -> Option<u32> {
-    let address: core::net::IpAddr = address?.parse().ok()?;
-    let mut links = node.links()?.iter();
-    let has = |own: &facts::link::Address| own.address == address;
-    links
-        .find(|link| link.addresses.iter().flatten().any(has))?
-        .mtu_bytes
+/// Returns the smallest MTU on the node's paths for a link. The address itself can be on `lo`.
+fn mtu_of(graph: &Graph, node: &FreshNode<'_>, link: LinkNumber) -> Option<u32> {
+    let need = graph.need(node.name(), &Purpose::Corosync(link))?;
+    need.stacks().filter_map(Stack::mtu_bytes).min()
 }
 
 fn finding(scene: &Scene<'_>, link: LinkNumber, paths: &[PathMtu<'_>]) -> Option<Finding> {

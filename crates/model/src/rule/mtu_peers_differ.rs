@@ -1,19 +1,17 @@
 //! Finds interfaces whose MTU differs from that of their peers in the same network.
 //!
 //! A network is identified by its prefix. Node-local networks, such as a container engine's bridge,
-//! have the same address on several nodes and are skipped.
+//! are skipped: they have no port that leaves the node, or the same address on several nodes.
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Scene;
-use super::peers::{self, Majority};
-use crate::cluster::FreshNode;
+use super::peers::{self, Difference, Peer, Ties, Voters};
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::link::{Address, Link};
-use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -33,56 +31,95 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 type Network = (IpAddr, u8);
 
-struct PeerMtu<'a> {
-    node: &'a NodeName,
-    iface: &'a IfaceName,
-    address: IpAddr,
-    mtu: u32,
+#[derive(Default)]
+struct Members<'a> {
+    mtus: Vec<Peer<'a, u32>>,
+    addresses: BTreeSet<IpAddr>,
 }
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let mut networks: BTreeMap<Network, Vec<PeerMtu<'_>>> = BTreeMap::new();
-    for node in &nodes {
-        for link in node
-            .links()
-            .into_iter()
-            .flatten()
-            .filter(|link| is_in_a_network(link))
-        {
+    let voters = Voters::of(scene);
+    let (mut found, mut ties, mut values) = (Vec::new(), Ties::default(), Vec::new());
+    // An interface is often in an IPv4 and an IPv6 network. Report it once.
+    let mut reported = BTreeSet::new();
+    for ((prefix, length), Members { mtus, addresses }) in networks(&voters) {
+        if addresses.len() < mtus.len() {
+            continue;
+        }
+        let network = format!("{prefix}/{length}");
+        match voters.compare(&mtus, |mtu| *mtu) {
+            Some(Difference::Majority { value, agree }) => {
+                for odd in peers::live(&mtus).filter(|peer| peer.value != value) {
+                    if reported.insert(vec![(odd.node.clone(), odd.iface.clone())]) {
+                        found.push(finding(odd, value, agree, &network, &mtus));
+                    }
+                }
+            }
+            Some(Difference::Tie) => {
+                let all = mtus.iter().map(|it| (it.node.clone(), it.iface.clone()));
+                if reported.insert(all.collect()) {
+                    ties.add(&network, &mtus, u32::to_string);
+                    values.extend(mtus.iter().map(|peer| peer.value));
+                }
+            }
+            None => {}
+        }
+    }
+    let tie = ties.finding(
+        "MTUs differ between nodes, so large packets are lost",
+        Family::Links,
+    );
+    found.extend(tie.map(|tie| {
+        tie.identified_by(values)
+            .remedy(
+                "Find out which MTU the switch passes, and set it as `mtu` in /etc/network/interfaces of all these \
+                 nodes; check with `ifreload -a -s`, then `ping -M do -s SIZE ADDRESS` (SIZE is the MTU minus 28).",
+            )
+            .undo("Restore the old `mtu` lines.")
+    }));
+    found
+}
+
+fn networks<'a>(voters: &'a Voters<'_>) -> BTreeMap<Network, Members<'a>> {
+    let mut networks: BTreeMap<Network, Members<'a>> = BTreeMap::new();
+    for node in &voters.nodes {
+        let (name, links) = (&node.node.name, node.links().map_or(&[][..], Vec::as_slice));
+        for link in links {
             for address in link.addresses.iter().flatten() {
-                let Some((network, mtu)) = network(address).zip(link.mtu_bytes) else {
+                let network = network(address).filter(|_| leaves_the_node(link, links));
+                let Some((network, mtu)) = network.zip(link.mtu_bytes) else {
                     continue;
                 };
-                let ports = networks.entry(network).or_default();
+                let members = networks.entry(network).or_default();
                 // If a node has two interfaces in one network, the first one counts.
-                if ports.last().is_none_or(|last| last.node != node.name()) {
-                    ports.push(PeerMtu {
-                        node: node.name(),
+                if members.mtus.last().is_none_or(|last| last.node != name) {
+                    members.addresses.insert(address.address);
+                    members.mtus.push(Peer {
+                        node: name,
                         iface: &link.name,
-                        address: address.address,
-                        mtu,
+                        value: mtu,
+                        is_live: node.is_fresh(Family::Links) && link.carrier != Some(false),
                     });
                 }
             }
         }
     }
-    // An interface is often in an IPv4 and an IPv6 network. Report it once.
-    let mut mtus = BTreeMap::new();
-    for (network, ports) in networks.iter().filter(|(_, ports)| is_shared(ports)) {
-        for found in differing(*network, ports) {
-            mtus.entry(found.subject.clone()).or_insert(found);
-        }
-    }
-    mtus.into_values().collect()
+    networks
 }
 
-fn is_in_a_network(link: &Link) -> bool {
-    let is_its_own = matches!(
-        link.kind.as_deref(),
-        Some("tun" | "veth" | "dummy" | "wireguard")
-    );
-    !is_its_own && link.link_type.as_deref() != Some("loopback") && link.carrier != Some(false)
+fn leaves_the_node(link: &Link, links: &[Link]) -> bool {
+    let is_local = |link: &Link| {
+        let kind = link.kind.as_deref();
+        matches!(kind, Some("tun" | "veth" | "dummy" | "wireguard"))
+            || link.link_type.as_deref() == Some("loopback")
+    };
+    if link.kind.as_deref() == Some("bridge") {
+        let mut ports = links
+            .iter()
+            .filter(|port| port.master.as_ref() == Some(&link.name));
+        return ports.any(|port| !is_local(port));
+    }
+    !is_local(link)
 }
 
 fn network(address: &Address) -> Option<Network> {
@@ -104,90 +141,130 @@ fn network(address: &Address) -> Option<Network> {
     Some((network, length))
 }
 
-fn is_shared(ports: &[PeerMtu<'_>]) -> bool {
-    let mut seen = BTreeSet::new();
-    ports.iter().all(|port| seen.insert(port.address))
-}
-
-fn differing((network, length): Network, ports: &[PeerMtu<'_>]) -> Vec<Finding> {
-    let sizes: Vec<u32> = ports.iter().map(|port| port.mtu).collect();
-    let odd = peers::odd(&sizes).into_iter();
-    let odd = odd.filter_map(|(place, agreed)| Some((ports.get(place)?, agreed)));
-    odd.map(|(port, agreed)| finding(port, &agreed, &format!("{network}/{length}"), ports))
-        .collect()
-}
-
 fn finding(
-    port: &PeerMtu<'_>,
-    agreed: &Majority<u32>,
+    odd: &Peer<'_, u32>,
+    usual: u32,
+    agree: usize,
     network: &str,
-    ports: &[PeerMtu<'_>],
+    mtus: &[Peer<'_, u32>],
 ) -> Finding {
-    let (name, iface) = (port.node, port.iface);
+    let (name, iface, mtu) = (odd.node, odd.iface, odd.value);
     let text = Text::new(
-        format!("{iface} of {name} has an MTU of {} in {network}", port.mtu),
+        format!("{iface} of {name} has an MTU of {mtu} in {network}"),
         format!(
-            "{} of {} other nodes have {}, so large packets between them are lost",
-            agreed.agree, agreed.of, agreed.value
+            "{agree} of {} other nodes have {usual}, so large packets between them are lost",
+            mtus.len() - 1
         ),
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), iface.clone()), text).identified_by([port.mtu, agreed.value])
+    let subject = Thing::Iface(name.clone(), iface.clone());
+    let found = Finding::new(Severity::Warning, subject, text)
+        .identified_by([mtu, usual])
         .remedy(format!(
-            "Give {iface} and the interfaces below it `mtu {}` in /etc/network/interfaces of {name}; check with \
+            "Give {iface} and the interfaces below it `mtu {usual}` in /etc/network/interfaces of {name}; check with \
              `ifreload -a -s`, then `ping -M do -s {} ADDRESS` to a peer.",
-            agreed.value,
-            agreed.value.saturating_sub(28)
+            usual.saturating_sub(28)
         ))
-        .undo(format!("Restore `mtu {}`.", port.mtu));
-    let words = |found: Finding, port: &PeerMtu<'_>| {
-        found.seen_in(
-            port.node,
-            Family::Links,
-            format!("{}: mtu {}", port.iface, port.mtu),
-        )
-    };
-    let found = words(found, port);
-    ports
-        .iter()
-        .filter(|other| other.node != name)
-        .fold(found, words)
+        .undo(format!("Restore `mtu {mtu}`."));
+    peers::with_evidence(found, Family::Links, mtus, |mtu| format!("mtu {mtu}"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::RULE;
     use crate::cluster::testing::{ClusterFixture, value};
+    use crate::fleet::Hearing;
     use expect_test::expect;
+    use facts::link::Address;
+    use facts::reading::Reading;
 
-    #[test]
-    fn reports_node_with_a_different_mtu() {
-        let mut fixture = ClusterFixture::healthy();
-        assert!(fixture.found(RULE).is_empty());
-        fixture.edit_all(|_, report| value(&mut report.links)[2].mtu_bytes = Some(9_000));
-        assert!(fixture.found(RULE).is_empty());
-        fixture.edit("pve-03", |report| {
-            value(&mut report.links)[2].mtu_bytes = Some(1_500)
-        });
-        expect!["warning pve-03/eno3: eno3 of pve-03 has an MTU of 1500 in 10.1.0.0/24: 7 of 7 other nodes have 9000, so large packets between them are lost"].assert_eq(&fixture.sentences(RULE));
+    /// Creates one node for each MTU of eno3.
+    fn with_mtus(mtus: &[u32]) -> ClusterFixture {
+        let mut fixture = ClusterFixture::with_nodes(mtus.len().try_into().unwrap());
+        for (id, mtu) in (1..).zip(mtus) {
+            fixture.edit(&format!("pve-{id:02}"), |report| {
+                value(&mut report.links)[2].mtu_bytes = Some(*mtu)
+            });
+        }
+        fixture
     }
 
     #[test]
-    fn ignores_even_split_and_node_local_networks() {
-        let mut fixture = ClusterFixture::healthy();
-        for node in ["pve-01", "pve-02", "pve-03", "pve-04"] {
+    fn reports_nodes_that_differ_from_the_majority() {
+        assert!(with_mtus(&[9_000; 3]).found(RULE).is_empty());
+        expect!["warning pve-03/eno3: eno3 of pve-03 has an MTU of 1500 in 10.1.0.0/24: 2 of 2 other nodes have 9000, so large packets between them are lost"].assert_eq(&with_mtus(&[9_000, 9_000, 1_500]).sentences(RULE));
+        let fixture = with_mtus(&[9_000, 1_500, 9_000, 9_000, 1_500, 9_000, 9_000, 9_000]);
+        assert_eq!(
+            fixture.found(RULE),
+            ["warning pve-02/eno3", "warning pve-05/eno3"]
+        );
+    }
+
+    #[test]
+    fn ties_are_one_finding_that_blames_nobody() {
+        let mut fixture = with_mtus(&[9_000, 1_500]);
+        // The same interfaces in a second network add nothing.
+        fixture.edit_all(|name, report| {
+            let addresses = value(&mut report.links)[2].addresses.as_mut().unwrap();
+            addresses.push(Address {
+                address: name.as_str().replace("pve-", "fd00::").parse().unwrap(),
+                prefix_len: Some(64),
+                ..addresses[0].clone()
+            });
+        });
+        expect!["warning the cluster: MTUs differ between nodes, so large packets are lost: 10.1.0.0/24 has 9000 on pve-01, but 1500 on pve-02"].assert_eq(&fixture.sentences(RULE));
+        let mut fixture = with_mtus(&[9_000, 1_500, 9_000, 1_500]);
+        for node in ["pve-01", "pve-02"] {
             fixture.edit(node, |report| {
-                value(&mut report.links)[2].mtu_bytes = Some(9_000)
+                value(&mut report.links)[4].mtu_bytes = Some(1_400)
             });
         }
+        expect!["warning the cluster: MTUs differ between nodes, so large packets are lost: 10.0.0.0/24 has 1400 on pve-01, pve-02, but 1500 on pve-03, pve-04; 10.1.0.0/24 has 9000 on pve-01, pve-03, but 1500 on pve-02, pve-04"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn absent_node_changes_neither_blame_nor_tie() {
+        for mtus in [&[9_000, 9_000, 1_500][..], &[9_000, 9_000, 1_500, 1_500]] {
+            let mut fixture = with_mtus(mtus);
+            let before = fixture.sentences(RULE);
+            fixture.edit("pve-01", |report| {
+                value(&mut report.links)[2].carrier = Some(false)
+            });
+            assert_eq!(fixture.sentences(RULE), before);
+            fixture.hearing("pve-01", Hearing::Silent).advance_s(3_600);
+            assert_eq!(fixture.sentences(RULE), before);
+        }
+    }
+
+    #[test]
+    fn node_that_has_just_booted_is_awaited() {
+        let mut fixture = with_mtus(&[9_000, 9_000, 1_500]);
+        fixture
+            .reboot("pve-01")
+            .edit("pve-01", |report| report.links = Reading::NeverHeard);
         assert!(fixture.found(RULE).is_empty());
-        let mut fixture = ClusterFixture::healthy();
+        assert_eq!(
+            fixture.advance_s(3_600).found(RULE),
+            ["warning the cluster"]
+        );
+    }
+
+    #[test]
+    fn ignores_unplugged_and_node_local_networks() {
+        let mut fixture = with_mtus(&[9_000, 1_500]);
+        fixture.edit("pve-02", |report| {
+            value(&mut report.links)[2].carrier = Some(false)
+        });
+        assert!(fixture.found(RULE).is_empty());
+
+        let mut fixture = with_mtus(&[1_500, 1_500, 1_400]);
         fixture.edit_all(|_, report| {
             let addresses = value(&mut report.links)[2].addresses.as_mut().unwrap();
             addresses[0].address = "172.17.0.1".parse().unwrap();
         });
-        fixture.edit("pve-03", |report| {
-            value(&mut report.links)[2].mtu_bytes = Some(1_400)
-        });
         assert!(fixture.found(RULE).is_empty());
+
+        let mut fixture = with_mtus(&[1_500, 1_400]);
+        fixture.edit_all(|_, report| value(&mut report.links)[2].kind = Some("bridge".to_owned()));
+        assert!(fixture.found(RULE).is_empty(), "a bridge without ports");
     }
 }

@@ -138,6 +138,7 @@ mod tests {
                 task,
                 alive: Some(true),
                 to: None,
+                storage: None,
             }],
             ..Tasks::default()
         };

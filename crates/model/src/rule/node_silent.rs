@@ -6,6 +6,7 @@ use super::membership::{all_have, id_of, nodelist, reforming_ms};
 use crate::cluster::{FreshNode, Node};
 use crate::finding::{Finding, Severity, Thing};
 use crate::fleet::Hearing;
+use crate::purpose::Purpose;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::Family;
@@ -83,7 +84,8 @@ fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Fi
         (Severity::Warning, text)
     };
     let found = Finding::new(severity, Thing::Node(name.clone()), text)
-        .recovers_as(format!("{name} reports again"))
+        .is_loss_of([Thing::Need(name.clone(), Purpose::Collector)])
+.recovers_as(format!("{name} reports again"))
         .seen_in(name, Family::Agent, "its agent stopped reporting")
         .remedy(format!(
             "`systemctl status quorate-agent` and `journalctl -u quorate-agent` on {name}; from there, does the \

@@ -3,11 +3,11 @@
 
 use super::NodeThresholds;
 use super::membership::listed;
-use super::prepared_network::{missing_ports, prepared_network};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
+use crate::topology::{Change, Defect, HarmKind, Need};
 use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
 
@@ -33,20 +33,21 @@ const UPGRADE_MS: u64 = 1_800_000;
 type Reason = (Family, String);
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
-    let current = node.interfaces().and_then(|all| all.current.as_ref());
-    let missing = match (current, node.links()) {
-        (Some(current), Some(links)) => missing_ports(current, links),
-        _ => Vec::new(),
-    };
-    let mut reasons = network(node);
-    reasons.extend(ports(&missing));
+    let graph = node.cluster.graph(node.now);
+    let change = graph
+        .nodes
+        .get(node.name())
+        .and_then(|it| it.change.as_ref());
+    let missing = Vec::from_iter(change.into_iter().flat_map(|it| missing_ports(node, it)));
+    let mut reasons = Vec::from_iter(network(node, change));
     reasons.extend(packages(node));
     reasons.extend(file_systems(node));
     if reasons.is_empty() {
         return Vec::new();
     }
     let name = node.name();
-    let is_ports_alone = reasons.len() == 1 && !missing.is_empty();
+    let is_pending = node.interfaces().is_some_and(|it| it.pending.is_some());
+    let is_ports_alone = reasons.len() == 1 && !missing.is_empty() && !is_pending;
     let description: Vec<&str> = reasons
         .iter()
         .map(|(_, description)| description.as_str())
@@ -86,32 +87,49 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     }]
 }
 
-/// Returns the problems with a pending network change, which applies at the next boot. It is a
-/// problem only if it would cut the node off or cannot be read.
-fn network(node: &FreshNode<'_>) -> Vec<Reason> {
-    if let Some(prepared) = prepared_network(node) {
-        let description = |fatal| {
-            (
-                Family::Interfaces,
-                format!("a network change is pending, and {fatal}"),
-            )
-        };
-        return prepared.fatal.into_iter().map(description).collect();
-    }
-    let is_pending = node.boot().and_then(|boot| boot.network_pending) == Some(true);
-    let description = "a pending network change cannot be read (interfaces.new)";
-    is_pending
-        .then(|| (Family::Boot, description.to_owned()))
+/// Returns the missing ports, if the node's network is broken now or would be. A leftover bridge on a
+/// removed card does no harm.
+fn missing_ports<'a>(
+    node: &FreshNode<'_>,
+    change: &'a Change,
+) -> impl Iterator<Item = &'a (String, String)> {
+    let graph = node.cluster.graph(node.now);
+    let needs = graph
+        .nodes
+        .get(node.name())
         .into_iter()
-        .collect()
+        .flat_map(|it| &it.needs);
+    let is_essential = |need: &&Need| need.is_vital() || need.purpose.is_between_nodes();
+    let is_broken = needs
+        .filter(is_essential)
+        .flat_map(Need::stacks)
+        .any(|it| matches!(it.defect, Some(Defect::NoUplink(_))));
+    let mut harms = change.harms.iter();
+    let matters =
+        is_broken || harms.any(|it| matches!(it.kind, HarmKind::Defect(_) | HarmKind::NoLink(_)));
+    change.missing_ports.iter().filter(move |_| matters)
 }
 
-fn ports(missing: &[(String, String)]) -> Option<Reason> {
-    (!missing.is_empty()).then(|| {
-        let names = listed(missing.iter().map(|(_, port)| port));
-        let description = format!("its configuration names ports that do not exist ({names})");
-        (Family::Interfaces, description)
-    })
+/// Returns what the node's network files would break, or a pending change that cannot be read.
+fn network(node: &FreshNode<'_>, change: Option<&Change>) -> Option<Reason> {
+    let is_read = node.interfaces().is_some_and(|it| it.pending.is_some());
+    if !is_read && node.boot().and_then(|boot| boot.network_pending) == Some(true) {
+        let description = "a pending network change cannot be read (interfaces.new)";
+        return Some((Family::Boot, description.to_owned()));
+    }
+    let change = change?;
+    let file = match is_read {
+        true => "a pending network change",
+        false => "/etc/network/interfaces",
+    };
+    let ports = Vec::from_iter(missing_ports(node, change).map(|(_, port)| port));
+    let harms = change.describe(true);
+    let description = match (ports.as_slice(), harms.as_slice()) {
+        ([], []) => return None,
+        ([], _) => format!("{file} breaks its network: {}", harms.join("; ")),
+        _ => format!("{file} names ports that do not exist ({})", listed(ports)),
+    };
+    Some((Family::Interfaces, description))
 }
 
 fn packages(node: &FreshNode<'_>) -> Option<Reason> {
@@ -157,20 +175,17 @@ mod tests {
     use crate::cluster::testing::{ClusterFixture, known};
     use expect_test::expect;
     use facts::boot::{Boot, FileSystem};
-    use facts::interfaces::{ConfBridge, Configuration, Interface, Interfaces};
+    use facts::interfaces::Interfaces;
 
     fn bridge_on(port: &str) -> Interfaces {
-        let bridge = Interface {
-            name: "vmbr0".to_owned(),
-            bridge: Some(ConfBridge {
-                ports: vec![port.to_owned()],
-            }),
-            ..Interface::default()
-        };
-        let current = Configuration {
-            interfaces: vec![bridge],
-            ..Configuration::default()
-        };
+        let text = format!(
+            "auto bond0\niface bond0\n bond-slaves eno1 eno2\n bond-mode 802.3ad\n\
+             auto vmbr0\niface vmbr0\n address 10.0.0.2/24\n bridge-ports {port}\n\
+             auto eno3\niface eno3\n address 10.1.0.2/24\n"
+        );
+        let current = facts::parse::interfaces::parse("interfaces", &text)
+            .unwrap()
+            .value;
         Interfaces {
             current: Some(current),
             pending: None,
@@ -196,7 +211,7 @@ mod tests {
                 ..Boot::default()
             });
         });
-        expect!["warning pve-02: pve-02 would not come back from a reboot as it is: its configuration names ports that do not exist (enp3s0); / is 99 % full"].assert_eq(&fixture.sentences(RULE));
+        expect!["warning pve-02: pve-02 would not come back from a reboot as it is: /etc/network/interfaces names ports that do not exist (enp3s0); / is 99 % full"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]

@@ -1,13 +1,17 @@
-//! Follows a port up to the bonds, bridges, VLANs and corosync links that depend on it, so that a
+//! Follows a port up to the bonds, bridges, VLANs and needs that depend on it, so that a
 //! cause can list what fails with it.
 
 use std::collections::BTreeSet;
 
 use crate::cluster::FreshNode;
-use crate::finding::Thing;
+use crate::finding::{Severity, Thing};
+use crate::purpose::{self, Purpose};
+use crate::scene::Scene;
+use crate::topology::{Failures, Graph, Need, PathState, Stack};
 use facts::link::Link;
-use facts::name::{IfaceName, NodeName};
+use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::report::Facts as _;
+use facts::text::counted;
 
 /// The maximum number of stacked interfaces (port, bond, bridge, VLAN) that are followed.
 const MAX_DEPTH: usize = 8;
@@ -23,7 +27,7 @@ pub(super) fn is_uplink(link: &Link) -> bool {
 }
 
 /// Returns what fails with this interface: the interface itself, everything that depends only on
-/// it, and the corosync paths from and to their addresses.
+/// it, and the needs that have no other path.
 pub(super) fn taken_with(node: &FreshNode<'_>, iface: &IfaceName) -> BTreeSet<Thing> {
     taken_with_all(node, [iface])
 }
@@ -48,13 +52,123 @@ pub(super) fn taken_with_all<'a>(
         .iter()
         .map(|iface| Thing::Iface(name.clone(), (*iface).clone()))
         .collect();
-    let is_lost = |link: &&Link| lost.contains(&link.name);
-    for link in links.iter().filter(is_lost) {
-        for address in link.addresses.iter().flatten() {
-            things.extend(knet(node, &address.address.to_string()));
+    let graph = node.cluster.graph(node.now);
+    for effect in graph.evaluate(&Failures::dark(name, lost)) {
+        let is_own = effect.node == name;
+        if effect.after == PathState::Down && (is_own || !effect.need.purpose.is_between_nodes()) {
+            things.extend(taken_with_need(node, effect.node, effect.need));
         }
     }
     things
+}
+
+/// Returns what fails with a need of the node `name`. `node` supplies the nodelist.
+pub(super) fn taken_with_need(node: &FreshNode<'_>, name: &NodeName, need: &Need) -> Vec<Thing> {
+    let mut things = vec![Thing::Need(name.clone(), need.purpose.clone())];
+    if let Purpose::Corosync(link) = need.purpose {
+        let path = |from: &NodeName, to: &NodeName| Thing::Knet {
+            from: from.clone(),
+            to: to.clone(),
+            link,
+        };
+        let peers = peers(node).filter(|peer| peer != name);
+        things.extend(peers.flat_map(|peer| [path(name, &peer), path(&peer, name)]));
+    }
+    things
+}
+
+/// Returns what a finding about an unreachable server reports as lost: the silent node that runs
+/// the server, or else the need.
+pub(super) fn symptom(scene: &Scene<'_>, name: &NodeName, need: &Need) -> Thing {
+    let mut hosts = need.paths.iter().flat_map(|path| &path.hosts);
+    match hosts.find(|host| scene.node(&host.node).is_none()) {
+        Some(host) => Thing::Node(host.node.clone()),
+        None => Thing::Need(name.clone(), need.purpose.clone()),
+    }
+}
+
+/// The needs of one node that a fault breaks.
+#[derive(Default)]
+pub(super) struct Damage<'a>(pub(super) Vec<&'a Need>);
+
+impl<'a> Damage<'a> {
+    /// Returns the needs that these ports are the last path for, to their server or to some peer.
+    pub(super) fn of_ports(graph: &'a Graph, name: &NodeName, ports: &[&IfaceName]) -> Self {
+        let effects = graph.evaluate(&Failures::dark(name, ports.iter().copied()));
+        let broken = effects.into_iter().filter(|effect| {
+            let mut peers = effect.lost_peers.iter();
+            let is_down =
+                effect.after == PathState::Down || peers.any(|it| it.after == PathState::Down);
+            let is_on_them = effect
+                .need
+                .stacks()
+                .any(|it| ports.iter().any(|port| it.has_port(port)));
+            effect.node == name && is_down && is_on_them
+        });
+        Self(broken.map(|effect| effect.need).collect())
+    }
+
+    pub(super) fn severity(&self) -> Severity {
+        match self.0.iter().any(|need| need.is_vital()) {
+            true => Severity::Critical,
+            false => Severity::Warning,
+        }
+    }
+
+    /// Returns `no path to storage nas1, 12 guests affected`. Empty if no need is broken.
+    pub(super) fn describe(&self) -> String {
+        let purposes = self.0.iter().map(|need| &need.purpose);
+        let (links, others): (Vec<&Purpose>, Vec<&Purpose>) =
+            purposes.partition(|purpose| matches!(purpose, Purpose::Corosync(_)));
+        let mut clauses = Vec::new();
+        if !others.is_empty() {
+            clauses.push(format!("no path to {}", purpose::listed(others)));
+        }
+        let guests: BTreeSet<&u32> = self.0.iter().flat_map(|need| &need.guests).collect();
+        if !guests.is_empty() {
+            clauses.push(format!(
+                "{} affected",
+                counted(guests.len() as u64, "guest")
+            ));
+        } else if let Some(guest) = self.0.iter().find_map(|need| need.arriving_guest) {
+            clauses.push(format!("HA could move guest {guest} there"));
+        }
+        clauses.extend(links.iter().map(|link| format!("{link} is down")));
+        clauses.join(", ")
+    }
+}
+
+/// Returns the interface to blame if these corosync links of a node are faulty: their card, or their
+/// VLAN interface if another link works over the same card. Returns the node if neither is known.
+pub(super) fn culprit<'a>(
+    scene: &Scene<'_>,
+    name: &NodeName,
+    links: impl IntoIterator<Item = &'a LinkNumber>,
+) -> Thing {
+    let graph = scene.cluster.graph(scene.now);
+    let faulty = Vec::from_iter(links.into_iter().map(|link| Purpose::Corosync(*link)));
+    let interface = || {
+        let node = graph.nodes.get(name)?;
+        let stacks: Option<Vec<&Stack>> = faulty
+            .iter()
+            .map(|it| node.need(it)?.only_stack())
+            .collect();
+        let stacks = stacks?;
+        let (first, others) = stacks.split_first()?;
+        let mut healthy = node.needs.iter().filter(|need| {
+            matches!(need.purpose, Purpose::Corosync(_)) && !faulty.contains(&need.purpose)
+        });
+        if healthy.any(|need| need.stacks().any(|it| it.shares_a_port_with(first))) {
+            return first.top().filter(|_| others.is_empty());
+        }
+        first
+            .card()
+            .filter(|card| others.iter().all(|it| it.card() == Some(card)))
+    };
+    interface().map_or_else(
+        || Thing::Node(name.clone()),
+        |it| Thing::Iface(name.clone(), it.clone()),
+    )
 }
 
 fn stands_only_on(link: &Link, links: &[Link], lost: &BTreeSet<&IfaceName>) -> bool {
@@ -73,29 +187,6 @@ fn stands_only_on(link: &Link, links: &[Link], lost: &BTreeSet<&IfaceName>) -> b
     // A port without carrier carries no traffic, whatever the cause.
     let mut carrying = ports().filter(|port| port.carrier != Some(false));
     ports().any(|port| is_lost(&port)) && carrying.all(|port| is_lost(&port))
-}
-
-/// Returns both directions of every corosync path that starts at this address of the node.
-fn knet(node: &FreshNode<'_>, address: &str) -> Vec<Thing> {
-    let own = node.name();
-    let Some(corosync) = node.corosync() else {
-        return Vec::new();
-    };
-    let links = corosync.links.iter().flatten();
-    let here = links.filter(|link| link.address.as_deref() == Some(address));
-    let mut things = Vec::new();
-    for link in here {
-        for peer in peers(node).filter(|peer| peer != own) {
-            let path = |from: &NodeName, to: &NodeName| Thing::Knet {
-                from: from.clone(),
-                to: to.clone(),
-                link: link.link,
-            };
-            things.push(path(own, &peer));
-            things.push(path(&peer, own));
-        }
-    }
-    things
 }
 
 fn peers(node: &FreshNode<'_>) -> impl Iterator<Item = NodeName> {
@@ -132,6 +223,7 @@ mod tests {
             "pve-01/vmbr0",
             "pve-01 to pve-02 over link 0",
             "pve-02 to pve-01 over link 0",
+            "corosync link 0 on pve-01",
         ];
         assert_eq!(taken(&fixture, "eno1"), all);
     }
@@ -143,6 +235,7 @@ mod tests {
             "pve-01/eno3",
             "pve-01 to pve-02 over link 1",
             "pve-02 to pve-01 over link 1",
+            "corosync link 1 on pve-01",
         ];
         assert_eq!(taken(&fixture, "eno3"), all);
     }

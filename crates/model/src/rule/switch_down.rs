@@ -345,6 +345,16 @@ fn finding(
             listed(networks)
         ));
     }
+    let graph = scene.cluster.graph(scene.now);
+    let needs = takes.iter().filter_map(|thing| match thing {
+        Thing::Need(node, purpose) => graph.need(node, purpose).filter(|need| need.is_vital()),
+        _ => None,
+    });
+    let mut damage = stack::Damage(needs.collect());
+    damage.0.sort_by_key(|need| &need.purpose);
+    if !damage.0.is_empty() {
+        details = format!("{}; {details}", damage.describe());
+    }
     let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
     let lacks_quorum =
         |node: &FreshNode<'_>| node.corosync().and_then(|it| it.quorate) == Some(false);

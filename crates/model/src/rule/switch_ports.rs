@@ -90,10 +90,17 @@ fn ports<'a>(
         Some(Fact::Links(links)) => links.known().map_or(&[][..], Vec::as_slice),
         _ => &[],
     };
-    // Take NICs, and links of any other kind that are known to lead to a switch.
+    let graph = scene.cluster.graph(scene.now);
+    let graph_port = |link: &Link| graph.nodes.get(&node.name)?.ports.get(&link.name);
+    let leads_to_node = |link: &Link| {
+        graph_port(link).is_some_and(|port| port.far_end.node().is_some())
+            && scene.site.switch_of(&node.name, &link.name).is_none()
+    };
+    // Take the ports of the graph, and links of any other kind that are known to lead to a switch.
+    let is_port = |link: &Link| stack::is_nic(link) || graph_port(link).is_some() || is_known(link);
     let ports = links
         .iter()
-        .filter(|link| link.admin_up != Some(false) && (stack::is_nic(link) || is_known(link)));
+        .filter(|link| link.admin_up != Some(false) && is_port(link) && !leads_to_node(link));
     let port = |link: &'a Link| {
         let past = node.past.ports.get(&link.name)?;
         let standing = match (&fresh, link.carrier) {

@@ -1,16 +1,19 @@
-//! Finds a VLAN in which a node's bridge receives nothing on its uplink, while all other nodes see
+//! Finds a VLAN in which a node's bridge receives nothing on its uplink, while other nodes see
 //! several MAC addresses in it. The switch's trunk may lack the VLAN. It may also just be quiet, so
-//! the finding is never certain.
+//! the finding is never certain, and weaker evidence must last longer.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Scene, vlans};
+use super::Scene;
+use super::vlans::{Uplinks, VlanSet};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::finding::{Finding, SETTLES_MS, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
-use facts::bridge::{Bridge, BridgePort};
-use facts::name::{IfaceName, NodeName, VlanId};
+use facts::bridge::Bridge;
+use facts::guests::GuestNet;
+use facts::link::{BridgePortState, Link};
+use facts::name::{IfaceName, VlanId};
 use facts::report::{Facts as _, Family};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -22,121 +25,217 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
         on_target: Weigh::Note,
-        elsewhere: Weigh::Warn(When::TrafficMoves),
+        elsewhere: Weigh::WarnIfItLasts(When::TrafficMoves),
     },
     acceptable: true,
     recovery: "VLAN traffic matches the other nodes again",
 });
 
-/// The minimum number of other nodes to compare with. All of them must see traffic in the VLAN.
+/// The number of other nodes that must see traffic in a VLAN in which this node runs no guest.
 const MIN_PEERS: usize = 3;
-/// The minimum number of MAC addresses that each other node must see in the VLAN. One or two hosts
-/// may send nothing to a node for a while.
-const MIN_ADDRESSES: u32 = 3;
-/// The time that a bridge needs after a boot to learn the MAC addresses that its peers know. It
-/// equals the default ageing time.
+/// The number of MAC addresses in a busy VLAN, and (below) in a quiet one. The systems of a quiet
+/// VLAN can send nothing to a node for a long time.
+const BUSY_ADDRESSES: u32 = 3;
+const QUIET_ADDRESSES: u32 = 2;
+/// The time that a port needs to learn the MAC addresses that its peers know. It equals the default
+/// ageing time.
 const LEARNS_MS: u64 = 300_000;
+/// The time in which a guest that has just started gets its first answer.
+const GUEST_BOOTS_MS: u64 = 180_000;
+/// The time in which even an idle guest gets an answer. NTP clients ask at least every 35 minutes.
+const GUEST_IDLES_MS: u64 = 2_400_000;
 
-/// The VLANs in which one node has learned MAC addresses on one bridge port.
-struct HeardVlans<'a> {
-    node: &'a NodeName,
-    carries: Option<vlans::VlanSet>,
-    /// The number of MAC addresses per VLAN. The key is `None` if the bridge is not VLAN-aware.
-    hears: BTreeMap<Option<VlanId>, u32>,
+/// A VLAN of a VLAN-aware bridge, or `None` for all traffic of another bridge.
+type Segment = Option<VlanId>;
+
+/// The MAC addresses that one node's bridge has learnt on its uplinks.
+struct Listener<'a> {
+    node: &'a FreshNode<'a>,
+    bridge: &'a IfaceName,
+    port: &'a IfaceName,
+    /// `None` if the bridge is not VLAN-aware.
+    carried: Option<VlanSet>,
+    addresses: BTreeMap<Segment, u32>,
+    has_learnt: bool,
 }
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let mut ears: BTreeMap<(&IfaceName, &IfaceName), Vec<HeardVlans<'_>>> = BTreeMap::new();
+    let mut bridges: BTreeMap<&IfaceName, Vec<Listener<'_>>> = BTreeMap::new();
     for node in &nodes {
-        for bridge in node.bridges().into_iter().flatten() {
-            let Some(name) = &bridge.name else {
-                continue;
-            };
-            for port in vlans::uplinks(node, bridge) {
-                if let Some(ear) = ear(node, bridge, port) {
-                    ears.entry((name, &port.name)).or_default().push(ear);
-                }
-            }
+        let uplinks = Uplinks::among(node.links());
+        let own = node.bridges().into_iter().flatten();
+        for listener in own.filter_map(|bridge| Listener::new(node, &uplinks, bridge)) {
+            bridges.entry(listener.bridge).or_default().push(listener);
         }
     }
-    ears.into_iter()
-        .flat_map(|((bridge, port), ears)| deaf(bridge, port, &ears))
-        .collect()
+    let mut found = Vec::new();
+    for all in bridges.values() {
+        let segments = all.iter().flat_map(|one| one.addresses.keys());
+        let segments: BTreeSet<Segment> = segments.copied().collect();
+        let judged = all.iter().filter(|one| one.has_learnt);
+        found.extend(judged.filter_map(|here| finding(here, &segments, all)));
+    }
+    found
 }
 
-fn ear<'a>(node: &'a FreshNode<'_>, bridge: &Bridge, port: &BridgePort) -> Option<HeardVlans<'a>> {
-    let mut links = node.links()?.iter();
-    let has_carrier = links.find(|link| link.name == port.name)?.carrier == Some(true);
-    let has_learnt = node.node.past.boots.within(LEARNS_MS, node.now) == 0;
-    let seen = bridge.seen.as_ref().filter(|_| has_carrier && has_learnt)?;
-    let mut hears = BTreeMap::new();
-    for row in seen.iter().filter(|row| row.port == port.name) {
-        *hears.entry(row.vlan).or_default() += row.addresses;
+impl<'a> Listener<'a> {
+    fn new(node: &'a FreshNode<'a>, uplinks: &Uplinks<'a>, bridge: &'a Bridge) -> Option<Self> {
+        let mut ports = uplinks.of(bridge);
+        ports.retain(|(port, link)| {
+            link.carrier == Some(true)
+                && matches!(port.state, None | Some(BridgePortState::Forwarding))
+        });
+        let &(first, _) = ports.first()?;
+        let mut addresses: BTreeMap<Segment, u32> = BTreeMap::new();
+        for row in bridge.seen.as_ref()? {
+            if ports.iter().any(|(port, _)| port.name == row.port) {
+                let count = addresses.entry(row.vlan).or_default();
+                *count = count.saturating_add(row.addresses);
+            }
+        }
+        let carried = if bridge.vlan_filtering? {
+            Some(uplinks.carried(bridge)?)
+        } else {
+            None
+        };
+        Some(Self {
+            node,
+            bridge: bridge.name.as_ref()?,
+            port: &first.name,
+            carried,
+            addresses,
+            has_learnt: ports.iter().all(|(port, _)| has_learnt(node, &port.name)),
+        })
     }
-    let carries = if bridge.vlan_filtering? {
-        Some(vlans::carried(node, bridge)?)
+
+    fn carries(&self, segment: Segment) -> bool {
+        match (&self.carried, segment) {
+            (Some(carried), Some(vlan)) => carried.contains(vlan.get()),
+            (carried, _) => carried.is_none() && segment.is_none(),
+        }
+    }
+
+    fn hears(&self, segment: Segment) -> u32 {
+        self.addresses.get(&segment).copied().unwrap_or_default()
+    }
+
+    /// Counts the network cards that this node's running guests have in the segment.
+    fn guest_cards(&self, segment: Segment) -> usize {
+        let is_in = |net: &&GuestNet| match (net.bridge.as_deref(), segment, net.vlan) {
+            (None, ..) => false,
+            (Some(bridge), Some(vlan), tag) => {
+                bridge == self.bridge.as_str() && tag.map_or(1, VlanId::get) == vlan.get()
+            }
+            (Some(bridge), None, None) => bridge == self.bridge.as_str(),
+            // Proxmox VE creates a bridge on demand for a tag on a bridge that is not VLAN-aware.
+            (Some(bridge), None, Some(tag)) => {
+                format!("{bridge}v{}", tag.get()) == self.bridge.as_str()
+            }
+        };
+        let guests = self.node.guests().into_iter().flat_map(|all| &all.here);
+        let running = guests.filter(|guest| guest.running == Some(true));
+        let nets = running
+            .flat_map(|guest| &guest.config)
+            .flat_map(|config| &config.nets);
+        nets.filter(|net| !net.is_unplugged).filter(is_in).count()
+    }
+
+    /// Returns the node's own interface in the segment: the bridge, or a VLAN interface on it.
+    fn own_interface(&self, segment: Segment) -> Option<&'a Link> {
+        self.node.links()?.iter().find(|link| match segment {
+            Some(_) => link.vlan == segment && link.link.as_ref() == Some(self.bridge),
+            None => link.name == *self.bridge,
+        })
+    }
+}
+
+fn has_learnt(node: &FreshNode<'_>, port: &IfaceName) -> bool {
+    let (past, now) = (&node.node.past, node.now);
+    past.boots.within(LEARNS_MS, now) == 0
+        && past.ports.get(port).is_some_and(|port| {
+            let is_old = |since_ms: u64| now.mono_ms.saturating_sub(since_ms) > LEARNS_MS;
+            // The counter also shows a loss of carrier between two reports.
+            port.learns_since_ms.is_none_or(is_old)
+                && port.carrier_changes.rose_within(LEARNS_MS, now) == 0
+        })
+}
+
+/// Returns how long the segment must stay silent on this node to be reported, or `None` if its
+/// silence means nothing.
+fn wait_ms(here: &Listener<'_>, segment: Segment, all: &[Listener<'_>]) -> Option<u64> {
+    let others = all.iter().filter(|other| {
+        let counts = other.has_learnt || other.hears(segment) >= BUSY_ADDRESSES;
+        other.node.name() != here.node.name() && other.carries(segment) && counts
+    });
+    let heard: Vec<u32> = others.map(|other| other.hears(segment)).collect();
+    let (least, most) = (*heard.iter().min()?, *heard.iter().max()?);
+    if most < QUIET_ADDRESSES {
+        return None;
+    }
+    let interface = here.own_interface(segment);
+    if interface.is_some_and(|link| link.master.is_some()) {
+        // The uplink of an SDN vnet, which is judged as a bridge of its own.
+        return None;
+    }
+    let mut addresses = interface
+        .into_iter()
+        .flat_map(|link| link.addresses.iter().flatten());
+    let has_address = addresses.any(|address| address.scope.as_deref() != Some("link"));
+    let guests = here.guest_cards(segment);
+    // The other nodes also hear this node's own systems, which never arrive on its uplink.
+    let own = u32::try_from(guests + usize::from(has_address)).ok()?;
+    let is_busy = least >= BUSY_ADDRESSES && least > own;
+    if is_busy && heard.len() >= MIN_PEERS {
+        Some(SETTLES_MS)
+    } else if guests > 0 && most > own {
+        Some(if is_busy {
+            GUEST_BOOTS_MS
+        } else {
+            GUEST_IDLES_MS
+        })
     } else {
         None
-    };
-    Some(HeardVlans {
-        node: node.name(),
-        carries,
-        hears,
-    })
-}
-
-fn deaf(bridge: &IfaceName, port: &IfaceName, ears: &[HeardVlans<'_>]) -> Vec<Finding> {
-    if ears.len() <= MIN_PEERS {
-        return Vec::new();
     }
-    let mut heard: BTreeMap<Option<VlanId>, usize> = BTreeMap::new();
-    for (vlan, _) in ears
-        .iter()
-        .flat_map(|ear| &ear.hears)
-        .filter(|(_, addresses)| **addresses >= MIN_ADDRESSES)
-    {
-        *heard.entry(*vlan).or_default() += 1;
-    }
-    heard.retain(|_, nodes| *nodes == ears.len() - 1);
-    ears.iter()
-        .filter_map(|ear| finding(bridge, port, ear, &heard, ears))
-        .collect()
 }
 
 fn finding(
-    bridge: &IfaceName,
-    port: &IfaceName,
-    ear: &HeardVlans<'_>,
-    heard: &BTreeMap<Option<VlanId>, usize>,
-    ears: &[HeardVlans<'_>],
+    here: &Listener<'_>,
+    segments: &BTreeSet<Segment>,
+    all: &[Listener<'_>],
 ) -> Option<Finding> {
-    let mut missed = vlans::VlanSet::EMPTY;
-    for vlan in heard.keys().flatten() {
-        let is_carried = ear
-            .carries
-            .as_ref()
-            .is_some_and(|carries| carries.contains(vlan.get()));
-        if is_carried && !ear.hears.contains_key(&Some(*vlan)) {
-            missed.insert(*vlan);
+    let silent = segments.iter().copied();
+    let silent = silent.filter(|segment| here.hears(*segment) == 0 && here.carries(*segment));
+    let mut by_wait: BTreeMap<u64, Vec<Segment>> = BTreeMap::new();
+    for segment in silent {
+        if let Some(ms) = wait_ms(here, segment, all) {
+            by_wait.entry(ms).or_default().push(segment);
         }
     }
-    let misses_all = ear.carries.is_none() && heard.contains_key(&None) && ear.hears.is_empty();
-    let what = match (missed.is_empty(), misses_all) {
-        (true, false) => return None,
-        (false, _) => format!("nothing in {missed}"),
-        (true, true) => "nothing at all".to_owned(),
+    // Name only the segments with the strongest evidence.
+    let (settles_ms, silent) = by_wait.pop_first()?;
+    let mut vlans = VlanSet::EMPTY;
+    silent.iter().flatten().for_each(|vlan| vlans.insert(*vlan));
+    let what = if vlans.is_empty() {
+        "nothing at all".to_owned()
+    } else {
+        format!("nothing in {vlans}")
     };
-    let node = ear.node;
+    let hears = |other: &&Listener<'_>| silent.iter().any(|segment| other.hears(*segment) > 0);
+    let others: Vec<&Listener<'_>> = all.iter().filter(hears).collect();
+    let who = match others.as_slice() {
+        [one] => format!("{} hears", one.node.name()),
+        several => format!("{} other nodes hear", several.len()),
+    };
+    let (node, bridge, port) = (here.node.name(), here.bridge, here.port);
     let text = Text::new(
         format!("{bridge} of {node} hears {what} by {port}"),
-        format!(
-            "all {} other nodes hear {MIN_ADDRESSES} systems or more, so the switch port \
-             might not carry it",
-            ears.len() - 1
-        ),
+        format!("{who} systems there, so the switch port might not carry it"),
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(node.clone(), port.clone()), text).identified_by(missed.bounds())
+    let subject = Thing::Iface(node.clone(), port.clone());
+    let found = Finding::new(Severity::Warning, subject, text)
+        .identified_by(vlans.bounds())
+        .settles_in(settles_ms)
         .seen_in(node, Family::Bridges, format!("{bridge}: {what} learnt by {port}"))
         .seen_in(node, Family::Links, format!("{port}: has a link"))
         .remedy(format!(
@@ -145,24 +244,18 @@ fn finding(
              test guest."
         ))
         .undo("Take the VLAN off the switch port again.");
-    let others = ears.iter().filter(|other| other.node != node);
-    let found = others.fold(found, |found, other| {
-        found.seen_in(
-            other.node,
-            Family::Bridges,
-            format!("{bridge}: heard by {port}"),
-        )
-    });
-    Some(found)
+    Some(others.iter().fold(found, |found, other| {
+        let words = format!("{bridge}: heard by {}", other.port);
+        found.seen_in(other.node.name(), Family::Bridges, words)
+    }))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::RULE;
-    use crate::cluster::testing::{ClusterFixture, iface, value};
+    use super::*;
+    use crate::cluster::testing::{ClusterFixture, add_guest, iface, value};
     use expect_test::expect;
-    use facts::bridge::LearntAddresses;
-    use facts::name::VlanId;
+    use facts::bridge::{BridgePort, LearntAddresses};
     use facts::report::NodeReport;
 
     fn hear(report: &mut NodeReport, vlans: &[(u64, u32)]) {
@@ -174,37 +267,122 @@ mod tests {
         value(&mut report.bridges)[0].seen = Some(vlans.iter().map(seen).collect());
     }
 
-    #[test]
-    fn reports_vlan_seen_by_all_nodes_but_one() {
-        let mut fixture = ClusterFixture::healthy();
-        fixture.edit_all(|_, report| hear(report, &[(1, 20), (30, 12)]));
-        assert!(fixture.found(RULE).is_empty());
-        fixture.edit("pve-03", |report| hear(report, &[(1, 20)]));
-        expect!["warning pve-03/bond0: vmbr0 of pve-03 hears nothing in VLAN 30 by bond0: all 7 other nodes hear 3 systems or more, so the switch port might not carry it"].assert_eq(&fixture.sentences(RULE));
-        fixture.reboot("pve-03");
-        assert!(fixture.found(RULE).is_empty(), "it is still learning");
+    /// Creates a cluster in which all nodes but pve-02 hear this many `addresses` in VLAN 30, and
+    /// pve-02 runs `guests` in it.
+    fn with_silent_vlan(nodes: u32, addresses: u32, guests: usize) -> ClusterFixture {
+        let mut fixture = ClusterFixture::with_nodes(nodes);
+        fixture.edit_all(|_, report| hear(report, &[(1, 20), (30, addresses)]));
+        fixture.edit("pve-02", |report| {
+            hear(report, &[(1, 20)]);
+            (0..guests).for_each(|_| add_guest(report, "vmbr0", Some(30), true));
+        });
+        fixture
+    }
+
+    /// Starts the node's first guest in VLAN 30 of a bridge that is not VLAN-aware.
+    fn start_on_demand(report: &mut NodeReport, addresses: u32) {
+        add_guest(report, "vmbr0", Some(30), true);
+        let port = iface("bond0.30");
+        value(&mut report.links).push(Link {
+            kind: Some("vlan".to_owned()),
+            carrier: Some(true),
+            master: Some(iface("vmbr0v30")),
+            ..Link::named(port.clone())
+        });
+        let seen = (addresses > 0).then(|| LearntAddresses {
+            port: port.clone(),
+            vlan: None,
+            addresses,
+        });
+        value(&mut report.bridges).push(Bridge {
+            name: Some(iface("vmbr0v30")),
+            operstate: None,
+            vlan_filtering: Some(false),
+            vlans: None,
+            ports: vec![BridgePort {
+                name: port,
+                state: None,
+                vlans: None,
+            }],
+            seen: Some(seen.into_iter().collect()),
+        });
+    }
+
+    fn settles_ms(fixture: &ClusterFixture) -> Vec<u64> {
+        let found = crate::rule::findings_of(RULE, &fixture.scene());
+        found.iter().map(|found| found.settles_ms).collect()
     }
 
     #[test]
-    fn ignores_vlan_that_is_quiet_unconfigured_or_unreported() {
-        let quiet = |report: &mut NodeReport| hear(report, &[(1, 20), (30, 2)]);
-        let mut fixture = ClusterFixture::healthy();
-        fixture.edit_all(|_, report| quiet(report));
-        fixture.edit("pve-03", |report| hear(report, &[(1, 20)]));
+    fn reports_vlan_seen_by_all_nodes_but_one() {
+        let mut fixture = with_silent_vlan(4, 12, 0);
+        expect!["warning pve-02/bond0: vmbr0 of pve-02 hears nothing in VLAN 30 by bond0: 3 other nodes hear systems there, so the switch port might not carry it"].assert_eq(&fixture.sentences(RULE));
+        fixture.edit("pve-02", |report| hear(report, &[(1, 20), (30, 1)]));
         assert!(fixture.found(RULE).is_empty());
+    }
 
-        let mut fixture = ClusterFixture::healthy();
-        fixture.edit_all(|_, report| hear(report, &[(1, 20), (30, 12)]));
-        fixture.edit("pve-03", |report| value(&mut report.bridges)[0].seen = None);
-        assert!(fixture.found(RULE).is_empty());
-        fixture.edit("pve-03", |report| {
-            hear(report, &[(1, 20)]);
-            let ranges = value(&mut report.bridges)[0].ports[0]
-                .vlans
-                .as_mut()
-                .unwrap();
-            ranges.pop();
-        });
+    #[test]
+    fn weaker_evidence_needs_a_guest_and_more_time() {
+        assert_eq!(settles_ms(&with_silent_vlan(4, 3, 0)), [SETTLES_MS]);
+        assert_eq!(settles_ms(&with_silent_vlan(2, 3, 1)), [GUEST_BOOTS_MS]);
+        assert_eq!(settles_ms(&with_silent_vlan(2, 2, 1)), [GUEST_IDLES_MS]);
+        assert!(with_silent_vlan(3, 12, 0).found(RULE).is_empty());
+        assert!(with_silent_vlan(8, 2, 0).found(RULE).is_empty());
+        assert!(with_silent_vlan(2, 1, 1).found(RULE).is_empty());
+    }
+
+    #[test]
+    fn ignores_vlan_whose_systems_all_run_on_this_node() {
+        assert!(with_silent_vlan(2, 4, 4).found(RULE).is_empty());
+        assert!(with_silent_vlan(8, 4, 4).found(RULE).is_empty());
+    }
+
+    #[test]
+    fn on_demand_bridge_is_judged_once_it_has_learnt() {
+        let mut fixture = ClusterFixture::with_nodes(4);
+        fixture.edit("pve-01", |report| start_on_demand(report, 3));
+        fixture.edit("pve-02", |report| start_on_demand(report, 3));
+        fixture.advance_s(3_600);
+        fixture.edit("pve-03", |report| start_on_demand(report, 0));
+        assert!(fixture.advance_s(299).found(RULE).is_empty());
+        assert_eq!(
+            fixture.advance_s(2).found(RULE),
+            ["warning pve-03/bond0.30"]
+        );
+    }
+
+    #[test]
+    fn port_gets_time_to_learn_after_a_repair_or_reboot() {
+        let faults: [fn(&mut NodeReport); 4] = [
+            |report| value(&mut report.links)[3].carrier = Some(false),
+            |report| value(&mut report.bridges)[0].ports.clear(),
+            |report| value(&mut report.bridges)[0].ports[0].vlans = Some(Vec::new()),
+            |report| value(&mut report.bridges)[0].ports[0].state = Some(BridgePortState::Blocking),
+        ];
+        for fault in faults {
+            let mut fixture = with_silent_vlan(4, 12, 0);
+            let mut before = None;
+            fixture.edit("pve-02", |report| {
+                before = Some(report.clone());
+                fault(report);
+            });
+            assert!(fixture.advance_s(600).found(RULE).is_empty());
+            fixture.edit("pve-02", |report| *report = before.unwrap());
+            assert!(fixture.advance_s(299).found(RULE).is_empty());
+            assert_eq!(fixture.advance_s(2).found(RULE).len(), 1);
+        }
+        assert!(
+            with_silent_vlan(4, 12, 0)
+                .reboot("pve-02")
+                .found(RULE)
+                .is_empty()
+        );
+    }
+
+    #[test]
+    fn ignores_unreported_addresses() {
+        let mut fixture = with_silent_vlan(4, 12, 1);
+        fixture.edit("pve-02", |report| value(&mut report.bridges)[0].seen = None);
         assert!(fixture.found(RULE).is_empty());
     }
 }

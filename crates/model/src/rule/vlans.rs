@@ -1,12 +1,11 @@
-//! Sets of VLAN ids, and helpers that find the VLANs that one node lacks but nearly all others
-//! have.
+//! Sets of VLAN ids, and helpers that compare them between nodes.
 
 use std::fmt;
 
-use super::peers;
+use super::peers::{Difference, Peer, Voters};
 use super::stack;
-use crate::cluster::FreshNode;
 use facts::bridge::{Bridge, BridgePort};
+use facts::link::Link;
 use facts::name::VlanId;
 use facts::report::Facts as _;
 
@@ -67,6 +66,17 @@ impl VlanSet {
         *self == Self::EMPTY
     }
 
+    pub(super) fn without(mut self, other: &Self) -> Self {
+        for (word, other) in self.0.iter_mut().zip(other.0) {
+            *word &= !other;
+        }
+        self
+    }
+
+    pub(super) fn ids(&self) -> impl Iterator<Item = VlanId> {
+        self.iter().filter_map(|vlan| VlanId::new(vlan.into()).ok())
+    }
+
     pub(super) fn iter(&self) -> impl Iterator<Item = u16> {
         (1..4_095).filter(|vlan| self.contains(*vlan))
     }
@@ -99,85 +109,96 @@ impl fmt::Display for VlanSet {
     }
 }
 
-/// The VLANs that one of several nodes lacks.
+/// The VLANs that one node lacks and others have.
 pub(super) struct MissingVlans {
-    pub(super) place: usize,
+    /// The VLANs that most nodes have.
     pub(super) vlans: VlanSet,
-    /// The number of nodes that have these VLANs. If it differs between them, the lowest.
+    /// The number of nodes that have `vlans`. If it differs between them, the lowest.
     pub(super) have: usize,
-    pub(super) of: usize,
+    /// The VLANs that exactly half of the nodes have.
+    pub(super) tied: VlanSet,
 }
 
-/// Takes one VLAN set per node, and returns the VLANs that a node lacks although nearly all others
-/// have them.
-pub(super) fn lacking(sets: &[&VlanSet]) -> Vec<MissingVlans> {
-    if sets
-        .windows(2)
-        .all(|pair| matches!(pair, [one, other] if one == other))
-    {
-        return Vec::new();
-    }
-    let of = sets.len();
-    let mut lacks: Vec<MissingVlans> = Vec::new();
-    for vlan in 1..4_095 {
-        let have = sets.iter().filter(|set| set.contains(vlan)).count();
-        let Ok(id) = VlanId::new(vlan.into()) else {
-            continue;
-        };
-        if !peers::is_missing(have, of - have) {
-            continue;
+/// Returns which of the `wanted` VLANs a node lacks. A VLAN that most nodes lack is not missing: it
+/// is limited to the others.
+pub(super) fn missing(
+    voters: &Voters<'_>,
+    peers: &[Peer<'_, VlanSet>],
+    own: &VlanSet,
+    wanted: &VlanSet,
+) -> MissingVlans {
+    let mut missing = MissingVlans {
+        vlans: VlanSet::EMPTY,
+        have: peers.len(),
+        tied: VlanSet::EMPTY,
+    };
+    for vlan in wanted.without(own).ids() {
+        match voters.compare(peers, |set| set.contains(vlan.get())) {
+            Some(Difference::Majority { value: true, agree }) => {
+                missing.vlans.insert(vlan);
+                missing.have = missing.have.min(agree);
+            }
+            Some(Difference::Tie) => missing.tied.insert(vlan),
+            Some(Difference::Majority { value: false, .. }) | None => {}
         }
-        for (place, _) in sets
-            .iter()
-            .enumerate()
-            .filter(|(_, set)| !set.contains(vlan))
+    }
+    missing
+}
+
+pub(super) fn are_equal(peers: &[Peer<'_, VlanSet>]) -> bool {
+    peers.is_sorted_by(|one, other| one.value == other.value)
+}
+
+/// Returns the tags that the guests of all nodes, running or not, have on the matching bridges.
+pub(super) fn of_guests(voters: &Voters<'_>, is_bridge: impl Fn(&str) -> bool) -> VlanSet {
+    let guests = voters.nodes.iter().filter_map(|node| node.guests());
+    let configs = guests
+        .flat_map(|guests| &guests.here)
+        .flat_map(|guest| &guest.config);
+    let mut tags = VlanSet::EMPTY;
+    for net in configs.flat_map(|config| &config.nets) {
+        if let Some(tag) = net.vlan
+            && net.bridge.as_deref().is_some_and(&is_bridge)
         {
-            match lacks.iter_mut().find(|lack| lack.place == place) {
-                Some(lack) => {
-                    lack.vlans.insert(id);
-                    lack.have = lack.have.min(have);
-                }
-                None => {
-                    let mut vlans = VlanSet::EMPTY;
-                    vlans.insert(id);
-                    lacks.push(MissingVlans {
-                        place,
-                        vlans,
-                        have,
-                        of,
-                    });
-                }
+            tags.insert(tag);
+        }
+    }
+    tags
+}
+
+/// The interfaces that lead out of a node. Among hundreds of guest interfaces they are few.
+pub(super) struct Uplinks<'a>(Vec<&'a Link>);
+
+impl<'a> Uplinks<'a> {
+    pub(super) fn among(links: Option<&'a Vec<Link>>) -> Self {
+        let links = links.into_iter().flatten();
+        Self(links.filter(|link| stack::is_uplink(link)).collect())
+    }
+
+    /// Returns the uplinks that are ports of the bridge.
+    pub(super) fn of(&self, bridge: &'a Bridge) -> Vec<(&'a BridgePort, &'a Link)> {
+        let with_link = |port: &'a BridgePort| {
+            let link = self.0.iter().find(|link| link.name == port.name)?;
+            Some((port, *link))
+        };
+        bridge.ports.iter().filter_map(with_link).collect()
+    }
+
+    /// Returns the VLANs that a bridge's uplinks carry. `None` if the bridge has no uplink or is
+    /// not VLAN-aware, or if the VLANs are unknown.
+    pub(super) fn carried(&self, bridge: &'a Bridge) -> Option<VlanSet> {
+        let uplinks = self.of(bridge);
+        if bridge.vlan_filtering != Some(true) || uplinks.is_empty() {
+            return None;
+        }
+        let mut carried = VlanSet::EMPTY;
+        for (port, _) in uplinks {
+            for range in port.vlans.as_ref()? {
+                carried.insert_all(range.first, range.last);
             }
         }
+        Some(carried)
     }
-    lacks
-}
-
-/// The ports of a bridge that lead out of the node.
-pub(super) fn uplinks<'a>(node: &'a FreshNode<'_>, bridge: &'a Bridge) -> Vec<&'a BridgePort> {
-    let links = node.links().map_or(&[][..], Vec::as_slice);
-    let leads_out = |port: &&BridgePort| {
-        links
-            .iter()
-            .any(|link| link.name == port.name && stack::is_uplink(link))
-    };
-    bridge.ports.iter().filter(leads_out).collect()
-}
-
-/// Returns the VLANs that a bridge's uplinks carry. `None` if the bridge has no uplink or is not
-/// VLAN-aware, or if the VLANs are unknown.
-pub(super) fn carried(node: &FreshNode<'_>, bridge: &Bridge) -> Option<VlanSet> {
-    let uplinks = uplinks(node, bridge);
-    if bridge.vlan_filtering != Some(true) || uplinks.is_empty() {
-        return None;
-    }
-    let mut carried = VlanSet::EMPTY;
-    for port in uplinks {
-        for range in port.vlans.as_ref()? {
-            carried.insert_all(range.first, range.last);
-        }
-    }
-    Some(carried)
 }
 
 #[cfg(test)]
@@ -217,18 +238,5 @@ mod tests {
                 "{first}-{last}"
             );
         }
-    }
-
-    #[test]
-    fn vlan_is_missing_only_if_nearly_all_other_nodes_have_it() {
-        let sets = [set(&[1, 30]), set(&[1, 30]), set(&[1, 30]), set(&[1, 99])];
-        let sets: Vec<&VlanSet> = sets.iter().collect();
-        let lacks = lacking(&sets);
-        let said: Vec<_> = lacks
-            .iter()
-            .map(|lack| (lack.place, lack.vlans.to_string(), lack.have, lack.of))
-            .collect();
-        assert_eq!(said, [(3, "VLAN 30".to_owned(), 3, 4)]);
-        assert!(lacking(&[]).is_empty());
     }
 }

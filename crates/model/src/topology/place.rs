@@ -4,13 +4,15 @@
 //! A qnetd is found by its address, which belongs to a node or to a guest; the guest's node checks
 //! for that (`Guests::with_qnetd`). The collector is found by its boot id, which equals a node's if
 //! it runs on that node or in one of its containers, or by a guest's hardware address. A service
-//! that is not found can be anywhere, so it is not assumed to be external.
+//! that is not found can be anywhere. Only a qnetd that answers with the hardware address of no node
+//! and no guest counts as external.
 
 use core::net::IpAddr;
 
 use super::{CollectorMachine, ServicePlace, SharedService, Site};
 use crate::cluster::witness::nodelist;
 use crate::cluster::{Cluster, FreshNode, Now};
+use crate::purpose::Purpose;
 use facts::guests::Guest;
 use facts::name::NodeName;
 use facts::report::Facts as _;
@@ -29,6 +31,9 @@ pub fn place(
     // cloned.
     match claims(cluster, now, site, service).as_slice() {
         [one] => Some(ServicePlace::Node(one.clone())),
+        [] if service == SharedService::Qdevice && site.place_of(service).is_none() => {
+            is_qnetd_outside(cluster, now).then_some(ServicePlace::External)
+        }
         _ => None,
     }
 }
@@ -78,14 +83,56 @@ fn hosts_of_qnetd(cluster: &Cluster, now: Now) -> Vec<NodeName> {
         return Vec::new();
     };
     let address: Option<IpAddr> = host.parse().ok();
+    let graph = cluster.graph(now);
+    let needs = graph
+        .current()
+        .filter_map(|(_, it)| it.need(&Purpose::Qdevice));
+    let paths = needs
+        .flat_map(|need| &need.paths)
+        .filter(|it| it.gateway.is_none());
+    let hosts = Vec::from_iter(paths.flat_map(|path| &path.hosts).map(|host| &host.node));
     let has_it = |fresh: &FreshNode<'_>| {
         let links = fresh.links().into_iter().flatten();
         let mut own = links.flat_map(|link| link.addresses.iter().flatten());
         let is_own = own.any(|one| Some(one.address) == address);
         let is_in_guest = fresh.guests().is_some_and(|it| it.with_qnetd.is_some());
-        is_own || is_in_guest || fresh.name().as_str() == host.as_str()
+        is_own
+            || is_in_guest
+            || hosts.contains(&fresh.name())
+            || fresh.name().as_str() == host.as_str()
     };
     those(cluster, now, has_it)
+}
+
+/// Returns whether every node has qnetd as a neighbour, with a hardware address that belongs to no
+/// node and no guest. Behind a router it could still be a guest.
+fn is_qnetd_outside(cluster: &Cluster, now: Now) -> bool {
+    let graph = cluster.graph(now);
+    let nodes: Vec<FreshNode<'_>> = cluster.fresh(now).collect();
+    let is_of_node = |mac| {
+        let mut links = nodes
+            .iter()
+            .flat_map(|node| node.links().into_iter().flatten());
+        links.any(|link| link.mac.as_ref() == Some(mac))
+    };
+    let sees_it_outside = |name: NodeName| {
+        let node = graph
+            .nodes
+            .get(&name)
+            .filter(|it| it.is_current && it.is_complete)?;
+        let [path] = node.need(&Purpose::Qdevice)?.paths.as_slice() else {
+            return None;
+        };
+        let routes = nodes.iter().find(|node| *node.name() == name)?.routes()?;
+        let mac = path.neighbour(routes)?.mac.as_ref()?;
+        Some(path.gateway.is_none() && path.hosts.is_empty() && !is_of_node(mac))
+    };
+    let names = nodelist(&nodes).and_then(|(_, conf)| facts::corosync_conf::node_names(conf));
+    names.is_some_and(|names| {
+        names
+            .into_iter()
+            .all(|name| sees_it_outside(name) == Some(true))
+    })
 }
 
 #[cfg(test)]

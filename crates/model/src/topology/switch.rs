@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use super::{PortId, Site, Topology};
+use super::{FarEnd, PortId, Site, Topology};
 use crate::cluster::{Cluster, FreshNode, Now};
 use facts::lldp::chassis_on;
 use facts::name::IfaceName;
@@ -46,6 +46,8 @@ pub enum SwitchOf {
     Known(SwitchId),
     /// Only the port's LACP system is known. These switches belong to it, and there may be others.
     OneOf(Vec<SwitchId>),
+    /// The cable leads to another node.
+    None,
     /// Only the port's LACP system is known, and none of its switches.
     System(SwitchId),
     Unknown,
@@ -61,19 +63,22 @@ struct SwitchNames {
 pub(super) fn find(topology: &mut Topology, cluster: &Cluster, now: Now, site: &Site) {
     let mut neighbours: BTreeMap<PortId, SwitchNames> = BTreeMap::new();
     for fresh in cluster.fresh(now) {
-        for (node, iface) in topology
-            .ports
-            .keys()
-            .filter(|(node, _)| node == fresh.name())
-        {
-            let port = SwitchNames {
-                declared: site
-                    .switch_of(node, iface)
-                    .map(|switch| switch.name.clone()),
-                chassis: chassis(&fresh, iface),
+        let name = fresh.name();
+        let node = topology.graph.nodes.get(name);
+        for (iface, port) in node.into_iter().flat_map(|node| &node.ports) {
+            let id = (name.clone(), iface.clone());
+            let declared = site.switch_of(name, iface).map(|it| it.name.clone());
+            if declared.is_none() && matches!(port.far_end, FarEnd::Node(_)) {
+                topology.ports.insert(id, SwitchOf::None);
+                continue;
+            }
+            let is_switch = matches!(port.far_end, FarEnd::Switch(_));
+            let names = SwitchNames {
+                declared,
+                chassis: chassis(&fresh, iface).filter(|_| is_switch),
                 system: system(&fresh, iface),
             };
-            neighbours.insert((node.clone(), iface.clone()), port);
+            neighbours.insert(id, names);
         }
     }
     let labels = labels(&neighbours);
@@ -109,9 +114,7 @@ pub(super) fn find(topology: &mut Topology, cluster: &Cluster, now: Now, site: &
                 });
             entry.ports.insert(id.clone());
         }
-        if let Some(port) = topology.ports.get_mut(id) {
-            port.switch = switch;
-        }
+        topology.ports.insert(id.clone(), switch);
     }
 }
 

@@ -2,8 +2,10 @@
 
 use super::*;
 use crate::cluster::testing::{ClusterFixture, iface, name, value};
+use crate::purpose::Purpose;
 use expect_test::expect;
 use facts::bond::MiiStatus;
+use facts::link::Link;
 
 const SW_A: &str = "00:1c:73:aa:01:10";
 const SW_B: &str = "00:1c:73:aa:01:11";
@@ -23,6 +25,15 @@ fn declared(rows: &[(&str, &str)]) -> Site {
     }
 }
 
+fn link_0(topology: &Topology) -> &Stack {
+    let need = topology.graph.need(&name("pve-03"), &Purpose::Corosync(0));
+    need.unwrap().only_stack().unwrap()
+}
+
+fn port_names(stack: &Stack) -> Vec<&str> {
+    stack.ports.iter().map(|port| port.name.as_str()).collect()
+}
+
 fn known(id: &str) -> SwitchOf {
     SwitchOf::Known(SwitchId(id.to_owned()))
 }
@@ -30,11 +41,11 @@ fn known(id: &str) -> SwitchOf {
 #[test]
 fn address_is_traced_through_bridge_and_bond_to_ports() {
     let topology = topology(&ClusterFixture::healthy());
-    let stack = topology.stacks[&(name("pve-03"), 0)].as_ref().unwrap();
+    let stack = link_0(&topology);
     assert_eq!(stack.through, [iface("vmbr0"), iface("bond0")]);
-    assert_eq!(stack.ports, [iface("eno1"), iface("eno2")]);
-    let PortGrouping::Bond(bond) = &stack.gathered else {
-        panic!("{:?}", stack.gathered);
+    assert_eq!(port_names(stack), ["eno1", "eno2"]);
+    let PortGrouping::Bond(bond) = &stack.grouping else {
+        panic!("{:?}", stack.grouping);
     };
     assert_eq!((&bond.failover, bond.at_least), (&Failover::LacpFast, 1));
 }
@@ -51,9 +62,9 @@ fn container_veth_is_not_an_uplink() {
         });
     });
     let topology = topology(&fixture);
-    let stack = topology.stacks[&(name("pve-03"), 0)].as_ref().unwrap();
-    assert_eq!(stack.ports, [iface("eno1"), iface("eno2")]);
-    assert!(matches!(stack.gathered, PortGrouping::Bond(_)));
+    let stack = link_0(&topology);
+    assert_eq!(port_names(stack), ["eno1", "eno2"]);
+    assert!(matches!(stack.grouping, PortGrouping::Bond(_)));
     assert!(
         !topology
             .ports
@@ -100,8 +111,12 @@ fn down_port_keeps_its_lacp_system() {
     });
     let topology = topology(&fixture);
     let system = SwitchOf::System(SwitchId(crate::cluster::testing::MLAG.to_owned()));
-    let port = &topology.ports[&(name("pve-01"), iface("eno1"))];
-    assert_eq!((port.standing, &port.switch), (PathState::Down, &system));
+    let (node, port) = (name("pve-01"), iface("eno1"));
+    assert_eq!(
+        topology.graph.nodes[&node].ports[&port].state,
+        PathState::Down
+    );
+    assert_eq!(*topology.switch_of(&node, &port), system);
 }
 
 #[test]
@@ -154,21 +169,48 @@ fn miscabled_port_is_reported_under_its_declared_switch() {
 }
 
 #[test]
-fn path_is_unknown_for_unassigned_address_or_silent_node() {
+fn missing_address_is_a_defect_and_silent_node_is_unknown() {
     let mut fixture = ClusterFixture::healthy();
     fixture.edit("pve-01", |report| {
         value(&mut report.links).retain(|link| link.name != iface("eno3"));
     });
     fixture.hearing("pve-02", crate::fleet::Hearing::Silent);
-    let topology = topology(&fixture);
-    let why = |node: &str| {
-        topology.stacks[&(name(node), 1)]
-            .clone()
-            .unwrap_err()
-            .to_string()
-    };
-    expect!["no interface of pve-01 has the address 10.1.0.1 of corosync link 1"]
-        .assert_eq(&why("pve-01"));
-    expect!["pve-02 is silent, so the ports of its corosync link 1 are unknown"]
-        .assert_eq(&why("pve-02"));
+    let graph = topology(&fixture).graph;
+    let need = |node: &str| graph.need(&name(node), &Purpose::Corosync(1)).unwrap();
+    assert_eq!(
+        need("pve-01").only_stack().unwrap().defect,
+        Some(Defect::NoAddress("10.1.0.1".parse().unwrap()))
+    );
+    assert_eq!(
+        graph.state(&name("pve-02"), need("pve-02")),
+        PathState::Unknown
+    );
+}
+
+#[test]
+fn graph_is_rebuilt_only_when_its_inputs_change() {
+    let mut fixture = ClusterFixture::healthy();
+    fixture
+        .edit_all(|_, report| report.ha = crate::cluster::testing::known(facts::ha::Ha::default()));
+    let graph = |fixture: &ClusterFixture| fixture.cluster.graph(fixture.now);
+    let first = graph(&fixture);
+    fixture.advance_s(60);
+    fixture.edit("pve-01", |report| {
+        value(&mut report.ha)
+            .commands
+            .push("stop vm:100".to_owned())
+    });
+    assert!(Arc::ptr_eq(&first, &graph(&fixture)));
+
+    let before = fixture.cluster.clone();
+    fixture.edit("pve-01", |report| {
+        value(&mut report.links)[2].carrier = Some(false)
+    });
+    let eno3 = |graph: &Graph| graph.nodes[&name("pve-01")].ports[&iface("eno3")].state;
+    assert_eq!(eno3(&graph(&fixture)), PathState::Down);
+    assert_eq!(eno3(&before.graph(fixture.now)), PathState::Up);
+
+    // Nodes also go silent without any update.
+    fixture.now.mono_ms += 60_000;
+    assert_eq!(graph(&fixture).current().count(), 0);
 }

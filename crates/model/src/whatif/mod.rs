@@ -1,16 +1,17 @@
-//! Simulates failures: which nodes stay together, which have quorum, and which fence themselves.
+//! Simulates failures: who loses a network or storage, who keeps quorum, and who is fenced.
 //!
-//! The topology is compiled once ([`graph`]). A [`Hypothesis`], which is a set of failures, takes
-//! addresses down ([`graph::Graph::strike`]), the nodes split into groups ([`reach`]), and the
-//! quorum model decides for each group ([`ballot`]), starting from the current state. An empty
-//! hypothesis gives the current state. Parts that are down stay down, and an unknown input makes
-//! the results that depend on it unknown.
+//! A [`Hypothesis`] is a set of failed parts ([`catalog`]). The graph of needs says which paths they
+//! take down ([`impact`]), the nodes split into groups ([`reach`]), and the quorum model decides for
+//! each group ([`ballot`]), starting from the current state. An empty hypothesis gives the current
+//! state. Parts that are down stay down, and an unknown input makes the results that depend on it
+//! unknown.
 //!
-//! The simulation assumes that switches stay connected to each other, and that all named parts fail
-//! at once.
+//! The simulation assumes that switches stay connected to each other unless their link is named,
+//! and that all named parts fail at once.
 
 mod ballot;
-mod graph;
+mod catalog;
+mod impact;
 mod mask;
 mod outcome;
 mod part;
@@ -22,20 +23,23 @@ mod sentence;
 #[cfg(test)]
 pub(crate) mod tests;
 
-use core::net::IpAddr;
+use std::collections::BTreeSet;
 
 use crate::cluster::{Cluster, Now};
+use crate::purpose::Purpose;
 use crate::topology::{PathState, ServicePlace, SharedService, Site, Topology, place};
 use crate::unknown_name::UnknownName;
 use facts::name::{LinkNumber, NodeName};
 
+pub(crate) use impact::LossGroup;
+pub use impact::NeedLoss;
 pub use outcome::{Fencing, NetworkLoss, Outcome, Partition, Rank, Reforming};
 pub use part::{Failure, FailureMode, Hypothesis, Part};
 pub use present::NotKnown;
 
 pub use rank::{Risk, RiskEffect};
 
-use graph::{EndpointKind, Graph, ItemId};
+use catalog::{Catalog, Item, ItemId};
 use present::Present;
 
 /// The minimum time from corosync reporting a loss of quorum until a node with an active HA
@@ -51,7 +55,9 @@ const LACP_FAST_MS: u64 = 3_000;
 pub struct WhatIf {
     present: Present,
     topology: Topology,
-    graph: Graph,
+    catalog: Catalog,
+    /// The nodes that neither report nor are in a membership.
+    absent: BTreeSet<NodeName>,
     ballot: ballot::Ballot,
     qdevice: Option<ServicePlace>,
     collector: Option<ServicePlace>,
@@ -77,15 +83,30 @@ impl WhatIf {
     ) -> Result<Self, NotKnown> {
         let mut present = Present::from_cluster(cluster, now)?;
         let topology = Topology::from_cluster(cluster, now, site);
-        let mut graph = Graph::new(&present, &topology);
-        for (node, link) in graph.dark() {
-            present.doubt(node, link);
+        let graph = &topology.graph;
+        for (place, name) in present.names.clone().iter().enumerate() {
+            for index in 0..present.links.len() {
+                let link = present
+                    .links
+                    .get(index)
+                    .map(|it| Purpose::Corosync(it.link));
+                let need = link.and_then(|link| graph.need(name, &link));
+                if need.is_some_and(|need| graph.state(name, need) == PathState::Down) {
+                    present.doubt(place, index);
+                }
+            }
         }
-        graph.fast_is_in_time = present.token_ms.is_some_and(|ms| ms > LACP_FAST_MS);
+        let is_absent = |(place, name): &(usize, &NodeName)| {
+            let is_member = present.memberships.iter().any(|it| it.members.has(*place));
+            !is_member && !graph.nodes.get(*name).is_some_and(|node| node.is_current)
+        };
+        let absent = present.names.iter().enumerate().filter(is_absent);
+        let absent = absent.map(|(_, name)| name.clone()).collect();
         Ok(Self {
+            catalog: Catalog::new(&present, &topology, cluster, now),
+            absent,
             present,
             topology,
-            graph,
             ballot: ballot::Ballot::default(),
             qdevice: place(cluster, now, site, SharedService::Qdevice),
             collector: place(cluster, now, site, SharedService::Collector),
@@ -97,9 +118,11 @@ impl WhatIf {
         &self.topology
     }
 
-    /// Returns all parts of the cluster whose failure can be simulated.
+    /// Returns the parts whose failure is worth ranking. Single guest VLANs and unused interfaces are
+    /// left out, but can be simulated too.
     pub fn parts(&self) -> impl Iterator<Item = &Part> {
-        self.graph.items.iter().map(|item| &item.part)
+        let ranked = self.catalog.items.iter().take(self.catalog.ranked);
+        ranked.map(|item| &item.part)
     }
 
     /// Simulates the failures in `hypothesis`. Fails if it names a part that does not exist.
@@ -109,47 +132,13 @@ impl WhatIf {
         Ok(self.outcome(&result))
     }
 
-    /// Returns each address of a node that is not down now, with its state under the hypothesis.
-    pub(crate) fn addresses(
-        &mut self,
-        node: &NodeName,
-        hypothesis: &Hypothesis,
-    ) -> Result<Vec<(IpAddr, PathState)>, UnknownName> {
-        let failed = self.failed(hypothesis)?;
-        let mut addresses = Vec::new();
-        for stack in self.topology.others.get(node).into_iter().flatten() {
-            // An address that shares its interface with a corosync link fails with that network.
-            let corosyncs = self.topology.stacks.iter().filter(|((of, _), it)| {
-                let it = it.as_ref().ok();
-                of == node
-                    && it.is_some_and(|it| {
-                        (&it.through, &it.ports) == (&stack.through, &stack.ports)
-                    })
-            });
-            let needs = corosyncs
-                .map(|((_, link), _)| Part::Network(*link))
-                .collect();
-            let of = (0, node);
-            let way = EndpointKind::Other;
-            let endpoint = self
-                .graph
-                .endpoint(&self.topology, of, way, Some(stack), needs);
-            let now = self.graph.standing(&endpoint, &[]);
-            if let (Ok(address), PathState::Up | PathState::Unknown) = (stack.address.parse(), now)
-            {
-                addresses.push((address, self.graph.standing(&endpoint, &failed)));
-            }
-        }
-        Ok(addresses)
-    }
-
     pub(crate) fn failed(
-        &self,
+        &mut self,
         hypothesis: &Hypothesis,
     ) -> Result<Vec<(ItemId, FailureMode)>, UnknownName> {
         let mut failed = Vec::new();
         for failure in &hypothesis.failures {
-            let found = self.graph.find(&failure.part);
+            let found = self.catalog.find(&failure.part);
             let id = found.ok_or_else(|| self.no_such(&failure.part))?;
             if !failed.contains(&(id, failure.mode)) {
                 failed.push((id, failure.mode));
@@ -159,13 +148,22 @@ impl WhatIf {
     }
 
     fn no_such(&self, asked: &Part) -> UnknownName {
+        if let Part::SwitchLink(one, other) = asked {
+            let is_switch = |name: &&String| {
+                let mut switches = self.topology.switches.iter();
+                switches.any(|(id, it)| id.0 == **name || it.label == **name)
+            };
+            if let Some(name) = [one, other].into_iter().find(|name| !is_switch(name)) {
+                return self.no_such(&Part::Switch(name.clone()));
+            }
+        }
         let kind = std::mem::discriminant(asked);
-        let of_kind = |item: &&graph::GraphItem| std::mem::discriminant(&item.part) == kind;
-        let named = |item: &graph::GraphItem| match &item.part {
+        let of_kind = |item: &&Item| std::mem::discriminant(&item.part) == kind;
+        let named = |item: &Item| match &item.part {
             Part::Switch(_) => item.label.clone(),
             part => part.kind_and_name().1,
         };
-        let known = self.graph.items.iter().filter(of_kind).map(named);
+        let known = self.catalog.items.iter().filter(of_kind).map(named);
         let (kind, name) = asked.kind_and_name();
         UnknownName::new(kind, &name, known)
     }

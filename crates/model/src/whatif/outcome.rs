@@ -2,7 +2,7 @@
 
 use super::mask::NodeMask;
 use super::play::PlayResult;
-use super::{Certainty, FENCES_AFTER_S, WATCHDOG_MS, WhatIf};
+use super::{Certainty, FENCES_AFTER_S, NeedLoss, WATCHDOG_MS, WhatIf};
 use facts::ha::Armed;
 use facts::name::{LinkNumber, NodeName};
 
@@ -13,6 +13,8 @@ pub enum Rank {
     RedundancyLost,
     /// Quorum is kept, with no vote to spare.
     NoMargin,
+    /// Quorum is kept, but running nodes or guests lose a network or a storage.
+    NetworkLost,
     QuorumLostForSome,
     Fencing,
     QuorumLostEverywhere,
@@ -83,6 +85,7 @@ pub struct Outcome {
     /// The nodes that no longer run.
     pub gone: Vec<NodeName>,
     pub networks: Vec<NetworkLoss>,
+    pub needs: Vec<NeedLoss>,
     pub fencing: Vec<Fencing>,
     /// The time that corosync needs to form a new membership. `None` if no membership changes, or
     /// if no node reports the timeouts.
@@ -91,6 +94,8 @@ pub struct Outcome {
     pub trace: Vec<String>,
     /// The missing information, each item with advice on how to provide it.
     pub unknown: Vec<String>,
+    /// The things that no simulation can tell, each as a noun phrase.
+    pub not_checked: Vec<String>,
 }
 
 impl Outcome {
@@ -112,6 +117,8 @@ impl WhatIf {
             camps: self.camps(result),
             gone: self.names(&result.removed),
             networks: self.networks(result),
+            needs: result.affected.needs.clone(),
+            not_checked: self.not_checked(Some(result)),
             fencing: self.fencing(result),
             reforming: self.reforming(result),
             trace: Vec::new(),

@@ -11,12 +11,14 @@ use facts::name::{IfaceName, LinkNumber, NodeName, VlanId};
 #[serde(rename_all = "snake_case")]
 pub enum Part {
     Node(NodeName),
-    /// A port, bond, bridge or VLAN interface below a corosync address.
+    /// A port, bond, bridge or VLAN interface of a node.
     Iface(NodeName, IfaceName),
     /// A switch, by its id or its label.
     Switch(String),
     /// All switches that share this LACP system id, such as an MLAG pair.
     System(String),
+    /// The connection between two switches, each by its id or its label.
+    SwitchLink(String, String),
     /// All unknown switches, treated as one.
     UnknownSwitches,
     /// A VLAN, on every node and in the network.
@@ -85,6 +87,7 @@ impl Part {
             Self::Iface(node, iface) => ("interface", format!("{node}/{iface}")),
             Self::Switch(id) => ("switch", id.clone()),
             Self::System(id) => ("LACP system", id.clone()),
+            Self::SwitchLink(one, other) => ("switch link", format!("{one}/{other}")),
             Self::UnknownSwitches => ("unknown switch", String::new()),
             Self::Vlan(id) => ("VLAN", id.to_string()),
             Self::Network(link) => ("corosync network", link.to_string()),

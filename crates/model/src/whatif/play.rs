@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 
 use super::ballot::Vote;
-use super::graph::{AffectedEndpoints, ItemId};
+use super::catalog::ItemId;
+use super::impact::Impact;
 use super::mask::NodeMask;
 use super::outcome::Rank;
 use super::part::{FailureMode, Part};
@@ -41,7 +42,7 @@ pub(crate) enum UnknownReason {
 pub(crate) struct PlayResult {
     pub(crate) failed: Vec<(ItemId, FailureMode)>,
     pub(crate) removed: NodeMask,
-    pub(crate) affected: AffectedEndpoints,
+    pub(crate) affected: Impact,
     pub(crate) camps: Vec<RawPartition>,
     /// The severity that the result has for certain.
     pub(crate) rank: Rank,
@@ -66,12 +67,12 @@ impl WhatIf {
                 let mut memberships = self.present.memberships.iter();
                 memberships.any(|it| it.members.has(*place))
             };
-            let place = self.graph.items.get(*id).and_then(|item| item.place);
+            let place = self.catalog.items.get(*id).and_then(|item| item.place);
             if let Some(place) = place.filter(is_in) {
                 removed.set(place);
             }
         }
-        let affected = self.graph.strike(failed);
+        let affected = self.impact(failed);
         let mut groups: Vec<(usize, ReachableGroup)> = Vec::new();
         for (index, together) in self.present.memberships.iter().enumerate() {
             let of_it = reach::groups(together, &removed, &self.present.links, &affected);
@@ -198,7 +199,7 @@ impl WhatIf {
         groups: &[(usize, ReachableGroup)],
         failed: &[(ItemId, FailureMode)],
         removed: &NodeMask,
-        affected: &AffectedEndpoints,
+        affected: &Impact,
     ) -> DeviceVote {
         let Some(together) = self.present.memberships.get(membership) else {
             return DeviceVote::DoesNot;
@@ -214,7 +215,7 @@ impl WhatIf {
             return DeviceVote::Votes;
         }
         let is_it = |(id, _): &(ItemId, FailureMode)| {
-            self.graph.items.get(*id).map(|item| &item.part) == Some(&Part::Qdevice)
+            self.catalog.items.get(*id).map(|item| &item.part) == Some(&Part::Qdevice)
         };
         let host = match &self.qdevice {
             Some(ServicePlace::Node(node)) => Some(self.present.place(node)),
@@ -223,33 +224,39 @@ impl WhatIf {
         if failed.iter().any(is_it) || host.flatten().is_some_and(|host| removed.has(host)) {
             return DeviceVote::DoesNot;
         }
-        if groups
+        if affected.qdevice_down.holds(nodes) {
+            return DeviceVote::DoesNot;
+        }
+        if !groups
             .iter()
             .all(|(_, group)| matches!(group, ReachableGroup::Whole(_)))
         {
-            let ids = |mask: &NodeMask| -> BTreeSet<NodeId> {
-                let ids = mask.iter().filter_map(|place| self.present.ids.get(place));
-                ids.copied().collect()
-            };
-            let partitions: Vec<_> = groups
-                .iter()
-                .map(|(_, group)| ids(&group.nodes()))
-                .collect();
-            let votes = qnetd::votes_for(
+            return DeviceVote::Perhaps;
+        }
+        let doubtful = affected.qdevice_down.or(&affected.qdevice_unknown);
+        let ids = |mask: &NodeMask| -> BTreeSet<NodeId> {
+            let ids = mask.iter().filter_map(|place| self.present.ids.get(place));
+            ids.copied().collect()
+        };
+        // qnetd chooses only among the partitions that reach it.
+        let wins_against = |competes: &dyn Fn(&NodeMask) -> bool| {
+            let rivals = groups.iter().map(|(_, group)| group.nodes());
+            let rivals = rivals.filter(|it| it == nodes || competes(it));
+            qnetd::votes_for(
                 config.algorithm,
                 config.tie_breaker,
                 &ids(nodes),
-                &partitions,
+                &Vec::from_iter(rivals.map(|it| ids(&it))),
                 &self.present.ids.iter().copied().collect(),
                 &ids(&together.with_qdevice),
-            );
-            if !votes {
-                return DeviceVote::DoesNot;
-            }
-        } else {
-            return DeviceVote::Perhaps;
+            )
+        };
+        if !wins_against(&|it| !affected.qdevice_down.holds(it)) {
+            return match wins_against(&|it| !doubtful.holds(it)) {
+                true => DeviceVote::Perhaps,
+                false => DeviceVote::DoesNot,
+            };
         }
-        let doubtful = affected.ways_down.or(&affected.ways_unknown);
         let host_is_there = match (&self.qdevice, host) {
             (Some(ServicePlace::External), _) => true,
             (_, Some(Some(host))) => nodes.has(host) && !doubtful.has(host),
@@ -279,6 +286,12 @@ impl WhatIf {
             rank = Rank::RedundancyLost;
         }
         let mut worst = rank;
+        for loss in result.affected.needs.iter().filter(|loss| loss.is_vital) {
+            worst = Rank::NetworkLost;
+            if loss.is_certain {
+                rank = Rank::NetworkLost;
+            }
+        }
         for camp in &result.camps {
             let armed = || self.may_fence(&camp.nodes);
             if camp.is_changed && camp.had_quorum != Some(false) {
@@ -321,7 +334,8 @@ impl WhatIf {
             let had = now.is_some_and(|now| !now.with_qdevice.is_empty());
             had && camp.is_changed
         });
-        masks.into_iter().any(alive) || alive(&affected.thinner) || qdevice_goes
+        let loses_paths = !affected.cuts.is_empty() || !affected.needs.is_empty();
+        masks.into_iter().any(alive) || alive(&affected.thinner) || loses_paths || qdevice_goes
     }
 
     pub(super) fn may_fence(&self, nodes: &NodeMask) -> bool {

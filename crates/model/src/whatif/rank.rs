@@ -4,9 +4,9 @@ use facts::name::NodeName;
 
 use super::part::{FailureMode, Part};
 use super::play::{PlayResult, RawPartition, UnknownReason};
-use super::{Certainty, Fencing, NetworkLoss};
+use super::{Certainty, Fencing, NeedLoss, NetworkLoss};
 use super::{Rank, WhatIf};
-use crate::topology::SwitchOf;
+use crate::purpose::Purpose;
 use crate::whatif::Failure;
 
 /// A failure, identified by the index of its part in [`WhatIf::parts`].
@@ -31,6 +31,7 @@ pub struct Risk {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RiskEffect {
     networks: Vec<NetworkLoss>,
+    needs: Vec<NeedLoss>,
     partitions: Vec<PartitionEffect>,
     fencing: Vec<Fencing>,
 }
@@ -47,8 +48,8 @@ struct PartitionEffect {
 }
 
 impl WhatIf {
-    pub(crate) fn id_of(&self, part: &Part) -> Option<usize> {
-        self.graph.find(part)
+    pub(crate) fn id_of(&mut self, part: &Part) -> Option<usize> {
+        self.catalog.find(part)
     }
 
     /// Simulates the failures and returns their severity as (worst possible, certain).
@@ -60,7 +61,7 @@ impl WhatIf {
     pub(crate) fn risk(&mut self, failed: &[Known]) -> Risk {
         let result = self.simulate_failures(failed);
         let failure = |(id, mode): &Known| {
-            let part = self.graph.items.get(*id)?.part.clone();
+            let part = self.catalog.items.get(*id)?.part.clone();
             Some(Failure { part, mode: *mode })
         };
         Risk {
@@ -86,6 +87,7 @@ impl WhatIf {
         };
         RiskEffect {
             networks: self.networks(result),
+            needs: result.affected.needs.clone(),
             partitions: result.camps.iter().map(partition).collect(),
             fencing: self.fencing(result),
         }
@@ -93,14 +95,8 @@ impl WhatIf {
 
     /// Counts the ports below corosync addresses whose switch is unknown.
     pub(crate) fn unknown_ports(&self) -> usize {
-        let stacks = self.topology.stacks.iter();
-        let known = stacks.filter_map(|((node, _), stack)| Some((node, stack.as_ref().ok()?)));
-        let ports =
-            known.flat_map(|(node, stack)| stack.ports.iter().map(move |port| (node, port)));
-        let unknown = ports.filter(|(node, port)| {
-            !matches!(self.topology.switch_of(node, port), SwitchOf::Known(_))
-        });
-        unknown.collect::<std::collections::BTreeSet<_>>().len()
+        self.unplaced_ports(|purpose| matches!(purpose, Purpose::Corosync(_)))
+            .len()
     }
 
     /// Returns the members of the largest quorate membership, those with the most votes first.

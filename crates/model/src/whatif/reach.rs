@@ -2,7 +2,7 @@
 //! (knet) does not relay, so all members of a membership must reach each other directly. If they do
 //! not, the resulting membership cannot be predicted.
 
-use super::graph::AffectedEndpoints;
+use super::impact::Impact;
 use super::mask::NodeMask;
 use super::present::{Membership, Reachability};
 
@@ -26,7 +26,7 @@ pub(crate) fn groups(
     together: &Membership,
     removed: &NodeMask,
     links: &[Reachability],
-    affected: &AffectedEndpoints,
+    affected: &Impact,
 ) -> Vec<ReachableGroup> {
     let alive = together.members.minus(removed);
     if affected.is_nothing() {
@@ -50,7 +50,7 @@ struct Rows {
 }
 
 impl Rows {
-    fn new(alive: &NodeMask, links: &[Reachability], affected: &AffectedEndpoints) -> Self {
+    fn new(alive: &NodeMask, links: &[Reachability], affected: &Impact) -> Self {
         let many = alive.iter().last().map_or(0, |last| last + 1);
         let mut certain = vec![NodeMask::default(); many];
         let mut possible = certain.clone();
@@ -60,12 +60,16 @@ impl Rows {
                 NodeMask::default(),
                 NodeMask::default(),
             );
+            let mut has_link = NodeMask::default();
             for (index, link_state) in links.iter().enumerate() {
-                let down = affected.down.get(index).copied().unwrap_or_default();
+                let (cut, perhaps_cut) = affected.cut_from(index, node);
+                let down = affected.down.get(index).map_or(cut, |down| down.or(&cut));
                 let doubtful = affected.unknown.get(index).copied().unwrap_or_default();
+                let doubtful = doubtful.or(&perhaps_cut);
                 let affected = down.or(&doubtful);
                 let up = link_state.up.get(node).copied().unwrap_or_default();
                 let linked = up.or(&link_state.unknown.get(node).copied().unwrap_or_default());
+                has_link = has_link.or(&linked);
                 touched = touched.or(&if affected.has(node) {
                     linked
                 } else {
@@ -80,7 +84,7 @@ impl Rows {
             }
             // Peers whose connections the failures do not touch stay reachable: they are in the
             // same membership now.
-            let left_alone = alive.minus(&touched);
+            let left_alone = alive.minus(&touched).and(&has_link);
             let own = NodeMask::from_places([node]);
             let row = |mask: NodeMask| mask.or(&left_alone).and(alive).or(&own);
             if let (Some(one), Some(other)) = (certain.get_mut(node), possible.get_mut(node)) {
@@ -108,7 +112,7 @@ impl Rows {
         &self,
         component: NodeMask,
         links: &[Reachability],
-        affected: &AffectedEndpoints,
+        affected: &Impact,
     ) -> ReachableGroup {
         let row = |rows: &[NodeMask], node: usize| rows.get(node).copied().unwrap_or_default();
         let is_clique = |of: &NodeMask| of.iter().all(|node| row(&self.certain, node).holds(of));
@@ -149,7 +153,12 @@ impl Rows {
         let nothing_certain = perhaps.iter().all(|node| {
             row(&self.certain, node).and(&core).is_empty() || row(&self.certain, node).holds(&core)
         });
-        if core_is_whole && reaches_all && nothing_certain && (alone || one_link) {
+        if affected.cuts.is_empty()
+            && core_is_whole
+            && reaches_all
+            && nothing_certain
+            && (alone || one_link)
+        {
             ReachableGroup::Around { core, perhaps }
         } else {
             ReachableGroup::Unknown(component)

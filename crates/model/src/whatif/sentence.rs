@@ -1,13 +1,16 @@
 //! The wording of a simulation result, shared by the terminal, the web UI and chat messages.
 
+use std::collections::BTreeSet;
+
 use super::mask::NodeMask;
 use super::outcome::Outcome;
 use super::part::{FailureMode, Part};
 use super::play::{PlayResult, RawPartition, UnknownReason};
-use super::{Certainty, WhatIf};
-use crate::topology::{NoStack, ServicePlace, SwitchOf};
+use super::{Certainty, LossGroup, WhatIf};
+use crate::purpose::{self, Purpose};
+use crate::topology::{Need, ServicePlace, SwitchOf};
 use facts::ha::Armed;
-use facts::name::{NodeName, enumerated};
+use facts::name::{IfaceName, NodeName, enumerated};
 use quorum::partition::QuorumReason;
 
 /// The maximum number of nodes listed by name.
@@ -29,7 +32,9 @@ impl WhatIf {
     /// Describes the consequence:
     /// `all eight nodes lose corosync link 0; quorum is kept: 8 of 8 votes, 5 needed`.
     pub(super) fn consequence(&self, result: &PlayResult) -> String {
-        let mut clauses = vec![self.losses(result)];
+        let mut clauses = self.lost_needs(result);
+        clauses.push(self.losses(result));
+        clauses.extend(self.cuts(result));
         clauses.extend(self.quorum(result));
         clauses.extend(self.resets(result));
         clauses.retain(|clause| !clause.is_empty());
@@ -42,11 +47,60 @@ impl WhatIf {
             return "nothing fails".to_owned();
         }
         let words = |(id, mode): &(usize, FailureMode)| {
-            let item = self.graph.items.get(*id)?;
+            let item = self.catalog.items.get(*id)?;
             Some(what_fails(&item.part, &item.label, *mode))
         };
         let words: Vec<String> = result.failed.iter().filter_map(words).collect();
         words.join(" and ")
+    }
+
+    /// Describes the lost storages and networks: `pve-03 loses storage nas1 (12 guests)`.
+    fn lost_needs(&self, result: &PlayResult) -> Vec<String> {
+        let clause = |group: &LossGroup<'_>| {
+            let places = group
+                .nodes
+                .iter()
+                .filter_map(|name| self.present.place(name));
+            let verb = match (group.first.is_certain, group.nodes.len()) {
+                (false, _) => "might lose",
+                (true, 1) => "loses",
+                (true, _) => "lose",
+            };
+            let guests = match group.guests.len() {
+                0 => String::new(),
+                guests => format!(" ({})", facts::text::counted(guests as u64, "guest")),
+            };
+            let what = purpose::listed(group.purposes.iter().copied());
+            format!(
+                "{} {verb} {what}{guests}",
+                self.who(&NodeMask::from_places(places))
+            )
+        };
+        let groups = LossGroup::of(&result.affected.needs, |_| ());
+        groups.iter().take(MAX_REASONS).map(clause).collect()
+    }
+
+    /// Describes the nodes that lose each other on a corosync link that both still have.
+    fn cuts(&self, result: &PlayResult) -> Vec<String> {
+        let mut clauses = Vec::new();
+        for (index, state) in self.present.links.iter().enumerate() {
+            let cuts = || result.affected.cuts.iter().filter(|cut| cut.link == index);
+            let nodes = NodeMask::from_places(cuts().map(|cut| cut.from));
+            let verb = if cuts().all(|cut| cut.is_certain) {
+                "lose"
+            } else {
+                "might lose"
+            };
+            let (who, link) = (self.who(&nodes), state.link);
+            match nodes.len() {
+                0 => {}
+                2 => clauses.push(format!("{who} {verb} each other on corosync link {link}")),
+                _ => clauses.push(format!(
+                    "{who} {verb} some of their peers on corosync link {link}"
+                )),
+            }
+        }
+        clauses
     }
 
     fn losses(&self, result: &PlayResult) -> String {
@@ -242,12 +296,11 @@ impl WhatIf {
         for (id, mode) in &result.failed {
             trace.extend(self.what_it_carries(*id, *mode));
         }
+        let paths = self.lost_needs(result).into_iter().chain(self.cuts(result));
+        trace.extend(paths.map(|clause| clause + "."));
         for loss in &outcome.networks {
-            let mask = NodeMask::from_places(
-                loss.nodes
-                    .iter()
-                    .filter_map(|name| self.present.place(name)),
-            );
+            let places = loss.nodes.iter().filter_map(|it| self.present.place(it));
+            let mask = NodeMask::from_places(places);
             if !mask.is_empty() {
                 let have = if mask.len() == 1 { "has" } else { "have" };
                 trace.push(format!(
@@ -311,7 +364,7 @@ impl WhatIf {
     }
 
     fn what_it_carries(&self, id: usize, mode: FailureMode) -> Option<String> {
-        let item = self.graph.items.get(id)?;
+        let item = self.catalog.items.get(id)?;
         let Part::Switch(switch) = &item.part else {
             let waits = matches!(item.part, Part::Iface(..)) && mode == FailureMode::Mute;
             return waits.then(|| {
@@ -347,10 +400,28 @@ impl WhatIf {
             .iter()
             .any(|camp| camp.vote.quorate == Certainty::Unknown);
         let is_struck = result.affected.unknown.iter().any(|mask| !mask.is_empty());
-        if is_struck {
-            unknown.extend(self.unknown_stacks());
-            unknown.extend(self.unknown_switches());
+        let is_in_doubt = |purpose: &Purpose| match purpose {
+            Purpose::Corosync(_) => is_struck,
+            Purpose::Qdevice => !result.affected.qdevice_unknown.is_empty() && is_open,
+            _ => result
+                .affected
+                .needs
+                .iter()
+                .any(|it| !it.is_certain && it.purpose == *purpose),
+        };
+        let is_split = |(id, _): &(usize, FailureMode)| {
+            self.catalog
+                .items
+                .get(*id)
+                .is_some_and(|it| matches!(it.part, Part::SwitchLink(..)))
+        };
+        if result.failed.iter().any(is_split) && !result.affected.needs.is_empty() {
+            unknown.push(
+                "No node can tell on which of the two switches a server or a router is.".to_owned(),
+            );
         }
+        unknown.extend(self.unknown_paths(is_in_doubt, is_struck));
+        unknown.extend(self.unknown_switches(is_in_doubt));
         if is_open
             && result
                 .camps
@@ -378,26 +449,114 @@ impl WhatIf {
         unknown
     }
 
-    fn unknown_stacks(&self) -> impl Iterator<Item = String> {
-        let why = |stack: &Result<_, NoStack>| stack.as_ref().err().map(no_stack);
-        self.topology
-            .stacks
-            .values()
-            .filter_map(why)
-            .take(MAX_REASONS)
+    /// Explains why paths cannot be followed to their ports.
+    fn unknown_paths(&self, counts: impl Fn(&Purpose) -> bool, with_corosync: bool) -> Vec<String> {
+        let mut unknown = Vec::new();
+        for name in self
+            .present
+            .names
+            .iter()
+            .filter(|name| !self.absent.contains(*name))
+        {
+            let node = self.topology.graph.nodes.get(name);
+            let needs = node.into_iter().flat_map(|node| &node.needs);
+            let mut needs = needs.filter(|need| counts(&need.purpose));
+            if node.is_some_and(|node| node.is_current) {
+                let untraced = needs
+                    .filter(|need| !has_ports(need))
+                    .map(|need| &need.purpose);
+                let untraced = Vec::from_iter(untraced);
+                if !untraced.is_empty() {
+                    let what = purpose::listed(untraced);
+                    unknown.push(format!(
+                        "The ports that {name} uses for {what} are unknown."
+                    ));
+                }
+            } else if with_corosync || needs.next().is_some() {
+                unknown.push(format!(
+                    "{name} does not report its interfaces, so its paths are unknown."
+                ));
+            }
+        }
+        unknown.truncate(MAX_REASONS);
+        unknown
     }
 
-    fn unknown_switches(&self) -> Option<String> {
-        let used: std::collections::BTreeSet<_> = self
-            .topology
-            .stacks
+    /// Returns the ports of these needs whose switch is unknown.
+    pub(super) fn unplaced_ports(
+        &self,
+        counts: impl Fn(&Purpose) -> bool,
+    ) -> BTreeSet<(&NodeName, &IfaceName)> {
+        let mut ports = BTreeSet::new();
+        for (name, node) in self.topology.graph.current() {
+            let needs = node.needs.iter().filter(|need| counts(&need.purpose));
+            let paths = needs.flat_map(|need| &need.paths);
+            ports.extend(
+                paths
+                    .flat_map(|path| &path.stack.ports)
+                    .map(|port| (name, &port.name)),
+            );
+        }
+        ports.retain(|(node, port)| {
+            !matches!(
+                self.topology.switch_of(node, port),
+                SwitchOf::Known(_) | SwitchOf::None
+            )
+        });
+        ports
+    }
+
+    /// Lists what the simulation cannot tell about `result`, or about any failure if that is `None`.
+    pub(crate) fn not_checked(&self, result: Option<&PlayResult>) -> Vec<String> {
+        let parts = result.into_iter().flat_map(|result| &result.failed);
+        let parts =
+            Vec::from_iter(parts.filter_map(|(id, _)| Some(&self.catalog.items.get(*id)?.part)));
+        let any = |is_it: fn(&Part) -> bool| result.is_none() || parts.iter().copied().any(is_it);
+        let mut lines = Vec::new();
+        if any(|it| {
+            matches!(
+                it,
+                Part::Switch(_) | Part::System(_) | Part::UnknownSwitches
+            )
+        }) {
+            lines.push(
+                "servers, routers and other switches that are plugged into a failed switch"
+                    .to_owned(),
+            );
+        }
+        if any(|it| !matches!(it, Part::Node(_) | Part::Qdevice)) {
+            lines.push(
+                "traffic that no setting of Proxmox VE names, such as a manual mount".to_owned(),
+            );
+        }
+        if any(|it| matches!(it, Part::Node(_))) {
+            lines.push("services that guests provide to other guests".to_owned());
+        }
+        let nodes = self
+            .present
+            .names
             .iter()
-            .filter_map(|((node, _), stack)| Some((node, stack.as_ref().ok()?)))
-            .flat_map(|(node, stack)| stack.ports.iter().map(move |port| (node, port)))
-            .filter(|(node, port)| {
-                !matches!(self.topology.switch_of(node, port), SwitchOf::Known(_))
-            })
-            .collect();
+            .filter(|name| !self.absent.contains(*name));
+        let unread = nodes.filter(|name| {
+            !self
+                .topology
+                .graph
+                .nodes
+                .get(*name)
+                .is_some_and(|node| node.is_current && node.is_complete)
+        });
+        let unread = Vec::from_iter(unread);
+        if !unread.is_empty() {
+            let nodes = facts::name_list::listed(unread);
+            lines.push(format!(
+                "the guests and storages of {nodes}, which are not all known"
+            ));
+        }
+        lines
+    }
+
+    fn unknown_switches(&self, counts: impl Fn(&Purpose) -> bool) -> Option<String> {
+        let used = self.unplaced_ports(counts);
         let (node, port) = used.first()?;
         let many = used.len();
         let system = used
@@ -430,6 +589,7 @@ fn what_fails(part: &Part, label: &str, mode: FailureMode) -> String {
         }
         Part::Switch(_) => format!("switch {label} dies"),
         Part::System(id) => format!("all switches of LACP system {id} die"),
+        Part::SwitchLink(..) => format!("the link between the switches {label} fails"),
         Part::UnknownSwitches => "all unknown switches die at once".to_owned(),
         Part::Vlan(id) => format!("VLAN {id} is gone"),
         Part::Network(link) => format!("corosync network {link} is gone"),
@@ -468,14 +628,9 @@ fn seconds(ms: u64) -> String {
     format!("{}.{} s", ms / 1_000, ms % 1_000 / 100)
 }
 
-fn no_stack(why: &NoStack) -> String {
-    match why {
-        NoStack::NoInterface {
-            node,
-            link,
-            address,
-        } => format!("No interface of {node} has the address {address} of corosync link {link}."),
-        // These messages start with a name, so they are not capitalised.
-        NoStack::Silent { .. } | NoStack::NoPort { .. } => format!("{why}."),
-    }
+fn has_ports(need: &Need) -> bool {
+    need.is_traced()
+        && need
+            .stacks()
+            .all(|it| it.is_internal || !it.ports.is_empty())
 }

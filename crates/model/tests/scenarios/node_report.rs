@@ -7,12 +7,12 @@ use facts::bridge::{Bridge, BridgePort, VlanRange};
 use facts::cmap::{Cmap, CmapValue};
 use facts::corosync::{Corosync, LinkPeer, LinkStatus, Member, Qdevice};
 use facts::corosync_conf::{ConfNode, CorosyncConf, CorosyncConfFiles, DeviceSection};
-use facts::guests::{Guest, GuestKind, Guests};
+use facts::guests::{Guest, GuestConfig, GuestKind, GuestNet, Guests};
 use facts::ha::{
     Ha, HaNodeState, HaService, LrmMode, LrmState, LrmStatus, ManagerStatus, ServiceState,
 };
 use facts::hardware_address::HardwareAddress;
-use facts::interfaces::{ConfBond, ConfBridge, Configuration, Interface, Interfaces};
+use facts::interfaces::Interfaces;
 use facts::journal::Journal;
 use facts::link::{Address, BridgePortState, Link, OperState};
 use facts::lldp::{Chassis, Neighbour};
@@ -21,6 +21,7 @@ use facts::power::{Power, PowerState};
 use facts::read_error::{ReadError, ReadErrorKind};
 use facts::reading::Reading;
 use facts::report::{Family, NodeReport};
+use facts::routes::{Lookup, NextHop, Routes};
 use jiff::Timestamp;
 
 use crate::play::TICK_MS;
@@ -89,6 +90,7 @@ pub(crate) fn report(site: &SimulatedSite, ring: &Ring, node: &Node, now: &Momen
         read,
     );
     report.bridges = known(bridges(site, node), read);
+    report.routes = known(routes(site, node), read);
     report.interfaces = known(interfaces(site, node), read);
     report.corosync_conf = known(
         Box::new(CorosyncConfFiles {
@@ -149,8 +151,23 @@ pub(crate) fn report(site: &SimulatedSite, ring: &Ring, node: &Node, now: &Momen
         running: Some(node.guests_run),
         config: None,
     };
+    let stopped = (900..)
+        .zip(&site.shape.guest_vlans)
+        .filter(|_| node.id == 1);
+    let stopped = stopped.map(|(id, (bridge, tag))| Guest {
+        running: Some(false),
+        config: Some(GuestConfig {
+            nets: vec![GuestNet {
+                bridge: Some(bridge.clone()),
+                vlan: VlanId::new((*tag).into()).ok(),
+                ..GuestNet::default()
+            }],
+            ..GuestConfig::default()
+        }),
+        ..guest(&id)
+    });
     let guests = Guests {
-        here: node.guests.iter().map(guest).collect(),
+        here: node.guests.iter().map(guest).chain(stopped).collect(),
         ..Guests::default()
     };
     report.guests = known(guests, read);
@@ -233,7 +250,7 @@ fn bond_of(site: &SimulatedSite, node: &Node, shape: &BondShape, now: &Moment) -
             }),
             actor_churn: is_lacp.then(|| churn.clone()),
             partner_churn: is_lacp.then_some(churn),
-            actor_port_state: None,
+            actor_port_state: is_lacp.then_some(if answered { 63 } else { 71 }),
             partner_port_state: None,
         }
     };
@@ -459,30 +476,68 @@ fn bridges(site: &SimulatedSite, node: &Node) -> Vec<Bridge> {
     site.shape.bridges.iter().map(of).collect()
 }
 
-fn interfaces(site: &SimulatedSite, _: &Node) -> Interfaces {
-    let plain = |name: &str| Interface {
-        name: name.to_owned(),
-        auto: true,
-        ..Interface::default()
-    };
-    let bonds = site.shape.bonds.iter().map(|bond| Interface {
-        bond: Some(ConfBond {
-            slaves: bond.ports.clone(),
-            ..ConfBond::default()
+fn routes(site: &SimulatedSite, node: &Node) -> Routes {
+    let diverted = node.captured.iter().map(|(link, tunnel)| Lookup {
+        destinations: site
+            .nodes
+            .iter()
+            .map(|peer| address_of(site, peer.id, *link).parse().unwrap())
+            .collect(),
+        next_hop: Some(NextHop {
+            interface: iface(tunnel),
+            gateway: None,
         }),
-        ..plain(&bond.name)
     });
-    let bridges = site.shape.bridges.iter().map(|(name, below, _)| Interface {
-        bridge: Some(ConfBridge {
-            ports: vec![below.clone()],
-        }),
-        ..plain(name)
+    Routes {
+        lookups: diverted.collect(),
+        ..Routes::default()
+    }
+}
+
+fn interfaces(site: &SimulatedSite, node: &Node) -> Interfaces {
+    let shape = &site.shape;
+    let cards = node.cards.keys().map(|name| (name, String::new()));
+    let bonds = shape.bonds.iter().map(|bond| {
+        let (ports, mode) = (bond.ports.join(" "), &bond.mode);
+        (
+            &bond.name,
+            format!(" bond-slaves {ports}\n bond-mode {mode}\n"),
+        )
     });
+    let vlans = shape.vlans.iter().map(|(name, _)| (name, String::new()));
+    let bridges = shape.bridges.iter().map(|(name, below, is_aware)| {
+        let aware = if *is_aware {
+            " bridge-vlan-aware yes\n bridge-vids 2-4094\n"
+        } else {
+            ""
+        };
+        (name, format!(" bridge-ports {below}\n{aware}"))
+    });
+    let running = links(site, node);
+    let mut text = String::new();
+    for (name, options) in cards.chain(bonds).chain(vlans).chain(bridges) {
+        text += &format!("auto {name}\niface {name}\n{options}");
+        if let Some(mtu) = running
+            .iter()
+            .find(|it| it.name.as_str() == name)
+            .and_then(|it| it.mtu_bytes)
+        {
+            text += &format!(" mtu {mtu}\n");
+        }
+        for address in addresses(site, node, name) {
+            text += &format!(
+                " address {}/{}\n",
+                address.address,
+                address.prefix_len.unwrap()
+            );
+        }
+    }
     Interfaces {
-        current: Some(Configuration {
-            interfaces: bonds.chain(bridges).collect(),
-            ..Configuration::default()
-        }),
+        current: Some(
+            facts::parse::interfaces::parse("interfaces", &text)
+                .unwrap()
+                .value,
+        ),
         pending: None,
     }
 }

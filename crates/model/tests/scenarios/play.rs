@@ -305,6 +305,9 @@ fn build(lines: &[Line]) -> Result<SimulatedSite, BadLine> {
             }
             "bridge NAME on IFACE" => plan.shape.bridges.push((word(0), word(1), false)),
             "bridge NAME on IFACE vlan-aware" => plan.shape.bridges.push((word(0), word(1), true)),
+            "stopped guest in vlan ID on BRIDGE" => {
+                plan.shape.guest_vlans.push((word(1), line.number(0)?))
+            }
             "vlan NAME on IFACE" => plan.shape.vlans.push((word(0), word(1))),
             "corosync link NUMBER on IFACE" | "corosync link NUMBER on IFACE over IPv6" => {
                 let (number, is_v6) = (line.number(0)?, line.row.ends_with("IPv6"));

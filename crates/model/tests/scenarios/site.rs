@@ -34,6 +34,8 @@ pub(crate) struct Shape {
     pub(crate) bridges: Vec<(String, String, bool)>,
     /// Each VLAN interface and its parent: `bond0.50` on `bond0`.
     pub(crate) vlans: Vec<(String, String)>,
+    /// The bridge and tag of each stopped guest. They belong to the first node.
+    pub(crate) guest_vlans: Vec<(String, u16)>,
     pub(crate) links: Vec<LinkShape>,
     pub(crate) agents_over: String,
     pub(crate) mbps: BTreeMap<String, u32>,

@@ -121,6 +121,7 @@ pub(crate) const LINES: &[&str] = &[
     "bridge NAME on IFACE",
     "bridge NAME on IFACE vlan-aware",
     "vlan NAME on IFACE",
+    "stopped guest in vlan ID on BRIDGE",
     "corosync link NUMBER on IFACE",
     "corosync link NUMBER on IFACE over IPv6",
     "agents over IFACE",

@@ -18,7 +18,7 @@ pub enum NodeSetting {
         what: String,
         value: String,
     },
-    /// The average latency from a node to a peer over a corosync link.
+    /// The recent latency from a node to a peer over a corosync link.
     Latency {
         node: String,
         peer: String,
@@ -113,7 +113,8 @@ fn ranges(vlans: &[VlanRange]) -> String {
 
 fn latencies(node: &FreshNode<'_>, cluster: &Cluster, now: Now) -> Vec<NodeSetting> {
     let latency = |(key, value): (&str, &CmapValue)| {
-        let (peer, link) = peer_and_link(key.strip_suffix(".latency_ave")?, cluster, now)?;
+        let key = key.strip_suffix(facts::cmap::RECENT_LATENCY)?;
+        let (peer, link) = peer_and_link(key.strip_suffix('.')?, cluster, now)?;
         (peer != *node.name()).then_some(NodeSetting::Latency {
             node: node.name().to_string(),
             peer: peer.to_string(),

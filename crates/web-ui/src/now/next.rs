@@ -104,6 +104,7 @@ fn is_shown(failure: &Failure) -> bool {
             Part::Node(_)
             | Part::Switch(_)
             | Part::LacpSystem(_)
+            | Part::SwitchLink(_)
             | Part::UnknownSwitches(_)
             | Part::Qdevice(_),
         )

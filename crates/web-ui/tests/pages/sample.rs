@@ -324,6 +324,7 @@ fn risks(nodes: &[String], switches: &[&str]) -> v1::ListRisksResponse {
     let edge = if count > 3 { 4 } else { 1 };
     v1::ListRisksResponse {
         simulated: u32::try_from(risks.len()).unwrap(),
+        not_checked: Vec::new(),
         risks,
         margin: Some(v1::FailureMargin {
             failures: u32::try_from(edge).ok(),

@@ -1,11 +1,12 @@
 //! The cost of one agent, compared with common monitoring agents. Each runs alone on a node of a
 //! real cluster, with Debian's settings.
 
+use std::path::PathBuf;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
-use quorate_tests::{Program, Rack};
+use quorate_tests::{Cable, Program, Rack};
 use xtask::command::bench::Bench;
 use xtask::shell;
 
@@ -65,12 +66,7 @@ const OTHERS: [OtherAgent; 4] = [
 pub(super) fn run(args: &Bench) -> Result<Vec<String>> {
     shell::need(&OTHERS.map(|other| (other.program, other.package)))?;
     shell::need(&[("curl", "curl")])?;
-    let binary = args
-        .agent
-        .clone()
-        .map_or_else(shipped::agent, Ok)?
-        .canonicalize()
-        .context("there is no such agent")?;
+    let binary = agent_binary(args)?;
     let mut rack = Rack::new(8, LINKS)?;
     let uplink = BenchUplink::begin(&mut rack, LINKS, NODE, &binary.to_string_lossy())?;
     let mut programs = vec![rack.start(NODE, &binary.to_string_lossy(), &["run"])?];
@@ -88,19 +84,7 @@ pub(super) fn run(args: &Bench) -> Result<Vec<String>> {
     let mut pulling = Vec::new();
     for node in [NODE].into_iter().chain(OTHERS.map(|other| other.node)) {
         let cable = rack.cable(node, 1)?;
-        pulling.push(thread::spawn(move || {
-            let (mut next, mut changes) = (Instant::now(), 0_u64);
-            while Instant::now() < until {
-                if changes.is_multiple_of(2) {
-                    cable.cut()?
-                } else {
-                    cable.plug()?
-                }
-                (next, changes) = (next + Duration::from_millis(10), changes + 1);
-                thread::sleep(next.saturating_duration_since(Instant::now()));
-            }
-            anyhow::Ok(changes)
-        }));
+        pulling.push(thread::spawn(move || flap(&cable, until)));
     }
     let flapping = measure(&rack, &programs, seconds)?;
     let mut changes = u64::MAX;
@@ -122,6 +106,26 @@ pub(super) fn run(args: &Bench) -> Result<Vec<String>> {
     );
     lines.push(format!("\nThe quiet agent's {bytes}."));
     Ok(lines)
+}
+
+pub(super) fn agent_binary(args: &Bench) -> Result<PathBuf> {
+    let binary = args.agent.clone().map_or_else(shipped::agent, Ok)?;
+    binary.canonicalize().context("there is no such agent")
+}
+
+/// Cuts or plugs the cable 100 times a second. Returns the number of changes.
+pub(super) fn flap(cable: &Cable, until: Instant) -> Result<u64> {
+    let (mut next, mut changes) = (Instant::now(), 0_u64);
+    while Instant::now() < until {
+        if changes.is_multiple_of(2) {
+            cable.cut()?
+        } else {
+            cable.plug()?
+        }
+        (next, changes) = (next + Duration::from_millis(10), changes + 1);
+        thread::sleep(next.saturating_duration_since(Instant::now()));
+    }
+    Ok(changes)
 }
 
 /// Memory and CPU use of each agent, including its children.

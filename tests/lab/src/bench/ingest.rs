@@ -87,7 +87,7 @@ fn verdict_times(cluster: &TestCluster) -> Result<Vec<Duration>> {
     let wait_until_found = |is_found: bool| {
         let begun = Instant::now();
         let is_match = |one: &proto::v1::Incident| {
-            one.is_found && one.rule == "corosync-link-down" && one.subject_label() == "pve-03"
+            one.is_found && one.rule == "port-down" && one.subject_label() == "pve-03/eth1"
         };
         while cluster
             .collector
@@ -110,7 +110,8 @@ fn verdict_times(cluster: &TestCluster) -> Result<Vec<Duration>> {
         times.push(wait_until_found(true)?);
         cable.plug()?;
         wait_until_found(false)?;
-        sleep(Duration::from_millis(fastrand::u64(250..350)));
+        // The agent delays the news of a port that changes more than four times a second.
+        sleep(Duration::from_millis(fastrand::u64(700..800)));
     }
     times.remove(0);
     times.sort();

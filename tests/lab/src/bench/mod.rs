@@ -1,6 +1,7 @@
 //! `cargo xtask bench` compares Quorate's cost and speed with similar Debian packages. Each
 //! benchmark prints a table.
 
+mod busy;
 mod commands;
 mod cost;
 mod detect;
@@ -28,6 +29,7 @@ pub(crate) fn run(args: &Bench) -> Result<()> {
         let lines = match part {
             BenchPart::Detect => detect::run()?,
             BenchPart::Footprint => footprint::run(args)?,
+            BenchPart::Busy => busy::run(args)?,
             BenchPart::Ingest => ingest::run()?,
             BenchPart::Fleet => fleet::run(args)?,
             BenchPart::Commands => {

@@ -28,6 +28,8 @@ const CAPTURES_DEADLINE_S: u32 = 1800;
 const AGENT_DEADLINE_S: u32 = 2600;
 /// The timeout for one boot and shutdown of the test machine.
 const SHUTDOWN_DEADLINE_S: u32 = 300;
+/// The timeout for the benchmark with untagged guests, which takes about four minutes.
+const UNTAGGED_DEADLINE_S: u32 = 900;
 
 pub(crate) fn run(args: &Lab) -> anyhow::Result<()> {
     match &args.task {
@@ -89,6 +91,28 @@ fn agent(args: &Agent) -> anyhow::Result<()> {
         out.display()
     );
     Ok(())
+}
+
+/// Measures the agent with many guests on a VLAN-aware bridge. Returns its memory in KiB, its CPU
+/// seconds, and the seconds that passed.
+pub(crate) fn untagged_guests(binary: &Path) -> anyhow::Result<[f64; 3]> {
+    let work = tempfile::tempdir().context("a directory for the machine's files")?;
+    let agent = work.path().join("quorate-agent");
+    strip(binary, &agent)?;
+    let results = work.path().join("results");
+    let files = [script("untagged-init.sh"), agent];
+    let status = run_uml(&results, UNTAGGED_DEADLINE_S, &files)?;
+    ensure!(
+        status == "0",
+        "the agent could not read the bridge: the output is above"
+    );
+    let cost = fs::read_to_string(results.join("cost"))?;
+    let numbers = cost.split_whitespace().map(str::parse);
+    let numbers: Vec<f64> = numbers.collect::<Result<_, _>>()?;
+    numbers
+        .try_into()
+        .ok()
+        .context("the machine did not leave three numbers")
 }
 
 /// Tests shutdown under real systemd, with the shipped unit.

@@ -18,8 +18,8 @@ const LINKS: usize = 2;
 /// test cluster uses it.
 pub(crate) const SPEAKER: &str = "pmxcfs";
 const LONGEST_PAUSE_MS: u64 = 1_500;
-/// The rule that names a node whose cable to a network is pulled.
-const PULLED: &str = "corosync-link-down";
+/// The rule that names a port whose cable is pulled.
+const PULLED: &str = "port-down";
 /// The timeout for incidents to close. A flapping incident closes only after ten quiet minutes.
 const CALM: Duration = Duration::from_secs(700);
 /// The kinds of facts that are compared between agent and collector. They do not change in a stable
@@ -116,7 +116,8 @@ impl Chaos {
         let node = self.random.usize(0..self.cluster.agents.len());
         let node = self.cluster.agents[node].node().to_owned();
         self.cluster.rack.cut_cable(&node, link).unwrap();
-        let incident = self.cluster.wait_for_incident(PULLED, &node).unwrap();
+        let port = format!("{node}/eth{link}");
+        let incident = self.cluster.wait_for_incident(PULLED, &port).unwrap();
         self.pulled = Some(Pulled {
             node,
             link,

@@ -11,7 +11,7 @@ use super::chaos::{Chaos, NODES, SPEAKER};
 
 const LINES: u64 = 1_000;
 const LINK: usize = 1;
-const ROOT: (&str, &str) = ("corosync-network-down", "corosync network 1");
+const ROOT: (&str, &str) = ("switch-down", "switch not known");
 /// The allowed growth of the collector's memory. It covers eight reports, 8,000 lines in flight and
 /// write buffers; one agent's queue can hold 5 MiB.
 const MAX_GROWTH_KIB: u64 = 64 << 10;

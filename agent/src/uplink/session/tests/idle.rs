@@ -36,14 +36,13 @@ fn cmap(second: u64) -> Fact {
     for (node, link) in (1..=7).flat_map(|node| (0..3).map(move |link| (node, link))) {
         let key = |field: &str| format!("stats.knet.node{node}.link{link}.{field}");
         let series = node * 3 + link;
-        // The average latency is nearly constant, but occasionally jumps by more than a tenth.
+        // The latency is nearly constant, but occasionally jumps by more than a tenth.
         let strays = u64::from(wavering(second, series) == 0) * 60;
         set(
-            key("latency_ave"),
+            key(facts::cmap::RECENT_LATENCY),
             300 + wavering(second, series) / 5 + strays,
         );
-        set(key("latency_max"), 900 + second / 600);
-        for counter in ["latency_samples", "tx_total_packets", "rx_total_packets"] {
+        for counter in ["tx_total_packets", "rx_total_packets"] {
             set(key(counter), second * 3 + series);
         }
         for still in [

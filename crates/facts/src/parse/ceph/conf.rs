@@ -1,13 +1,15 @@
-//! Parses the networks in ceph.conf. Everything else is ignored, because it can contain secret
-//! keys.
+//! Parses the networks and monitors in ceph.conf. Everything else is ignored, because it can
+//! contain secret keys.
 
 use ipnet::IpNet;
 
 use crate::ceph::CephNetworks;
+use crate::storage::without_port;
 use crate::text::{BadLine, BadLines, Parsed, lines};
 
 /// The maximum number of networks of each kind.
 const MAX_NETWORKS: usize = 64;
+const MAX_MONITORS: usize = 64;
 
 /// Parses lines like `public_network = 10.30.0.0/24, 10.31.0.0/24`. Ceph treats blanks and `-` in a
 /// key as `_`. A daemon's section can name other networks than `[global]`; all are collected.
@@ -15,11 +17,10 @@ pub fn parse(text: &str) -> Parsed<CephNetworks> {
     let mut bad_lines = BadLines::default();
     let mut networks = CephNetworks::default();
     for line in lines(text) {
-        let setting = line.text.split(['#', ';']).next().unwrap_or_default();
-        let Some((key, value)) = setting.split_once('=') else {
+        let Some((key, value)) = setting(line.text) else {
             continue;
         };
-        let named = match key.trim().replace([' ', '-'], "_").as_str() {
+        let named = match key.as_str() {
             "public_network" => &mut networks.public,
             "cluster_network" => &mut networks.cluster,
             _ => continue,
@@ -37,6 +38,31 @@ pub fn parse(text: &str) -> Parsed<CephNetworks> {
         }
     }
     bad_lines.with(networks)
+}
+
+/// Returns the addresses or host names in `mon_host`. An entry is `HOST`, `HOST:PORT` or
+/// `[v2:HOST:3300/0,v1:HOST:6789/0]`.
+pub fn monitor_hosts(text: &str) -> Vec<String> {
+    let settings = lines(text).filter_map(|line| setting(line.text));
+    let lists = settings.filter_map(|(key, value)| (key == "mon_host").then_some(value));
+    let mut hosts: Vec<String> = Vec::new();
+    for word in lists.flat_map(|list| list.split([',', ' ', '\t', '"'])) {
+        let inner = word.strip_prefix('[').unwrap_or(word);
+        let mut protocols = ["v1:", "v2:", "any:"].into_iter();
+        let address = protocols.find_map(|protocol| inner.strip_prefix(protocol));
+        let address = address.unwrap_or(word).split('/').next();
+        let host = without_port(address.unwrap_or_default()).trim_end_matches(']');
+        if !host.is_empty() && hosts.len() < MAX_MONITORS && !hosts.iter().any(|it| it == host) {
+            hosts.push(host.to_owned());
+        }
+    }
+    hosts
+}
+
+/// Splits a line into its normalised key and its value.
+fn setting(line: &str) -> Option<(String, &str)> {
+    let (key, value) = line.split(['#', ';']).next()?.split_once('=')?;
+    Some((key.trim().replace([' ', '-'], "_"), value))
 }
 
 #[cfg(test)]
@@ -58,5 +84,15 @@ mod tests {
         let parsed = parse("public_network = ten\n");
         assert_eq!(parsed.value, CephNetworks::default());
         assert_eq!(parsed.bad_lines.len(), 1);
+    }
+
+    #[test]
+    fn accepts_every_form_of_monitor_address() {
+        let text = "[global]\n\tmon host = 10.0.0.1 fd00::2,mon3:6789 [fd00::4]:6789 # 10.0.0.9\n\
+                    \tmon_host = [v2:10.0.0.5:3300/0,v1:10.0.0.5:6789/0] [v2:[fd00::6]:3300,v1:[fd00::6]]\n";
+        assert_eq!(
+            monitor_hosts(text).join(" "),
+            "10.0.0.1 fd00::2 mon3 fd00::4 10.0.0.5 fd00::6"
+        );
     }
 }

@@ -142,6 +142,15 @@ fn net(slot: &str, value: &str, line: Line<'_>, bad_lines: &mut BadLines) -> Gue
         hardware_address: own.map_or_else(|| of_card.next(), |own| own.parse().ok()),
         bridge: property(value, "bridge").map(str::to_owned),
         vlan,
+        // For a VM, 1 means the MTU of the bridge.
+        mtu_bytes: property(value, "mtu")
+            .and_then(|mtu| mtu.parse().ok())
+            .filter(|mtu| *mtu > 1),
+        is_unplugged: set(value, "link_down") == Some(true),
+        addresses: ["ip", "ip6"]
+            .into_iter()
+            .filter_map(|key| property(value, key)?.split('/').next()?.parse().ok())
+            .collect(),
     }
 }
 

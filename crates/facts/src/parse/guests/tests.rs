@@ -49,6 +49,27 @@ fn parses_vm_config_up_to_the_first_section() {
 }
 
 #[test]
+fn parses_mtu_link_state_and_addresses_of_cards() {
+    let card = |kind, options: &str| {
+        let text = format!("net0: bridge=vmbr0,{options}\n");
+        let net = read(&kind, &text).nets.remove(0);
+        format!(
+            "{:?} {} {:?}",
+            net.mtu_bytes, net.is_unplugged, net.addresses
+        )
+    };
+    let of_machine = |options| card(GuestKind::Machine, options);
+    assert_eq!(of_machine("mtu=9000,link_down=1"), "Some(9000) true []");
+    assert_eq!(of_machine("mtu=1,link_down=0"), "None false []");
+    let of_container = |options| card(GuestKind::Container, options);
+    assert_eq!(
+        of_container("gw=10.0.0.1,ip=10.0.0.5/24,ip6=fd00::5/64"),
+        "None false [10.0.0.5, fd00::5]"
+    );
+    assert_eq!(of_container("ip=dhcp,ip6=auto"), "None false []");
+}
+
+#[test]
 fn parses_networks_and_host_devices() {
     let config = machine(MACHINE);
     let nets: Vec<_> = config

@@ -8,6 +8,9 @@
 //! - `_` and `-` are equivalent in option names.
 //! - If an option repeats, the first value wins, but port lists accumulate.
 
+mod addressing;
+mod details;
+mod hooks;
 mod options;
 #[cfg(test)]
 mod tests;
@@ -15,6 +18,7 @@ mod tests;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use self::addressing::Addressing;
 use crate::interfaces::{ConfVlan, Configuration, IncludeLine, Interface};
 use crate::name::VlanId;
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
@@ -47,6 +51,7 @@ pub fn parse_onto(
         configuration,
         file,
         stanza: None,
+        addressing: Addressing::default(),
     };
     let mut bad_lines = BadLines::default();
     for (number, text) in logical_lines(text) {
@@ -56,6 +61,7 @@ pub fn parse_onto(
         };
         reader.line(line, &mut bad_lines);
     }
+    reader.end_stanza();
     Ok(bad_lines.with(()))
 }
 
@@ -125,6 +131,7 @@ struct InterfacesParser<'a> {
     file: &'a str,
     /// The interface whose stanza the next options belong to. A blank line does not end it.
     stanza: Option<usize>,
+    addressing: Addressing,
 }
 
 impl InterfacesParser<'_> {
@@ -133,6 +140,7 @@ impl InterfacesParser<'_> {
         if text.is_empty() || text.starts_with('#') {
             return;
         }
+        self.configuration.is_incomplete |= hides_settings(text);
         if text.starts_with('%') {
             // Report a template line as unreadable, because its expansion is unknown.
             bad_lines.push(BadLine::new(
@@ -143,19 +151,35 @@ impl InterfacesParser<'_> {
         }
         let (word, rest) = split_word(text);
         if let Some(keyword) = keyword(word) {
-            self.stanza = None;
-            bad_lines.keep(self.head(line, &keyword, rest));
+            self.end_stanza();
+            bad_lines.keep(self.head(line, &keyword, word, rest));
         } else if rest.is_empty() {
             bad_lines.push(BadLine::new(line, "the option has no value"));
         } else if let Some(at) = self.stanza
             && let Some(interface) = self.configuration.interfaces.get_mut(at)
         {
-            options::read(interface, line, &word.replace('_', "-"), rest, bad_lines);
+            let key = word.replace('_', "-");
+            options::read(interface, &mut self.addressing, line, &key, rest, bad_lines);
+        }
+    }
+
+    fn end_stanza(&mut self) {
+        let addressing = std::mem::take(&mut self.addressing);
+        if let Some(at) = self.stanza.take()
+            && let Some(interface) = self.configuration.interfaces.get_mut(at)
+        {
+            addressing.add_to(interface);
         }
     }
 
     /// Handles a keyword line, which ends the previous stanza.
-    fn head(&mut self, line: Line<'_>, keyword: &Keyword, rest: &str) -> Result<(), BadLine> {
+    fn head(
+        &mut self,
+        line: Line<'_>,
+        keyword: &Keyword,
+        word: &str,
+        rest: &str,
+    ) -> Result<(), BadLine> {
         if rest.is_empty() && !matches!(keyword, Keyword::Other) {
             return Err(BadLine::new(line, "the keyword has no argument"));
         }
@@ -167,8 +191,11 @@ impl InterfacesParser<'_> {
                 }
             }
             Keyword::Allow => {
+                let class = word.trim_start_matches("allow-");
                 for name in rest.split_whitespace() {
-                    self.interface(name);
+                    let details = self.interface(name).1.details.get_or_insert_default();
+                    // The limit keeps a long class from being copied for every name.
+                    details.classes.push(class.chars().take(16).collect());
                 }
             }
             Keyword::Source { directory } => {
@@ -187,13 +214,14 @@ impl InterfacesParser<'_> {
 
     /// Parses the start of a stanza: `iface NAME [FAMILY METHOD] [inherits OTHER]`.
     fn iface(&mut self, line: Line<'_>, rest: &str) -> Result<(), BadLine> {
-        let (name, _) = split_word(rest);
+        let (name, method) = split_word(rest);
         if name.contains('/') {
             // Only ifupdown supports patterns with '/'. The kernel rejects such names.
             return Err(BadLine::new(line, "an interface name cannot contain '/'"));
         }
         let (at, interface) = self.interface(name);
         interface.has_stanza = true;
+        details::method(interface.details.get_or_insert_default(), method);
         let vlan = vlan_by_name(name);
         if interface.vlan.is_none() && !interface.is_ovs {
             interface.vlan.clone_from(&vlan);
@@ -226,6 +254,24 @@ impl InterfacesParser<'_> {
             reason = "either found below the length or just pushed"
         )]
         (at, &mut interfaces[at])
+    }
+}
+
+/// Whether a line has effects that this parser cannot follow.
+fn hides_settings(text: &str) -> bool {
+    let (word, rest) = split_word(text);
+    match word {
+        "mapping" | "rename" | "inherits" => true,
+        "iface" | "auto" => {
+            rest.contains(['[', '$']) || rest.split_whitespace().any(|word| word == "inherits")
+        }
+        "source" => rest.split_whitespace().any(|path| {
+            path.contains("..") || (path.starts_with('/') && !path.starts_with("/etc/network/"))
+        }),
+        // In commands, `${IFACE}` is a shell variable.
+        "ovs_extra" | "ovs-extra" => false,
+        _ if hooks::UP.contains(&word) || hooks::DOWN.contains(&word) => false,
+        _ => text.starts_with('%') || text.starts_with("<%") || text.contains("${"),
     }
 }
 

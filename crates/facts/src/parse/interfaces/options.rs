@@ -3,6 +3,8 @@
 
 use core::net::IpAddr;
 
+use super::addressing::Addressing;
+use super::{details, hooks};
 use crate::interfaces::{Interface, VlanSpan};
 use crate::name::VlanId;
 use crate::text::{BadLine, BadLines, Line};
@@ -10,14 +12,22 @@ use crate::text::{BadLine, BadLines, Line};
 /// Applies one option to the interface. `key` must use `-`, not `_`.
 pub(super) fn read(
     interface: &mut Interface,
+    addressing: &mut Addressing,
     line: Line<'_>,
     key: &str,
     value: &str,
     bad_lines: &mut BadLines,
 ) {
-    // The keys of options whose values are shell commands, which may contain `#` comments.
-    const COMMANDS: [&str; 6] = ["pre-up", "up", "post-up", "pre-down", "down", "post-down"];
-    if COMMANDS.contains(&key) {
+    // The values of these options are shell commands, which may contain `#` comments.
+    if hooks::UP.contains(&key) {
+        hooks::read(
+            interface.details.get_or_insert_default(),
+            &interface.name,
+            value,
+        );
+        return;
+    }
+    if hooks::DOWN.contains(&key) {
         return;
     }
     let value = match value.split_once(" #") {
@@ -28,20 +38,20 @@ pub(super) fn read(
         }
         None => value,
     };
+    details::read(interface.details.get_or_insert_default(), key, value);
     let done = match key {
         "mtu" | "ovs-mtu" => first(&mut interface.mtu_bytes, line.number(value, "the MTU")),
-        "address" => {
-            let (address, _) = value.split_once('/').unwrap_or((value, ""));
-            ip(line, address).map(|address| interface.addresses.push(address))
+        "address" | "netmask" | "pointopoint" | "gateway" | "metric" => {
+            addressing.read(line, key, value)
         }
-        "gateway" => ip(line, value).map(|gateway| interface.gateways.push(gateway)),
+        "vxlan-remoteip" => ip(line, value).map(|peer| interface.tunnel_peers.push(peer)),
         "bond-master" => {
             // A port that names its bond may repeat the bond's options (ifenslave), but is not a
             // bond.
             interface.bond = None;
             first(&mut interface.bond_master, Ok(value.to_owned()))
         }
-        "bridge-vids" => {
+        "bridge-vids" | "bridge-trunk" => {
             vlan_ranges(&mut interface.vids, line, value, bad_lines);
             Ok(())
         }
@@ -60,13 +70,11 @@ fn made_by(interface: &mut Interface, key: &str, value: &str) {
         interface.is_ovs = true;
         // A dot in the name of an Open vSwitch interface does not indicate a VLAN.
         interface.vlan = None;
-    } else if key.starts_with("bridge-") {
-        let is_port = matches!(key, "bridge-pvid" | "bridge-access");
-        if !is_port {
-            let bridge = interface.bridge.get_or_insert_default();
-            if key == "bridge-ports" {
-                ports(value, &mut bridge.ports);
-            }
+    } else if matches!(key, "bridge-ports" | "bridge-vlan-aware") {
+        // Other `bridge-` options also appear on ports, such as `bridge-learning` on a VXLAN.
+        let bridge = interface.bridge.get_or_insert_default();
+        if key == "bridge-ports" && ports(value, &mut bridge.ports) {
+            interface.details.get_or_insert_default().has_port_patterns = true;
         }
     } else if (key == "slaves" || key.starts_with("bond-")) && interface.bond_master.is_none() {
         let bond = interface.bond.get_or_insert_default();
@@ -83,7 +91,7 @@ fn first<T>(slot: &mut Option<T>, value: Result<T, BadLine>) -> Result<(), BadLi
     Ok(())
 }
 
-fn ip(line: Line<'_>, value: &str) -> Result<IpAddr, BadLine> {
+pub(super) fn ip(line: Line<'_>, value: &str) -> Result<IpAddr, BadLine> {
     value
         .parse()
         .map_err(|_| BadLine::new(line, "it is not an IP address"))

@@ -50,6 +50,12 @@ fn vlan(text: &str, name: &str) -> Option<u16> {
 }
 
 #[test]
+fn reads_vxlan_peers() {
+    let peers = interface(SDN, "vxlan_vnet1").tunnel_peers;
+    assert_eq!(format!("{peers:?}"), "[10.20.0.11, 10.20.0.12]");
+}
+
+#[test]
 fn parses_a_proxmox_file() {
     let configuration = read(PVE);
     assert_eq!(

@@ -25,12 +25,22 @@ const DRIVERS_BY_NAME: [&str; 14] = [
 
 /// Returns the meaning of the message and the card that it refers to.
 pub(super) fn meaning(message: &str) -> Option<(Meaning, IfaceName)> {
+    if let Some(port) = port_of_returned_frame(message) {
+        return Some((Meaning::OwnFrameReturned, IfaceName::new(port).ok()?));
+    }
     if !WORDS.iter().any(|word| message.contains(word)) {
         return None;
     }
     let card = Card::parse(message)?;
     let meaning = card.trouble().or_else(|| card.link())?;
     Some((meaning, IfaceName::new(card.iface.trim()).ok()?))
+}
+
+/// Parses `vmbr0: received packet on bond0 with own address as source address (addr:…, vlan:0)`.
+fn port_of_returned_frame(message: &str) -> Option<&str> {
+    let (_, rest) = message.split_once(": received packet on ")?;
+    let (port, _) = rest.split_once(" with own address as source address")?;
+    Some(port)
 }
 
 /// A message split into the interface name and the driver's text.

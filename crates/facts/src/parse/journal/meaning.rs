@@ -67,7 +67,6 @@ const KEPT_OF_KERNEL: &[&str] = &[
     ": (slave ",
     "active interface",
     "No 802.3ad response",
-    "with own address as source address",
     "topology change detected",
     "watchdog did not stop",
     " blocked for more than ",

@@ -145,3 +145,17 @@ fn parses_start_time_after_any_process_name() {
     assert_eq!(start_ticks("4711 (x) S 1 2\n"), None);
     assert_eq!(start_ticks(""), None);
 }
+
+#[test]
+fn finds_the_storage_of_a_backup() {
+    let waits = "INFO: trying to get global lock - waiting...\n";
+    assert_eq!(backs_up_to(waits), None);
+    let storage = |options: &str| {
+        backs_up_to(&format!(
+            "{waits}INFO: starting new backup job: vzdump 100 {options}\n"
+        ))
+    };
+    let quoted = "--notes-template 'not --storage this' --storage pbs-1 --mode snapshot";
+    assert_eq!(storage(quoted).as_deref(), Some("pbs-1"));
+    assert_eq!(storage("--dumpdir /mnt"), None);
+}

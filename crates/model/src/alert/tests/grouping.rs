@@ -180,7 +180,7 @@ fn message_is_about_the_critical_effect_if_its_cause_is_milder() {
 
 #[test]
 fn end_of_the_worst_effect_is_sent_while_its_cause_remains() {
-    let cause = (rule::corosync_captured_ring::RULE, Severity::Warning);
+    let cause = (rule::corosync_route_diverted::RULE, Severity::Warning);
     let both = cause_and_effect(
         cause,
         (rule::corosync_quorum_lost::RULE, Severity::Critical),
@@ -217,7 +217,7 @@ fn silencing_a_cause_also_silences_its_minor_effects() {
 #[test]
 fn silenced_effect_does_not_escalate_its_cause() {
     let effect = rule::corosync_quorum_lost::RULE;
-    let cause = (rule::corosync_captured_ring::RULE, Severity::Warning);
+    let cause = (rule::corosync_route_diverted::RULE, Severity::Warning);
     let both = cause_and_effect(cause, (effect, Severity::Critical));
     let mut pipeline =
         AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));
@@ -262,7 +262,7 @@ fn acknowledged_cause_is_sent_if_it_reopens_with_an_urgent_effect() {
 
 #[test]
 fn acknowledging_a_cause_stops_reminders_of_its_worst_effect() {
-    let cause = (rule::corosync_captured_ring::RULE, Severity::Warning);
+    let cause = (rule::corosync_route_diverted::RULE, Severity::Warning);
     let both = cause_and_effect(
         cause,
         (rule::corosync_quorum_lost::RULE, Severity::Critical),

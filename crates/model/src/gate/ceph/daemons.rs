@@ -82,7 +82,7 @@ impl<'a> DaemonList<'a> {
             return short;
         }
         let names = &case.names;
-        let is_placed = |daemon: &Daemon| names.iter().any(|(_, name)| is_on(daemon, name));
+        let is_placed = |daemon: &Daemon| names.iter().any(|(_, name)| daemon.is_on(name));
         let unplaced = self.daemons.iter().find(|daemon| !is_placed(daemon))?;
         let mut targets = case.targets().filter(|node| node.ceph().is_some());
         let bare = targets.find(|node| !self.has_daemons(node.name()))?;
@@ -99,7 +99,7 @@ impl<'a> DaemonList<'a> {
     pub(super) fn questions(&self, nodes: &BTreeSet<NodeName>) -> Vec<CephQuestion> {
         let question = |what: CephDaemons| {
             let of_kind = self.of_kind(what.kind());
-            let there = of_kind.filter(|daemon| nodes.iter().any(|node| is_on(daemon, node)));
+            let there = of_kind.filter(|daemon| nodes.iter().any(|node| daemon.is_on(node)));
             let ids: BTreeSet<String> = there.map(|daemon| daemon.id.clone()).collect();
             (!ids.is_empty()).then_some(CephQuestion { what, ids })
         };
@@ -107,16 +107,12 @@ impl<'a> DaemonList<'a> {
     }
 
     pub(super) fn has_daemons(&self, node: &NodeName) -> bool {
-        self.daemons.iter().any(|daemon| is_on(daemon, node))
-    }
-
-    pub(super) fn has_osds(&self, node: &NodeName) -> bool {
-        self.of_kind(DaemonKind::Osd).any(|osd| is_on(osd, node))
+        self.daemons.iter().any(|daemon| daemon.is_on(node))
     }
 
     /// Whether there are managers and all of them are on `nodes`.
     pub(super) fn takes_all_managers(&self, nodes: &BTreeSet<NodeName>) -> bool {
-        let stays = |daemon: &Daemon| !nodes.iter().any(|node| is_on(daemon, node));
+        let stays = |daemon: &Daemon| !nodes.iter().any(|node| daemon.is_on(node));
         let mut managers = self.of_kind(DaemonKind::Mgr).peekable();
         managers.peek().is_some() && !managers.any(stays)
     }
@@ -125,14 +121,6 @@ impl<'a> DaemonList<'a> {
         let daemons = self.daemons.iter().copied();
         daemons.filter(move |daemon| daemon.kind == kind)
     }
-}
-
-/// Whether the daemon runs on this node. Ceph uses the kernel's host name, which can include the
-/// domain.
-fn is_on(daemon: &Daemon, node: &NodeName) -> bool {
-    let (host, node) = (daemon.host.as_str(), node.as_str());
-    let is = |host: &str| host.eq_ignore_ascii_case(node);
-    is(host) || host.split_once('.').is_some_and(|(host, _)| is(host))
 }
 
 /// Why one node's list is incomplete: a daemon is in Ceph's maps but not in the list, or a map is missing.

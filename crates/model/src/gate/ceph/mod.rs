@@ -8,7 +8,6 @@
 mod answers;
 mod daemons;
 mod health;
-mod networks;
 
 use std::collections::BTreeSet;
 
@@ -45,11 +44,8 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<May
     against.extend(unlisted(case, &listing));
     let questions = listing.questions(&case.request.nodes);
     let all = questions.iter();
-    let mut judged: Vec<Reason> = all.flat_map(|question| judged(case, question)).collect();
-    if !case.request.things.is_empty() {
-        judged.extend(networks::evaluate(case, &listing));
-    }
-    against.extend(judged);
+
+    against.extend(all.flat_map(|question| judged(case, question)));
     let is_enough = against.iter().all(|it| it.weight < Weight::Missing);
     // The questions cover the daemons of all lists, so one wrong list can leave them unanswered.
     let dispute = || Topic::CephDaemons.dispute(&case.fresh_nodes);

@@ -540,32 +540,47 @@ fn switch_can_go_down_if_ceph_networks_survive() {
     };
     let switch = |name: &str| Part::Switch(name.to_owned());
     let on_bond = |thing| judged(Some((bond, bond)), thing);
-    expect(&on_bond(switch("sw-a")), Answer::Go, ReasonKind::CephOk);
-    expect(&on_bond(Part::Network(1)), Answer::Go, ReasonKind::CephOk);
+    expect(
+        &on_bond(switch("sw-a")),
+        Answer::Go,
+        ReasonKind::NetworkKept,
+    );
+    expect(
+        &on_bond(Part::Network(1)),
+        Answer::Go,
+        ReasonKind::NetworkKept,
+    );
     // Corosync's second link uses sw-b, and the LACP failover time is unknown.
-    expect(&on_bond(switch("sw-b")), Answer::Warn, ReasonKind::CephOk);
+    expect(
+        &on_bond(switch("sw-b")),
+        Answer::Warn,
+        ReasonKind::NetworkKept,
+    );
     let on_card = |thing| judged(Some((bond, card)), thing);
-    expect(&on_card(switch("sw-a")), Answer::Go, ReasonKind::CephOk);
+    expect(
+        &on_card(switch("sw-a")),
+        Answer::Go,
+        ReasonKind::NetworkKept,
+    );
     expect(
         &on_card(Part::Network(1)),
         Answer::NoGo,
-        ReasonKind::CephNotOk,
+        ReasonKind::NetworkLost,
     );
     let lost = on_card(switch("sw-b"));
-    expect(&lost, Answer::NoGo, ReasonKind::CephNotOk);
-    expect![[r#"
-        pve-01, pve-02, pve-03, pve-04 and pve-05 would lose Ceph's network without switch sw-b"#]]
-    .assert_eq(&sentences(&lost, ReasonKind::CephNotOk).join("\n"));
+    expect(&lost, Answer::NoGo, ReasonKind::NetworkLost);
+    expect!["pve-01..05 would lose Ceph's cluster network: there is no path without switch sw-b"]
+        .assert_eq(&sentences(&lost, ReasonKind::NetworkLost).join("\n"));
     // Without sw-a no node loses any network, so it does not matter which ones Ceph uses.
     expect(
         &judged(None, switch("sw-a")),
         Answer::Go,
-        ReasonKind::CephOk,
+        ReasonKind::NetworkKept,
     );
     expect(
         &judged(None, switch("sw-b")),
         Answer::Unknown,
-        ReasonKind::CephNotAsked,
+        ReasonKind::NetworkUnknown,
     );
 }
 
@@ -581,7 +596,7 @@ fn one_node_cannot_name_ceph_networks_alone() {
         });
     });
     let verdict = without_these(&fixture, &[Part::Switch("sw-b".to_owned())]);
-    expect(&verdict, Answer::Unknown, ReasonKind::CephNotAsked);
+    expect(&verdict, Answer::Unknown, ReasonKind::NetworkUnknown);
 }
 
 #[test]

@@ -136,7 +136,7 @@ fn known_cause_keeps_the_warning_for_a_dead_link() {
     };
     let of = |rule| finding_of(rule, Severity::Warning, node("pve-01"), "a fault");
     let down = of(rule::corosync_link_down::RULE).is_loss_of([link.clone()]);
-    let cause = of(rule::corosync_captured_ring::RULE).takes([link]);
+    let cause = of(rule::corosync_route_diverted::RULE).takes([link]);
     let verdict = check(
         &fixture.scene(),
         &[cause, down],
@@ -150,7 +150,7 @@ fn known_cause_keeps_the_warning_for_a_dead_link() {
         .collect();
     assert_eq!(
         rules,
-        [rule::corosync_captured_ring::RULE],
+        [rule::corosync_route_diverted::RULE],
         "one reason for one cause"
     );
 }

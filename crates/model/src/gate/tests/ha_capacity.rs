@@ -125,7 +125,9 @@ fn on_storage(fixture: &mut ClusterFixture, kind: StorageKind, seen_on: &[&str])
     };
     fixture.edit("pve-03", |report| {
         report.storage = known(Storage {
+            inactive: None,
             configured: Some(vec![StorageConfig {
+                base: None,
                 id: "store".to_owned(),
                 kind,
                 nodes: None,

@@ -5,7 +5,7 @@ use crate::cluster::testing::{ClusterFixture, iface, known, value};
 use crate::finding::Severity;
 use facts::bond::{BondMode, BondPort};
 use facts::bridge::{Bridge, BridgePort};
-use facts::interfaces::{ConfBond, ConfBridge, Configuration, Interface, Interfaces};
+use facts::interfaces::Interfaces;
 use facts::link::{Link, Statistics};
 use facts::read_error::ReadError;
 use facts::reading::Reading;
@@ -44,35 +44,22 @@ fn clear_history(fixture: &mut ClusterFixture) {
 }
 
 pub(super) fn conf(report: &mut NodeReport, slaves: &[&str]) {
-    let texts = |names: &[&str]| {
-        names
-            .iter()
-            .map(|name| (*name).to_owned())
-            .collect::<Vec<_>>()
-    };
-    let interface = |name: &str| Interface {
-        name: name.to_owned(),
-        auto: true,
-        ..Interface::default()
-    };
-    let bond = Interface {
-        bond: Some(ConfBond {
-            slaves: texts(slaves),
-            ..ConfBond::default()
-        }),
-        ..interface("bond0")
-    };
-    let bridge = Interface {
-        bridge: Some(ConfBridge {
-            ports: texts(&["bond0"]),
-        }),
-        ..interface("vmbr0")
-    };
+    let mut address =
+        |place: usize| value(&mut report.links)[place].addresses.as_ref().unwrap()[0].address;
+    let text = format!(
+        "auto bond0\niface bond0\n bond-slaves {}\n bond-mode 802.3ad\n\
+         auto vmbr0\niface vmbr0\n bridge-ports bond0\n address {}/24\n\
+         auto eno3\niface eno3\n address {}/24\n",
+        slaves.join(" "),
+        address(4),
+        address(2),
+    );
     report.interfaces = known(Interfaces {
-        current: Some(Configuration {
-            interfaces: vec![bond, bridge, interface("eno3")],
-            ..Configuration::default()
-        }),
+        current: Some(
+            facts::parse::interfaces::parse("interfaces", &text)
+                .unwrap()
+                .value,
+        ),
         pending: None,
     });
 }

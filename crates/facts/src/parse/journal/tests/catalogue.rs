@@ -44,7 +44,6 @@ fn classifies_bond_and_system_messages() {
         ("bond0: (slave eno1): link status definitely up, 1000 Mbps full duplex", NOTHING),
         ("bond0: active interface up!", NOTHING),
         ("bond0: Warning: No 802.3ad response from the link partner for any adapters in the bond", NOTHING),
-        ("vmbr0: received packet on bond0 with own address as source address (addr:00:1c:73:aa:01:10, vlan:30)", NOTHING),
         ("Linux version 6.12.117+deb13-cloud-amd64 (debian-kernel@lists.debian.org)", "started"),
         ("softdog: Initiating system reboot", "watchdog_ran_out"),
         ("watchdog: watchdog0: watchdog did not stop!", NOTHING),
@@ -52,6 +51,12 @@ fn classifies_bond_and_system_messages() {
         ("watchdog: BUG: soft lockup - CPU#3 stuck for 22s! [corosync:1234]", NOTHING),
         ("Out of memory: Killed process 1234 (corosync) total-vm:1kB", NOTHING),
     ]);
+}
+
+#[test]
+fn returned_frame_names_the_bridge_port() {
+    let line = "vmbr0: received packet on bond0 with own address as source address (addr:00:1c:73:aa:01:10, vlan:30)";
+    assert_eq!(meaning("kernel", line), ("own_frame_returned".to_owned(), Some("bond0".to_owned())));
 }
 
 #[test]

@@ -124,6 +124,7 @@ fn on_local_storage(report: &mut NodeReport) {
 fn storage(kind: StorageKind) -> Reading<Storage> {
     known(Storage {
         configured: Some(vec![StorageConfig {
+            base: None,
             id: "store".to_owned(),
             kind,
             nodes: None,

@@ -1,0 +1,132 @@
+//! Derives the recent latency and packet loss of each link from knet's ping counters.
+//!
+//! The counters themselves describe the last hour, or the time since corosync started. Only the
+//! agent sees every reading of them, so it sends the results in their place.
+
+mod latency;
+mod loss;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
+
+use facts::cmap::{CmapValue, RECENT_LATENCY, RECENT_LOSS};
+
+use super::keys::PeerLink;
+use latency::Latency;
+use loss::Loss;
+
+type Keys = BTreeMap<String, CmapValue>;
+
+/// The fields of a link that are read only for this module, and are not sent.
+const CONSUMED: [&str; 4] = [
+    "latency_ave",
+    "latency_samples",
+    "tx_ping_packets",
+    "rx_pong_packets",
+];
+/// The number of intervals with a lost ping that make a loss sustained. A short outage touches at
+/// most two intervals, and a failover with its way back rarely more than three.
+const SUSTAINED_INTERVALS: usize = 4;
+
+/// One reading of a link's counters.
+#[derive(Debug, Clone, Copy)]
+struct Sample {
+    at: Instant,
+    average_us: u64,
+    /// The number of pongs in the average. It stops at `knet_ping_precision`.
+    averaged: u64,
+    pings: u64,
+    pongs: u64,
+    is_connected: bool,
+    downs: u64,
+    /// How often the peer has joined the membership. `None` while it is not a member.
+    joins: Option<u64>,
+}
+
+impl Sample {
+    /// Removes the link's ping counters from `keys`, and returns them if all are there.
+    fn take(keys: &mut Keys, link: PeerLink, at: Instant) -> Option<Self> {
+        let [average_us, averaged, pings, pongs] =
+            CONSUMED.map(|field| keys.remove(&key(link, field))?.as_count());
+        let count = |field: &str| keys.get(&key(link, field))?.as_count();
+        let member = |field: &str| keys.get(&format!("runtime.members.{}.{field}", link.0));
+        let is_member =
+            matches!(member("status"), Some(CmapValue::Str(status)) if **status == "joined");
+        Some(Self {
+            at,
+            average_us: average_us?,
+            averaged: averaged?,
+            pings: pings?,
+            pongs: pongs?,
+            is_connected: count("connected")? != 0,
+            downs: count("down_count")?,
+            joins: member("join_count")
+                .and_then(CmapValue::as_count)
+                .filter(|_| is_member),
+        })
+    }
+
+    /// Returns whether the statistics were cleared since `before`.
+    fn is_reset_since(&self, before: &Self) -> bool {
+        self.pings < before.pings || self.pongs < before.pongs || self.averaged < before.averaged
+    }
+}
+
+fn key((peer, link): PeerLink, field: &str) -> String {
+    format!("stats.knet.node{peer}.link{link}.{field}")
+}
+
+/// The recent pings of all links, for one run of corosync.
+#[derive(Debug, Default)]
+pub(super) struct Pings {
+    links: BTreeMap<PeerLink, (Latency, Loss)>,
+}
+
+impl Pings {
+    /// Replaces the freshly read ping counters in `keys` with the values derived from them.
+    pub(super) fn update(&mut self, keys: &mut Keys, links: &[PeerLink], now: Instant) {
+        self.links.retain(|link, _| links.contains(link));
+        for &link in links {
+            let Some(sample) = Sample::take(keys, link, now) else {
+                self.links.remove(&link);
+                continue;
+            };
+            let new = || (Latency::new(sample), Loss::new(sample));
+            let (latency, loss) = self.links.entry(link).or_insert_with(new);
+            latency.update(sample);
+            loss.update(sample);
+            if let Some(us) = latency.recent_us() {
+                keys.insert(key(link, RECENT_LATENCY), CmapValue::U64(us));
+            }
+        }
+        let numbers: BTreeSet<u8> = self.links.keys().map(|(_, number)| *number).collect();
+        for number in numbers {
+            self.insert_losses(keys, number);
+        }
+    }
+
+    /// One peer gets too few pings for a quick answer, so all peers on a network count together.
+    fn insert_losses(&self, keys: &mut Keys, number: u8) {
+        let links = || self.links.iter().filter(|((_, of), _)| *of == number);
+        let lossy: BTreeSet<Instant> = links()
+            .flat_map(|(_, (_, loss))| loss.lossy_times())
+            .collect();
+        let Some(&since) = lossy.first().filter(|_| lossy.len() >= SUSTAINED_INTERVALS) else {
+            return;
+        };
+        for (&link, (_, loss)) in links() {
+            if let Some(permille) = loss.permille_since(since) {
+                keys.insert(key(link, RECENT_LOSS), CmapValue::U64(permille));
+            }
+        }
+    }
+
+    /// Returns whether any link has recently lost a ping, other than in an outage.
+    pub(super) fn has_losses(&self) -> bool {
+        self.links
+            .values()
+            .any(|(_, loss)| loss.lossy_times().next().is_some())
+    }
+}

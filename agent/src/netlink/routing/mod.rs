@@ -1,0 +1,188 @@
+//! Routes and neighbour entries. Only the routing table is dumped. Everything else is a request for
+//! one object, so its cost does not depend on the number of guests.
+
+mod listen;
+mod message;
+
+use core::net::IpAddr;
+use std::io;
+
+use facts::hardware_address::HardwareAddress;
+use netlink_packet_core::{
+    Emitable as _, NLM_F_REQUEST, NLMSG_ERROR, NetlinkBuffer, NetlinkHeader, parse_i32,
+};
+use netlink_sys::protocols::NETLINK_ROUTE;
+use netlink_sys::{Socket, SocketAddr};
+use nix::errno::Errno;
+use nix::libc;
+
+pub(crate) use listen::{RoutingListener, RoutingNotice};
+pub(crate) use message::{Hop, KernelLink, KernelNeighbour, KernelRoute, NeighbourState};
+
+use super::dump::{DumpRequest, NetlinkError, ask};
+use message::{LINK_BYTES, NEIGHBOUR_BYTES, ROUTE_BYTES};
+
+const HEADER_BYTES: usize = 16;
+/// Receive buffer size. The largest answer is a link without its virtual functions.
+const ROOM_BYTES: usize = 32 << 10;
+const RTA_IP_PROTO: u16 = 27;
+const NDA_MASTER: u16 = 9;
+
+/// Returns the routes of all tables that `filter` accepts, at most `limit` of them, and the number
+/// of routes that the kernel listed.
+pub(crate) fn routes(
+    limit: usize,
+    filter: impl Fn(&KernelRoute) -> bool,
+) -> Result<(Vec<KernelRoute>, usize), NetlinkError> {
+    let take = |(kept, listed): &mut (Vec<KernelRoute>, usize), message: &[u8]| {
+        *listed += 1;
+        if kept.len() < limit {
+            kept.extend(KernelRoute::parse(message).filter(&filter));
+        }
+    };
+    // An interrupted dump is good enough: the change that interrupted it causes another one.
+    ask(&DumpRequest::ROUTES, Default::default, take).map(|answer| answer.value)
+}
+
+/// A socket for requests that have one answer.
+pub(crate) struct Kernel {
+    socket: Socket,
+    room: Vec<u8>,
+}
+
+impl Kernel {
+    pub(crate) fn open() -> io::Result<Self> {
+        let mut socket = Socket::new(NETLINK_ROUTE)?;
+        socket.bind_auto()?;
+        // A connected socket receives from nobody but the kernel.
+        socket.connect(&SocketAddr::new(0, 0))?;
+        Ok(Self {
+            socket,
+            room: Vec::with_capacity(ROOM_BYTES),
+        })
+    }
+
+    /// Returns the route that a packet would take, or `None` if it would be discarded. With a
+    /// source address, the packet is UDP.
+    pub(crate) fn lookup(
+        &mut self,
+        to: IpAddr,
+        udp_from: Option<IpAddr>,
+    ) -> io::Result<Option<KernelRoute>> {
+        let bits = if to.is_ipv4() { 32 } else { 128 };
+        let source_bits = udp_from.map_or(0, |_| bits);
+        let mut request = vec![family(to), bits, source_bits];
+        request.resize(ROUTE_BYTES, 0);
+        put(&mut request, libc::RTA_DST, &octets(to));
+        if let Some(from) = udp_from {
+            put(&mut request, libc::RTA_SRC, &octets(from));
+            put(&mut request, RTA_IP_PROTO, &[libc::IPPROTO_UDP as u8]);
+        }
+        // No route, and routes of the types `unreachable`, `blackhole`, `prohibit` and `throw`.
+        let discarded = [
+            Errno::ENETUNREACH,
+            Errno::EHOSTUNREACH,
+            Errno::EINVAL,
+            Errno::EACCES,
+            Errno::EAGAIN,
+        ];
+        let answer = self.get(libc::RTM_GETROUTE, &request, &discarded)?;
+        Ok(answer.and_then(KernelRoute::parse))
+    }
+
+    pub(crate) fn link(&mut self, index: u32) -> io::Result<Option<KernelLink>> {
+        let request = header(libc::AF_UNSPEC as u8, index, LINK_BYTES);
+        let answer = self.get(libc::RTM_GETLINK, &request, &[Errno::ENODEV])?;
+        Ok(answer.and_then(KernelLink::parse))
+    }
+
+    pub(crate) fn neighbour(
+        &mut self,
+        address: IpAddr,
+        interface: u32,
+    ) -> io::Result<Option<KernelNeighbour>> {
+        let mut request = header(family(address), interface, NEIGHBOUR_BYTES);
+        put(&mut request, libc::NDA_DST, &octets(address));
+        let missing = [Errno::ENOENT, Errno::ENODEV];
+        let answer = self.get(libc::RTM_GETNEIGH, &request, &missing)?;
+        Ok(answer.and_then(KernelNeighbour::parse))
+    }
+
+    /// Returns the port on which a bridge has learnt `mac`.
+    pub(crate) fn bridge_port(
+        &mut self,
+        bridge: u32,
+        vlan: Option<u16>,
+        mac: &HardwareAddress,
+    ) -> io::Result<Option<u32>> {
+        let mut request = header(libc::AF_BRIDGE as u8, 0, NEIGHBOUR_BYTES);
+        put(&mut request, libc::NDA_LLADDR, mac.as_bytes());
+        put(&mut request, NDA_MASTER, &bridge.to_ne_bytes());
+        if let Some(vlan) = vlan {
+            put(&mut request, libc::NDA_VLAN, &vlan.to_ne_bytes());
+        }
+        let missing = [Errno::ENOENT, Errno::ENODEV];
+        let answer = self.get(libc::RTM_GETNEIGH, &request, &missing)?;
+        let port = answer.and_then(message::interface_index);
+        Ok(port.filter(|port| *port != bridge))
+    }
+
+    /// Sends a request and returns the payload of the answer, or `None` for the errors in `missing`.
+    fn get(&mut self, kind: u16, body: &[u8], missing: &[Errno]) -> io::Result<Option<&[u8]>> {
+        let mut header = NetlinkHeader::default();
+        header.length = u32::try_from(HEADER_BYTES + body.len()).unwrap_or(u32::MAX);
+        header.message_type = kind;
+        header.flags = NLM_F_REQUEST;
+        let mut request = vec![0; HEADER_BYTES];
+        header.emit(&mut request);
+        request.extend(body);
+        self.socket.send(&request, 0)?;
+        // The kernel has queued its answer when `send` returns.
+        self.room.clear();
+        self.socket.recv(&mut self.room, libc::MSG_DONTWAIT)?;
+        let answer = NetlinkBuffer::new_checked(self.room.as_slice())
+            .map_err(|error| io::Error::other(error.to_string()))?;
+        let end = answer.length() as usize;
+        let payload = self.room.get(HEADER_BYTES..end).unwrap_or_default();
+        if answer.message_type() != NLMSG_ERROR {
+            return Ok(Some(payload));
+        }
+        let number = payload.get(..4).and_then(|bytes| parse_i32(bytes).ok());
+        let errno = Errno::from_raw(number.unwrap_or_default().saturating_neg());
+        if missing.contains(&errno) {
+            return Ok(None);
+        }
+        Err(errno.into())
+    }
+}
+
+/// Builds a `struct ifinfomsg` or a `struct ndmsg`, which start alike.
+fn header(family: u8, interface: u32, length: usize) -> Vec<u8> {
+    let mut header = vec![family, 0, 0, 0];
+    header.extend(interface.to_ne_bytes());
+    header.resize(length, 0);
+    header
+}
+
+/// Appends an attribute.
+fn put(request: &mut Vec<u8>, kind: u16, value: &[u8]) {
+    let length = u16::try_from(4 + value.len()).unwrap_or(u16::MAX);
+    request.extend(length.to_ne_bytes());
+    request.extend(kind.to_ne_bytes());
+    request.extend(value);
+    request.resize(request.len().next_multiple_of(4), 0);
+}
+
+fn family(address: IpAddr) -> u8 {
+    match address {
+        IpAddr::V4(_) => libc::AF_INET as u8,
+        IpAddr::V6(_) => libc::AF_INET6 as u8,
+    }
+}
+
+fn octets(address: IpAddr) -> Vec<u8> {
+    match address {
+        IpAddr::V4(address) => address.octets().into(),
+        IpAddr::V6(address) => address.octets().into(),
+    }
+}

@@ -1,0 +1,261 @@
+//! Finds the addresses that this node needs to reach in its configuration files.
+
+use core::net::IpAddr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+use facts::corosync_conf::CorosyncConf;
+use facts::ha_config::Datacenter;
+use facts::members::Members;
+use facts::parse;
+use facts::storage::StorageConfig;
+use facts::text::{Parsed, Unreadable};
+use ipnet::IpNet;
+
+use super::resolver::Answers;
+use crate::host::Host;
+use crate::netlink::routing::Kernel;
+use crate::source::reading_builder::ReadingBuilder;
+use crate::source::{ceph, corosync_conf, ha, interfaces, members, storage};
+
+/// Maximum number of host names that are resolved.
+const MAX_NAMES: usize = 256;
+/// Maximum number of destinations: 32 nodes with 8 links, and as many others.
+const MAX_DESTINATIONS: usize = 512;
+
+/// The last good content of each file. Routes matter most when `/etc/pve` does not answer.
+#[derive(Default)]
+pub(super) struct Files {
+    corosync: LastGood<CorosyncConf>,
+    members: LastGood<Members>,
+    storages: LastGood<Vec<StorageConfig>>,
+    datacenter: LastGood<Datacenter>,
+    ceph: LastGood<CephConf>,
+    tunnel_peers: Vec<IpAddr>,
+}
+
+struct CephConf {
+    monitors: Vec<String>,
+    networks: Vec<IpNet>,
+}
+
+struct LastGood<T> {
+    was_read: bool,
+    /// `None` also if there is no such file.
+    value: Option<T>,
+}
+
+impl<T> Default for LastGood<T> {
+    fn default() -> Self {
+        Self {
+            was_read: false,
+            value: None,
+        }
+    }
+}
+
+impl<T> LastGood<T> {
+    /// Reads the first of `paths` that exists. An error is a problem only if there is no earlier
+    /// value: the file's own source reports it.
+    fn refresh(
+        &mut self,
+        host: &Host,
+        builder: &mut ReadingBuilder,
+        paths: &[&str],
+        parse: fn(&str) -> Result<Parsed<T>, Unreadable>,
+    ) {
+        let mut value = None;
+        for path in paths {
+            match host.read(path) {
+                Ok(None) => continue,
+                Ok(Some(text)) if text.text.trim().is_empty() => break,
+                Ok(Some(text)) => value = parse(&text.text).ok().map(|parsed| parsed.value),
+                Err(_) => {}
+            }
+            if value.is_some() {
+                break;
+            }
+            if !self.was_read {
+                builder.remark(path, "cannot be read, so its destinations are missing");
+            }
+            return;
+        }
+        (self.was_read, self.value) = (true, value);
+    }
+}
+
+/// The addresses to look up.
+#[derive(Default)]
+pub(super) struct Destinations {
+    /// Each destination, with the source address if corosync sends to it.
+    pub(super) addresses: BTreeMap<IpAddr, Option<IpAddr>>,
+    pub(super) names: BTreeMap<String, IpAddr>,
+    pub(super) collector: Option<IpAddr>,
+    pub(super) is_truncated: bool,
+}
+
+impl Files {
+    pub(super) fn refresh(&mut self, host: &Host, builder: &mut ReadingBuilder) {
+        let paths = [corosync_conf::LOCAL];
+        self.corosync
+            .refresh(host, builder, &paths, parse::corosync_conf::parse);
+        self.members
+            .refresh(host, builder, &[members::MEMBERS], parse::members::parse);
+        self.storages
+            .refresh(host, builder, &[storage::CONFIG], parse::storage::parse);
+        let paths = [ha::DATACENTER];
+        self.datacenter
+            .refresh(host, builder, &paths, parse::ha_config::parse_datacenter);
+        self.ceph.refresh(host, builder, ceph::FILES, |text| {
+            let networks = parse::ceph::conf::parse(text).value;
+            Ok(Parsed::whole(CephConf {
+                monitors: parse::ceph::conf::monitor_hosts(text),
+                networks: [networks.public, networks.cluster].concat(),
+            }))
+        });
+        let reading = interfaces::collect(host);
+        if let Some(current) = reading.known().and_then(|it| it.current.as_ref()) {
+            let peers = current.interfaces.iter().flat_map(|it| &it.tunnel_peers);
+            self.tunnel_peers = peers.copied().collect();
+        }
+    }
+
+    /// Returns Ceph's networks and the migration network.
+    pub(super) fn networks(&self) -> impl Iterator<Item = IpNet> {
+        let datacenter = self.datacenter.value.as_ref();
+        let migration = datacenter.and_then(|it| it.migration_network.as_ref()?.parse().ok());
+        let ceph = self.ceph.value.iter().flat_map(|ceph| &ceph.networks);
+        ceph.copied().chain(migration)
+    }
+
+    /// Returns the host names to resolve.
+    pub(super) fn names<'a>(&'a self, collector: Option<&'a str>) -> BTreeSet<&'a str> {
+        let nodes = self.corosync.value.iter().flat_map(|conf| &conf.nodes);
+        let rings = nodes.flat_map(|node| node.addresses.values().map(String::as_str));
+        let mut names = BTreeSet::new();
+        for host in rings.chain(collector).chain(self.servers()) {
+            if names.len() < MAX_NAMES && host.parse::<IpAddr>().is_err() {
+                names.insert(host);
+            }
+        }
+        names
+    }
+
+    /// Returns the qnetd, the servers of this node's storages and Ceph's monitors.
+    fn servers(&self) -> impl Iterator<Item = &str> {
+        let conf = self.corosync.value.as_ref();
+        let qnetd = conf.and_then(|conf| conf.quorum.device.as_ref()?.host.as_deref());
+        let members = self.members.value.as_ref();
+        let node = members.and_then(|members| members.node_name.as_ref());
+        let storages = self.storages.value.iter().flatten();
+        let storages = storages.filter(move |it| node.map_or(!it.disabled, |node| it.is_for(node)));
+        let monitors = self.ceph.value.iter().flat_map(|ceph| &ceph.monitors);
+        qnetd
+            .into_iter()
+            .chain(storages.flat_map(StorageConfig::hosts))
+            .chain(monitors.map(String::as_str))
+    }
+
+    pub(super) fn destinations(
+        &self,
+        collector: Option<&str>,
+        answers: &Answers,
+        kernel: &mut Kernel,
+    ) -> io::Result<Destinations> {
+        let mut found = Destinations::default();
+        if let Some(conf) = &self.corosync.value {
+            found.add_corosync(conf, answers, kernel)?;
+        }
+        found.collector = collector.and_then(|host| found.resolve(host, answers, None));
+        let servers = self.servers();
+        let servers = Vec::from_iter(servers.filter_map(|host| found.resolve(host, answers, None)));
+        let nodes = self.members.value.iter().flat_map(|members| {
+            let nodes = members.nodes.iter();
+            nodes.filter(move |node| Some(&node.name) != members.node_name.as_ref())
+        });
+        let others = found.collector.into_iter().chain(servers);
+        let others = others.chain(nodes.filter_map(|node| node.ip));
+        for address in others.chain(self.tunnel_peers.iter().copied()) {
+            found.add(address, None);
+        }
+        Ok(found)
+    }
+}
+
+impl Destinations {
+    fn add(&mut self, address: IpAddr, source: Option<IpAddr>) {
+        if self.addresses.len() < MAX_DESTINATIONS {
+            self.addresses.entry(address).or_insert(source);
+        } else {
+            self.is_truncated |= !self.addresses.contains_key(&address);
+        }
+    }
+
+    /// Adds the peers of each link. knet binds its socket to the node's own address on the link,
+    /// which policy rules can match.
+    fn add_corosync(
+        &mut self,
+        conf: &CorosyncConf,
+        answers: &Answers,
+        kernel: &mut Kernel,
+    ) -> io::Result<()> {
+        let is_knet = conf.totem.transport.as_ref().is_none_or(|it| it == "knet");
+        let default = if is_knet { "ipv6-4" } else { "ipv4" };
+        let ip_version = conf.totem.ip_version.as_deref().unwrap_or(default);
+        let (mut own, mut peers) = (BTreeMap::new(), Vec::new());
+        let rings = conf.nodes.iter().flat_map(|node| &node.addresses);
+        for (link, host) in rings.take(MAX_DESTINATIONS) {
+            let Some(address) = self.resolve(host, answers, Some(ip_version)) else {
+                continue;
+            };
+            if kernel.lookup(address, None)?.is_some_and(|it| it.is_local) {
+                own.insert(link, address);
+            } else {
+                peers.push((link, address));
+            }
+        }
+        for (link, peer) in peers {
+            let source = own.get(link).copied();
+            self.add(peer, source.filter(|own| own.is_ipv4() == peer.is_ipv4()));
+        }
+        Ok(())
+    }
+
+    /// Returns the address of a host, and records it if the host is a name. The first use of a name
+    /// decides its address.
+    fn resolve(&mut self, host: &str, answers: &Answers, version: Option<&str>) -> Option<IpAddr> {
+        if let Ok(address) = host.parse::<IpAddr>() {
+            return Some(address.to_canonical());
+        }
+        let address = choose(answers.get(host)?.as_ref()?, version)?;
+        Some(*self.names.entry(host.to_owned()).or_insert(address))
+    }
+}
+
+/// Chooses among the addresses of a name as corosync does with this `ip_version`.
+fn choose(addresses: &[IpAddr], ip_version: Option<&str>) -> Option<IpAddr> {
+    let v4 = addresses.iter().copied().find(IpAddr::is_ipv4);
+    let v6 = addresses.iter().copied().find(IpAddr::is_ipv6);
+    match ip_version {
+        Some("ipv4") => v4,
+        Some("ipv6") => v6,
+        Some("ipv4-6") => v4.or(v6),
+        Some("ipv6-4") => v6.or(v4),
+        _ => addresses.first().copied(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ring_name_follows_ip_version() {
+        let [v4, v6]: [IpAddr; 2] = ["10.0.0.1", "fd00::1"].map(|it| it.parse().unwrap());
+        assert_eq!(choose(&[v6, v4], Some("ipv4-6")), Some(v4));
+        assert_eq!(choose(&[v6], Some("ipv4-6")), Some(v6));
+        assert_eq!(choose(&[v4, v6], Some("ipv6-4")), Some(v6));
+        assert_eq!(choose(&[v6], Some("ipv4")), None);
+        assert_eq!(choose(&[v6, v4], None), Some(v6));
+    }
+}

@@ -1,0 +1,374 @@
+//! The routes to everything that this node needs, and the neighbour entries of the next hops.
+//!
+//! Unlike other sources, this one keeps state between reads: resolved names, the routing table, and
+//! the history of neighbour entries. A captured tree has no routes.
+
+mod destinations;
+mod neighbours;
+mod resolver;
+mod table;
+#[cfg(test)]
+mod tests;
+mod watch;
+
+use core::net::IpAddr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use facts::hardware_address::HardwareAddress;
+use facts::name::IfaceName;
+use facts::read_error::ReadError;
+use facts::reading::Reading;
+use facts::routes::{Lookup, NeighbourEntry, NextHop, Route, Routes};
+use facts::storage::without_port;
+use ipnet::IpNet;
+use jiff::Timestamp;
+
+use crate::host::Host;
+use crate::netlink::routing::{Hop, Kernel, KernelLink, KernelRoute};
+use crate::source::reading_builder::ReadingBuilder;
+use destinations::{Destinations, Files};
+use resolver::Resolver;
+use table::{MAX_ROUTES, RouteFilter, TableCache};
+use watch::Watched;
+
+const SOURCE: &str = "rtnetlink";
+/// How long a read waits for a new host name. This is enough for `/etc/hosts` and a healthy DNS.
+const NEW_NAME_PATIENCE: Duration = Duration::from_secs(1);
+/// Maximum number of neighbour entries.
+const MAX_NEIGHBOURS: usize = 1024;
+/// Delay before reopening a listener whose socket failed.
+const REOPEN_AFTER: Duration = Duration::from_secs(10);
+/// The index of `lo` in every network namespace.
+const LOOPBACK: u32 = 1;
+
+static STATE: LazyLock<RouteSource> = LazyLock::new(RouteSource::default);
+
+#[derive(Default)]
+struct RouteSource {
+    files: Mutex<Files>,
+    table: Mutex<TableCache>,
+    watched: Mutex<Watched>,
+    resolver: Arc<Resolver>,
+    /// The collector's configured host, and the address of the last connection.
+    collector: Mutex<(Option<String>, Option<IpAddr>)>,
+    wake: OnceLock<Box<dyn Fn(Instant) + Send + Sync>>,
+}
+
+pub(crate) fn collect(host: &Host) -> Reading<Routes> {
+    STATE.collect(host)
+}
+
+/// Starts a thread that calls `wake` when the routes need to be read again. It runs for the life of
+/// the process.
+pub(crate) fn listen(wake: impl Fn(Instant) + Send + Sync + 'static) -> io::Result<()> {
+    let wake = STATE.wake.get_or_init(|| Box::new(wake));
+    let thread = thread::Builder::new().name("routes".to_owned());
+    thread.spawn(move || {
+        loop {
+            if let Err(error) = watch::listen(&STATE.watched, wake) {
+                tracing::debug!("cannot listen for changes of routes: {error}");
+            }
+            locked(&STATE.watched).is_listening = false;
+            thread::sleep(REOPEN_AFTER);
+        }
+    })?;
+    Ok(())
+}
+
+/// Records the collector's `HOST:PORT`, which counts until a connection succeeds.
+pub(crate) fn note_collector(address: &str) {
+    locked(&STATE.collector).0 = Some(without_port(address).to_owned());
+}
+
+/// Records the address at which the collector accepted a connection.
+pub(crate) fn note_connection(address: IpAddr) {
+    let before = locked(&STATE.collector).1.replace(address);
+    if let Some(wake) = STATE.wake.get().filter(|_| before != Some(address)) {
+        wake(Instant::now());
+    }
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The next hop of each destination.
+type Paths = BTreeMap<IpAddr, Option<Hop>>;
+
+impl RouteSource {
+    fn collect(&self, host: &Host) -> Reading<Routes> {
+        if host.is_captured() {
+            return Reading::Absent;
+        }
+        let (mut builder, at) = (ReadingBuilder::default(), Timestamp::now());
+        let routes = match self.read(host, &mut builder) {
+            Ok(routes) => builder.value(at, routes),
+            Err(error) => {
+                builder.error(SOURCE, ReadError::caused_by(error.kind().into(), &error));
+                None
+            }
+        };
+        builder.finish(routes)
+    }
+
+    fn read(&self, host: &Host, builder: &mut ReadingBuilder) -> io::Result<Routes> {
+        let mut links = Links {
+            kernel: Kernel::open()?,
+            by_index: BTreeMap::new(),
+        };
+        let (wanted, filter) = self.destinations(host, &mut links.kernel, builder)?;
+        let table = self.table(filter, builder)?;
+        let mut paths = Paths::new();
+        for (address, source) in &wanted.addresses {
+            let route = links.kernel.lookup(*address, *source)?;
+            paths.insert(*address, route.as_ref().and_then(first_hop));
+        }
+        let mut routes = Routes {
+            table: links.routes(&table)?,
+            lookups: links.lookups(&paths)?,
+            names: wanted.names,
+            neighbours: self.neighbours(next_addresses(&table, &paths), &mut links)?,
+            collector: wanted.collector,
+            forwards: None,
+            ignores_dead_links: false,
+        };
+        routes.forwards = forwards(host, &routes);
+        routes.ignores_dead_links = ignores_dead_links(host, &routes);
+        locked(&self.watched).interfaces = links.by_index.into_keys().collect();
+        Ok(routes)
+    }
+
+    fn destinations(
+        &self,
+        host: &Host,
+        kernel: &mut Kernel,
+        builder: &mut ReadingBuilder,
+    ) -> io::Result<(Destinations, RouteFilter)> {
+        let mut files = locked(&self.files);
+        files.refresh(host, builder);
+        let (configured, connected) = locked(&self.collector).clone();
+        let collector = connected.map(|it| it.to_string()).or(configured);
+        let names = files.names(collector.as_deref());
+        let answers = self
+            .resolver
+            .resolve(&names, Instant::now(), NEW_NAME_PATIENCE);
+        if answers.values().any(Option::is_none) {
+            builder.remark("DNS", "some host names are still being resolved");
+        }
+        let wanted = files.destinations(collector.as_deref(), &answers, kernel)?;
+        if wanted.is_truncated {
+            builder.remark(SOURCE, "there are too many destinations to look up all");
+        }
+        let hosts = wanted.addresses.keys().copied().map(IpNet::from);
+        let filter = RouteFilter(hosts.chain(files.networks()).collect());
+        Ok((wanted, filter))
+    }
+
+    fn table(
+        &self,
+        filter: RouteFilter,
+        builder: &mut ReadingBuilder,
+    ) -> io::Result<Vec<KernelRoute>> {
+        let mut watched = locked(&self.watched);
+        let has_changed = std::mem::take(&mut watched.has_table_changed)
+            || !watched.is_listening
+            || watched.filter != filter;
+        watched.filter = filter;
+        let filter = watched.filter.clone();
+        drop(watched);
+        let table = locked(&self.table).get(&filter, has_changed, Instant::now());
+        let mut table = table.map_err(io::Error::other)?;
+        if table.len() > MAX_ROUTES {
+            table.truncate(MAX_ROUTES);
+            builder.remark(SOURCE, format!("only {MAX_ROUTES} routes are kept"));
+        }
+        // With `nexthop_compat_mode` off, the kernel gives only the id of a next hop object.
+        if table.iter().any(|it| it.hops.is_empty() && !it.discards) {
+            builder.remark(SOURCE, "some routes do not show their next hops");
+        }
+        Ok(table)
+    }
+
+    fn neighbours(
+        &self,
+        wanted: BTreeMap<(IpAddr, u32), bool>,
+        links: &mut Links,
+    ) -> io::Result<Vec<NeighbourEntry>> {
+        // The lock keeps the listener from applying a newer state between a request and its use.
+        let mut watched = locked(&self.watched);
+        watched.neighbours.retain(|key, _| wanted.contains_key(key));
+        let mut entries = Vec::new();
+        for ((address, index), is_gateway) in wanted.into_iter().take(MAX_NEIGHBOURS) {
+            let known = watched.neighbours.entry((address, index)).or_default();
+            known.is_gateway = is_gateway;
+            if let Some(entry) = links.kernel.neighbour(address, index)? {
+                known.read(&entry.state);
+            }
+            if let Some(mac) = &known.mac {
+                known.bridge_port = links.bridge_port(index, mac)?.or(known.bridge_port);
+            } else if !known.has_failed {
+                continue;
+            }
+            let Some(interface) = links.name(index)? else {
+                continue;
+            };
+            let port = known.bridge_port.map(|port| links.name(port));
+            entries.push(NeighbourEntry {
+                address,
+                interface,
+                mac: known.mac.clone(),
+                has_failed: known.has_failed,
+                rivals: known.rivals(Instant::now()),
+                bridge_port: port.transpose()?.flatten(),
+            });
+        }
+        Ok(entries)
+    }
+}
+
+fn first_hop(route: &KernelRoute) -> Option<Hop> {
+    let own = Hop {
+        interface: LOOPBACK,
+        gateway: None,
+    };
+    let other = route.hops.first().copied();
+    route.is_local.then_some(own).or(other)
+}
+
+/// Returns the addresses that the kernel resolves to send on these paths, with their interfaces, and
+/// whether each is a gateway.
+fn next_addresses(table: &[KernelRoute], paths: &Paths) -> BTreeMap<(IpAddr, u32), bool> {
+    let mut wanted = BTreeMap::new();
+    for (address, hop) in paths {
+        if let Some(hop) = hop.filter(|hop| hop.gateway.is_none() && hop.interface != LOOPBACK) {
+            wanted.insert((*address, hop.interface), false);
+        }
+    }
+    let hops = table.iter().flat_map(|route| &route.hops);
+    for hop in hops.chain(paths.values().flatten()) {
+        wanted.extend(hop.gateway.map(|gateway| ((gateway, hop.interface), true)));
+    }
+    wanted
+}
+
+/// The links that one read has asked for. One that has just been deleted is `None`.
+struct Links {
+    kernel: Kernel,
+    by_index: BTreeMap<u32, Option<KernelLink>>,
+}
+
+impl Links {
+    fn get(&mut self, index: u32) -> io::Result<Option<KernelLink>> {
+        if let Some(known) = self.by_index.get(&index) {
+            return Ok(known.clone());
+        }
+        let link = self.kernel.link(index)?;
+        self.by_index.insert(index, link.clone());
+        Ok(link)
+    }
+
+    fn name(&mut self, index: u32) -> io::Result<Option<IfaceName>> {
+        Ok(self.get(index)?.map(|link| link.name))
+    }
+
+    fn next_hop(&mut self, hop: Hop) -> io::Result<Option<NextHop>> {
+        let gateway = hop.gateway;
+        let name = self.name(hop.interface)?;
+        Ok(name.map(|interface| NextHop { interface, gateway }))
+    }
+
+    fn routes(&mut self, table: &[KernelRoute]) -> io::Result<Vec<Route>> {
+        let mut routes = Vec::new();
+        for route in table {
+            let mut next_hops = Vec::new();
+            for hop in &route.hops {
+                next_hops.extend(self.next_hop(*hop)?);
+            }
+            next_hops.sort();
+            if route.discards || !next_hops.is_empty() {
+                routes.push(Route {
+                    destination: route.destination,
+                    metric: route.metric,
+                    origin: route.origin,
+                    next_hops,
+                });
+            }
+        }
+        // The sort is stable: among equal routes, the kernel prefers the first.
+        routes.sort_by_key(|route| (route.destination, route.metric));
+        Ok(routes)
+    }
+
+    fn lookups(&mut self, paths: &Paths) -> io::Result<Vec<Lookup>> {
+        let mut groups: BTreeMap<Option<NextHop>, Vec<IpAddr>> = BTreeMap::new();
+        for (address, hop) in paths {
+            let next_hop = hop.map(|hop| self.next_hop(hop)).transpose()?.flatten();
+            groups.entry(next_hop).or_default().push(*address);
+        }
+        let lookup = |(next_hop, destinations)| Lookup {
+            destinations,
+            next_hop,
+        };
+        Ok(groups.into_iter().map(lookup).collect())
+    }
+
+    /// Returns the port that leads to `mac`, if the interface is a bridge or a VLAN of one.
+    fn bridge_port(&mut self, index: u32, mac: &HardwareAddress) -> io::Result<Option<u32>> {
+        let vlan_of = self.get(index)?.and_then(|link| link.vlan_of);
+        let index = vlan_of.map_or(index, |(parent, _)| parent);
+        let Some(bridge) = self.get(index)?.filter(|link| link.is_bridge) else {
+            return Ok(None);
+        };
+        // A bridge that is not VLAN-aware learns addresses without their VLAN.
+        let tag = vlan_of.map(|(_, id)| id);
+        let vlan = bridge.default_vlan.map(|default| tag.unwrap_or(default));
+        self.kernel
+            .bridge_port(index, vlan.filter(|id| *id != 0), mac)
+    }
+}
+
+/// Reads a switch below `/proc/sys/net/*/conf`.
+fn setting(host: &Host, is_ipv4: bool, interface: &str, key: &str) -> Option<bool> {
+    let family = if is_ipv4 { "ipv4" } else { "ipv6" };
+    let text = host.read(&format!("proc/sys/net/{family}/conf/{interface}/{key}"));
+    Some(text.ok()??.text.trim() != "0")
+}
+
+/// Returns the interfaces of the table's routes of one address family.
+fn interfaces(routes: &Routes, is_ipv4: bool) -> BTreeSet<&str> {
+    let table = routes.table.iter();
+    let table = table.filter(|route| route.destination.addr().is_ipv4() == is_ipv4);
+    let hops = table.flat_map(|route| &route.next_hops);
+    let names = hops.map(|hop| hop.interface.as_str());
+    names.filter(|name| *name != "lo").collect()
+}
+
+/// IPv4 forwarding can be enabled for single interfaces, as `ip-forward` in a fabric does.
+fn forwards(host: &Host, routes: &Routes) -> Option<bool> {
+    let is_on = |is_ipv4, interface: &str| setting(host, is_ipv4, interface, "forwarding");
+    let mut own = interfaces(routes, true).into_iter();
+    Some(
+        is_on(true, "all")?
+            || is_on(false, "all") == Some(true)
+            || own.any(|name| is_on(true, name) == Some(true)),
+    )
+}
+
+/// Returns whether the setting applies to all routes of the destinations' address families.
+fn ignores_dead_links(host: &Host, routes: &Routes) -> bool {
+    let destinations = routes.lookups.iter().flat_map(|it| &it.destinations);
+    let mut families = BTreeSet::from_iter(destinations.map(IpAddr::is_ipv4));
+    if families.is_empty() {
+        families.insert(true);
+    }
+    families.into_iter().all(|is_ipv4| {
+        let key = "ignore_routes_with_linkdown";
+        let is_on = |name: &str| setting(host, is_ipv4, name, key) == Some(true);
+        let own = interfaces(routes, is_ipv4);
+        is_on("all") || (!own.is_empty() && own.into_iter().all(is_on))
+    })
+}

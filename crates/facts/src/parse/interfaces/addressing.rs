@@ -1,0 +1,67 @@
+//! The addresses and gateways of one stanza.
+
+use core::net::IpAddr;
+
+use super::options::ip;
+use crate::interfaces::{ConfAddress, Interface};
+use crate::text::{BadLine, Line};
+
+/// The address options of the current stanza. They come in any order: the second `netmask` belongs
+/// to the second `address`.
+#[derive(Default)]
+pub(super) struct Addressing {
+    addresses: Vec<ConfAddress>,
+    netmasks: Vec<Option<u8>>,
+    peers: Vec<Option<IpAddr>>,
+    gateways: Vec<IpAddr>,
+    metric: Option<u32>,
+}
+
+impl Addressing {
+    pub(super) fn read(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<(), BadLine> {
+        match key {
+            "address" => {
+                let bad = || BadLine::new(line, "it is not an IP address");
+                self.addresses.push(address(value).ok_or_else(bad)?);
+            }
+            "netmask" => self.netmasks.push(prefix_len(value)),
+            "pointopoint" => self.peers.push(address(value).map(|peer| peer.address)),
+            "gateway" => self.gateways.push(ip(line, value)?),
+            "metric" => self.metric = self.metric.or(value.parse().ok()),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    pub(super) fn add_to(self, interface: &mut Interface) {
+        let details = interface.details.get_or_insert_default();
+        let (mut netmasks, mut peers) = (self.netmasks.into_iter(), self.peers.into_iter());
+        for mut address in self.addresses {
+            address.prefix_len = address.prefix_len.or(netmasks.next().flatten());
+            address.peer = peers.next().flatten();
+            interface.addresses.push(address.address);
+            details.addresses.push(address);
+        }
+        if let Some(metric) = self.metric {
+            let metrics = self.gateways.iter().map(|gateway| (*gateway, metric));
+            details.gateway_metrics.extend(metrics);
+        }
+        interface.gateways.extend(self.gateways);
+    }
+}
+
+/// Parses `10.0.0.1`, `10.0.0.1/24` or `10.0.0.1/255.255.255.0`.
+pub(super) fn address(text: &str) -> Option<ConfAddress> {
+    let (address, prefix) = text.split_once('/').unwrap_or((text, ""));
+    Some(ConfAddress {
+        address: address.parse().ok()?,
+        prefix_len: prefix_len(prefix),
+        peer: None,
+    })
+}
+
+/// Parses `24` or `255.255.255.0`.
+pub(super) fn prefix_len(text: &str) -> Option<u8> {
+    let from_mask = || ipnet::ip_mask_to_prefix(text.parse().ok()?).ok();
+    text.parse().ok().or_else(from_mask)
+}

@@ -1,0 +1,202 @@
+//! Extracts routes, addresses and interface names from hook commands. Commands can contain secrets,
+//! so a word is kept only from a position that has one of these meanings.
+
+use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+use ipnet::IpNet;
+
+use super::addressing::{address, prefix_len};
+use super::details::ovs_stp;
+use crate::interfaces::{ConfAddress, ConfRoute, Details, Hooks};
+use crate::name::IfaceName;
+
+pub(super) const UP: [&str; 3] = ["pre-up", "up", "post-up"];
+pub(super) const DOWN: [&str; 3] = ["pre-down", "down", "post-down"];
+
+/// Programs that change no link, address or route.
+const HARMLESS: &str = "[ : arptables conntrack ebtables ethtool exit ip6tables ip6tables-restore \
+    ipset iptables iptables-restore logger modprobe nft sleep sysctl systemctl tc test true";
+
+/// Reads the commands of one hook of the interface `own`.
+pub(super) fn read(details: &mut Details, own: &str, text: &str) {
+    let text = text.split_once(" #").map_or(text, |(text, _)| text);
+    for command in text.split([';', '&', '|']) {
+        let words = command.split_whitespace();
+        let words: Vec<&str> = words
+            .map(|word| match word.trim_matches(['"', '\'']) {
+                "$IFACE" | "${IFACE}" => own,
+                word => word,
+            })
+            .take_while(|word| !word.starts_with('>') && !word.starts_with("2>"))
+            .collect();
+        let Some((program, arguments)) = words.split_first() else {
+            continue;
+        };
+        let hooks = &mut details.hooks;
+        let is_known = match program.rsplit('/').next().unwrap_or_default() {
+            "ip" => ip(hooks, arguments),
+            "route" => route(hooks, arguments),
+            "bridge" => bridge(hooks, arguments),
+            "echo" => (!command.contains("/sys/class/") && !command.contains("/sys/devices/"))
+                .then_some(()),
+            "ovs-vsctl" => {
+                for option in arguments {
+                    ovs_stp(details, option);
+                }
+                None
+            }
+            // The rest of `2>&1`.
+            "1" | "2" => Some(()),
+            program => other(hooks, program, arguments),
+        };
+        details.hooks.has_unknown |= is_known.is_none();
+    }
+}
+
+fn after<'a>(words: &[&'a str], key: &str) -> Option<&'a str> {
+    let mut rest = words.iter().skip_while(|word| **word != key);
+    rest.nth(1).copied()
+}
+
+fn name(word: &str) -> Option<String> {
+    let is_plain = |sign: char| sign.is_ascii_alphanumeric() || "-_.:".contains(sign);
+    let is_name = word.chars().all(is_plain) && !word.starts_with('-');
+    (is_name && IfaceName::new(word).is_ok()).then(|| word.to_owned())
+}
+
+/// Returns `None` if the command has effects that are not recorded, as do the functions below.
+fn ip(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
+    let is_v6 = words.contains(&"-6");
+    let words = words.iter().copied();
+    let words: Vec<&str> = words.skip_while(|word| word.starts_with('-')).collect();
+    let [object, verb, rest @ ..] = words.as_slice() else {
+        return None;
+    };
+    let adds = ["add", "replace", "append"]
+        .iter()
+        .any(|full| full.starts_with(verb));
+    // iproute2 accepts any prefix of a keyword.
+    let is = |full: &str| full.starts_with(object);
+    if is("address") && adds {
+        let own = ConfAddress {
+            peer: after(rest, "peer").and_then(|peer| Some(address(peer)?.address)),
+            ..rest.iter().find_map(|word| address(word))?
+        };
+        hooks.addresses.push((name(after(rest, "dev")?)?, own));
+    } else if is("route") && adds {
+        if after(rest, "table").is_some_and(|table| table != "main") || rest.contains(&"vrf") {
+            hooks.has_policy = true;
+        } else {
+            hooks.routes.push(ip_route(rest, is_v6)?);
+        }
+    } else if is("rule") {
+        hooks.has_policy = true;
+    } else if is("link") || is("tunnel") || is("tuntap") {
+        link(hooks, rest)?;
+    } else if !is("neighbour") {
+        return None;
+    }
+    Some(())
+}
+
+fn link(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
+    let unnamed = match words {
+        ["link", _, own, ..] | ["up" | "down", own, ..] | [own, ..] => Some(*own),
+        [] => None,
+    };
+    let named =
+        after(words, "dev").filter(|_| !words.contains(&"type") && !words.contains(&"remote"));
+    let head = words.split(|word| *word == "type").next()?;
+    let own = after(head, "name")
+        .or(named)
+        .or(unnamed.filter(|own| *own != "dev"));
+    let own = name(own.or(after(head, "dev"))?)?;
+    if let Some(mtu) = after(words, "mtu") {
+        hooks.mtus.push((own.clone(), mtu.parse().ok()?));
+    }
+    hooks.links.push(own);
+    hooks.links.extend(after(words, "master").and_then(name));
+    // Settings such as `type bond mode 1` are not recorded.
+    (!words.contains(&"type")).then_some(())
+}
+
+fn ip_route(words: &[&str], is_v6: bool) -> Option<ConfRoute> {
+    if words.contains(&"nexthop") {
+        return None;
+    }
+    let gateway = match after(words, "via") {
+        Some(gateway) => Some(gateway.parse().ok()?),
+        None => None,
+    };
+    let destination = words.iter().find(|word| **word != "to")?;
+    complete_route(words, destination, gateway, is_v6)
+}
+
+/// Reads a command of net-tools: `route add -net 10.0.0.0 netmask 255.0.0.0 gw 10.1.0.1`.
+fn route(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
+    let is_v6 = words.contains(&"-6") || words.contains(&"inet6");
+    let mut rest = words.iter().skip_while(|word| **word != "add").skip(1);
+    let destination = rest.find(|word| !word.starts_with('-'))?;
+    let gateway = after(words, "gw").and_then(|gateway| gateway.parse().ok());
+    let route = complete_route(words, destination, gateway, is_v6)?;
+    hooks.routes.push(route);
+    Some(())
+}
+
+fn complete_route(
+    words: &[&str],
+    destination: &str,
+    gateway: Option<IpAddr>,
+    is_v6: bool,
+) -> Option<ConfRoute> {
+    let destination = if destination != "default" {
+        let network = address(destination)?;
+        let netmask = after(words, "netmask").and_then(prefix_len);
+        match network.prefix_len.or(netmask) {
+            Some(length) => IpNet::new(network.address, length).ok()?.trunc(),
+            None => network.address.into(),
+        }
+    } else if is_v6 || gateway.is_some_and(|gateway| gateway.is_ipv6()) {
+        IpNet::new(Ipv6Addr::UNSPECIFIED.into(), 0).ok()?
+    } else {
+        IpNet::new(Ipv4Addr::UNSPECIFIED.into(), 0).ok()?
+    };
+    let interface = match after(words, "dev") {
+        Some(word) => Some(name(word)?),
+        None => None,
+    };
+    (gateway.is_some() || interface.is_some()).then(|| ConfRoute {
+        destination,
+        gateway,
+        interface,
+        metric: after(words, "metric").and_then(|metric| metric.parse().ok()),
+        is_onlink: words.contains(&"onlink"),
+    })
+}
+
+fn bridge(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
+    if words.contains(&"vlan") {
+        hooks.vlan_tables.push(name(after(words, "dev")?)?);
+    }
+    Some(())
+}
+
+fn other(hooks: &mut Hooks, program: &str, words: &[&str]) -> Option<()> {
+    let named = match (program, words) {
+        ("ifup" | "ifenslave", names) | ("brctl", ["addbr" | "addif", names @ ..]) => names,
+        ("ifconfig", [own, ..]) => {
+            let mtu = after(words, "mtu").and_then(|mtu| mtu.parse().ok());
+            hooks.mtus.extend(name(own).zip(mtu));
+            std::slice::from_ref(own)
+        }
+        ("vconfig", ["add", parent, id]) => {
+            hooks.links.extend(name(&format!("{parent}.{id}")));
+            &[]
+        }
+        _ => return HARMLESS.split(' ').any(|it| it == program).then_some(()),
+    };
+    hooks
+        .links
+        .extend(named.iter().filter_map(|word| name(word)));
+    None
+}

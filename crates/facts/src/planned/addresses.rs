@@ -1,0 +1,174 @@
+//! Predicts the addresses of each link.
+
+use core::net::IpAddr;
+use std::collections::{BTreeMap, BTreeSet};
+
+use ipnet::IpNet;
+
+use super::Change;
+use super::files::Kind;
+use super::links::Links;
+use crate::interfaces::ConfAddress;
+use crate::link::{Address, Link};
+
+pub(super) fn global(link: &Link) -> impl Iterator<Item = &Address> {
+    link.addresses.iter().flatten().filter(|it| is_global(it))
+}
+
+fn is_global(address: &Address) -> bool {
+    address
+        .scope
+        .as_deref()
+        .is_none_or(|scope| scope == "global")
+}
+
+/// The network that the address connects to.
+pub(super) fn network(address: &Address) -> Option<IpNet> {
+    let network = IpNet::new(address.peer.unwrap_or(address.address), address.prefix_len?);
+    Some(network.ok()?.trunc())
+}
+
+fn host_prefix(address: IpAddr) -> u8 {
+    IpNet::from(address).prefix_len()
+}
+
+pub(super) fn assign(change: &Change<'_>, links: &mut Links<'_>) {
+    // Older agents report no prefixes. An address that moves or changes probably keeps its own.
+    let all = change.running.links.values().flat_map(|link| global(link));
+    let networks: BTreeSet<IpNet> = all.filter_map(network).collect();
+    for (name, link) in &mut links.by_name {
+        let addresses = planned(change, name, link, &networks);
+        if link.addresses.is_some() || !addresses.is_empty() {
+            link.addresses = Some(addresses);
+        }
+    }
+}
+
+fn planned(
+    change: &Change<'_>,
+    name: &str,
+    link: &Link,
+    networks: &BTreeSet<IpNet>,
+) -> Vec<Address> {
+    let declared = change.next.addresses.get(name).into_iter().flatten();
+    let mut pending: BTreeMap<IpAddr, &ConfAddress> =
+        declared.clone().map(|it| (it.address, it)).collect();
+    let before = change.current.addresses.get(name).into_iter().flatten();
+    let before: BTreeSet<IpAddr> = before.map(|it| it.address).collect();
+    let running = link.addresses.as_deref().unwrap_or_default();
+    let present = running
+        .iter()
+        .filter(|it| pending.contains_key(&it.address));
+    let is_applied = present.count() >= pending.len();
+    let declares_any = !pending.is_empty();
+    let master = link.master.as_ref().map(|master| master.as_str());
+    let is_port = master.is_some_and(|master| {
+        matches!(change.next.up.get(master), Some(Kind::Bond | Kind::Bridge))
+    });
+    // ifupdown2 flushes a new port, and assigns no address to a port.
+    if is_port && master != change.running.master(name) {
+        return Vec::new();
+    }
+    let was_up = change
+        .running
+        .link(name)
+        .is_some_and(|it| it.admin_up != Some(false));
+    if was_up && link.admin_up == Some(false) && !declares_any {
+        return Vec::new();
+    }
+    let mut addresses = Vec::new();
+    for address in running {
+        if let Some(declared) = pending.remove(&address.address) {
+            addresses.push(updated(address, declared));
+        } else if !before.contains(&address.address)
+            && (is_foreign(change, link, address, declares_any)
+                || (is_applied && is_added_later(change, name, address, declares_any)))
+        {
+            addresses.push(address.clone());
+        }
+    }
+    if !is_port {
+        let is_old = change
+            .next
+            .stanza(name)
+            .is_some_and(|it| it.details.is_none());
+        let new = declared.filter_map(|it| pending.remove(&it.address));
+        addresses.extend(new.map(|it| created(it, is_old.then_some(networks))));
+    }
+    addresses
+}
+
+fn updated(running: &Address, declared: &ConfAddress) -> Address {
+    match (declared.peer, declared.prefix_len) {
+        (None, None) => running.clone(),
+        (Some(_), _) if declared.peer == running.peer => running.clone(),
+        _ => Address {
+            scope: running.scope.clone(),
+            ..created(declared, None)
+        },
+    }
+}
+
+/// Returns a new address. Without a prefix, it takes that of the network in `known` that it is in.
+fn created(declared: &ConfAddress, known: Option<&BTreeSet<IpNet>>) -> Address {
+    let address = declared.address;
+    let host = host_prefix(address);
+    let guessed = || {
+        let known = known?;
+        let is_known = |net: IpNet| known.contains(&net.trunc());
+        (0..=host)
+            .rev()
+            .find(|length| IpNet::new(address, *length).is_ok_and(is_known))
+    };
+    let prefix_len = declared.prefix_len.or_else(guessed);
+    let prefix_len = prefix_len.filter(|length| *length <= host && declared.peer.is_none());
+    let is_link_local = matches!(address, IpAddr::V6(v6) if v6.is_unicast_link_local());
+    let scope = match (address.is_loopback(), is_link_local) {
+        (true, _) => "host",
+        (_, true) => "link",
+        _ => "global",
+    };
+    Address {
+        address,
+        prefix_len: Some(prefix_len.unwrap_or(host)),
+        peer: declared.peer,
+        scope: Some(scope.to_owned()),
+    }
+}
+
+/// Whether a running address that the files do not have comes from the kernel, DHCP, a routing
+/// daemon or other software.
+fn is_foreign(change: &Change<'_>, link: &Link, address: &Address, declares_any: bool) -> bool {
+    let name = link.name.as_str();
+    let is_up = change.next.up.contains_key(name);
+    let details = change.next.details(name).filter(|_| is_up);
+    let is_dynamic = match address.address {
+        IpAddr::V4(_) => details.is_some_and(|it| it.is_dynamic_v4),
+        IpAddr::V6(v6) => details.is_some_and(|it| it.is_dynamic_v6) || is_generated(v6.segments()),
+    };
+    let is_proxmox = match link.kind.as_deref() {
+        None => name != "lo",
+        Some("bond" | "vlan" | "openvswitch") => true,
+        Some("bridge") => is_up || name.starts_with("vmbr"),
+        Some("dummy") => false,
+        Some(_) => change.next.creates(name),
+    };
+    !is_global(address)
+        || is_dynamic
+        || !is_proxmox
+        || (!is_up && change.next.hooked.contains(name))
+        || (!declares_any && change.running.routed.contains(name))
+}
+
+/// Whether a script or a failover daemon may have added the address.
+fn is_added_later(change: &Change<'_>, name: &str, address: &Address, declares_any: bool) -> bool {
+    let is_host = address.prefix_len == Some(host_prefix(address.address));
+    (change.next.up.contains_key(name) && change.next.is_opaque(name)) || (declares_any && is_host)
+}
+
+/// Whether an IPv6 address looks like one from SLAAC, which the kernel runs without any stanza. Its
+/// second half is a hardware address or random, whereas people choose small numbers.
+fn is_generated([.., a, b, c, d]: [u16; 8]) -> bool {
+    let is_eui64 = b & 0xff == 0xff && c >> 8 == 0xfe;
+    is_eui64 || [a, b, c, d].iter().filter(|it| **it > 0xff).count() >= 3
+}

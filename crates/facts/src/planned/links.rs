@@ -1,0 +1,447 @@
+//! Predicts which links exist, and their masters, MTUs and carriers.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Change;
+use super::files::Kind;
+use super::running::{is_guest_port, is_ovs_device, is_uplink};
+use crate::bond::BondMode;
+use crate::link::{Link, OperState};
+use crate::name::IfaceName;
+use crate::ovs::Ovs;
+
+const DEFAULT_MTU: u32 = 1500;
+/// The master of every card in Open vSwitch.
+const OVS_DATAPATH: &str = "ovs-system";
+
+#[derive(Default)]
+pub(super) struct Links<'a> {
+    pub(super) by_name: BTreeMap<&'a str, Link>,
+    ports: BTreeMap<&'a str, Vec<&'a str>>,
+}
+
+impl<'a> Links<'a> {
+    pub(super) fn get(&self, name: &str) -> Option<&Link> {
+        self.by_name.get(name)
+    }
+
+    pub(super) fn ports(&self, master: &str) -> &[&'a str] {
+        self.ports.get(master).map_or(&[], Vec::as_slice)
+    }
+
+    pub(super) fn carrier(&self, name: &str) -> Option<bool> {
+        let link = self.get(name)?;
+        if link.admin_up == Some(false) {
+            return Some(false);
+        }
+        link.carrier
+    }
+
+    fn mtu(&self, name: &str) -> Option<u32> {
+        self.get(name)?.mtu_bytes
+    }
+
+    fn set_mtu(&mut self, name: &str, mtu: Option<u32>) {
+        if let Some(link) = self.by_name.get_mut(name) {
+            link.mtu_bytes = mtu;
+        }
+    }
+}
+
+/// The names in the planned Open vSwitch configuration.
+#[derive(Default)]
+struct OvsNames<'a> {
+    ports: BTreeSet<&'a str>,
+    interfaces: BTreeSet<&'a str>,
+}
+
+pub(super) fn plan<'a>(change: &Change<'a>, ovs: Option<&Ovs>) -> Links<'a> {
+    let mut links = Links::default();
+    for &name in &change.next.order {
+        if let Some(link) = configured(change, name) {
+            links.by_name.insert(name, link);
+            let mtu = mtu(change, &links, name);
+            links.set_mtu(name, mtu);
+            pass_mtu_to_ports(change, &mut links, name, mtu);
+        }
+    }
+    let mut in_ovs = OvsNames::default();
+    let ovs_bridges = ovs.into_iter().flat_map(|ovs| &ovs.bridges);
+    for port in ovs_bridges.flat_map(|bridge| &bridge.ports) {
+        in_ovs.ports.extend(port.name.as_deref());
+        let interfaces = port
+            .interfaces
+            .iter()
+            .filter(|it| it.kind.is_none() || !is_ovs_device(port));
+        in_ovs
+            .interfaces
+            .extend(interfaces.filter_map(|it| it.name.as_deref()));
+    }
+    let hooked = hooked_with_lower_links(change);
+    carry_over(change, &mut links, &hooked, &in_ovs);
+    assign_masters(change, &mut links, &hooked, &in_ovs);
+    links
+}
+
+/// Returns the link of an interface that comes up. It keeps its running state, unless it has to be
+/// created anew.
+fn configured(change: &Change<'_>, name: &str) -> Option<Link> {
+    let running = change.running.link(name);
+    let (kind, parent, vlan) = match *change.next.up.get(name)? {
+        Kind::Existing => (running?.kind.as_deref(), None, None),
+        Kind::Bond => (Some("bond"), None, None),
+        Kind::Bridge => (Some("bridge"), None, None),
+        Kind::Vlan { parent, id } => (Some("vlan"), Some(parent), Some(id)),
+        Kind::Virtual { kind, peer } => (Some(kind), peer, None),
+        // With the userspace datapath, the devices are taps.
+        Kind::Ovs if running.is_some_and(|it| it.kind.as_deref() == Some("tun")) => {
+            (Some("tun"), None, None)
+        }
+        Kind::Ovs => (Some("openvswitch"), None, None),
+        Kind::OvsOnly => return None,
+    };
+    let parent = parent.and_then(|parent| IfaceName::new(parent).ok());
+    let same = running.filter(|link| {
+        link.kind.as_deref() == kind
+            && (parent.is_none() || link.link == parent)
+            && (vlan.is_none() || link.vlan == vlan)
+    });
+    let mut link = match same {
+        Some(link) => link.clone(),
+        None => Link {
+            kind: kind.map(str::to_owned),
+            link: parent,
+            vlan,
+            link_type: Some("ether".to_owned()),
+            addresses: Some(Vec::new()),
+            ..Link::named(IfaceName::new(name).ok()?)
+        },
+    };
+    if change.next.details(name).is_some_and(|it| it.stays_down) {
+        set_down(&mut link);
+    } else if link.admin_up != Some(true) {
+        link.admin_up = Some(true);
+        link.operstate = None;
+    }
+    Some(link)
+}
+
+fn set_down(link: &mut Link) {
+    if link.admin_up != Some(false) {
+        link.set_flags(false, false);
+        link.operstate = Some(OperState::Down);
+    }
+}
+
+fn mtu(change: &Change<'_>, links: &Links<'_>, name: &str) -> Option<u32> {
+    let running = links.mtu(name);
+    let from_options = mtu_from_options(change, links, name, running);
+    let Some(&from_hook) = change.next.hooked_mtus.get(name) else {
+        return from_options;
+    };
+    // ifupdown2 overrides a `pre-up` command, but not a `post-up` command.
+    let is_applied = change.current.hooked_mtus.get(name) == Some(&from_hook);
+    if is_applied && running == from_options {
+        return running;
+    }
+    Some(from_hook)
+}
+
+/// Follows `process_mtu` in ifupdown2's address.py.
+fn mtu_from_options(
+    change: &Change<'_>,
+    links: &Links<'_>,
+    name: &str,
+    running: Option<u32>,
+) -> Option<u32> {
+    let (stanza, details) = (change.next.stanza(name), change.next.details(name));
+    if details.is_some() && stanza.is_some_and(|it| it.is_ovs) {
+        let mtu = change.setting(name, |it| it.ovs.mtu_bytes, running);
+        return mtu.or(Some(DEFAULT_MTU));
+    }
+    let declared = stanza.and_then(|it| it.mtu_bytes);
+    let was_declared = change
+        .current
+        .stanza(name)
+        .is_some_and(|it| it.mtu_bytes.is_some());
+    let unchanged = running.filter(|_| !was_declared);
+    let is_scripted = details.is_some_and(|it| it.hooks.has_unknown || it.is_dynamic_v4);
+    let kept = match *change.next.up.get(name)? {
+        Kind::Vlan { parent, .. } => {
+            let Some(limit) = links.mtu(parent) else {
+                return declared.or(running);
+            };
+            // An MTU above the parent's is refused.
+            let own = match declared {
+                Some(mtu) if mtu > limit => running,
+                _ => declared.or(unchanged.filter(|_| is_scripted)),
+            };
+            return Some(own.map_or(limit, |own| own.min(limit)));
+        }
+        _ if is_scripted => unchanged,
+        Kind::Bond => None,
+        // Some versions reset a bridge to the default, and others let it follow its ports.
+        Kind::Bridge => {
+            let ports = change.next.ports(name).iter();
+            let lowest = ports.filter_map(|port| links.mtu(port)).min();
+            unchanged.filter(|_| lowest.is_none() || lowest == running)
+        }
+        Kind::Existing if stanza.is_some() && links.get(name).is_some_and(is_ethernet_card) => None,
+        _ => unchanged,
+    };
+    declared.or(kept).or(Some(DEFAULT_MTU))
+}
+
+fn is_ethernet_card(link: &Link) -> bool {
+    link.kind.is_none() && link.link_type.as_deref() == Some("ether")
+}
+
+fn pass_mtu_to_ports(change: &Change<'_>, links: &mut Links<'_>, name: &str, mtu: Option<u32>) {
+    let running = |name: &str| change.running.link(name).and_then(|link| link.mtu_bytes);
+    let ovs_mtu = change.next.details(name).and_then(|it| it.ovs.mtu_bytes);
+    for port in change.next.ports(name) {
+        match change.next.up.get(name) {
+            Some(Kind::Bond) => {
+                // A reload gives a port its own `mtu` if the bond's does not change.
+                let has_own = links.mtu(port) == running(port)
+                    && change.running.master(port) == Some(name)
+                    && running(name) == mtu;
+                if !has_own {
+                    links.set_mtu(port, mtu);
+                }
+            }
+            Some(Kind::Ovs) if ovs_mtu.is_some() => links.set_mtu(port, ovs_mtu),
+            _ => {}
+        }
+    }
+}
+
+/// Returns the interfaces that hooks mention, and what those that no stanza brings up rest on.
+fn hooked_with_lower_links<'a>(change: &Change<'a>) -> BTreeSet<&'a str> {
+    let mut queue: Vec<&str> = change.next.hooked.iter().copied().collect();
+    let mut hooked = BTreeSet::new();
+    while let Some(name) = queue.pop() {
+        if hooked.insert(name) && !change.next.up.contains_key(name) {
+            queue.extend(change.running.ports(name));
+            let parent = change
+                .running
+                .link(name)
+                .and_then(|link| link.link.as_ref());
+            queue.extend(parent.map(IfaceName::as_str));
+        }
+    }
+    hooked
+}
+
+/// Adds the running links that the files do not bring up, unless they disappear.
+fn carry_over<'a>(
+    change: &Change<'a>,
+    links: &mut Links<'a>,
+    hooked: &BTreeSet<&str>,
+    in_ovs: &OvsNames<'_>,
+) {
+    let on_demand = on_demand_bridges(change, links);
+    let running = change.running;
+    for (&name, &link) in &running.links {
+        if change.next.up.contains_key(name) || change.current.creates(name) {
+            continue;
+        }
+        let ovs_port = running.ovs_ports.get(name);
+        let stays = match link.kind.as_deref() {
+            _ if ovs_port.is_some_and(|port| is_ovs_device(port)) => in_ovs.ports.contains(name),
+            _ if hooked.contains(name) => true,
+            None => true,
+            Some("bridge") => {
+                let mut ports = running.ports(name).iter().filter_map(|it| running.link(it));
+                on_demand.contains(name) || !(name.starts_with("vmbr") || ports.any(is_uplink))
+            }
+            Some("vlan") => running
+                .master(name)
+                .is_some_and(|it| on_demand.contains(it)),
+            Some(_) => !is_uplink(link),
+        };
+        if stays {
+            let mut link = link.clone();
+            if change.current.up.contains_key(name) && name != "lo" && !hooked.contains(name) {
+                set_down(&mut link);
+            }
+            links.by_name.insert(name, link);
+        }
+    }
+    // The kernel deletes a device together with its parent or peer.
+    let is_orphan = |link: &Link| {
+        let parent = link.link.as_ref().map(IfaceName::as_str);
+        parent.is_some_and(|it| running.link(it).is_some() && links.get(it).is_none())
+    };
+    let orphans = links.by_name.iter().filter(|(_, link)| is_orphan(link));
+    let orphans: Vec<&str> = orphans.map(|(name, _)| *name).collect();
+    for name in orphans {
+        links.by_name.remove(name);
+    }
+}
+
+/// Returns the bridges such as `vmbr0v30`, which Proxmox VE creates for tagged guests, whose base
+/// bridge and ports do not change.
+fn on_demand_bridges<'a>(change: &Change<'a>, links: &Links<'a>) -> BTreeSet<&'a str> {
+    let (next, running) = (&change.next, change.running);
+    let keeps_mtu = |name: &str| {
+        running
+            .link(name)
+            .is_some_and(|it| it.mtu_bytes == links.mtu(name))
+    };
+    let is_unchanged = |base: &&str| {
+        let ports = running.ports(base).iter().copied();
+        let mut uplinks = ports.filter(|port| running.link(port).is_some_and(is_uplink));
+        let was_aware = running.link(base).and_then(|link| link.vlan_filtering);
+        next.up.get(base) == Some(&Kind::Bridge)
+            && keeps_mtu(base)
+            && change.strict_setting(base, |it| it.vlan_aware, was_aware) != Some(true)
+            && uplinks.all(|port| next.masters.get(port) == Some(base))
+            && (next.ports(base).iter())
+                .all(|port| running.master(port) == Some(*base) && keeps_mtu(port))
+    };
+    let bases: BTreeSet<&str> = next.order.iter().copied().filter(is_unchanged).collect();
+    let is_taken = |port: &&str| {
+        next.masters.contains_key(port) || (change.current.creates(port) && !next.creates(port))
+    };
+    let names = running.links.keys().copied();
+    names
+        .filter(|name| {
+            let is_named_so = name
+                .rsplit_once('v')
+                .is_some_and(|(base, tag)| bases.contains(base) && tag.parse::<u16>().is_ok());
+            is_named_so
+                && !change.current.creates(name)
+                && !running.ports(name).iter().any(is_taken)
+        })
+        .collect()
+}
+
+fn assign_masters<'a>(
+    change: &Change<'a>,
+    links: &mut Links<'a>,
+    hooked: &BTreeSet<&str>,
+    in_ovs: &OvsNames<'_>,
+) {
+    let names: Vec<&'a str> = links.by_name.keys().copied().collect();
+    for name in names {
+        let before = change.running.master(name);
+        let master = match change.next.masters.get(name) {
+            Some(master) => Some(*master),
+            None if in_ovs.interfaces.contains(name) => {
+                // The userspace datapath is not a master.
+                let is_kernel = change.running.link(OVS_DATAPATH).is_some()
+                    || change.running.ovs_ports.is_empty()
+                    || before == Some(OVS_DATAPATH);
+                is_kernel.then_some(OVS_DATAPATH)
+            }
+            None if before == Some(OVS_DATAPATH) && !change.running.ovs_ports.is_empty() => None,
+            None => before.filter(|master| stays_port(change, links, hooked, name, master)),
+        };
+        let has_left = before.is_some() && master.is_none();
+        if has_left && is_guest_port(name) {
+            links.by_name.remove(name);
+        } else if let Some(link) = links.by_name.get_mut(name) {
+            if master != before {
+                (link.bond_port, link.bridge_port) = (None, None);
+            }
+            if has_left && !change.next.up.contains_key(name) && !hooked.contains(name) {
+                set_down(link);
+            }
+            link.master = master.and_then(|master| IfaceName::new(master).ok());
+            if let Some(master) = master {
+                links.ports.entry(master).or_default().push(name);
+            }
+        }
+    }
+}
+
+/// Whether a port stays in its running master, although the files do not list it there.
+fn stays_port(
+    change: &Change<'_>,
+    links: &Links<'_>,
+    hooked: &BTreeSet<&str>,
+    port: &str,
+    master: &str,
+) -> bool {
+    if links.get(master).is_none() || change.current.masters.contains_key(port) {
+        return false;
+    }
+    !change.next.creates(master)
+        || hooked.contains(port)
+        || change
+            .next
+            .details(master)
+            .is_some_and(|it| it.hooks.has_unknown)
+        || !links.get(port).is_some_and(is_uplink)
+}
+
+/// Derives the carriers of virtual links from those of the links below them.
+pub(super) fn derive_carriers<'a>(change: &Change<'a>, links: &mut Links<'a>) {
+    let carried = |kind: &'static str| {
+        let all = change.running.links.iter();
+        all.filter(move |(_, link)| link.kind.as_deref() == Some(kind))
+            .map(|(name, _)| name)
+            .filter(|name| !change.next.up.contains_key(*name))
+    };
+    let configured = change
+        .next
+        .order
+        .iter()
+        .filter(|it| change.next.creates(it));
+    for name in configured.chain(carried("vlan")).chain(carried("bridge")) {
+        let Some(link) = links.get(name).filter(|link| link.admin_up == Some(true)) else {
+            continue;
+        };
+        let parent = link.link.as_ref().filter(|_| link.vlan.is_some());
+        let lower: Vec<&str> = match parent {
+            Some(parent) => vec![parent.as_str()],
+            None => links.ports(name).to_vec(),
+        };
+        if is_undisturbed(change, links, link, &lower) {
+            continue;
+        }
+        let carrier = derived_carrier(links, link, &lower);
+        if let Some(link) = links.by_name.get_mut(name) {
+            link.carrier = carrier;
+            link.operstate = carrier.map(|up| if up { OperState::Up } else { OperState::Down });
+        }
+    }
+}
+
+/// Whether the link runs now, on the same lower links with the same carriers.
+fn is_undisturbed(change: &Change<'_>, links: &Links<'_>, link: &Link, lower: &[&str]) -> bool {
+    let (running, name) = (change.running, link.name.as_str());
+    let has_same_ports = || {
+        lower.len() == running.ports(name).len()
+            && lower.iter().all(|port| running.master(port) == Some(name))
+    };
+    let carrier = |link: &Link| link.carrier;
+    link.carrier.is_some()
+        && running
+            .link(name)
+            .is_some_and(|before| before.bond == link.bond)
+        && (link.vlan.is_some() || has_same_ports())
+        && (lower.iter()).all(|it| running.link(it).map(carrier) == links.get(it).map(carrier))
+}
+
+fn derived_carrier(links: &Links<'_>, link: &Link, lower: &[&str]) -> Option<bool> {
+    let needed = match (link.kind.as_deref(), &link.bond) {
+        (_, Some(bond)) if bond.mode == Some(BondMode::Ieee8023ad) => {
+            bond.min_links.unwrap_or(0).max(1)
+        }
+        (Some("bond" | "vlan"), _) => 1,
+        // A bridge that never had a port has a carrier.
+        (Some("bridge"), _) if !lower.is_empty() => 1,
+        _ => return Some(true),
+    };
+    let needed = usize::try_from(needed).ok()?;
+    let count = |carrier| {
+        lower
+            .iter()
+            .filter(|it| links.carrier(it) == carrier)
+            .count()
+    };
+    let up = count(Some(true));
+    (up >= needed || up + count(None) < needed).then_some(up >= needed)
+}

@@ -1,0 +1,395 @@
+//! Clusters that are built from the text of `/etc/network/interfaces`. `{n}` is the node's number.
+
+use core::net::IpAddr;
+
+pub(crate) use crate::cluster::testing::{ClusterFixture, iface, known, mac, value};
+use crate::finding::Severity;
+use crate::gate::tests::ordinary;
+use crate::incident::Causes;
+use crate::rule;
+use facts::guests::{GuestDisk, GuestNet};
+use facts::ha::{HaService, ServiceState};
+use facts::ha_config::HaResource;
+use facts::ha_config::{Datacenter, ShutdownPolicy};
+use facts::interfaces::Configuration;
+use facts::link::Link;
+use facts::lldp::{Chassis, Neighbour};
+use facts::name::NodeName;
+use facts::name::VlanId;
+use facts::planned::{Running, plan};
+use facts::reading::Reading;
+pub(crate) use facts::report::NodeReport;
+use facts::routes::{NeighbourEntry, NextHop};
+use facts::storage::{Storage, StorageConfig, StorageKind, StorageSeen};
+
+pub(crate) const GATEWAY: &str = "10.10.0.254";
+pub(crate) const NAS: &str = "10.40.0.200";
+/// The hardware address of a machine outside the cluster.
+pub(crate) const OUTSIDE: &str = "52:54:00:12:34:56";
+
+pub(crate) const STOCK: &str = "
+auto vmbr0
+iface vmbr0 inet static
+ address 10.10.0.{n}/24
+ gateway 10.10.0.254
+ bridge-ports nic0
+";
+
+pub(crate) const SEPARATE: &str = "
+auto nic1
+iface nic1 inet static
+ address 10.20.0.{n}/24
+auto nic2
+iface nic2 inet static
+ address 10.40.0.{n}/24
+ mtu 9000
+auto vmbr1
+iface vmbr1 inet manual
+ bridge-ports nic3
+";
+
+pub(crate) const TRUNK: &str = "
+auto bond0
+iface bond0 inet manual
+ bond-slaves nic0 nic1
+ bond-miimon 100
+ {mode}
+ mtu 9000
+auto vmbr0
+iface vmbr0 inet static
+ address 10.10.0.{n}/24
+ gateway 10.10.0.254
+ bridge-ports bond0
+ bridge-vlan-aware yes
+ bridge-vids 20 30 31
+ mtu 1500
+auto bond0.20
+iface bond0.20 inet static
+ address 10.20.0.{n}/24
+ mtu 1500
+auto bond0.40
+iface bond0.40 inet static
+ address 10.40.0.{n}/24
+ mtu 9000
+";
+pub(crate) const LACP: &str = "bond-mode 802.3ad\n bond-lacp-rate 1";
+pub(crate) const ACTIVE_BACKUP: &str = "bond-mode active-backup\n bond-primary nic0";
+
+const OPEN_VSWITCH: &str = "
+auto bond0
+iface bond0 inet manual
+ ovs_bonds nic0 nic1
+ ovs_type OVSBond
+ ovs_bridge vmbr0
+ ovs_options bond_mode=active-backup
+auto vlan20
+iface vlan20 inet static
+ address 10.20.0.{n}/24
+ ovs_type OVSIntPort
+ ovs_bridge vmbr0
+ ovs_options tag=20
+auto vmbr0
+iface vmbr0 inet static
+ address 10.10.0.{n}/24
+ gateway 10.10.0.254
+ ovs_type OVSBridge
+ ovs_ports bond0 vlan20
+";
+
+pub(crate) fn stock(nodes: u32) -> ClusterFixture {
+    layout(nodes, STOCK, &["10.10.0"], &[])
+}
+
+/// One card and one switch each for management, corosync, storage and guests.
+pub(crate) fn separate() -> ClusterFixture {
+    let (text, switches) = (
+        format!("{STOCK}{SEPARATE}"),
+        ["sw-m", "sw-c", "sw-s", "sw-g"],
+    );
+    let mut fixture = layout(3, &text, &["10.20.0", "10.10.0"], &switches);
+    fixture.edit_all(|_, report| card(report).bridge = Some("vmbr1".to_owned()));
+    fixture
+}
+
+/// One bond over two switches carries everything.
+pub(crate) fn trunk(mode: &str) -> ClusterFixture {
+    let text = TRUNK.replace("{mode}", mode);
+    let mut fixture = layout(3, &text, &["10.20.0"], &["sw-a", "sw-b"]);
+    crate::whatif::tests::token(&mut fixture, 7_000, 8_400);
+    fixture.edit_all(|_, report| {
+        card(report).vlan = Some(vlan(30));
+        let bond = &mut value(&mut report.bonds)[0];
+        match mode {
+            LACP => bond.partner_mac = Some(mac(crate::cluster::testing::MLAG)),
+            _ => bond.active_slave = Some(iface("nic0")),
+        }
+    });
+    fixture
+}
+
+pub(crate) fn open_vswitch() -> ClusterFixture {
+    let mut fixture = layout(3, OPEN_VSWITCH, &["10.20.0"], &["sw-a", "sw-b"]);
+    fixture.edit_all(|_, report| card(report).vlan = Some(vlan(30)));
+    fixture
+}
+
+/// Builds a cluster with four cards per node, and one guest on vmbr0 with its disk on the NAS.
+/// `rings` are the networks of corosync's links, and `switches` the LLDP neighbours of the cards.
+pub(crate) fn layout(nodes: u32, text: &str, rings: &[&str], switches: &[&str]) -> ClusterFixture {
+    let mut fixture = ordinary(nodes);
+    fixture.cluster.nodes.values_mut().for_each(|node| {
+        std::sync::Arc::make_mut(node).past = std::sync::Arc::default();
+    });
+    fixture.edit_all(|node, report| {
+        let number = number_of(node);
+        set_network(report, &configuration(text, number));
+        set_rings(report, number, rings);
+        let neighbours = switches.iter().enumerate();
+        report.lldp = known(
+            neighbours
+                .map(|(card, it)| lldp(&format!("nic{card}"), it))
+                .collect(),
+        );
+        report.storage = known(storage(nodes));
+        let guest = &mut value(&mut report.guests).here[0];
+        guest.id = 100 + number;
+        let config = guest.config.as_mut().unwrap();
+        config.nets = vec![GuestNet {
+            bridge: Some("vmbr0".to_owned()),
+            ..GuestNet::default()
+        }];
+        let (slot, storage) = ("scsi0".to_owned(), Some("nas".to_owned()));
+        config.disks = vec![GuestDisk {
+            slot,
+            storage,
+            cdrom: false,
+            shared: false,
+        }];
+    });
+    fixture
+}
+
+pub(crate) fn number_of(node: &NodeName) -> u32 {
+    node.as_str().strip_prefix("pve-").unwrap().parse().unwrap()
+}
+
+pub(crate) fn configuration(text: &str, number: u32) -> Configuration {
+    let text = text
+        .replace("{n}", &number.to_string())
+        .replace("{next}", &(number % 3 + 1).to_string())
+        .replace("{previous}", &((number + 1) % 3 + 1).to_string());
+    facts::parse::interfaces::parse("etc/network/interfaces", &text)
+        .unwrap()
+        .value
+}
+
+fn set_network(report: &mut NodeReport, configuration: &Configuration) {
+    let template = value(&mut report.links)[0].clone();
+    let card = |number| Link {
+        name: iface(&format!("nic{number}")),
+        master: None,
+        ..template.clone()
+    };
+    let mut links = Vec::from_iter((0..4).map(card));
+    links.push(Link {
+        name: iface("vmbr0"),
+        kind: Some("bridge".to_owned()),
+        ..card(0)
+    });
+    let running = Running {
+        links: &links,
+        bonds: &[],
+        bridges: &[],
+        ovs: None,
+        routes: None,
+    };
+    let mut state = plan(configuration, configuration, &running).unwrap();
+    state.routes.collector = Some(ip("10.10.0.253"));
+    report.links = known(state.links);
+    report.bonds = known(state.bonds);
+    report.bridges = known(state.bridges);
+    report.ovs = state.ovs.map_or(Reading::Absent, known);
+    report.routes = known(state.routes);
+    value(&mut report.interfaces).current = Some(configuration.clone());
+}
+
+fn set_rings(report: &mut NodeReport, number: u32, rings: &[&str]) {
+    let links = value(&mut report.corosync).links.as_mut().unwrap();
+    links.truncate(rings.len());
+    for (link, ring) in links.iter_mut().zip(rings) {
+        link.address = Some(format!("{ring}.{number}"));
+    }
+    let files = value(&mut report.corosync_conf);
+    for conf in [&mut files.local, &mut files.cluster] {
+        for node in &mut conf.as_mut().unwrap().nodes {
+            let id = node.node_id.unwrap();
+            node.addresses = (0..)
+                .zip(rings)
+                .map(|(link, it)| (link, format!("{it}.{id}")))
+                .collect();
+        }
+    }
+}
+
+fn storage(nodes: u32) -> Storage {
+    let remote = |id: &str, kind, server: &str| StorageConfig {
+        base: None,
+        id: id.to_owned(),
+        kind,
+        nodes: None,
+        disabled: false,
+        shared: None,
+        server: Some(server.to_owned()),
+        path: None,
+    };
+    let seen = |id| StorageSeen {
+        node: crate::cluster::testing::node_name(id),
+        storage: "nas".to_owned(),
+        at: None,
+    };
+    Storage {
+        configured: Some(vec![
+            remote("nas", StorageKind::Nfs, NAS),
+            remote("pbs", StorageKind::BackupServer, "10.10.0.252"),
+        ]),
+        seen: Some((1..=nodes).map(seen).collect()),
+        inactive: Some(Vec::new()),
+        replication: Some(Vec::new()),
+    }
+}
+
+pub(crate) fn lldp(port: &str, device: &str) -> Neighbour {
+    let chassis = Chassis {
+        id: Some(format!("id-{device}")),
+        name: Some(device.to_owned()),
+        is_switch: true,
+    };
+    Neighbour {
+        interface: Some(iface(port)),
+        chassis,
+        ..Neighbour::default()
+    }
+}
+
+/// Puts all guests under HA, with `shutdown_policy` migrate.
+pub(crate) fn migrate_by_ha(fixture: &mut ClusterFixture) {
+    crate::rule::ha_testing::with_ha(fixture);
+    let nodes = Vec::from_iter(fixture.cluster.nodes.keys().cloned());
+    let id = |node: &NodeName| format!("vm:{}", 100 + number_of(node));
+    fixture.edit_all(|_, report| {
+        let ha = value(&mut report.ha);
+        let service = |node: &NodeName| {
+            let (on, state) = (Some(node.clone()), Some(ServiceState::Started));
+            (
+                id(node),
+                HaService {
+                    node: on,
+                    state,
+                    ..HaService::default()
+                },
+            )
+        };
+        ha.manager.as_mut().unwrap().service_status = Some(nodes.iter().map(service).collect());
+        let resource = |node| HaResource {
+            id: id(node),
+            group: None,
+            state: None,
+        };
+        ha.config.resources = Some(nodes.iter().map(resource).collect());
+        ha.config.datacenter = Some(Datacenter {
+            shutdown_policy: Some(ShutdownPolicy::Migrate),
+            ..Datacenter::default()
+        });
+    });
+}
+
+pub(crate) fn link<'a>(report: &'a mut NodeReport, name: &str) -> &'a mut Link {
+    let mut links = value(&mut report.links).iter_mut();
+    links.find(|link| link.name.as_str() == name).unwrap()
+}
+
+/// Returns the card of the node's guest.
+pub(crate) fn card(report: &mut NodeReport) -> &mut GuestNet {
+    &mut value(&mut report.guests).here[0]
+        .config
+        .as_mut()
+        .unwrap()
+        .nets[0]
+}
+
+pub(crate) fn pull(fixture: &mut ClusterFixture, node: &str, port: &str) {
+    fixture.edit(node, |report| {
+        link(report, port).carrier = Some(false);
+        value(&mut report.lldp).retain(|it| it.interface != Some(iface(port)));
+        let slaves = value(&mut report.bonds)
+            .iter_mut()
+            .flat_map(|bond| &mut bond.slaves);
+        for slave in slaves.filter(|slave| slave.name.as_str() == port) {
+            slave.mii_status = Some(facts::bond::MiiStatus::Down);
+        }
+    });
+}
+
+/// Disconnects the pairs of node ids that `is_cut` accepts, on one corosync link.
+pub(crate) fn disconnect(
+    fixture: &mut ClusterFixture,
+    link: usize,
+    is_cut: impl Fn(u32, u32) -> bool,
+) {
+    fixture.edit_all(|node, report| {
+        let links = value(&mut report.corosync).links.as_mut().unwrap();
+        for peer in links[link].peers.as_mut().unwrap() {
+            if is_cut(number_of(node), peer.node_id) {
+                peer.connected = Some(false);
+            }
+        }
+    });
+}
+
+pub(crate) fn set_inactive(fixture: &mut ClusterFixture, node: &str, storage: &str) {
+    fixture.edit(node, |report| {
+        value(&mut report.storage)
+            .inactive
+            .get_or_insert_default()
+            .push(storage.to_owned());
+    });
+}
+
+pub(crate) fn neighbour(address: &str, interface: &str, answer: &str) -> NeighbourEntry {
+    NeighbourEntry {
+        address: ip(address),
+        interface: iface(interface),
+        mac: Some(mac(answer)),
+        has_failed: false,
+        rivals: Vec::new(),
+        bridge_port: None,
+    }
+}
+
+pub(crate) fn hop(interface: &str, gateway: Option<&str>) -> NextHop {
+    NextHop {
+        interface: iface(interface),
+        gateway: gateway.map(ip),
+    }
+}
+
+pub(crate) fn ip(text: &str) -> IpAddr {
+    text.parse().unwrap()
+}
+
+pub(crate) fn vlan(id: u64) -> VlanId {
+    VlanId::new(id).unwrap()
+}
+
+/// Returns the warnings and critical findings that no other finding explains.
+pub(crate) fn alarms(fixture: &ClusterFixture) -> String {
+    let mut all = rule::findings(&fixture.scene());
+    all.retain(|it| it.severity > Severity::Info && it.rule.urgency > rule::Urgency::WeakPoint);
+    let causes = Causes::among(&all);
+    let roots = all.iter().filter(|it| causes.cause_of(it).is_none());
+    let lines = roots.map(|it| {
+        crate::cluster::testing::assert_short(&it.text);
+        format!("{} {}: {}", it.severity, it.subject, it.text)
+    });
+    Vec::from_iter(lines).join("\n")
+}

@@ -1,0 +1,122 @@
+//! Changes to the network files of pve-02.
+
+use super::*;
+
+/// Returns the answer for a pending change, and checks that a hand-edited file gets the same one.
+#[track_caller]
+fn judge(mut fixture: ClusterFixture, text: &str, edits: &[(&str, &str)]) -> (Answer, String) {
+    let edited = edits.iter().fold(text.to_owned(), |text, (old, new)| {
+        assert!(text.contains(old), "{old}");
+        text.replace(old, new)
+    });
+    fixture.edit("pve-02", |report| {
+        value(&mut report.interfaces).pending = Some(configuration(&edited, 2))
+    });
+    let verdict = judged(&fixture, &["pve-02"], Action::Network);
+    fixture.edit("pve-02", |report| {
+        let files = value(&mut report.interfaces);
+        files.current = files.pending.take();
+    });
+    let by_hand = reboot(&fixture, "pve-02");
+    assert_eq!(
+        by_hand.answer,
+        verdict.answer,
+        "{}\n{}",
+        by_hand.sentence(),
+        verdict.sentence()
+    );
+    (verdict.answer, verdict.summary)
+}
+
+#[track_caller]
+fn on_trunk(edits: &[(&str, &str)]) -> (Answer, String) {
+    judge(trunk(LACP), &TRUNK.replace("{mode}", LACP), edits)
+}
+
+#[test]
+fn harmless_changes_get_go() {
+    for edit in [
+        ("auto vmbr0", "# Guests.\nauto vmbr0"),
+        (
+            "auto bond0.40",
+            "auto bond0.50\niface bond0.50 inet manual\nauto bond0.40",
+        ),
+        ("20 30 31", "30 40-50"),
+        ("bond-lacp-rate 1", "bond-lacp-rate 0"),
+        (
+            "iface bond0.40 inet static",
+            "iface bond0.40 inet static\n address 10.41.0.2/24",
+        ),
+    ] {
+        let (answer, why) = on_trunk(&[edit]);
+        assert_eq!(answer, Answer::Go, "{edit:?}: {why}");
+    }
+}
+
+#[test]
+fn changes_that_break_a_need_are_refused() {
+    let edits = [
+        ("bond0.20", "bond0.120"),
+        ("10.20.0.{n}", "10.20.0.5{n}"),
+        ("20 30 31", "50"),
+        ("bond0.40", "bond0.41"),
+        ("mtu 9000", "mtu 1500"),
+        ("10.40.0.{n}", "10.40.0.{next}"),
+        ("802.3ad", "balance-rr"),
+        ("auto vmbr0\n", ""),
+        ("nic0 nic1", "nic8 nic9"),
+        (" gateway 10.10.0.254\n", ""),
+        ("auto bond0.40\n", ""),
+    ];
+    let summaries = edits.map(|edit| {
+        let (answer, why) = on_trunk(&[edit]);
+        assert_eq!(answer, Answer::NoGo, "{edit:?}: {why}");
+        why
+    });
+    expect![[r#"
+        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for corosync link 0, the traffic is in VLAN 120, unlike on the other nodes
+        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for corosync link 0, address 10.20.0.2 is missing
+        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for guest VLAN 30 on vmbr0, bond0 does not carry VLAN 30
+        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for storage nas, the traffic is in VLAN 41, unlike on the other nodes
+        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for storage nas, the MTU is 1500 instead of 9000, unlike on the other nodes
+        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: 10.40.0.3 is the address of pve-03
+        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for storage nas, guest VLAN 30 on vmbr0, corosync link 0 and the gateway, LACP is off, although the switch expects it
+        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for guest VLAN 30 on vmbr0, vmbr0 is missing; for the gateway, there is no route
+        pve-02 would not come back from a reboot as it is: a pending network change names ports that do not exist (nic8, nic9)
+        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for the gateway, there is no route
+        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for storage nas, the traffic goes to router 10.10.0.254, unlike on the other nodes"#]].assert_eq(&summaries.join("\n"));
+}
+
+#[test]
+fn untried_paths_and_lost_redundancy_warn() {
+    for edit in [
+        ("nic0 nic1", "nic0"),
+        ("gateway 10.10.0.254", "gateway 10.10.0.99"),
+    ] {
+        let (answer, why) = on_trunk(&[edit]);
+        assert_eq!(answer, Answer::Warn, "{edit:?}: {why}");
+    }
+    let (answer, why) = judge(
+        separate(),
+        &format!("{STOCK}{SEPARATE}"),
+        &[("10.20.0.{n}", "10.20.0.5{n}")],
+    );
+    assert_eq!(answer, Answer::Warn, "{why}");
+}
+
+#[test]
+fn swapped_cards_are_refused() {
+    let swap = [("nic2", "nic-"), ("nic3", "nic2"), ("nic-", "nic3")];
+    let (answer, why) = judge(separate(), &format!("{STOCK}{SEPARATE}"), &swap);
+    assert_eq!(answer, Answer::NoGo, "{why}");
+}
+
+#[test]
+fn change_that_follows_the_other_nodes_is_a_repair() {
+    let mut fixture = trunk(LACP);
+    fixture.edit("pve-02", |report| {
+        link(report, "bond0.40").mtu_bytes = Some(1_500)
+    });
+    let (answer, why) = judge(fixture, &TRUNK.replace("{mode}", LACP), &[]);
+    assert_eq!(answer, Answer::Go, "{why}");
+}

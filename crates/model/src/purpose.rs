@@ -1,0 +1,84 @@
+//! The things that a node needs the network for.
+
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use facts::name::{IfaceName, LinkNumber};
+
+/// The purpose of a need. Messages list purposes in this order.
+#[derive(
+    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "snake_case")]
+pub enum Purpose {
+    /// The server of a storage in `storage.cfg`.
+    Storage(String),
+    CephPublic,
+    CephCluster,
+    /// The network of all guest cards with this bridge and VLAN tag.
+    Guests {
+        bridge: IfaceName,
+        vlan: Option<u16>,
+    },
+    Corosync(LinkNumber),
+    Qdevice,
+    Gateway,
+    /// The other nodes, at the addresses that their names resolve to.
+    Management,
+    /// The migration network of `datacenter.cfg`.
+    Migration,
+    Collector,
+}
+
+impl Purpose {
+    /// Whether the far ends are other nodes of the cluster.
+    pub fn is_between_nodes(&self) -> bool {
+        match self {
+            Self::CephPublic
+            | Self::CephCluster
+            | Self::Corosync(_)
+            | Self::Management
+            | Self::Migration => true,
+            Self::Storage(_)
+            | Self::Guests { .. }
+            | Self::Qdevice
+            | Self::Gateway
+            | Self::Collector => false,
+        }
+    }
+}
+
+impl fmt::Display for Purpose {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Storage(id) => write!(f, "storage {id}"),
+            Self::CephPublic => f.write_str("Ceph's public network"),
+            Self::CephCluster => f.write_str("Ceph's cluster network"),
+            Self::Guests { bridge, vlan: None } => write!(f, "guest network {bridge}"),
+            Self::Guests {
+                bridge,
+                vlan: Some(vlan),
+            } => write!(f, "guest VLAN {vlan} on {bridge}"),
+            Self::Corosync(link) => write!(f, "corosync link {link}"),
+            Self::Qdevice => f.write_str("the qdevice"),
+            Self::Gateway => f.write_str("the gateway"),
+            Self::Management => f.write_str("the management network"),
+            Self::Migration => f.write_str("the migration network"),
+            Self::Collector => f.write_str("the collector"),
+        }
+    }
+}
+
+/// Lists the first few purposes, and counts the rest.
+pub fn listed<'a>(purposes: impl IntoIterator<Item = &'a Purpose>) -> String {
+    const MAX_NAMED: usize = 3;
+    let mut names: Vec<String> = purposes.into_iter().map(ToString::to_string).collect();
+    names.dedup();
+    if names.len() > MAX_NAMED + 1 {
+        let more = names.split_off(MAX_NAMED).len();
+        names.push(format!("{more} more"));
+    }
+    facts::name::enumerated(names)
+}

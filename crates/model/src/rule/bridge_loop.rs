@@ -1,0 +1,254 @@
+//! Finds loops: a bridge keeps receiving the frames that its node sent.
+//!
+//! Every node on the looped network can see that, so several nodes make one finding.
+
+use std::collections::BTreeSet;
+
+use super::membership::listed;
+use super::switch_ports::{SwitchPort, switches};
+use super::{Scene, stack};
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::journal::JournalEvent;
+use facts::link::Link;
+use facts::name::{IfaceName, LinkNumber};
+use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "bridge-loop",
+    page: include_str!("../../../../docs/rules/bridge-loop.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::NeverExpected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: Weigh::Warn(When::Always),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "the loop is gone",
+});
+
+/// A loop has ended if its newest line is this old. Lines take up to 15 s to be reported.
+const ENDED_MS: u64 = 30_000;
+/// The time that the other nodes get to report the same loop.
+const ONE_NODE_SETTLES_MS: u64 = 15_000;
+
+/// A node that sees a loop.
+struct Sighting<'a> {
+    node: FreshNode<'a>,
+    ports: Vec<IfaceName>,
+    line: String,
+    /// The ports, their bridges, and what depends on these.
+    flooded: BTreeSet<Thing>,
+}
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let seen: Vec<Sighting<'_>> = scene.nodes().filter_map(Sighting::of).collect();
+    let found = match seen.as_slice() {
+        [] => None,
+        [one] => of_one_node(one),
+        several => Some(of_several_nodes(scene, several)),
+    };
+    let Some(found) = found else {
+        return Vec::new();
+    };
+    let found = found
+        .is_loss_of(seen.iter().flat_map(Sighting::things))
+        .takes(seen.iter().flat_map(|one| one.flooded.iter().cloned()))
+        .remedy(
+            "Undo the last change of cables, switch ports or bridges. Look for two cables between the same switches, \
+             a bridge with two uplinks, a guest that bridges two interfaces, or a bond mode that the switch does not match.",
+        );
+    let words = |found: Finding, one: &Sighting<'_>| {
+        found.seen_in(one.node.name(), Family::Journal, one.line.clone())
+    };
+    vec![seen.iter().fold(found, words)]
+}
+
+fn of_one_node(one: &Sighting<'_>) -> Option<Finding> {
+    let text = Text::new(
+        format!(
+            "network loop at {} of {}",
+            listed(&one.ports),
+            one.node.name()
+        ),
+        "the node keeps receiving its own frames",
+    );
+    let found = Finding::new(Severity::Critical, one.things().next()?, text);
+    Some(found.settles_in(ONE_NODE_SETTLES_MS))
+}
+
+fn of_several_nodes(scene: &Scene<'_>, seen: &[Sighting<'_>]) -> Finding {
+    let links = seen.iter().map(Sighting::corosync_links);
+    let links = links.reduce(|all, own| &all & &own).unwrap_or_default();
+    let (subject, what) = match (shared_switch(scene, seen), links.first()) {
+        (Some(switch), _) => (
+            Thing::Switch(switch.clone()),
+            format!("network loop at switch {switch}"),
+        ),
+        (None, Some(link)) => (
+            Thing::Network(*link),
+            format!("network loop on corosync network {link}"),
+        ),
+        (None, None) => (Thing::Cluster, "network loop".to_owned()),
+    };
+    let nodes = listed(seen.iter().map(|one| one.node.name()));
+    let ports: BTreeSet<&IfaceName> = seen.iter().flat_map(|one| &one.ports).collect();
+    let detail = format!(
+        "{nodes} keep receiving their own frames on {}",
+        listed(ports)
+    );
+    Finding::new(Severity::Critical, subject, Text::new(what, detail))
+        .affects(seen.iter().map(|one| one.node.name()))
+        .takes(links.into_iter().map(Thing::Network))
+}
+
+/// Returns the switch that all these nodes reach through a looped port, if there is exactly one.
+fn shared_switch(scene: &Scene<'_>, seen: &[Sighting<'_>]) -> Option<String> {
+    let is_shared = |ports: &[SwitchPort<'_>]| {
+        seen.iter()
+            .all(|one| ports.iter().any(|port| one.uses(port)))
+    };
+    let known = switches(scene).into_iter();
+    let mut shared = known.filter_map(|(name, ports)| name.filter(|_| is_shared(&ports)));
+    let first = shared.next()?;
+    shared.next().is_none().then_some(first)
+}
+
+impl<'a> Sighting<'a> {
+    fn of(node: FreshNode<'a>) -> Option<Self> {
+        // Journal entries use the node's clock.
+        let skew_ms = node.node.seen.skew_ms.unwrap_or_default();
+        let now_ms = node.now.unix_ms.saturating_add(skew_ms);
+        let is_recent = |line: &&JournalEvent| {
+            line.time
+                .is_some_and(|at| at.as_millisecond().abs_diff(now_ms) < ENDED_MS)
+        };
+        let loops = node.journal()?.loops().into_iter();
+        let (ports, lines): (Vec<IfaceName>, Vec<&JournalEvent>) = loops
+            .filter_map(|(port, lines)| {
+                Some((port.clone(), lines.last().copied().filter(is_recent)?))
+            })
+            .unzip();
+        let line = lines.first()?.message.clone();
+        let links = node.links().into_iter().flatten();
+        let bridges = links
+            .filter(|link| ports.contains(&link.name))
+            .filter_map(|link| link.master.as_ref());
+        let flooded = stack::taken_with_all(&node, ports.iter().chain(bridges));
+        Some(Self {
+            node,
+            ports,
+            line,
+            flooded,
+        })
+    }
+
+    fn things(&self) -> impl Iterator<Item = Thing> {
+        let ports = self.ports.iter();
+        ports.map(|port| Thing::Iface(self.node.name().clone(), port.clone()))
+    }
+
+    fn corosync_links(&self) -> BTreeSet<LinkNumber> {
+        let links = self.flooded.iter().filter_map(|thing| match thing {
+            Thing::Knet { link, .. } => Some(*link),
+            _ => None,
+        });
+        links.collect()
+    }
+
+    /// Returns whether a looped port is this NIC, its bond, or a VLAN on one of the two.
+    fn uses(&self, nic: &SwitchPort<'_>) -> bool {
+        let links = self.node.links().map_or(&[][..], Vec::as_slice);
+        let named = |name: &IfaceName| links.iter().find(|link| link.name == *name);
+        let is_above = |name: &IfaceName| {
+            name == nic.iface
+                || named(nic.iface).is_some_and(|link| link.master.as_ref() == Some(name))
+        };
+        let is_vlan_above =
+            |link: &Link| link.vlan.is_some() && link.link.as_ref().is_some_and(is_above);
+        let is_on_nic = |port: &IfaceName| is_above(port) || named(port).is_some_and(is_vlan_above);
+        nic.node == self.node.name() && self.ports.iter().any(is_on_nic)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::expect;
+    use facts::journal::{Journal, Meaning};
+    use jiff::Timestamp;
+
+    use super::*;
+    use crate::cluster::testing::{ClusterFixture, iface, known};
+
+    /// Logs lines at the kernel's limit: ten every five seconds, up to now.
+    fn log(fixture: &mut ClusterFixture, node: &str, port: &str, lines: i64) {
+        let now_ms = fixture.now.unix_ms;
+        let line = |age: i64| JournalEvent {
+            time: Timestamp::from_millisecond(now_ms - age / 10 * 5_000).ok(),
+            message: format!("vmbr0: received packet on {port} with own address as source address"),
+            meaning: Some(Meaning::OwnFrameReturned),
+            card: Some(iface(port)),
+            ..JournalEvent::default()
+        };
+        let events = (0..lines).rev().map(line).collect();
+        let journal = Journal {
+            events,
+            ..Journal::default()
+        };
+        fixture.edit(node, |report| {
+            report.journal = known(journal.only_standing())
+        });
+    }
+
+    #[test]
+    fn reports_sustained_lines_until_they_stop() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        log(&mut fixture, "pve-03", "bond0", 60);
+        expect!["critical pve-03/bond0: network loop at bond0 of pve-03: the node keeps receiving its own frames"].assert_eq(&fixture.sentences(RULE));
+        assert!(fixture.advance_s(30).found(RULE).is_empty());
+    }
+
+    #[test]
+    fn ignores_single_lines_and_bursts() {
+        for lines in [1, 10, 30] {
+            let mut fixture = ClusterFixture::with_nodes(3);
+            log(&mut fixture, "pve-03", "bond0", lines);
+            assert!(fixture.found(RULE).is_empty());
+        }
+    }
+
+    #[test]
+    fn several_nodes_are_one_finding() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        log(&mut fixture, "pve-01", "bond0", 60);
+        log(&mut fixture, "pve-02", "bond0", 60);
+        expect!["critical corosync network 0: network loop on corosync network 0: pve-01, pve-02 keep receiving their own frames on bond0"].assert_eq(&fixture.sentences(RULE));
+        // Unlike the bond, this port leads to a single switch.
+        log(&mut fixture, "pve-01", "eno3", 60);
+        log(&mut fixture, "pve-02", "eno3", 60);
+        assert_eq!(fixture.found(RULE), ["critical switch sw-b"]);
+        log(&mut fixture, "pve-02", "tap100i0", 60);
+        assert_eq!(fixture.found(RULE), ["critical the cluster"]);
+    }
+
+    #[test]
+    fn explains_only_the_corosync_links_on_its_bridge() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        log(&mut fixture, "pve-03", "bond0", 60);
+        let found = crate::rule::findings_of(RULE, &fixture.scene());
+        let explains = |link: u8| {
+            let [from, to] = ["pve-01", "pve-03"].map(crate::cluster::testing::name);
+            let link = link.to_string().parse().unwrap();
+            found[0].explains(&Finding::new(
+                Severity::Warning,
+                Thing::Knet { from, to, link },
+                String::new(),
+            ))
+        };
+        assert!(explains(0) && !explains(1));
+    }
+}

@@ -1,0 +1,226 @@
+//! Finds storages that are inactive or unreachable on a node where a running guest, an HA guest or a
+//! running job needs them. A backup server that sleeps between jobs is no fault.
+
+use core::net::IpAddr;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Scene;
+use super::membership::{counted, listed};
+use super::stack::symptom;
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::purpose::Purpose;
+use crate::rule_spec::*;
+use crate::text::Text;
+use crate::topology::{Graph, Need, storages};
+use facts::guests::Guest;
+use facts::ha::ServiceState;
+use facts::name::NodeName;
+use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "storage-inactive",
+    page: include_str!("../../../../docs/rules/storage-inactive.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::ExpectedOnTarget,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: Weigh::Note,
+        elsewhere: Weigh::Warn(When::TrafficMoves),
+    },
+    acceptable: true,
+    recovery: "it is active again, or no longer needed",
+});
+
+/// All nodes notice a dead server within this time, and a newly enabled storage becomes active.
+const SETTLES_MS: u64 = 30_000;
+
+/// One node's loss of a storage.
+struct Loss<'a> {
+    node: &'a NodeName,
+    /// The path to the server. `None` for a local storage.
+    need: Option<&'a Need>,
+    running_guests: usize,
+    /// Whether the server, or the router before it, does not answer ARP.
+    is_unreachable: bool,
+}
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let graph = scene.cluster.graph(scene.now);
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let mut losses: BTreeMap<&str, Vec<Loss<'_>>> = BTreeMap::new();
+    for node in &nodes {
+        for id in failing(&graph, node) {
+            losses.entry(id).or_default().extend(loss(&graph, node, id));
+        }
+    }
+    losses.retain(|_, losses| !losses.is_empty());
+    let mut found: Vec<(Option<IpAddr>, Finding)> = Vec::new();
+    for (id, losses) in &losses {
+        let server = losses
+            .iter()
+            .find_map(|loss| loss.need?.paths.first()?.destination);
+        let mut next = finding(scene, id, losses);
+        // Storages on one server fail together. The first one stands for the others.
+        if let Some((_, first)) = found
+            .iter_mut()
+            .find(|(it, _)| server.is_some() && *it == server)
+        {
+            first.text = first
+                .text
+                .clone()
+                .and(&format!("storage {id} on the same server is down too"));
+            first.takes.insert(next.subject.clone());
+            next.symptoms = [next.subject.clone()].into();
+        }
+        found.push((server, next));
+    }
+    found.into_iter().map(|(_, finding)| finding).collect()
+}
+
+fn failing<'a>(graph: &'a Graph, node: &'a FreshNode<'_>) -> BTreeSet<&'a str> {
+    let inactive = node.storage().and_then(|storage| storage.inactive.as_ref());
+    let needs = graph
+        .nodes
+        .get(node.name())
+        .into_iter()
+        .flat_map(|it| &it.needs);
+    // pvestatd can hang on a dead server, and then reports nothing at all.
+    let unreachable = needs.filter_map(|need| match &need.purpose {
+        Purpose::Storage(id) if is_unreachable(node, need) => Some(id),
+        _ => None,
+    });
+    inactive
+        .into_iter()
+        .flatten()
+        .chain(unreachable)
+        .map(String::as_str)
+        .collect()
+}
+
+fn is_unreachable(node: &FreshNode<'_>, need: &Need) -> bool {
+    let entries = need.paths.iter().map(|path| path.neighbour(node.routes()?));
+    let mut entries = entries.peekable();
+    entries.peek().is_some() && entries.all(|entry| entry.is_some_and(|it| it.has_failed))
+}
+
+/// Returns `None` if nothing on the node needs the storage.
+fn loss<'a>(graph: &'a Graph, node: &FreshNode<'a>, id: &str) -> Option<Loss<'a>> {
+    let name = node.name();
+    let guests = node.guests().into_iter().flat_map(|guests| &guests.here);
+    let users = Vec::from_iter(guests.filter(|guest| storages(guest).any(|it| it == id)));
+    let is_kept_running = |guest: &&Guest| {
+        let services = node.ha().into_iter().flat_map(|ha| ha.services());
+        let mut wanted = services.filter(|(_, it)| it.state != Some(ServiceState::Stopped));
+        wanted.any(|(it, _)| {
+            it.split_once(':')
+                .is_some_and(|(_, id)| id.parse() == Ok(guest.id))
+        })
+    };
+    let running_guests = users.iter().filter(|it| it.running == Some(true)).count();
+    let own = graph.need(name, &Purpose::Storage(id.to_owned()));
+    let mut tasks = node.tasks().into_iter().flat_map(|tasks| &tasks.running);
+    let has_job = tasks.any(|it| it.alive != Some(false) && it.storage.as_deref() == Some(id));
+    let is_needed = running_guests > 0
+        || has_job
+        || users.iter().any(is_kept_running)
+        || own.is_some_and(|need| need.arriving_guest.is_some());
+    let ceph = graph.need(name, &Purpose::CephPublic);
+    let ceph = ceph.filter(|need| users.iter().any(|guest| need.guests.contains(&guest.id)));
+    is_needed.then(|| Loss {
+        node: name,
+        need: own.or(ceph),
+        running_guests,
+        is_unreachable: own.is_some_and(|need| is_unreachable(node, need)),
+    })
+}
+
+fn finding(scene: &Scene<'_>, id: &str, losses: &[Loss<'_>]) -> Finding {
+    let names = listed(losses.iter().map(|loss| loss.node));
+    let guests: usize = losses.iter().map(|loss| loss.running_guests).sum();
+    let (severity, who) = match guests {
+        0 => (
+            Severity::Warning,
+            "an HA guest or a running job needs it".to_owned(),
+        ),
+        _ => (
+            Severity::Critical,
+            format!("{} affected", counted(guests as u64, "guest")),
+        ),
+    };
+    let mut text = Text::new(format!("storage {id} is down on {names}"), who);
+    let unreachable = losses.iter().filter(|loss| loss.is_unreachable);
+    let first_hop = unreachable
+        .filter_map(|loss| loss.need?.paths.first())
+        .next();
+    if let Some((hop, card)) =
+        first_hop.and_then(|it| it.gateway.or(it.destination).zip(it.stack.top()))
+    {
+        text = text.and(&format!("{hop} does not answer on {card}"));
+    }
+    let subject = Thing::Storage(id.to_owned());
+    let symptom = |loss: &Loss<'_>| match loss.need {
+        Some(need) if loss.is_unreachable && need.paths.iter().all(|it| it.gateway.is_some()) => {
+            Thing::Need(loss.node.clone(), Purpose::Gateway)
+        }
+        Some(need) => symptom(scene, loss.node, need),
+        None => Thing::Need(loss.node.clone(), Purpose::Storage(id.to_owned())),
+    };
+    let found = Finding::new(severity, subject, text)
+        .is_loss_of(losses.iter().map(symptom))
+        .affects(losses.iter().map(|loss| loss.node))
+        .settles_in(SETTLES_MS)
+        .remedy(format!("Check the server of {id} and the path to it. `pvesm status --storage {id}` on a node shows the error."));
+    losses
+        .iter()
+        .fold(found, |found, loss| match loss.is_unreachable {
+            true => found.seen_in(
+                loss.node,
+                Family::Routes,
+                format!("the server of {id} does not answer"),
+            ),
+            false => found.seen_in(loss.node, Family::Storage, format!("{id} is inactive")),
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::cluster::network_testing::*;
+    use expect_test::expect;
+
+    #[test]
+    fn storages_on_one_server_are_one_alarm() {
+        let mut fixture = separate();
+        fixture.edit_all(|_, report| {
+            value(&mut report.storage).configured.as_mut().unwrap()[1].server =
+                Some(NAS.to_owned());
+        });
+        fixture.edit("pve-01", |report| {
+            let disks = &mut value(&mut report.guests).here[0]
+                .config
+                .as_mut()
+                .unwrap()
+                .disks;
+            disks.push(disks[0].clone());
+            disks[1].storage = Some("pbs".to_owned());
+        });
+        set_inactive(&mut fixture, "pve-01", "nas");
+        set_inactive(&mut fixture, "pve-01", "pbs");
+        expect!["critical storage nas: storage nas is down on pve-01: 1 guest affected; storage pbs on the same server is down too"].assert_eq(&alarms(&fixture));
+    }
+
+    #[test]
+    fn inactive_storage_counts_only_if_it_is_needed() {
+        let mut fixture = separate();
+        set_inactive(&mut fixture, "pve-01", "pbs");
+        assert!(alarms(&fixture).is_empty());
+        for node in ["pve-01", "pve-02", "pve-03"] {
+            set_inactive(&mut fixture, node, "nas");
+        }
+        expect!["critical storage nas: storage nas is down on pve-01..03: 3 guests affected"]
+            .assert_eq(&alarms(&fixture));
+        fixture.edit_all(|_, report| value(&mut report.guests).here[0].running = Some(false));
+        assert!(alarms(&fixture).is_empty());
+    }
+}

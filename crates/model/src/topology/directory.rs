@@ -1,0 +1,292 @@
+//! The cluster-wide knowledge that tracing one node needs: who has which address, which networks
+//! join the nodes, and which guests HA can move.
+
+use core::net::IpAddr;
+use std::collections::BTreeMap;
+
+use ipnet::IpNet;
+
+use super::Host;
+use super::graph::Reporter;
+use super::view::NodeView;
+use crate::cluster::{FreshNode, witness};
+use crate::purpose::Purpose;
+use facts::ceph::{CephNetworks, DaemonKind};
+use facts::guests::{Guest, GuestNet};
+use facts::ha_config::{HaConfig, RequestedState};
+use facts::hardware_address::HardwareAddress;
+use facts::name::{IfaceName, LinkNumber, NodeName, VlanId, guest_of_interface};
+use facts::report::Facts as _;
+use facts::routes::NeighbourEntry;
+
+/// The maximum number of networks between nodes. A node can report any number of them.
+const MAX_NETWORKS: usize = 32;
+
+/// A network that joins nodes, with the address of each. It is `None` if the node is a member but
+/// its address is unknown.
+pub(super) struct PeerNetwork {
+    pub(super) purpose: Purpose,
+    pub(super) members: BTreeMap<NodeName, Option<IpAddr>>,
+    /// Whether a second node confirms that this is the network for the purpose.
+    pub(super) is_confirmed: bool,
+}
+
+/// A guest that HA keeps running.
+pub(super) struct HaGuest<'a> {
+    pub(super) node: &'a NodeName,
+    pub(super) id: u32,
+    /// The only nodes that it can run on. `None` means all.
+    pub(super) allowed: Option<Vec<&'a NodeName>>,
+    pub(super) mtu_bytes: Option<u32>,
+}
+
+#[derive(Default)]
+pub(super) struct Directory<'a> {
+    /// The node that has an address. `None` if several have it, as with a container engine's bridge.
+    nodes_by_address: BTreeMap<IpAddr, Option<&'a NodeName>>,
+    guests_by_address: BTreeMap<IpAddr, Host>,
+    guests_by_mac: BTreeMap<&'a HardwareAddress, Host>,
+    pub(super) networks: Vec<PeerNetwork>,
+    /// The HA guests, by the networks and storages that they use.
+    pub(super) ha_guests: BTreeMap<Purpose, Vec<HaGuest<'a>>>,
+    pub(super) qdevice: Option<Option<String>>,
+}
+
+impl<'a> Directory<'a> {
+    pub(super) fn new(nodes: &'a [(Reporter<'a>, Option<NodeView<'a>>)]) -> Self {
+        let mut directory = Self::default();
+        for (node, view) in nodes {
+            let links = view.iter().flat_map(|view| view.links);
+            for address in links.flat_map(|link| link.addresses.iter().flatten()) {
+                let owner = directory.nodes_by_address.entry(address.address);
+                let owner = owner.or_insert(Some(node.name()));
+                *owner = owner.filter(|owner| *owner == node.name());
+            }
+        }
+        // A silent node's guests may run elsewhere by now, so the reporting nodes come last.
+        for is_reporting in [false, true] {
+            let reporters = nodes
+                .iter()
+                .filter(|(node, _)| node.fresh.is_some() == is_reporting);
+            reporters.for_each(|(node, _)| directory.add_guests(node));
+        }
+        let fresh: Vec<FreshNode<'_>> = nodes.iter().filter_map(|(node, _)| node.fresh).collect();
+        let conf = witness::nodelist(&fresh).map(|(_, conf)| conf);
+        let device = conf.and_then(|conf| conf.quorum.device.as_ref());
+        directory.qdevice = device.map(|device| device.host.clone());
+        directory.networks = corosync_networks(nodes, conf);
+        directory.networks.extend(management_network(nodes));
+        directory.networks.extend(networks_by_prefix(nodes));
+        directory.networks.truncate(MAX_NETWORKS);
+        directory
+    }
+
+    fn add_guests(&mut self, node: &'a Reporter<'a>) {
+        let ha = node.ha().map(|ha| &ha.config);
+        let resources = ha.into_iter().flat_map(|it| it.resources.iter().flatten());
+        let started =
+            resources.filter(|it| matches!(it.state, None | Some(RequestedState::Started)));
+        let started: BTreeMap<u32, &str> = started
+            .filter_map(|it| Some((it.id.split_once(':')?.1.parse().ok()?, it.id.as_str())))
+            .collect();
+        for guest in node.guests().into_iter().flat_map(|guests| &guests.here) {
+            for (card, purpose) in cards(guest).filter(|_| guest.running != Some(false)) {
+                let host = Host {
+                    node: node.name().clone(),
+                    guest: Some((guest.id, purpose)),
+                };
+                let addresses = card.addresses.iter().map(|it| (*it, host.clone()));
+                self.guests_by_address.extend(addresses);
+                self.guests_by_mac
+                    .extend(card.hardware_address.as_ref().map(|mac| (mac, host)));
+            }
+            let Some((ha, service)) = ha.zip(started.get(&guest.id)) else {
+                continue;
+            };
+            let networks = cards(guest).map(|(card, purpose)| (purpose, card.mtu_bytes));
+            let storages = storages(guest).map(|id| (Purpose::Storage(id.to_owned()), None));
+            for (purpose, mtu_bytes) in networks.chain(storages) {
+                self.ha_guests.entry(purpose).or_default().push(HaGuest {
+                    node: node.name(),
+                    id: guest.id,
+                    allowed: allowed_nodes(ha, service),
+                    mtu_bytes,
+                });
+            }
+        }
+    }
+
+    pub(super) fn node_with(&self, address: IpAddr) -> Option<&'a NodeName> {
+        self.nodes_by_address.get(&address).copied().flatten()
+    }
+
+    /// Returns the node or guest that has this address. `entry` is what `asking` knows of it.
+    pub(super) fn host_of(
+        &self,
+        address: IpAddr,
+        asking: &NodeName,
+        entry: Option<&NeighbourEntry>,
+    ) -> Option<Host> {
+        let node = |node: &NodeName| Host {
+            node: node.clone(),
+            guest: None,
+        };
+        let by_mac = || self.guests_by_mac.get(entry?.mac.as_ref()?);
+        // A guest can answer with another address than its card's, as with VRRP.
+        let by_port = || {
+            let id = guest_of_interface(entry?.bridge_port.as_ref()?.as_str())?;
+            let mut guests = self.guests_by_mac.values();
+            guests.find(|it| it.node == *asking && it.guest.as_ref().is_some_and(|it| it.0 == id))
+        };
+        // Isolated guest networks can reuse any address, so an answer from elsewhere counts more.
+        let by_address = || {
+            let is_unanswered = entry.is_none_or(|entry| entry.mac.is_none());
+            self.guests_by_address
+                .get(&address)
+                .filter(|_| is_unanswered)
+        };
+        let guest = || by_mac().or_else(by_port).or_else(by_address).cloned();
+        self.node_with(address).map(node).or_else(guest)
+    }
+}
+
+/// Returns the guest's plugged-in cards, each with its network.
+pub(crate) fn cards(guest: &Guest) -> impl Iterator<Item = (&GuestNet, Purpose)> {
+    let cards = guest.config.iter().flat_map(|config| &config.nets);
+    cards.filter(|card| !card.is_unplugged).filter_map(|card| {
+        let bridge = IfaceName::new(card.bridge.clone()?).ok()?;
+        let vlan = card.vlan.map(VlanId::get);
+        Some((card, Purpose::Guests { bridge, vlan }))
+    })
+}
+
+/// Returns the storages of the disks that the guest runs from.
+pub(crate) fn storages(guest: &Guest) -> impl Iterator<Item = &str> {
+    let disks = guest.config.iter().flat_map(|config| &config.disks);
+    let used = disks.filter(|disk| !disk.cdrom && !disk.slot.starts_with("unused"));
+    used.filter_map(|disk| disk.storage.as_deref())
+}
+
+fn allowed_nodes<'a>(config: &'a HaConfig, service: &str) -> Option<Vec<&'a NodeName>> {
+    let preference = config.node_preferences(service).find(|it| it.is_strict)?;
+    Some(preference.nodes.iter().map(|(name, _)| name).collect())
+}
+
+type Nodes<'a, 'b> = &'b [(Reporter<'a>, Option<NodeView<'a>>)];
+
+/// Takes each address from the node's running corosync, or else from the agreed nodelist.
+fn corosync_networks(
+    nodes: Nodes<'_, '_>,
+    conf: Option<&facts::corosync_conf::CorosyncConf>,
+) -> Vec<PeerNetwork> {
+    let resolve = |host: &str| {
+        let mut views = nodes.iter().filter_map(|(_, view)| view.as_ref());
+        host.parse()
+            .ok()
+            .or_else(|| views.find_map(|view| view.resolve(host)))
+    };
+    let mut links: BTreeMap<LinkNumber, BTreeMap<NodeName, Option<IpAddr>>> = BTreeMap::new();
+    for entry in conf.into_iter().flat_map(|conf| &conf.nodes) {
+        let Some(name) = entry.name.clone().and_then(|it| NodeName::new(it).ok()) else {
+            continue;
+        };
+        for (link, host) in &entry.addresses {
+            links
+                .entry(*link)
+                .or_default()
+                .insert(name.clone(), resolve(host));
+        }
+    }
+    for (node, _) in nodes {
+        let running = node
+            .corosync()
+            .and_then(|it| it.links.as_deref())
+            .unwrap_or_default();
+        for (link, members) in links.iter_mut().filter(|_| !running.is_empty()) {
+            if running.iter().all(|status| status.link != *link) {
+                members.remove(node.name());
+            }
+        }
+        for status in running {
+            let members = links.entry(status.link).or_default();
+            let address = members.entry(node.name().clone()).or_default();
+            *address = status.address.as_deref().and_then(resolve).or(*address);
+        }
+    }
+    let network = |(link, members)| PeerNetwork {
+        purpose: Purpose::Corosync(link),
+        members,
+        is_confirmed: true,
+    };
+    links.into_iter().map(network).collect()
+}
+
+fn management_network(nodes: Nodes<'_, '_>) -> Option<PeerNetwork> {
+    let own_address = |(node, view): &(Reporter<'_>, Option<NodeView<'_>>)| {
+        let mut members = node.members()?.nodes.iter();
+        let address = members.find(|it| it.name == *node.name())?.ip?;
+        view.as_ref()?.homes(address).next()?;
+        Some((node.name().clone(), Some(address)))
+    };
+    let members: BTreeMap<_, _> = nodes.iter().filter_map(own_address).collect();
+    (members.len() > 1).then_some(PeerNetwork {
+        purpose: Purpose::Management,
+        members,
+        is_confirmed: true,
+    })
+}
+
+/// Returns the networks of Ceph and of migrations. Every node's report counts, so that one node
+/// cannot hide a network.
+fn networks_by_prefix(nodes: Nodes<'_, '_>) -> Vec<PeerNetwork> {
+    let mut named: BTreeMap<(Purpose, IpNet), usize> = BTreeMap::new();
+    let mut name = |purpose: Purpose, prefixes: &[IpNet]| {
+        let unique: std::collections::BTreeSet<IpNet> = prefixes.iter().map(IpNet::trunc).collect();
+        for prefix in unique.into_iter().take(MAX_NETWORKS) {
+            *named.entry((purpose.clone(), prefix)).or_default() += 1;
+        }
+    };
+    for (node, _) in nodes {
+        if let Some(CephNetworks { public, cluster }) =
+            node.ceph().and_then(|it| it.networks.as_ref())
+        {
+            name(Purpose::CephPublic, public);
+            name(Purpose::CephCluster, cluster);
+        }
+        let datacenter = node.ha().and_then(|ha| ha.config.datacenter.as_ref());
+        let migration = datacenter.and_then(|it| it.migration_network.as_ref()?.parse().ok());
+        name(Purpose::Migration, migration.as_slice());
+    }
+    let with_ceph = nodes
+        .iter()
+        .filter(|(node, _)| node.ceph().is_some())
+        .count();
+    let mut named = Vec::from_iter(named);
+    named.sort_by_key(|(_, witnesses)| std::cmp::Reverse(*witnesses));
+    let network = |((purpose, prefix), witnesses): ((Purpose, IpNet), usize)| {
+        let member = |(node, view): &(Reporter<'_>, Option<NodeView<'_>>)| {
+            let mut addresses = view.as_ref()?.addresses().map(|(_, it)| it.address);
+            let address = addresses.find(|address| prefix.contains(address))?;
+            uses(nodes, node, &purpose).then(|| (node.name().clone(), Some(address)))
+        };
+        PeerNetwork {
+            members: nodes.iter().filter_map(member).collect(),
+            is_confirmed: witnesses >= with_ceph.clamp(1, witness::NEEDED),
+            purpose,
+        }
+    };
+    named.into_iter().take(MAX_NETWORKS).map(network).collect()
+}
+
+/// Whether the node takes part in one of Ceph's networks, or in migrations.
+pub(super) fn uses(nodes: Nodes<'_, '_>, node: &Reporter<'_>, purpose: &Purpose) -> bool {
+    let lists = nodes
+        .iter()
+        .filter_map(|(it, _)| it.ceph()?.daemons.as_ref());
+    let mut daemons = lists.flatten().filter(|it| it.is_on(node.name()));
+    match purpose {
+        Purpose::CephPublic => node.ceph().is_some() || daemons.next().is_some(),
+        Purpose::CephCluster => daemons.any(|daemon| daemon.kind == DaemonKind::Osd),
+        _ => true,
+    }
+}

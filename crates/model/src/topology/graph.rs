@@ -1,0 +1,431 @@
+//! The graph of all nodes' needs and paths, and its cache.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::change::{self, Change};
+use super::directory::{Directory, uses};
+use super::stack::{is_port, is_veth, port_state};
+use super::trace::Tracer;
+use super::view::NodeView;
+use super::{Need, PathState, cables};
+use crate::cluster::{Cluster, Derived, FreshNode, HeldFact, Node, Now, limit_ms};
+use crate::fleet::Hearing;
+use crate::purpose::Purpose;
+use facts::interfaces::Configuration;
+use facts::name::{IfaceName, NodeName, is_guest_interface};
+use facts::planned::{Planned, Running, plan};
+use facts::report::{Fact, Facts, Family};
+
+/// The maximum number of cards considered per node. SR-IOV can create hundreds.
+const MAX_CARDS: usize = 1_024;
+/// The maximum number of ports per node. Those in use come first.
+const MAX_PORTS: usize = 64;
+
+/// The kinds of facts that the graph is built from.
+const INPUTS: [Family; 14] = [
+    Family::Links,
+    Family::Bonds,
+    Family::Bridges,
+    Family::Ovs,
+    Family::Routes,
+    Family::Lldp,
+    Family::Interfaces,
+    Family::Guests,
+    Family::Storage,
+    Family::CorosyncConf,
+    Family::Corosync,
+    Family::Members,
+    Family::Ceph,
+    Family::Ha,
+];
+
+/// The needs of all nodes with their paths, as far as the ports. It knows nothing of switches.
+#[derive(Debug, Default)]
+pub struct Graph {
+    pub nodes: BTreeMap<NodeName, GraphNode>,
+    /// The networks that join nodes.
+    pub(super) networks: Vec<Network>,
+}
+
+#[derive(Debug, Default)]
+pub struct GraphNode {
+    /// Whether the node reports its interfaces now. Otherwise all of this is the last known state.
+    pub is_current: bool,
+    /// Whether its guests, storages and routes are all known, so that no need is missing.
+    pub is_complete: bool,
+    /// The needs, ordered by purpose.
+    pub needs: Vec<Need>,
+    pub ports: BTreeMap<IfaceName, GraphPort>,
+    /// The effect of applying the node's network files. `None` if it cannot be predicted.
+    pub change: Option<Change>,
+    /// Whether some path passes through another node.
+    pub(super) depends_on_nodes: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GraphPort {
+    pub state: PathState,
+    pub far_end: FarEnd,
+}
+
+/// The other end of a port's cable.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum FarEnd {
+    /// A switch, by its LLDP chassis id.
+    Switch(String),
+    Node(NodeName),
+    /// Probably this node, but nothing rules out a switch.
+    AssumedNode(NodeName),
+    Unknown,
+}
+
+/// A network that joins nodes.
+#[derive(Debug)]
+pub(super) struct Network {
+    /// The nodes, each with the index of its need.
+    pub(super) members: Vec<(NodeName, usize)>,
+    /// Whether some members reach each other over their own cables or through a third member.
+    pub(super) is_mesh: bool,
+}
+
+impl GraphNode {
+    pub fn need(&self, purpose: &Purpose) -> Option<&Need> {
+        let first = self.needs.partition_point(|need| need.purpose < *purpose);
+        self.needs
+            .get(first)
+            .filter(|need| need.purpose == *purpose)
+    }
+
+    /// Returns the needs with a traced path over this port.
+    pub fn needs_on<'a>(&'a self, port: &'a IfaceName) -> impl Iterator<Item = &'a Need> {
+        let needs = self.needs.iter();
+        needs.filter(|need| need.stacks().any(|stack| stack.has_port(port)))
+    }
+}
+
+impl FarEnd {
+    pub fn node(&self) -> Option<&NodeName> {
+        match self {
+            Self::Node(node) | Self::AssumedNode(node) => Some(node),
+            Self::Switch(_) | Self::Unknown => None,
+        }
+    }
+}
+
+/// A node's fresh facts while it reports, and its last known ones while it is silent.
+#[derive(Clone, Copy)]
+pub(super) struct Reporter<'a> {
+    pub(super) node: &'a Node,
+    pub(super) fresh: Option<FreshNode<'a>>,
+}
+
+impl<'a> Reporter<'a> {
+    pub(super) fn name(&self) -> &'a NodeName {
+        &self.node.name
+    }
+
+    fn is_complete(&self) -> bool {
+        let is_absent = |family: Family| self.fact(family).is_some_and(|it| *it == family.absent());
+        let guests = self.guests().is_some_and(|guests| {
+            let mut running = guests.here.iter().filter(|it| it.running != Some(false));
+            guests.left_out == 0 && running.all(|guest| guest.config.is_some())
+        });
+        (guests || is_absent(Family::Guests))
+            && (self.storage().is_some() || is_absent(Family::Storage))
+            && (self.routes().is_some() || is_absent(Family::Routes))
+    }
+
+    fn running(&self) -> Option<Running<'_>> {
+        Some(Running {
+            links: self.links()?,
+            bonds: self.bonds().map_or(&[], Vec::as_slice),
+            bridges: self.bridges().map_or(&[], Vec::as_slice),
+            ovs: self.ovs(),
+            routes: self.routes(),
+        })
+    }
+
+    /// Returns the configuration that the next reload or boot applies, and the network that it builds.
+    fn planned(&self) -> Option<(&Configuration, Planned)> {
+        // Interfaces in an unread file would look removed.
+        let standing = self.fact(Family::Interfaces)?.standing();
+        let files = self.interfaces().filter(|_| standing.problems.is_empty())?;
+        let current = files.current.as_ref()?;
+        let next = files.pending.as_ref().unwrap_or(current);
+        Some((next, plan(next, current, &self.running()?)?))
+    }
+
+    fn view(&self) -> Option<NodeView<'_>> {
+        let configuration = self.interfaces().and_then(|it| it.current.as_ref());
+        Some(NodeView::new(&self.running()?, configuration))
+    }
+}
+
+impl Facts for Reporter<'_> {
+    fn fact(&self, family: Family) -> Option<&Fact> {
+        match &self.fresh {
+            Some(fresh) => fresh.fact(family),
+            None => Some(&self.node.held(family)?.fact),
+        }
+    }
+}
+
+impl Graph {
+    fn build(cluster: &Cluster, now: Now) -> Self {
+        let nodes = cluster.nodes.values();
+        let nodes = nodes.filter(|node| node.seen.hearing != Hearing::Revoked);
+        let reporters = Vec::from_iter(nodes.map(|node| {
+            Reporter {
+                node,
+                fresh: node
+                    .is_speaking(now)
+                    .then_some(FreshNode { cluster, node, now }),
+            }
+        }));
+        let views = Vec::from_iter(reporters.iter().map(|node| (*node, node.view())));
+        let directory = Directory::new(&views);
+        let trace = |node: &Reporter<'_>, view: &NodeView<'_>| {
+            let mut ceph = vec![Purpose::CephPublic, Purpose::CephCluster];
+            ceph.retain(|purpose| uses(&views, node, purpose));
+            let (directory, ceph) = (&directory, &ceph);
+            Tracer {
+                node,
+                view,
+                directory,
+                ceph,
+            }
+            .needs()
+        };
+        let mut graph = Self::default();
+        for (node, view) in &views {
+            let part = view.as_ref().map(|view| {
+                let needs = trace(node, view);
+                GraphNode {
+                    is_current: node.fresh.is_some(),
+                    is_complete: node.is_complete(),
+                    ports: ports(view, &needs),
+                    needs,
+                    ..GraphNode::default()
+                }
+            });
+            graph
+                .nodes
+                .insert(node.name().clone(), part.unwrap_or_default());
+        }
+        graph.join(&directory, &reporters);
+        cables::find(&mut graph, &views);
+        for node in reporters.iter().filter(|node| node.fresh.is_some()) {
+            let change = || {
+                let (next, planned) = node.planned()?;
+                let state = Running {
+                    links: &planned.links,
+                    bonds: &planned.bonds,
+                    bridges: &planned.bridges,
+                    ovs: planned.ovs.as_ref(),
+                    routes: Some(&planned.routes),
+                };
+                let view = NodeView::new(&state, Some(next));
+                let after = trace(node, &view);
+                let mut change = change::compare(&graph, node.name(), &after)?;
+                change.add_conflicts(node.name(), &view, &directory);
+                change.missing_ports.clone_from(&planned.missing_ports);
+                Some(change)
+            };
+            let change = change();
+            if let Some(part) = graph.nodes.get_mut(node.name()) {
+                part.change = change;
+            }
+        }
+        graph
+    }
+
+    /// Links the needs that belong to the same network, and marks the routers among its members.
+    fn join(&mut self, directory: &Directory<'_>, reporters: &[Reporter<'_>]) {
+        for network in &directory.networks {
+            let member = |(name, address): (&NodeName, &Option<_>)| {
+                let mut needs = self.nodes.get(name)?.needs.iter();
+                let is_it = |it: &Need| it.purpose == network.purpose && it.address == *address;
+                Some((name.clone(), needs.position(is_it)?))
+            };
+            let mut joined = Network {
+                members: network.members.iter().filter_map(member).collect(),
+                is_mesh: false,
+            };
+            let needs = || self.members(&joined).map(|(_, _, need)| need);
+            let paths = needs().flat_map(|need| &need.paths);
+            let relays: Vec<NodeName> = paths.flat_map(|it| it.relays.iter().cloned()).collect();
+            let others = network.members.len().saturating_sub(1);
+            let is_partial = |need: &Need| {
+                let mut paths = need.paths.iter();
+                need.is_traced() && paths.any(|it| (1..others).contains(&it.next_nodes.len()))
+            };
+            let is_mesh = needs().any(is_partial);
+            joined.is_mesh = is_mesh;
+            for (name, index) in joined.members.iter().filter(|(it, _)| relays.contains(it)) {
+                let reporter = reporters.iter().find(|it| it.name() == name);
+                let forwards = reporter.and_then(|it| it.routes()?.forwards);
+                if let Some(need) = self
+                    .nodes
+                    .get_mut(name)
+                    .and_then(|it| it.needs.get_mut(*index))
+                {
+                    need.forwards |= forwards != Some(false);
+                }
+            }
+            self.networks.push(joined);
+        }
+    }
+
+    pub(super) fn members<'a>(
+        &'a self,
+        network: &'a Network,
+    ) -> impl Iterator<Item = (&'a NodeName, &'a GraphNode, &'a Need)> {
+        network.members.iter().filter_map(|(name, index)| {
+            let node = self.nodes.get(name)?;
+            Some((name, node, node.needs.get(*index)?))
+        })
+    }
+
+    pub fn need(&self, node: &NodeName, purpose: &Purpose) -> Option<&Need> {
+        self.nodes.get(node)?.need(purpose)
+    }
+
+    /// Returns the nodes that report their interfaces now.
+    pub fn current(&self) -> impl Iterator<Item = (&NodeName, &GraphNode)> {
+        self.nodes.iter().filter(|(_, node)| node.is_current)
+    }
+}
+
+/// Returns the node's cards. A veth counts only if a path uses it.
+fn ports(view: &NodeView<'_>, needs: &[Need]) -> BTreeMap<IfaceName, GraphPort> {
+    let is_used = |name: &IfaceName| {
+        let mut paths = needs.iter().flat_map(|need| &need.paths);
+        paths.any(|path| path.stack.has_port(name))
+    };
+    let links = view
+        .links
+        .iter()
+        .filter(|it| !is_guest_interface(it.name.as_str()));
+    let cards = links.filter(|link| {
+        is_port(link)
+            && (!is_veth(link)
+                || is_used(&link.name)
+                || view.addresses().any(|(home, _)| home.name == link.name))
+    });
+    let port = |link: &facts::link::Link| {
+        let (state, far_end) = (port_state(view, link), FarEnd::Unknown);
+        (link.name.clone(), GraphPort { state, far_end })
+    };
+    let (used, spare): (Vec<_>, Vec<_>) = cards.take(MAX_CARDS).partition(|it| is_used(&it.name));
+    used.into_iter()
+        .chain(spare)
+        .take(MAX_PORTS)
+        .map(port)
+        .collect()
+}
+
+/// The facts of one node that a graph was built from.
+struct NodeInputs {
+    name: NodeName,
+    state: (Hearing, bool),
+    all_facts: Arc<BTreeMap<Family, HeldFact>>,
+    /// Those of [`INPUTS`] that counted.
+    facts: [Option<Arc<Fact>>; INPUTS.len()],
+}
+
+impl NodeInputs {
+    fn of(node: &Node, now: Now) -> Self {
+        let is_speaking = node.is_speaking(now);
+        let fact = |family: Family| {
+            let held = node.held(family)?;
+            let counts = !is_speaking || held.age_ms(now) <= limit_ms(family);
+            counts.then(|| Arc::clone(&held.fact))
+        };
+        Self {
+            name: node.name.clone(),
+            state: (node.seen.hearing, is_speaking),
+            all_facts: Arc::clone(&node.seen.facts),
+            facts: INPUTS.map(fact),
+        }
+    }
+
+    fn matches(&self, other: &Self, is_alike: impl Fn(&Fact, &Fact) -> bool) -> bool {
+        let mut pairs = self.facts.iter().zip(&other.facts);
+        (&self.name, self.state) == (&other.name, other.state)
+            && pairs.all(|pair| match pair {
+                (Some(one), Some(other)) => Arc::ptr_eq(one, other) || is_alike(one, other),
+                (one, other) => one.is_none() && other.is_none(),
+            })
+    }
+}
+
+/// Whether two readings give the same graph. These facts change often in parts that it ignores.
+fn have_same_structure(one: &Fact, other: &Fact) -> bool {
+    fn both<T>(
+        one: &facts::reading::Reading<T>,
+        other: &facts::reading::Reading<T>,
+        is_same: impl Fn(&T, &T) -> bool,
+    ) -> bool {
+        let pair = one.known().zip(other.known());
+        pair.is_some_and(|(one, other)| is_same(one, other))
+    }
+    match (one, other) {
+        (Fact::Ha(one), Fact::Ha(other)) => both(one, other, |a, b| a.config == b.config),
+        (Fact::Ceph(one), Fact::Ceph(other)) => both(one, other, |a, b| {
+            (&a.networks, &a.daemons) == (&b.networks, &b.daemons)
+        }),
+        (Fact::Storage(one), Fact::Storage(other)) => {
+            both(one, other, |a, b| a.configured == b.configured)
+        }
+        _ => false,
+    }
+}
+
+/// A graph, and the facts that it was built from.
+struct CachedGraph {
+    inputs: Vec<Arc<NodeInputs>>,
+    graph: Arc<Graph>,
+}
+
+impl Cluster {
+    /// Returns the graph of needs and paths. It is rebuilt only after the network has changed.
+    pub fn graph(&self, now: Now) -> Arc<Graph> {
+        let nodes = || self.nodes.values();
+        let build = || Arc::new(Graph::build(self, now));
+        let cached = self.cache.get_or_init(|| CachedGraph {
+            inputs: nodes()
+                .map(|it| Arc::new(NodeInputs::of(it, now)))
+                .collect(),
+            graph: build(),
+        });
+        // Nodes go silent without an update, and clones of the cluster can differ.
+        let is_unchanged = |(node, then): (&Arc<Node>, &Arc<NodeInputs>)| {
+            let is_same = then.state == (node.seen.hearing, node.is_speaking(now))
+                && Arc::ptr_eq(&then.all_facts, &node.seen.facts);
+            is_same || then.matches(&NodeInputs::of(node, now), |_, _| false)
+        };
+        let valid = cached.filter(|cached| {
+            cached.inputs.len() == self.nodes.len() && nodes().zip(&cached.inputs).all(is_unchanged)
+        });
+        valid.map_or_else(build, |cached| Arc::clone(&cached.graph))
+    }
+}
+
+impl Derived for CachedGraph {
+    /// Drops the graph if the node's new facts change it, or if some of them have gone stale.
+    fn after_update(self: Arc<Self>, node: &Node, now: Now) -> Option<Arc<dyn Derived>> {
+        let new = NodeInputs::of(node, now);
+        let before = self.inputs.iter().find(|known| known.name == node.name);
+        let before = before.filter(|it| it.matches(&new, have_same_structure))?;
+        if Arc::ptr_eq(&before.all_facts, &new.all_facts) {
+            return Some(self);
+        }
+        let new = Arc::new(new);
+        let replace = |it| Arc::clone(if Arc::ptr_eq(it, before) { &new } else { it });
+        Some(Arc::new(Self {
+            inputs: self.inputs.iter().map(replace).collect(),
+            graph: Arc::clone(&self.graph),
+        }))
+    }
+}

@@ -1,0 +1,348 @@
+//! Lists the needs of one node, and traces their paths.
+
+use core::net::IpAddr;
+use std::collections::BTreeMap;
+
+use super::directory::{Directory, HaGuest, PeerNetwork, cards, storages};
+use super::graph::Reporter;
+use super::view::{NodeView, RouteChoice, covers};
+use super::{Basis, Defect, Need, Path, Stack};
+use crate::purpose::Purpose;
+use facts::guests::Guest;
+use facts::name::{NodeName, VlanId};
+use facts::report::Facts as _;
+use facts::routes::NextHop;
+use facts::storage::{StorageConfig, StorageKind};
+
+/// The maximum number of paths of one need.
+const MAX_PATHS: usize = 64;
+/// The maximum number of guest networks, and of storages, that are traced on one node.
+const MAX_NEEDS: usize = 1_024;
+
+pub(super) struct Tracer<'t, 'a> {
+    pub(super) node: &'t Reporter<'a>,
+    pub(super) view: &'t NodeView<'t>,
+    pub(super) directory: &'t Directory<'a>,
+    /// Those of Ceph's networks that the node takes part in.
+    pub(super) ceph: &'t [Purpose],
+}
+
+impl Tracer<'_, '_> {
+    pub(super) fn needs(&self) -> Vec<Need> {
+        let networks = self.directory.networks.iter();
+        let mut needs: Vec<Need> = networks.filter_map(|it| self.between_nodes(it)).collect();
+        for purpose in self.ceph {
+            let mut networks = self.directory.networks.iter();
+            let has_node = |it: &PeerNetwork| it.members.contains_key(self.node.name());
+            if !networks.any(|it| it.purpose == *purpose && it.is_confirmed && has_node(it)) {
+                needs.push(self.any_address(purpose.clone()));
+            }
+        }
+        if let Some(host) = &self.directory.qdevice {
+            needs.push(self.to_server(Purpose::Qdevice, host.as_deref()));
+        }
+        if let Some(collector) = self.view.routes.and_then(|routes| routes.collector) {
+            needs.push(Need::new(Purpose::Collector, self.paths_to(collector)));
+        }
+        let gateways = self.paths(self.view.default_route(), None);
+        if !gateways.is_empty() {
+            needs.push(Need::new(Purpose::Gateway, gateways));
+        }
+        self.add_storages(&mut needs);
+        needs.extend(self.guest_networks());
+        needs.sort_by(|one, other| one.purpose.cmp(&other.purpose));
+        needs
+    }
+
+    fn running_guests(&self) -> impl Iterator<Item = &Guest> {
+        let guests = self.node.guests().into_iter().flat_map(|it| &it.here);
+        guests.filter(|guest| guest.running != Some(false))
+    }
+
+    /// Returns the HA guests of other nodes that use `purpose` and are allowed here.
+    fn arriving(&self, purpose: &Purpose) -> impl Iterator<Item = &HaGuest<'_>> {
+        let name = self.node.name();
+        let guests = self.directory.ha_guests.get(purpose).into_iter().flatten();
+        guests.filter(move |it| {
+            it.node != name
+                && it
+                    .allowed
+                    .as_ref()
+                    .is_none_or(|nodes| nodes.contains(&name))
+        })
+    }
+
+    fn any_address(&self, purpose: Purpose) -> Need {
+        let homes = self.view.addresses().map(|(link, _)| &link.name);
+        let stacks = homes.take(MAX_PATHS).map(|it| Stack::below(self.view, it));
+        let stacks = stacks.filter(|stack| !stack.ports.is_empty());
+        Need {
+            basis: Basis::AnyAddress,
+            ..Need::new(purpose, stacks.map(Path::from).collect())
+        }
+    }
+
+    fn to_server<'h>(&self, purpose: Purpose, hosts: impl IntoIterator<Item = &'h str>) -> Need {
+        let addresses = hosts.into_iter().filter_map(|it| self.view.resolve(it));
+        let paths = addresses.flat_map(|address| self.paths_to(address));
+        let paths: Vec<Path> = paths.take(MAX_PATHS).collect();
+        match paths.is_empty() {
+            true => self.any_address(purpose),
+            false => Need::new(purpose, paths),
+        }
+    }
+
+    /// Returns the paths to a server. Empty if the routes are unknown.
+    fn paths_to(&self, server: IpAddr) -> Vec<Path> {
+        if server.is_loopback() || self.view.homes(server).next().is_some() {
+            return vec![Stack::internal().into()];
+        }
+        let mut paths = self.paths(self.view.route_to(server, None), Some(server));
+        if paths.is_empty() && self.view.routes.is_some() {
+            paths.push(Stack::defective(Defect::NoRoute).into());
+        }
+        paths
+    }
+
+    /// Returns a path for each next hop. Without a `server`, the paths end at their gateways.
+    fn paths(&self, choice: RouteChoice, server: Option<IpAddr>) -> Vec<Path> {
+        let name = self.node.name();
+        let path = |(hop, is_backup): (NextHop, bool)| {
+            let host = |address: IpAddr| {
+                let entry = self.view.neighbour(address, &hop.interface);
+                self.directory.host_of(address, name, entry)
+            };
+            let hosts: Vec<_> = hop
+                .gateway
+                .into_iter()
+                .chain(server)
+                .filter_map(host)
+                .collect();
+            let mut stack = Stack::below(self.view, &hop.interface);
+            let first = hop.gateway.or(server).and_then(host);
+            if first.is_some_and(|first| first.node == *name) && stack.defect.is_none() {
+                stack = Stack::internal();
+            }
+            Path {
+                gateway: hop.gateway,
+                destination: server.or(hop.gateway),
+                hosts,
+                is_backup,
+                ..stack.into()
+            }
+        };
+        hops(choice).take(MAX_PATHS).map(path).collect()
+    }
+
+    fn between_nodes(&self, network: &PeerNetwork) -> Option<Need> {
+        let purpose = network.purpose.clone();
+        let Some(own) = *network.members.get(self.node.name())? else {
+            return Some(self.any_address(purpose));
+        };
+        let mut need = Need {
+            address: Some(own),
+            ..Need::new(purpose, Vec::new())
+        };
+        let Some((home, _)) = self.view.homes(own).next() else {
+            let are_all_read = self.view.links.iter().all(|it| it.addresses.is_some());
+            let defect = are_all_read.then_some(Defect::NoAddress(own));
+            need.paths
+                .push(defect.map(Stack::defective).unwrap_or_default().into());
+            return Some(need);
+        };
+        let is_shared = self.view.homes(own).nth(1).is_some();
+        let is_routed = is_shared
+            || matches!(home.kind.as_deref(), Some("dummy"))
+            || home.name.as_str() == "lo";
+        if is_routed && self.view.routes.is_none() {
+            need.basis = Basis::Untraced;
+            return Some(need);
+        }
+        let peers = network.members.iter();
+        for (peer, address) in peers.filter(|(peer, _)| *peer != self.node.name()) {
+            let choice = address.map(|address| self.view.route_to(address, Some(own)));
+            // A mesh that has no route to a node falls back to the default route, which leads nowhere.
+            let leaves_by_home = |hop: &NextHop| {
+                self.view
+                    .homes(own)
+                    .any(|(link, _)| link.name == hop.interface)
+            };
+            let choice = choice.filter(|it| {
+                !(is_routed && it.is_default && !it.is_dynamic)
+                    || it.active.iter().any(leaves_by_home)
+            });
+            match choice.zip(*address).filter(|(it, _)| !it.active.is_empty()) {
+                Some((choice, address)) => {
+                    self.add_peer(&mut need, network, (peer, address), choice)
+                }
+                None if is_routed => {}
+                None => {
+                    let interface = home.name.clone();
+                    let hop = NextHop {
+                        interface,
+                        gateway: None,
+                    };
+                    if let Some(path) = self.path_for(&mut need, &hop, false) {
+                        path.next_nodes.insert(peer.clone());
+                    }
+                }
+            }
+        }
+        if need.paths.is_empty() {
+            need.paths.push(match is_routed {
+                true => Stack::defective(Defect::NoRoute).into(),
+                false => Stack::below(self.view, &home.name).into(),
+            });
+        }
+        let is_bridged = need.stacks().any(Stack::is_bridged);
+        need.forwards |= is_bridged;
+        Some(need)
+    }
+
+    fn add_peer(
+        &self,
+        need: &mut Need,
+        network: &PeerNetwork,
+        (peer, address): (&NodeName, IpAddr),
+        choice: RouteChoice,
+    ) {
+        let can_forward = self.view.routes.and_then(|it| it.forwards) == Some(true);
+        need.forwards |= choice.is_dynamic && can_forward;
+        let homes = || {
+            need.address
+                .into_iter()
+                .flat_map(|own| self.view.homes(own))
+        };
+        let is_on_link =
+            homes().any(|(link, it)| link.name.as_str() != "lo" && covers(it, address));
+        let homes: Vec<_> = homes().map(|(link, _)| &link.name).collect();
+        for (hop, is_backup) in hops(choice) {
+            let router = hop.gateway.and_then(|it| self.directory.node_with(it));
+            let router = router.filter(|it| network.members.contains_key(*it));
+            let is_elsewhere = router.is_none() && !homes.contains(&&hop.interface);
+            if let Some(path) = self.path_for(need, &hop, is_backup) {
+                path.next_nodes.insert(router.unwrap_or(peer).clone());
+                path.is_diverted |= is_on_link && is_elsewhere && !is_backup;
+                if router.is_some_and(|router| router != peer) {
+                    path.relays.extend(router.cloned());
+                } else if router.is_none() {
+                    path.gateway = path.gateway.or(hop.gateway);
+                }
+            }
+        }
+    }
+
+    /// Returns the need's path that leaves by this interface, and adds it if it is new.
+    fn path_for<'n>(
+        &self,
+        need: &'n mut Need,
+        hop: &NextHop,
+        is_backup: bool,
+    ) -> Option<&'n mut Path> {
+        let mut paths = need.paths.iter();
+        let known = paths.position(|path| path.stack.top() == Some(&hop.interface));
+        if known.is_none() && need.paths.len() < MAX_PATHS {
+            let stack = Stack::below(self.view, &hop.interface);
+            need.paths.push(Path {
+                is_backup,
+                ..stack.into()
+            });
+        }
+        let index = known.unwrap_or(need.paths.len().saturating_sub(1));
+        let path = need.paths.get_mut(index)?;
+        path.is_backup &= is_backup;
+        Some(path)
+    }
+
+    fn add_storages(&self, needs: &mut Vec<Need>) {
+        let configured = self.node.storage().and_then(|it| it.configured.as_ref());
+        let own = configured.into_iter().flatten().take(MAX_NEEDS);
+        let own: Vec<&StorageConfig> = own.filter(|it| it.is_for(self.node.name())).collect();
+        let mut users: BTreeMap<&str, Vec<u32>> = BTreeMap::new();
+        for guest in self.running_guests() {
+            for storage in storages(guest) {
+                add_once(users.entry(storage).or_default(), guest.id);
+            }
+        }
+        for storage in &own {
+            let guests = users.remove(storage.id.as_str()).unwrap_or_default();
+            let purpose = Purpose::Storage(storage.id.clone());
+            let base = own.iter().find(|it| Some(&it.id) == storage.base.as_ref());
+            let need = match &storage.kind {
+                _ if storage.server.is_some() => self.to_server(purpose, storage.hosts()),
+                _ if base.is_some() => {
+                    self.to_server(purpose, base.into_iter().flat_map(|it| it.hosts()))
+                }
+                StorageKind::Rbd | StorageKind::Cephfs => {
+                    for ceph in needs
+                        .iter_mut()
+                        .filter(|it| it.purpose == Purpose::CephPublic)
+                    {
+                        ceph.guests.extend(&guests);
+                        ceph.guests.sort_unstable();
+                        ceph.guests.dedup();
+                    }
+                    continue;
+                }
+                // A mount or a SAN that was set up by hand. It may not use this network at all.
+                _ if storage.is_shared() != Some(false) => self.any_address(purpose),
+                _ => continue,
+            };
+            let arriving_guest = self.arriving(&need.purpose).next().map(|guest| guest.id);
+            needs.push(Need {
+                guests,
+                arriving_guest,
+                ..need
+            });
+        }
+    }
+
+    fn guest_networks(&self) -> Vec<Need> {
+        let mut needs: BTreeMap<Purpose, Need> = BTreeMap::new();
+        let trace = |purpose: &Purpose| {
+            let stack = match purpose {
+                Purpose::Guests { bridge, vlan } => {
+                    let tag = vlan.and_then(|id| VlanId::new(id.into()).ok());
+                    Stack::of_guest(self.view, bridge, tag)
+                }
+                _ => Stack::default(),
+            };
+            Need::new(purpose.clone(), vec![stack.into()])
+        };
+        for guest in self.running_guests() {
+            for (card, purpose) in cards(guest) {
+                if needs.len() < MAX_NEEDS || needs.contains_key(&purpose) {
+                    let need = needs.entry(purpose).or_insert_with_key(trace);
+                    add_once(&mut need.guests, guest.id);
+                    need.guest_mtu = need.guest_mtu.max(card.mtu_bytes.zip(Some(guest.id)));
+                }
+            }
+        }
+        let wanted = self.directory.ha_guests.keys();
+        let wanted = wanted.filter(|purpose| matches!(purpose, Purpose::Guests { .. }));
+        for purpose in wanted.take(MAX_NEEDS) {
+            if let Some(first) = self.arriving(purpose).next() {
+                let need = needs.entry(purpose.clone()).or_insert_with_key(trace);
+                need.arriving_guest = Some(first.id);
+                let mtus = self
+                    .arriving(purpose)
+                    .map(|it| it.mtu_bytes.zip(Some(it.id)));
+                need.guest_mtu = mtus.fold(need.guest_mtu, Ord::max);
+            }
+        }
+        needs.into_values().collect()
+    }
+}
+
+/// Returns each next hop, and whether it is a backup.
+fn hops(choice: RouteChoice) -> impl Iterator<Item = (NextHop, bool)> {
+    let active = choice.active.into_iter().map(|hop| (hop, false));
+    active.chain(choice.backups.into_iter().map(|hop| (hop, true)))
+}
+
+/// Adds a guest to a list that is filled one guest after the other.
+fn add_once(guests: &mut Vec<u32>, id: u32) {
+    if guests.last() != Some(&id) {
+        guests.push(id);
+    }
+}

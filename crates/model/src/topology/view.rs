@@ -1,0 +1,193 @@
+//! The network facts of one node, indexed for tracing.
+
+use core::net::IpAddr;
+use std::collections::BTreeMap;
+
+use ipnet::IpNet;
+
+use facts::bond::Bond;
+use facts::bridge::Bridge;
+use facts::interfaces::{Configuration, Interface};
+use facts::link::{Address, Link};
+use facts::name::{IfaceName, is_guest_interface};
+use facts::ovs::Ovs;
+use facts::planned::Running;
+use facts::routes::{NeighbourEntry, NextHop, Route, RouteOrigin, Routes};
+
+/// A node's network as it runs, or as its files would make it.
+pub(super) struct NodeView<'a> {
+    pub(super) links: &'a [Link],
+    pub(super) bonds: &'a [Bond],
+    pub(super) bridges: &'a [Bridge],
+    pub(super) ovs: Option<&'a Ovs>,
+    pub(super) routes: Option<&'a Routes>,
+    configuration: Option<&'a Configuration>,
+    by_name: BTreeMap<&'a str, &'a Link>,
+    /// The ports of each bond and bridge, without those of guests.
+    members: BTreeMap<&'a IfaceName, Vec<&'a Link>>,
+    /// The VLAN interfaces, by their parent and id.
+    vlans: BTreeMap<(&'a IfaceName, u16), &'a Link>,
+    /// The global addresses.
+    addresses: Vec<(&'a Link, &'a Address)>,
+}
+
+/// The next hops for one destination.
+#[derive(Default)]
+pub(super) struct RouteChoice {
+    /// Those in use. Empty if there is no route.
+    pub(super) active: Vec<NextHop>,
+    /// Those that take over by themselves.
+    pub(super) backups: Vec<NextHop>,
+    pub(super) is_dynamic: bool,
+    pub(super) is_default: bool,
+}
+
+impl<'a> NodeView<'a> {
+    pub(super) fn new(state: &Running<'a>, configuration: Option<&'a Configuration>) -> Self {
+        let mut view = Self {
+            links: state.links,
+            bonds: state.bonds,
+            bridges: state.bridges,
+            ovs: state.ovs,
+            routes: state.routes,
+            configuration,
+            by_name: BTreeMap::new(),
+            members: BTreeMap::new(),
+            vlans: BTreeMap::new(),
+            addresses: Vec::new(),
+        };
+        for link in state
+            .links
+            .iter()
+            .filter(|it| !is_guest_interface(it.name.as_str()))
+        {
+            view.by_name.insert(link.name.as_str(), link);
+            if let Some(master) = &link.master {
+                view.members.entry(master).or_default().push(link);
+            }
+            if let Some((parent, id)) = link.link.as_ref().zip(link.vlan) {
+                view.vlans.insert((parent, id.get()), link);
+            }
+            let addresses = link.addresses.iter().flatten();
+            let global =
+                addresses.filter(|it| !matches!(it.scope.as_deref(), Some("link" | "host")));
+            view.addresses.extend(global.map(|address| (link, address)));
+        }
+        view
+    }
+
+    pub(super) fn link(&self, name: &str) -> Option<&'a Link> {
+        self.by_name.get(name).copied()
+    }
+
+    pub(super) fn members(&self, master: &IfaceName) -> impl Iterator<Item = &'a Link> {
+        self.members.get(master).into_iter().flatten().copied()
+    }
+
+    pub(super) fn vlan_on(&self, parent: &'a IfaceName, id: u16) -> Option<&'a Link> {
+        self.vlans.get(&(parent, id)).copied()
+    }
+
+    pub(super) fn configured(&self, name: &IfaceName) -> Option<&'a Interface> {
+        self.configuration?.interface(name.as_str())
+    }
+
+    pub(super) fn addresses(&self) -> impl Iterator<Item = (&'a Link, &'a Address)> {
+        self.addresses.iter().copied()
+    }
+
+    /// Returns the interfaces that have this address. In a routed mesh there are several.
+    pub(super) fn homes(&self, address: IpAddr) -> impl Iterator<Item = (&'a Link, &'a Address)> {
+        self.addresses()
+            .filter(move |(_, it)| it.address == address)
+    }
+
+    /// Parses an address, or looks up the address that the node found for a host name.
+    pub(super) fn resolve(&self, host: &str) -> Option<IpAddr> {
+        let by_name = || self.routes?.names.get(host).copied();
+        host.parse().ok().or_else(by_name)
+    }
+
+    pub(super) fn neighbour(&self, address: IpAddr, on: &IfaceName) -> Option<&'a NeighbourEntry> {
+        let mut entries = self.routes?.neighbours.iter();
+        entries.find(|entry| entry.address == address && entry.interface == *on)
+    }
+
+    /// Returns the next hops for a destination. The kernel's own answer comes first, then the main
+    /// table, then the networks of the node's addresses.
+    pub(super) fn route_to(&self, destination: IpAddr, source: Option<IpAddr>) -> RouteChoice {
+        let mut choice = self.choose(|route| route.destination.contains(&destination));
+        let mut lookups = self.routes.into_iter().flat_map(|routes| &routes.lookups);
+        let lookup = lookups.find(|lookup| lookup.destinations.contains(&destination));
+        if let Some(lookup) = lookup {
+            match &lookup.next_hop {
+                Some(hop) if choice.active.contains(hop) => {}
+                // Policy routing overrides the main table.
+                hop => {
+                    choice = RouteChoice::default();
+                    choice.active.extend(hop.clone());
+                }
+            }
+        }
+        if choice.active.is_empty() || choice.is_default {
+            // The kernel drops the route of a disabled interface, and uses the default route instead.
+            let is_reported = lookup.is_some() || choice.is_default;
+            let covering = self.addresses().filter(|(link, address)| {
+                covers(address, destination) && (!is_reported || link.admin_up == Some(false))
+            });
+            let best = covering.max_by_key(|(_, it)| (it.prefix_len, Some(it.address) == source));
+            if let Some((link, _)) = best {
+                choice = RouteChoice::default();
+                choice.active.push(NextHop {
+                    interface: link.name.clone(),
+                    gateway: None,
+                });
+            }
+        }
+        choice
+    }
+
+    /// Returns the default route of IPv4, or else of IPv6.
+    pub(super) fn default_route(&self) -> RouteChoice {
+        let of = |is_ipv4: bool| {
+            self.choose(|route| {
+                route.destination.prefix_len() == 0 && route.destination.addr().is_ipv4() == is_ipv4
+            })
+        };
+        Some(of(true))
+            .filter(|choice| !choice.active.is_empty())
+            .unwrap_or_else(|| of(false))
+    }
+
+    fn choose(&self, applies: impl Fn(&Route) -> bool) -> RouteChoice {
+        let table = self.routes.into_iter().flat_map(|routes| &routes.table);
+        let mut routes: Vec<&Route> = table.filter(|route| applies(route)).collect();
+        routes.sort_by_key(|it| (std::cmp::Reverse(it.destination.prefix_len()), it.metric));
+        let Some((best, others)) = routes.split_first() else {
+            return RouteChoice::default();
+        };
+        let is_default = |route: &Route| route.destination.prefix_len() == 0;
+        let is_dynamic = best.origin == RouteOrigin::Daemon;
+        let fails_over = is_dynamic || self.routes.is_some_and(|it| it.ignores_dead_links);
+        // Nothing says that the default gateway leads into a private network.
+        let backups = others
+            .iter()
+            .filter(|route| fails_over && is_default(route) == is_default(best));
+        let backups = backups.flat_map(|route| &route.next_hops);
+        RouteChoice {
+            active: best.next_hops.clone(),
+            backups: backups.filter(|it| it.gateway.is_some()).cloned().collect(),
+            is_dynamic,
+            is_default: is_default(best),
+        }
+    }
+}
+
+/// Whether `other` is in the network of `address`.
+pub(super) fn covers(address: &Address, other: IpAddr) -> bool {
+    let base = address.peer.unwrap_or(address.address);
+    let network = address
+        .prefix_len
+        .and_then(|len| IpNet::new(base, len).ok());
+    network.is_some_and(|network| network.contains(&other))
+}

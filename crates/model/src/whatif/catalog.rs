@@ -1,0 +1,258 @@
+//! The parts that can fail, and their translation into failures of the graph's elements.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::part::{FailureMode, Part};
+use super::present::Present;
+use crate::cluster::{Cluster, Now};
+use crate::purpose::Purpose;
+use crate::topology::{Failures, PortFailure, PortId, SwitchBasis, SwitchId, SwitchOf, Topology};
+use facts::name::is_guest_interface;
+use facts::report::Facts as _;
+
+/// The maximum number of links between switches that are listed.
+const MAX_SWITCH_LINKS: usize = 64;
+
+pub(crate) type ItemId = usize;
+
+#[derive(Debug, Clone)]
+pub(crate) struct Item {
+    pub(crate) part: Part,
+    pub(crate) label: String,
+    /// The node's index, if the item is a node.
+    pub(crate) place: Option<usize>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Catalog {
+    pub(crate) items: Vec<Item>,
+    /// The number of items that are worth ranking. The others can only be asked for by name.
+    pub(crate) ranked: usize,
+    index: BTreeMap<Part, ItemId>,
+}
+
+impl Catalog {
+    pub(crate) fn new(present: &Present, topology: &Topology, cluster: &Cluster, now: Now) -> Self {
+        let mut catalog = Self::default();
+        for (id, switch) in &topology.switches {
+            catalog.add(Part::Switch(id.0.clone()), &switch.label);
+            if switch.basis == SwitchBasis::Lacp {
+                catalog.add(Part::System(id.0.clone()), &switch.label);
+            }
+        }
+        for (place, name) in present.names.iter().enumerate() {
+            catalog.add(Part::Node(name.clone()), "").place = Some(place);
+        }
+        for (node, iface) in topology.ports.keys() {
+            catalog.add(Part::Iface(node.clone(), iface.clone()), "");
+        }
+        if present.config.qdevice.is_some() {
+            catalog.add(Part::Qdevice, "");
+        }
+        for link in &present.links {
+            catalog.add(Part::Network(link.link), "");
+        }
+        catalog.add_paths(topology, |purpose| {
+            !matches!(purpose, Purpose::Guests { vlan: Some(_), .. })
+        });
+        for (one, other) in switch_links(topology).into_iter().take(MAX_SWITCH_LINKS) {
+            let label = |id| topology.switches.get(id).map_or("", |it| it.label.as_str());
+            let label = format!("{} and {}", label(one), label(other));
+            catalog.add(Part::SwitchLink(one.0.clone(), other.0.clone()), &label);
+        }
+        catalog.ranked = catalog.items.len();
+        catalog.add_paths(topology, |_| true);
+        for node in cluster.fresh(now) {
+            let links = node.links().into_iter().flatten();
+            for link in links.filter(|link| !is_guest_interface(link.name.as_str())) {
+                catalog.add(Part::Iface(node.name().clone(), link.name.clone()), "");
+                if let Some(vlan) = link.vlan {
+                    catalog.add(Part::Vlan(vlan), "");
+                }
+            }
+        }
+        catalog
+    }
+
+    fn add(&mut self, part: Part, label: &str) -> &mut Item {
+        let id = *self.index.entry(part.clone()).or_insert(self.items.len());
+        if id == self.items.len() {
+            let label = label.to_owned();
+            self.items.push(Item {
+                part,
+                label,
+                place: None,
+            });
+        }
+        #[expect(
+            clippy::indexing_slicing,
+            reason = "either listed before or just pushed"
+        )]
+        &mut self.items[id]
+    }
+
+    fn add_paths(&mut self, topology: &Topology, counts: impl Fn(&Purpose) -> bool) {
+        for (name, node) in topology.graph.current() {
+            let needs = node.needs.iter().filter(|need| counts(&need.purpose));
+            for stack in needs.flat_map(|need| &need.paths).map(|path| &path.stack) {
+                for iface in &stack.through {
+                    self.add(Part::Iface(name.clone(), iface.clone()), "");
+                }
+                for vlan in &stack.vlans {
+                    self.add(Part::Vlan(*vlan), "");
+                }
+                let mut ports = stack.ports.iter();
+                if ports.any(|it| *topology.switch_of(name, &it.name) == SwitchOf::Unknown) {
+                    self.add(Part::UnknownSwitches, "");
+                }
+            }
+        }
+    }
+
+    /// Finds a part by its name, or a switch by its label. Any two switches can have a link.
+    pub(crate) fn find(&mut self, part: &Part) -> Option<ItemId> {
+        if let Some(id) = self.index.get(part) {
+            return Some(*id);
+        }
+        let switch = |asked: &str| {
+            self.items
+                .iter()
+                .enumerate()
+                .find_map(|(index, item)| match &item.part {
+                    Part::Switch(id) if id == asked || item.label == asked => {
+                        Some((index, id.clone(), item.label.clone()))
+                    }
+                    _ => None,
+                })
+        };
+        match part {
+            Part::Switch(asked) => Some(switch(asked)?.0),
+            Part::SwitchLink(one, other) => {
+                let ((_, one, first), (_, other, second)) = (switch(one)?, switch(other)?);
+                let link = (one != other).then_some(Part::SwitchLink(one, other))?;
+                self.add(link.clone(), &format!("{first} and {second}"));
+                self.index.get(&link).copied()
+            }
+            _ => None,
+        }
+    }
+
+    pub(crate) fn failures(
+        &self,
+        topology: &Topology,
+        failed: &[(ItemId, FailureMode)],
+    ) -> Failures {
+        let mut failures = Failures::default();
+        let mut switches = Vec::new();
+        for (id, mode) in failed {
+            let mode = match mode {
+                FailureMode::Dark => PortFailure::Dark,
+                FailureMode::Mute => PortFailure::Mute,
+            };
+            let Some(part) = self.items.get(*id).map(|item| &item.part) else {
+                continue;
+            };
+            match part {
+                Part::Node(node) => drop(failures.nodes.insert(node.clone())),
+                Part::Iface(node, iface) => failures.fail(node, iface, mode),
+                Part::Switch(_) | Part::System(_) | Part::UnknownSwitches => {
+                    switches.push((part, mode))
+                }
+                Part::SwitchLink(one, other) => {
+                    failures
+                        .splits
+                        .push([one, other].map(|id| ports_of(topology, id)));
+                }
+                Part::Vlan(vlan) => drop(failures.vlans.insert(*vlan)),
+                Part::Network(link) => drop(failures.networks.insert(*link)),
+                Part::Qdevice => {}
+            }
+        }
+        failures.is_outside =
+            !(switches.is_empty() && failures.vlans.is_empty() && failures.splits.is_empty());
+        for ((node, port), switch) in topology.ports.iter().filter(|_| !switches.is_empty()) {
+            if let Some(failure) = failure_behind(switch, &switches) {
+                failures.fail(node, port, failure);
+            }
+        }
+        failures
+    }
+}
+
+fn ports_of(topology: &Topology, id: &str) -> BTreeSet<PortId> {
+    let switch = topology.switches.get(&SwitchId(id.to_owned()));
+    switch
+        .map(|switch| switch.ports.clone())
+        .unwrap_or_default()
+}
+
+/// Returns how a port fails with these switches.
+fn failure_behind(switch: &SwitchOf, failed: &[(&Part, PortFailure)]) -> Option<PortFailure> {
+    let worst = |is_it: &dyn Fn(&Part) -> bool| {
+        let hits = failed.iter().filter(|(part, _)| is_it(part));
+        hits.map(|(_, mode)| *mode).max()
+    };
+    let of = |id: &SwitchId| worst(&|part| matches!(part, Part::Switch(it) if *it == id.0));
+    let unknown = || worst(&|part| *part == Part::UnknownSwitches);
+    let possible = |is_it: &dyn Fn(&Part) -> bool| worst(is_it).map(|_| PortFailure::Possible);
+    let any_switch = || possible(&|part| matches!(part, Part::Switch(_)));
+    match switch {
+        SwitchOf::None => None,
+        SwitchOf::Known(id) => of(id),
+        SwitchOf::System(id) => {
+            let system = worst(&|part| matches!(part, Part::System(it) if *it == id.0));
+            system.or_else(unknown).or_else(any_switch)
+        }
+        SwitchOf::OneOf(ids) => {
+            let all = ids.iter().map(of).min().flatten().filter(|_| ids.len() > 1);
+            all.or_else(|| ids.iter().find_map(of).map(|_| PortFailure::Possible))
+        }
+        SwitchOf::Unknown => unknown().or_else(any_switch),
+    }
+}
+
+/// Returns the pairs of switches that carry the same network, and so must be linked. The halves of
+/// an MLAG pair are left out: what they do without their link depends on the vendor.
+fn switch_links(topology: &Topology) -> BTreeSet<(&SwitchId, &SwitchId)> {
+    let mut shared: BTreeMap<&Purpose, BTreeSet<&SwitchId>> = BTreeMap::new();
+    let mut pairs: BTreeSet<BTreeSet<&SwitchId>> = BTreeSet::new();
+    for (name, node) in topology.graph.current() {
+        for (need, stack) in node
+            .needs
+            .iter()
+            .filter_map(|it| Some((it, it.only_stack()?)))
+        {
+            let switches =
+                stack
+                    .ports
+                    .iter()
+                    .filter_map(|port| match topology.switch_of(name, &port.name) {
+                        SwitchOf::Known(id) => Some(id),
+                        _ => None,
+                    });
+            shared
+                .entry(&need.purpose)
+                .or_default()
+                .extend(switches.clone());
+            if stack.speaks_lacp() {
+                pairs.insert(switches.collect());
+            }
+        }
+    }
+    let mut links = BTreeSet::new();
+    for switches in shared
+        .values()
+        .filter(|it| it.len() <= MAX_SWITCH_LINKS)
+        .collect::<BTreeSet<_>>()
+    {
+        for (index, one) in switches.iter().enumerate() {
+            links.extend(switches.iter().skip(index + 1).map(|other| (*one, *other)));
+        }
+    }
+    links.retain(|(one, other)| {
+        !pairs
+            .iter()
+            .any(|it| it.contains(one) && it.contains(other))
+    });
+    links
+}
