@@ -110,6 +110,23 @@ impl Collector {
         spool.acknowledge(self.next - 1, now).unwrap();
     }
 
+    /// Starts and kills the agent until all `written` lines have arrived.
+    fn catch_up(&mut self, written: &BTreeMap<String, u64>, start: impl Fn() -> Child) {
+        let begun = Instant::now();
+        // Let each process live longer than the previous one, because on a busy machine a short run
+        // makes no progress.
+        let mut life = Duration::from_millis(300);
+        while self.lines != *written {
+            assert!(begun.elapsed() < LONG, "{:?} of {written:?}", self.lines);
+            let mut follower = start();
+            std::thread::sleep(life);
+            life = life * 3 / 2;
+            follower.kill().unwrap();
+            follower.wait().unwrap();
+            self.collect();
+        }
+    }
+
     fn line(&mut self, json: &str) {
         let event: JournalEvent = serde_json::from_str(json).unwrap();
         let (name, number) = event.message.split_once(' ').unwrap();
@@ -150,6 +167,10 @@ fn every_line_is_stored_exactly_once_despite_kills() {
             .spawn()
             .unwrap()
     };
+    // Without a cursor, the agent reads only the newest entries. Let it store one before the flood.
+    journald.log_lines("corosync", &["first 1".to_owned()]);
+    collector.catch_up(&BTreeMap::from([("first".to_owned(), 1)]), start);
+    collector.lines.clear();
     let writers: Vec<Child> = WRITERS.iter().map(|name| writer(&journald, name)).collect();
     let mut draw = Draw(wanted("QUORATE_SEED", 0x51_0e7));
     let (mut rotations, begun) = (0, Instant::now());
@@ -170,23 +191,7 @@ fn every_line_is_stored_exactly_once_despite_kills() {
         }
     }
     let written: BTreeMap<String, u64> = writers.into_iter().zip(WRITERS).map(end).collect();
-    let ended = Instant::now();
-    // Let each process live longer than the previous one, because on a busy machine a short run
-    // makes no progress.
-    let mut life = Duration::from_millis(300);
-    while collector.lines != written {
-        assert!(
-            ended.elapsed() < LONG,
-            "{:?} of {written:?}",
-            collector.lines
-        );
-        let mut follower = start();
-        std::thread::sleep(life);
-        life = life * 3 / 2;
-        follower.kill().unwrap();
-        follower.wait().unwrap();
-        collector.collect();
-    }
+    collector.catch_up(&written, start);
     println!(
         "{kills} kills, {rotations} rotations, {} journal files, {} torn writes, {} lines each once, {:.0} s",
         journald.files().len(),
