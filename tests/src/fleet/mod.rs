@@ -14,6 +14,7 @@ mod spool;
 mod tally;
 mod thief;
 pub mod watch;
+mod workload;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -71,7 +72,8 @@ pub struct Options {
     /// Each agent's bond loses and regains a port from time to time
     #[arg(long)]
     pull_cables: bool,
-    /// Behaves like a real cluster: distinct reports, periodic measurements and compression
+    /// Behaves like a real cluster: distinct reports with guests, HA and storage, periodic
+    /// measurements and compression
     #[arg(long)]
     lifelike: bool,
     /// Polls incidents with this operator file, and prints them when they change

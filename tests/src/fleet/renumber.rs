@@ -143,6 +143,18 @@ mod tests {
         let found = model::rule::findings(&Scene::new(&cluster, now, &thresholds, &site));
         let mut rules = Vec::from_iter(found.iter().map(|found| found.rule.name));
         rules.sort_unstable();
-        assert_eq!(rules, ["corosync-even-votes", "corosync-links-together"]);
+        assert_eq!(
+            rules,
+            [
+                "corosync-even-votes",
+                "corosync-links-together",
+                "corosync-shared-path"
+            ]
+        );
+        // The benchmark must pay for a whole graph.
+        for node in cluster.graph(now).nodes.values() {
+            assert!(node.is_complete && node.change.is_some());
+            assert!(node.needs.iter().all(|need| need.is_traced()));
+        }
     }
 }

@@ -8,23 +8,28 @@ use facts::reading::Reading;
 use facts::report::{Fact, Family};
 use proto::fact::ReadFact;
 use proto::v1::{self, agent_message::Message};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::renumber::Seat;
+use super::workload;
 
 const REPORT: &str = include_str!("../../fixtures/report.json");
 /// The index of the link whose carrier flaps.
 pub(super) const FLAPPING: usize = 2;
 
-/// Returns all facts of the captured report in wire format, with a read time of zero.
+/// Returns all facts of the captured report in wire format, with a read time of zero. A node with a
+/// seat also has guests, HA and storage.
 pub(super) fn facts(seat: Option<Seat>) -> Result<Arc<[v1::Fact]>> {
     let report: Map<String, Value> = serde_json::from_str(REPORT)?;
     let mut facts = Vec::new();
     for family in Family::ALL.iter().copied() {
-        let Some(reading) = report.get(family.key()) else {
-            continue;
+        let added = seat.map_or(Ok(None), |seat| workload::value(family, seat))?;
+        let reading = match (added, report.get(family.key()), seat) {
+            (Some(value), ..) => json!({"known": value, "at": workload::READ_AT}),
+            (None, Some(reading), Some(seat)) => seat.renumber(reading)?,
+            (None, Some(reading), None) => reading.clone(),
+            (None, None, _) => continue,
         };
-        let reading = seat.map_or_else(|| Ok(reading.clone()), |seat| seat.renumber(reading))?;
         let reading: Reading<Value> = serde_json::from_value(reading)?;
         let fact =
             fact(family, reading).with_context(|| format!("{} of the report", family.key()))?;
@@ -60,13 +65,18 @@ pub(super) fn sent(facts: &[v1::Fact], now_ms: u64) -> Vec<v1::Fact> {
 }
 
 /// Returns the fact, if any, that an idle agent sends with this heartbeat. Timestamps and counters
-/// keep changing, so it resends the quorumtool output every minute and corosync's cmap every 15
-/// minutes.
+/// keep changing, so it resends the quorumtool output and HA's status every minute, and corosync's
+/// cmap and the storages every 15 minutes.
 pub(super) fn measures(facts: &[v1::Fact], heartbeat: u64, now_ms: u64) -> Option<v1::Fact> {
-    let every = [(450, v1::Family::Cmap), (30, v1::Family::Quorumtool)];
-    let (_, family) = every
+    let schedule = [
+        (450, 1, v1::Family::Cmap),
+        (450, 2, v1::Family::Storage),
+        (30, 0, v1::Family::Quorumtool),
+        (30, 15, v1::Family::Ha),
+    ];
+    let (.., family) = schedule
         .into_iter()
-        .find(|(every, _)| heartbeat.is_multiple_of(*every))?;
+        .find(|(every, offset, _)| heartbeat % every == *offset)?;
     let fact = facts.iter().find(|fact| fact.family() == family)?;
     Some(v1::Fact {
         read_at_boottime_ms: now_ms,
