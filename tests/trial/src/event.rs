@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::site::{Card, Node, Port, Site};
 
+/// User-mode Linux has one processor. With eight nodes, a site takes over ten minutes to start.
+const MAX_USER_MODE_NODES: usize = 4;
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Event {
     Port(PortFault, Port),
@@ -153,6 +156,7 @@ impl Event {
             });
         }
         all.extend(of_guests(site).into_iter().map(Self::Harmless));
+        all.retain(|event| !event.needs_user_mode() || site.nodes <= MAX_USER_MODE_NODES);
         all
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::action::Action;
-use crate::event::{Event, Harmless, NodeFault, SwitchFault};
+use crate::event::{Event, Harmless, NodeFault, PortFault, SwitchFault};
 use crate::plan::FailureKind;
 use crate::record::{
     Answer, Forecast, Incident, Message, MessageKind, Need, Phase, Record, Severity, Subject,
@@ -297,9 +297,14 @@ pub(crate) fn is_about(subject: &Subject, event: &Event, site: &Site, truth: &Tr
             .is_some_and(|it| it.node == node.to_string())
     };
     match event {
-        Event::Port(_, port) => {
+        Event::Port(fault, port) => {
+            use PortFault::{Delay, OneWay, PacketLoss, PortMute};
+            // With two nodes and no lost link, nothing shows at which end the fault is.
+            let is_symmetric =
+                site.nodes == 2 && matches!(fault, PortMute | OneWay | PacketLoss | Delay);
             let mut ends = [port.clone()].into_iter().chain(site.peer_of(port));
-            ends.any(|end| is_port(subject, &end, site) || is_lost_node(end.node))
+            (is_symmetric && subject.path.is_some())
+                || ends.any(|end| is_port(subject, &end, site) || is_lost_node(end.node))
         }
         Event::VlanOffTrunk(port, id) => {
             let is_vlan =
