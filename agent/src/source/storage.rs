@@ -4,6 +4,8 @@
 //! Storages are not probed here, because a hung storage would hang the probe. Each node's pvestatd
 //! probes them and reports the responsive ones to pmxcfs.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use facts::name::NodeName;
@@ -19,7 +21,10 @@ use crate::source::{members, pve_version};
 pub(super) const CONFIG: &str = "etc/pve/storage.cfg";
 const STATISTICS: &str = "etc/pve/.rrd";
 const JOBS: &str = "etc/pve/replication.cfg";
-pub(crate) const FILES: &[&str] = &[CONFIG, STATISTICS, JOBS];
+const ISCSI_TARGETS: &str = "sys/class/iscsi_session/*/targetname";
+const ISCSI_PORTALS: &str = "sys/class/iscsi_connection/*/persistent_address";
+pub(crate) const FILES: &[&str] = &[CONFIG, STATISTICS, JOBS, ISCSI_TARGETS, ISCSI_PORTALS];
+const MAX_ISCSI_SESSIONS: usize = 256;
 
 /// The interval between reads if a storage depends on the network.
 const REMOTE_INTERVAL: Duration = Duration::from_secs(20);
@@ -56,6 +61,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Storage> {
     let has_pmxcfs = configured.is_some() || seen.is_some();
     let anything = has_pmxcfs || matches!(jobs, Ok(Some(_)));
     let storage = Storage {
+        iscsi_portals: iscsi_portals(host),
         inactive,
         configured,
         seen,
@@ -66,6 +72,25 @@ pub(crate) fn collect(host: &Host) -> Reading<Storage> {
         },
     };
     builder.finish(anything.then_some(storage))
+}
+
+/// Returns the portals of each target. A session that cannot be read, because it is just starting
+/// or ending, is left out and so does not count as a path.
+fn iscsi_portals(host: &Host) -> Vec<Vec<IpAddr>> {
+    let read = |path: &str| Some(host.read(path).ok()??.text.trim().to_owned());
+    let session = |path: &String| {
+        // The only connection of `session3` is `connection3:0`.
+        let (_, name) = path.split_once("/session")?;
+        let (number, _) = name.split_once('/')?;
+        let portal = ISCSI_PORTALS.replace('*', &format!("connection{number}:0"));
+        Some((read(path)?, read(&portal)?.parse::<IpAddr>().ok()?))
+    };
+    let paths = host.expand(ISCSI_TARGETS).unwrap_or_default();
+    let mut targets: BTreeMap<String, BTreeSet<IpAddr>> = BTreeMap::new();
+    for (target, portal) in paths.iter().take(MAX_ISCSI_SESSIONS).filter_map(session) {
+        targets.entry(target).or_default().insert(portal);
+    }
+    targets.into_values().map(Vec::from_iter).collect()
 }
 
 /// Returns the interval for a cluster with remote storage, whose loss must be noticed soon.
@@ -145,6 +170,31 @@ mod tests {
         assert_eq!(storage.configured.as_ref().unwrap()[0].id, "local");
         assert_eq!(storage.seen.as_ref().unwrap()[0].storage, "local");
         assert_eq!(storage.replication, Some(Vec::new()));
+    }
+
+    #[test]
+    fn iscsi_portals_are_grouped_by_target() {
+        let sessions = [
+            (1, "a", "10.1.0.9"),
+            (2, "b", "fd00::9"),
+            (13, "a", "10.2.0.9"),
+            (4, "a", ""),
+        ];
+        let files = sessions.map(|(number, target, portal)| {
+            let name = ISCSI_TARGETS.replace('*', &format!("session{number}"));
+            let address = ISCSI_PORTALS.replace('*', &format!("connection{number}:0"));
+            [
+                (name, format!("iqn.2005-10.org.example:{target}\n")),
+                (address, format!("{portal}\n")),
+            ]
+        });
+        let files = files
+            .iter()
+            .flatten()
+            .map(|(path, text)| (path.as_str(), text.as_str()));
+        let reading = read(&Vec::from_iter(files.chain([(CONFIG, "dir: local\n")])));
+        let portals = &reading.known().unwrap().iscsi_portals;
+        assert_eq!(format!("{portals:?}"), "[[10.1.0.9, 10.2.0.9], [fd00::9]]");
     }
 
     #[test]

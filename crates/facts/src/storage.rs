@@ -1,6 +1,8 @@
 //! The cluster's storage configuration, where each storage is active, and replication between nodes
 //! without shared storage.
 
+use core::net::IpAddr;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +23,9 @@ pub struct Storage {
     pub inactive: Option<Vec<String>>,
     /// Jobs that copy a guest's disks to another node. `None`: they could not be read.
     pub replication: Option<Vec<ReplicationJob>>,
+    /// For each iSCSI target, the portals at which this node has a session. Multipath uses several.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub iscsi_portals: Vec<Vec<IpAddr>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -24,6 +24,14 @@ pub struct Tasks {
     pub backups: Option<Backups>,
 }
 
+impl Tasks {
+    /// Whether a running task writes to this storage.
+    pub fn use_storage(&self, id: &str) -> bool {
+        let mut tasks = self.running.iter();
+        tasks.any(|it| it.alive != Some(false) && it.storage.as_deref() == Some(id))
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunningTask {
     #[serde(flatten)]

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Change;
 use super::files::Kind;
-use super::running::{is_guest_port, is_ovs_device, is_uplink};
+use super::running::{is_ovs_device, is_uplink};
 use crate::bond::BondMode;
 use crate::link::{Link, OperState};
-use crate::name::IfaceName;
+use crate::name::{IfaceName, is_guest_interface};
 use crate::ovs::Ovs;
 
 const DEFAULT_MTU: u32 = 1500;
@@ -84,7 +84,7 @@ pub(super) fn plan<'a>(change: &Change<'a>, ovs: Option<&Ovs>) -> Links<'a> {
 }
 
 /// Returns the link of an interface that comes up. It keeps its running state, unless it has to be
-/// created anew.
+/// created again.
 fn configured(change: &Change<'_>, name: &str) -> Option<Link> {
     let running = change.running.link(name);
     let (kind, parent, vlan) = match *change.next.up.get(name)? {
@@ -339,7 +339,7 @@ fn assign_masters<'a>(
             None => before.filter(|master| stays_port(change, links, hooked, name, master)),
         };
         let has_left = before.is_some() && master.is_none();
-        if has_left && is_guest_port(name) {
+        if has_left && is_guest_interface(name) {
             links.by_name.remove(name);
         } else if let Some(link) = links.by_name.get_mut(name) {
             if master != before {

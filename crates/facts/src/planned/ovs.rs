@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::running::is_guest_port;
 use super::{Change, in_order};
 use crate::interfaces::{ConfOvs, OvsType};
+use crate::name::is_guest_interface;
 use crate::ovs::{
     Ovs, OvsBond, OvsBondMember, OvsBondMode, OvsBridge, OvsInterface, OvsInterfaceKind,
     OvsLacpStatus, OvsPort,
@@ -78,7 +78,7 @@ fn bridge<'a>(
                 || files.masters.contains_key(port_name)
         });
         let is_foreign = change.next.hooked.contains(port_name) || change.next.is_opaque(name);
-        if is_guest_port(port_name) || (is_foreign && !is_declared) {
+        if is_guest_interface(port_name) || (is_foreign && !is_declared) {
             ports.entry(port_name).or_insert_with(|| port.clone());
         }
     }

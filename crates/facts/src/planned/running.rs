@@ -6,7 +6,7 @@ use super::Running;
 use crate::bond::Bond;
 use crate::bridge::{Bridge, BridgePort};
 use crate::link::Link;
-use crate::name::IfaceName;
+use crate::name::{IfaceName, is_guest_interface};
 use crate::ovs::{OvsInterfaceKind, OvsPort};
 use crate::routes::RouteOrigin;
 
@@ -91,21 +91,11 @@ pub(super) fn is_ovs_device(port: &OvsPort) -> bool {
     }
 }
 
-/// Whether Proxmox VE creates the interface for a guest's network card.
-pub(super) fn is_guest_port(name: &str) -> bool {
-    ["tap", "veth", "fwpr", "fwln"].iter().any(|prefix| {
-        let id = name
-            .strip_prefix(prefix)
-            .and_then(|rest| rest.split_once(['i', 'p', 'o']));
-        id.is_some_and(|(guest, card)| guest.parse::<u32>().is_ok() && card.parse::<u8>().is_ok())
-    })
-}
-
 /// Whether the link is of a kind that Proxmox VE configures as a port in the files.
 pub(super) fn is_uplink(link: &Link) -> bool {
     let name = link.name.as_str();
     match link.kind.as_deref() {
-        None => !is_guest_port(name),
+        None => !is_guest_interface(name),
         Some("bond" | "vlan") => true,
         Some("vxlan") => name.starts_with("vxlan_") || name.starts_with("vrfvx_"),
         Some("veth") => name.starts_with("ln_") || name.starts_with("pr_"),

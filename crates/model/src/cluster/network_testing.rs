@@ -255,6 +255,7 @@ fn storage(nodes: u32) -> Storage {
         seen: Some((1..=nodes).map(seen).collect()),
         inactive: Some(Vec::new()),
         replication: Some(Vec::new()),
+        iscsi_portals: Vec::new(),
     }
 }
 

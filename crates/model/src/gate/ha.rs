@@ -335,14 +335,22 @@ fn watchdog(
     )
 }
 
-/// Whether all witnesses agree that HA migrates this guest before its node shuts down.
+/// Whether HA migrates this running virtual machine before its node goes down. A container restarts
+/// when it moves.
 pub(super) fn is_migrated_first(case: &Case<'_>, guest: u32) -> bool {
+    moves_first(case, |id, _| id == format!("vm:{guest}"))
+}
+
+/// Whether HA moves one of the services that `counts` accepts before its node goes down.
+pub(super) fn moves_first(
+    case: &Case<'_>,
+    counts: impl Fn(&str, Option<&NodeName>) -> bool,
+) -> bool {
     let witnesses = witnesses(&case.fresh_nodes);
     let migrates = |ha: &Ha| {
-        // A container restarts when it moves.
         let mut services = ha
             .services()
-            .filter(|(id, _)| **id == format!("vm:{guest}"));
+            .filter(|(id, it)| counts(id, it.node.as_ref()));
         let is_started = services.any(|(_, it)| it.state == Some(ServiceState::Started));
         let fate = what_becomes(&ha.config, case.request.action);
         is_started && fate == ServiceFate::Moves && !ha.is_disarmed() && !ha.is_disarming()

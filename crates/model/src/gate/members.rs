@@ -1,7 +1,7 @@
 //! Checks that all other nodes are members, and that none is shutting down or booting.
 
 use super::case::Case;
-use super::verdict::{Reason, ReasonEvidence};
+use super::verdict::{Reason, ReasonEvidence, Weight};
 use super::witnesses::disputed;
 use crate::cluster::FreshNode;
 use crate::cluster::witness::{self, Topic};
@@ -191,20 +191,31 @@ fn uncertain(name: &NodeName) -> Reason {
 }
 
 fn down(case: &Case<'_>, name: &NodeName) -> Reason {
-    let text = Text::new(
-        format!("{name} is already down or cut off"),
-        "this would be the second node down",
-    );
+    let (weight, detail) = match (case.request.nodes.is_empty(), case.node(name)) {
+        (false, _) => (Weight::Blocker, "this would be the second node down"),
+        // The simulation covers its guests, and the switch can be what needs the repair.
+        (true, Some(_)) => (Weight::Warning, "this would be a second fault at once"),
+        (true, None) => (
+            Weight::Blocker,
+            "guests that still run there could lose their network",
+        ),
+    };
+    let text = Text::new(format!("{name} is already down or cut off"), detail);
     let reported = case.fresh_nodes.iter().filter_map(|node| {
         let words = format!("{name} is not among the members");
         node.corosync()?;
         case.evidence(node, Family::Corosync, words)
     });
-    Reason::blocker(ReasonKind::NodeDown, Thing::Node(name.clone()), text)
-        .seen(reported.take(2))
-        .remedy(format!(
-            "Bring {name} back first: check its console, and `systemctl status corosync` there."
-        ))
+    Reason::new(
+        weight,
+        ReasonKind::NodeDown,
+        Thing::Node(name.clone()),
+        text,
+    )
+    .seen(reported.take(2))
+    .remedy(format!(
+        "Bring {name} back first: check its console, and `systemctl status corosync` there."
+    ))
 }
 
 fn power(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {

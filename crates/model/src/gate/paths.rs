@@ -6,19 +6,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::case::Case;
-use super::ha::is_migrated_first;
+use super::ha::{is_migrated_first, moves_first};
 use super::verdict::{Reason, Weight};
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
 use crate::purpose::{self, Purpose};
 use crate::request::Action;
 use crate::text::Text;
-use crate::topology::{Host, PathState};
+use crate::topology::{Graph, Host, PathState};
 use crate::whatif::{
     Certainty, Failure, Hypothesis, LossGroup, NeedLoss, NetworkLoss, Outcome, Part, WhatIf,
 };
 use facts::name::{IfaceName, NodeName, enumerated};
 use facts::name_list::listed;
+use facts::report::Facts as _;
 use facts::text::counted;
 
 pub(super) fn evaluate(
@@ -30,6 +31,10 @@ pub(super) fn evaluate(
     let groups = LossGroup::of(&dark.needs, |loss| weight(case, loss));
     reasons.extend(groups.iter().map(|group| lost(case, group, dark)));
     if case.request.things.is_empty() {
+        let graph = &what_if.topology().graph;
+        let targets = case.request.nodes.iter();
+        reasons.extend(targets.filter_map(|name| blocked_migration(case, graph, name)));
+        reasons.extend(untraced(case, graph));
         return;
     }
     let unread = unread(case, what_if);
@@ -47,11 +52,67 @@ pub(super) fn evaluate(
     reasons.push(Reason::note(ReasonKind::NotChecked, Thing::Cluster, text));
 }
 
+/// Blocks if HA must migrate guests away from `target`, and cannot reach any other node. A migration
+/// logs in at the node's own address, and sends its data over the migration network.
+fn blocked_migration(case: &Case<'_>, graph: &Graph, target: &NodeName) -> Option<Reason> {
+    let broken = |name: &NodeName| {
+        [Purpose::Migration, Purpose::Management]
+            .into_iter()
+            .find(|purpose| {
+                let need = graph.need(name, purpose);
+                need.is_some_and(|need| graph.state(name, need) == PathState::Down)
+            })
+    };
+    let others = graph.current().filter(|(name, _)| !case.is_target(name));
+    let others = Vec::from_iter(others.map(|(name, _)| name));
+    let (purpose, nodes) = match broken(target) {
+        Some(purpose) => (purpose, vec![target]),
+        None if others.iter().all(|it| broken(it).is_some()) => (broken(others.first()?)?, others),
+        None => return None,
+    };
+    let text = Text::new(
+        format!("HA cannot migrate the guests of {target}"),
+        format!(
+            "{purpose} is down on {}, so the shutdown would wait forever",
+            listed(&nodes)
+        ),
+    );
+    let subject = Thing::Need(target.clone(), purpose);
+    let reason = Reason::blocker(ReasonKind::GuestStranded, subject, text)
+        .remedy("Repair that network first, or stop the HA guests: `ha-manager set SERVICE --state stopped`.");
+    moves_first(case, |_, node| node == Some(target)).then_some(reason)
+}
+
+/// Names the vital needs of the remaining nodes that could depend on a target without a trace of it.
+fn untraced(case: &Case<'_>, graph: &Graph) -> Option<Reason> {
+    let staying = graph.current().filter(|(name, _)| !case.is_target(name));
+    let needs = staying.flat_map(|(_, node)| &node.needs);
+    let needs = needs.filter(|need| !need.guests.is_empty() && !need.is_traced());
+    let purposes = BTreeSet::from_iter(needs.map(|need| &need.purpose));
+    purposes.first()?;
+    let detail = format!(
+        "whether {} provides {}",
+        case.request.names(),
+        purpose::listed(purposes)
+    );
+    let text = Text::new("not checked", detail);
+    Some(Reason::note(ReasonKind::NotChecked, Thing::Cluster, text))
+}
+
+/// Whether a job on one of the nodes is writing to the lost storage.
+fn has_job(case: &Case<'_>, loss: &NeedLoss) -> bool {
+    let Purpose::Storage(id) = &loss.purpose else {
+        return false;
+    };
+    let mut nodes = loss.nodes.iter().filter_map(|name| case.node(name));
+    nodes.any(|node| node.tasks().is_some_and(|tasks| tasks.use_storage(id)))
+}
+
 fn weight(case: &Case<'_>, loss: &NeedLoss) -> Weight {
     let is_of_nodes = case.request.things.is_empty();
     let guest = loss.host.as_ref().and_then(|host| host.guest.as_ref());
     let is_of_ceph = matches!(loss.purpose, Purpose::CephPublic | Purpose::CephCluster);
-    match (loss.is_vital, loss.is_certain) {
+    match (loss.is_vital || has_job(case, loss), loss.is_certain) {
         _ if guest.is_some_and(|(id, _)| is_migrated_first(case, *id)) => Weight::Note,
         // A network change takes the node's traffic down only if it goes wrong.
         (true, _) if is_of_nodes && case.request.action == Action::Network => Weight::Warning,
@@ -82,6 +143,9 @@ fn lost(case: &Case<'_>, group: &LossGroup<'_>, outcome: &Outcome) -> Reason {
             "{} affected",
             counted(group.guests.len() as u64, "guest")
         ));
+    }
+    if has_job(case, first) {
+        text = text.and("a running job writes to it");
     }
     let (why, remedy) = match &first.host {
         Some(Host { node, guest: Some((id, _)) }) if is_migrated_first(case, *id) => (

@@ -1,4 +1,5 @@
-//! Finds another machine that uses a node's address.
+//! Finds another machine that uses a node's address, and a guest that uses that of a gateway or a
+//! server.
 //!
 //! The peers' neighbour entries for the address must alternate between the node and a foreign
 //! hardware address. One change proves nothing: cards get replaced, and bonds fail over.
@@ -29,7 +30,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
         elsewhere: Weigh::Warn(When::Always),
     },
     acceptable: true,
-    recovery: "only the node uses its address",
+    recovery: "only one machine uses the address",
 });
 
 #[derive(Default)]
@@ -52,9 +53,15 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             claims.witnesses.insert(node.name());
         }
     }
-    let found = claims
-        .iter()
-        .filter_map(|(address, claims)| finding(scene, *address, claims));
+    let found = claims.iter().filter_map(|(address, claims)| {
+        let found =
+            of_node(scene, *address, claims).or_else(|| of_server(scene, *address, claims))?;
+        let words = format!("{address} alternates between {}", listed(&claims.macs));
+        let witnesses = claims.witnesses.iter();
+        Some(witnesses.fold(found, |found, it| {
+            found.seen_in(it, Family::Routes, words.clone())
+        }))
+    });
     let by_subject: BTreeMap<Thing, Finding> = found.map(|it| (it.subject.clone(), it)).collect();
     by_subject.into_values().collect()
 }
@@ -67,7 +74,37 @@ fn links(node: &Node) -> &[Link] {
     }
 }
 
-fn finding(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> Option<Finding> {
+fn guest_with(scene: &Scene<'_>, mac: &HardwareAddress) -> Option<u32> {
+    scene.nodes().find_map(|node| {
+        let mut guests = node.guests()?.here.iter();
+        Some(
+            guests
+                .find(|it| it.hardware_addresses().any(|it| it == mac))?
+                .id,
+        )
+    })
+}
+
+/// Finds one guest that competes with a machine outside the cluster. A server can answer from
+/// several cards, and guests can share a floating address, so neither counts.
+fn of_server(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> Option<Finding> {
+    let guests = claims.macs.iter().filter_map(|mac| guest_with(scene, mac));
+    let guests = Vec::from_iter(guests);
+    let ([guest], 2..) = (guests.as_slice(), claims.macs.len()) else {
+        return None;
+    };
+    let text = Text::new(
+        format!("guest {guest} and another machine both use {address}"),
+        format!(
+            "traffic from {} goes to either of them",
+            listed(&claims.witnesses)
+        ),
+    );
+    let remedy = format!("Give guest {guest} another address, or disconnect its network card.");
+    Some(Finding::new(Severity::Critical, Thing::Guest(*guest), text).remedy(remedy))
+}
+
+fn of_node(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> Option<Finding> {
     let has_it = |link: &&Link| {
         link.addresses
             .iter()
@@ -100,15 +137,7 @@ fn finding(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> Option<Fi
     let first: &HardwareAddress = foreign
         .first()
         .filter(|_| foreign.len() < claims.macs.len())?;
-    let guest = scene.nodes().find_map(|node| {
-        let mut guests = node.guests()?.here.iter();
-        Some(
-            guests
-                .find(|guest| guest.hardware_addresses().any(|it| it == first))?
-                .id,
-        )
-    });
-    let who = match (guest, is_only_owner) {
+    let who = match (guest_with(scene, first), is_only_owner) {
         (Some(guest), _) => format!("guest {guest}"),
         (None, true) => "another machine".to_owned(),
         (None, false) => "another node".to_owned(),
@@ -133,13 +162,7 @@ fn finding(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> Option<Fi
     .remedy(format!(
         "Look up {first} in the switch's address table, and give that machine another address."
     ));
-    Some(claims.witnesses.iter().fold(found, |found, witness| {
-        found.seen_in(
-            witness,
-            Family::Routes,
-            format!("{address} alternates between {}", listed(&claims.macs)),
-        )
-    }))
+    Some(found)
 }
 
 #[cfg(test)]
@@ -169,5 +192,27 @@ mod tests {
         assert!(see(&[]).is_empty());
         assert!(see(&[OWN, "02:00:00:00:03:01"]).is_empty());
         expect!["critical pve-03/vmbr0: another machine uses 10.10.0.3, the address of pve-03: it answers as 52:54:00:12:34:56, so pve-03 loses traffic on vmbr0"].assert_eq(&see(&[OWN, OUTSIDE]));
+    }
+
+    #[test]
+    fn guest_must_not_compete_for_the_gateway() {
+        const GUESTS: [&str; 2] = ["bc:24:11:00:00:01", "bc:24:11:00:00:02"];
+        let mut fixture = stock(3);
+        for (node, address) in ["pve-01", "pve-02"].into_iter().zip(GUESTS) {
+            fixture.edit(node, |it| card(it).hardware_address = Some(mac(address)));
+        }
+        let mut see = |rivals: [&str; 2]| {
+            let entry = NeighbourEntry {
+                rivals: rivals.map(mac).into(),
+                ..neighbour(GATEWAY, "vmbr0", OUTSIDE)
+            };
+            fixture.edit("pve-03", |it| {
+                value(&mut it.routes).neighbours = vec![entry]
+            });
+            alarms(&fixture)
+        };
+        assert_eq!(see(GUESTS), "");
+        assert_eq!(see([OUTSIDE, "52:54:00:12:34:57"]), "");
+        expect!["critical guest 101: guest 101 and another machine both use 10.10.0.254: traffic from pve-03 goes to either of them"].assert_eq(&see([GUESTS[0], OUTSIDE]));
     }
 }

@@ -7,6 +7,7 @@ use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
+use crate::topology::is_nic;
 use facts::bridge::Bridge;
 use facts::interfaces::ConfBridge;
 use facts::name::IfaceName;
@@ -137,7 +138,7 @@ fn spare(node: &FreshNode<'_>) -> String {
     let links = node.links().into_iter().flatten();
     let is_spare = |link: &&facts::link::Link| {
         let is_bare = link.addresses.as_ref().is_some_and(Vec::is_empty);
-        stack::is_nic(link) && link.master.is_none() && is_bare
+        is_nic(link) && link.master.is_none() && is_bare
     };
     let names = links
         .filter(is_spare)

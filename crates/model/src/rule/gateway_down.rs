@@ -77,14 +77,23 @@ fn finding(scene: &Scene<'_>, gateway: IpAddr, nodes: &[Witness<'_>]) -> Finding
             ),
         ),
     };
+    let remedy = format!(
+        "Check the router, then the VLAN and the switch ports of {names}. `ip neigh show {gateway}` shows whether it answers."
+    );
     let found = found
-        .is_loss_of(nodes.iter().map(|(name, _, need)| symptom(scene, name, need)))
+        .is_loss_of(
+            nodes
+                .iter()
+                .map(|(name, _, need)| symptom(scene, name, need)),
+        )
         // This explains the servers behind it, and the finding of the node that noticed first.
-.takes(nodes.iter().map(|(name, ..)| Thing::Need((*name).clone(), Purpose::Gateway)))
-.settles_in(SETTLES_MS)
-        .remedy(format!(
-            "Check the router, then the VLAN and the switch ports of {names}. `ip neigh show {gateway}` shows whether it answers."
-        ));
+        .takes(
+            nodes
+                .iter()
+                .map(|(name, ..)| Thing::Need((*name).clone(), Purpose::Gateway)),
+        )
+        .settles_in(SETTLES_MS)
+        .remedy(remedy);
     nodes.iter().fold(found, |found, (name, interface, _)| {
         found.seen_in(
             name,

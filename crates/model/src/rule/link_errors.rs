@@ -3,11 +3,12 @@
 //!
 //! `rx_dropped` is ignored, because frames of unknown protocols raise it on healthy ports.
 
-use super::{NodeThresholds, link_flapping, stack};
+use super::{NodeThresholds, link_flapping};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
+use crate::topology::is_nic;
 use facts::link::Link;
 use facts::report::{Facts as _, Family};
 
@@ -30,7 +31,7 @@ const WINDOW_MS: u64 = 600_000;
 
 pub(super) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<Finding> {
     let links = node.links().into_iter().flatten();
-    let nics = links.filter(|link| stack::is_nic(link));
+    let nics = links.filter(|link| is_nic(link));
     nics.filter_map(|link| bad(node, link, &tuned.interface(&link.name)))
         .collect()
 }

@@ -8,6 +8,7 @@ use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
+use crate::topology::is_nic;
 use facts::link::Link;
 use facts::report::{Facts as _, Family};
 
@@ -28,7 +29,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(super) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<Finding> {
     let links = node.links().into_iter().flatten();
-    let nics = links.filter(|link| stack::is_nic(link));
+    let nics = links.filter(|link| is_nic(link));
     nics.filter_map(|link| flaps(node, link, &tuned.interface(&link.name)))
         .collect()
 }

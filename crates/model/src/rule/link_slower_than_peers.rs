@@ -6,11 +6,12 @@
 
 use std::collections::BTreeMap;
 
+use super::Scene;
 use super::peers::{self, Difference, Peer, Ties, Voters};
-use super::{Scene, stack};
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
+use crate::topology::is_nic;
 use facts::link::Link;
 use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
@@ -82,7 +83,7 @@ fn comparable<'a>(voters: &'a Voters<'_>) -> BTreeMap<Kin<'a>, Vec<Peer<'a, u32>
         let links = node.links().map_or(&[][..], Vec::as_slice);
         for link in links
             .iter()
-            .filter(|link| stack::is_nic(link) && is_in_use(link, links))
+            .filter(|link| is_nic(link) && is_in_use(link, links))
         {
             let past = node.node.past.ports.get(&link.name);
             let best = past

@@ -7,7 +7,7 @@ use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
-use crate::topology::{Change, Defect, HarmKind, Need};
+use crate::topology::{Change, Defect, GraphNode, HarmKind, Need};
 use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
 
@@ -34,12 +34,10 @@ type Reason = (Family, String);
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let graph = node.cluster.graph(node.now);
-    let change = graph
-        .nodes
-        .get(node.name())
-        .and_then(|it| it.change.as_ref());
-    let missing = Vec::from_iter(change.into_iter().flat_map(|it| missing_ports(node, it)));
-    let mut reasons = Vec::from_iter(network(node, change));
+    let part = graph.nodes.get(node.name());
+    let change = part.and_then(|it| it.change.as_ref());
+    let missing = part.map(missing_ports).unwrap_or_default();
+    let mut reasons = Vec::from_iter(network(node, change, missing));
     reasons.extend(packages(node));
     reasons.extend(file_systems(node));
     if reasons.is_empty() {
@@ -89,16 +87,11 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 
 /// Returns the missing ports, if the node's network is broken now or would be. A leftover bridge on a
 /// removed card does no harm.
-fn missing_ports<'a>(
-    node: &FreshNode<'_>,
-    change: &'a Change,
-) -> impl Iterator<Item = &'a (String, String)> {
-    let graph = node.cluster.graph(node.now);
-    let needs = graph
-        .nodes
-        .get(node.name())
-        .into_iter()
-        .flat_map(|it| &it.needs);
+fn missing_ports(node: &GraphNode) -> &[(String, String)] {
+    let Some(change) = &node.change else {
+        return &[];
+    };
+    let needs = node.needs.iter();
     let is_essential = |need: &&Need| need.is_vital() || need.purpose.is_between_nodes();
     let is_broken = needs
         .filter(is_essential)
@@ -107,11 +100,15 @@ fn missing_ports<'a>(
     let mut harms = change.harms.iter();
     let matters =
         is_broken || harms.any(|it| matches!(it.kind, HarmKind::Defect(_) | HarmKind::NoLink(_)));
-    change.missing_ports.iter().filter(move |_| matters)
+    if matters { &change.missing_ports } else { &[] }
 }
 
 /// Returns what the node's network files would break, or a pending change that cannot be read.
-fn network(node: &FreshNode<'_>, change: Option<&Change>) -> Option<Reason> {
+fn network(
+    node: &FreshNode<'_>,
+    change: Option<&Change>,
+    missing: &[(String, String)],
+) -> Option<Reason> {
     let is_read = node.interfaces().is_some_and(|it| it.pending.is_some());
     if !is_read && node.boot().and_then(|boot| boot.network_pending) == Some(true) {
         let description = "a pending network change cannot be read (interfaces.new)";
@@ -122,7 +119,7 @@ fn network(node: &FreshNode<'_>, change: Option<&Change>) -> Option<Reason> {
         true => "a pending network change",
         false => "/etc/network/interfaces",
     };
-    let ports = Vec::from_iter(missing_ports(node, change).map(|(_, port)| port));
+    let ports = Vec::from_iter(missing.iter().map(|(_, port)| port));
     let harms = change.describe(true);
     let description = match (ports.as_slice(), harms.as_slice()) {
         ([], []) => return None,

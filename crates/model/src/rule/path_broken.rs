@@ -7,7 +7,6 @@ use super::stack::{Damage, taken_with_need};
 use super::{Scene, vlans};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
-use crate::purpose::Purpose;
 use crate::rule_spec::*;
 use crate::text::Text;
 use crate::topology::{Defect, Graph, Need};
@@ -65,7 +64,6 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 /// Returns the defect that breaks all paths of a need, unless it is intended or harmless.
 fn defect<'a>(graph: &Graph, need: &'a Need) -> Option<&'a Defect> {
     let defect = need.stacks().next()?.defect.as_ref()?;
-    let is_corosync = matches!(need.purpose, Purpose::Corosync(_));
     let works_elsewhere = || {
         let others = graph
             .current()
@@ -78,7 +76,7 @@ fn defect<'a>(graph: &Graph, need: &'a Need) -> Option<&'a Defect> {
         Defect::NoUplink(_) if need.stacks().any(|it| it.bond().is_some()) => false,
         // A mesh has no routes while the other nodes are down.
         Defect::NoRoute if need.purpose.is_between_nodes() => false,
-        _ if need.is_vital() || is_corosync => true,
+        _ if need.is_vital() || need.purpose.is_between_nodes() => true,
         // A bridge or an SDN zone can be limited to some nodes on purpose.
         Defect::Missing(_) => false,
         _ => need.arriving_guest.is_some() && works_elsewhere(),

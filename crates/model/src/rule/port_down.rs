@@ -11,7 +11,7 @@ use crate::finding::{Finding, SETTLES_MS, Thing};
 use crate::purpose::Purpose;
 use crate::rule_spec::*;
 use crate::text::Text;
-use crate::topology::{FarEnd, Graph, GraphNode, PathState, PortGrouping, is_between_nodes};
+use crate::topology::{FarEnd, Graph, GraphNode, Need, PathState, PortGrouping, is_between_nodes};
 use facts::link::Link;
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
@@ -99,6 +99,7 @@ fn down_ports<'a>(graph: &'a Graph, node: &'a FreshNode<'a>) -> Vec<DownPort<'a>
         // A further port of a bridge can lead to anything, such as a PC that is switched off.
         let is_needed = part
             .needs_on(name)
+            .filter(|need| !is_idle_storage(node, need))
             .flat_map(|need| need.stacks())
             .any(|stack| {
                 let is_dead = stack.ports.iter().all(|port| port.state == PathState::Down);
@@ -114,6 +115,15 @@ fn down_ports<'a>(graph: &'a Graph, node: &'a FreshNode<'a>) -> Vec<DownPort<'a>
         })
     });
     in_use.collect()
+}
+
+/// Whether nothing uses this storage now. A backup server on its own cable can sleep between jobs.
+fn is_idle_storage(node: &FreshNode<'_>, need: &Need) -> bool {
+    let Purpose::Storage(id) = &need.purpose else {
+        return false;
+    };
+    let has_job = node.tasks().is_some_and(|tasks| tasks.use_storage(id));
+    need.guests.is_empty() && need.arriving_guest.is_none() && !has_job
 }
 
 /// Returns the node that a routed mesh of three reaches only through the third, if this idle port and

@@ -76,14 +76,20 @@ fn finding(name: &NodeName, node: &GraphNode, peers: &[FreshNode<'_>]) -> Option
         damage.describe(),
     )
     .and("its agent is silent for the same reason; the node itself runs");
-    let mut found = Finding::new(damage.severity(), Thing::Iface(name.clone(), card.clone()), text)
+    let remedy = format!(
+        "Check the cable and the switch port of {card} on {name}. The node answers on its other corosync address."
+    );
+    let subject = Thing::Iface(name.clone(), card.clone());
+    let mut found = Finding::new(damage.severity(), subject, text)
         .takes(takes)
         // The incident must outlast a restart of the collector, which forgets the last known paths.
-.seen_in(name, Family::Links, format!("its agent last reported over {card}"))
-.settles_in(SETTLES_MS)
-        .remedy(format!(
-            "Check the cable and the switch port of {card} on {name}. The node answers on its other corosync address."
-        ));
+        .seen_in(
+            name,
+            Family::Links,
+            format!("its agent last reported over {card}"),
+        )
+        .settles_in(SETTLES_MS)
+        .remedy(remedy);
     for peer in peers.iter().filter(|it| {
         lost.iter()
             .any(|link| is_connected(it, id, *link).is_some())

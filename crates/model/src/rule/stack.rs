@@ -7,7 +7,7 @@ use crate::cluster::FreshNode;
 use crate::finding::{Severity, Thing};
 use crate::purpose::{self, Purpose};
 use crate::scene::Scene;
-use crate::topology::{Failures, Graph, Need, PathState, Stack};
+use crate::topology::{Failures, Graph, Need, PathState, Stack, is_nic};
 use facts::link::Link;
 use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::report::Facts as _;
@@ -15,11 +15,6 @@ use facts::text::counted;
 
 /// The maximum number of stacked interfaces (port, bond, bridge, VLAN) that are followed.
 const MAX_DEPTH: usize = 8;
-
-/// Returns whether the link is a NIC or a NIC function: it has no kind and is not the loopback.
-pub(super) fn is_nic(link: &Link) -> bool {
-    link.kind.is_none() && link.link_type.as_deref() != Some("loopback")
-}
 
 /// Returns whether the link leads out of the node rather than to a guest: a NIC, bond or VLAN.
 pub(super) fn is_uplink(link: &Link) -> bool {

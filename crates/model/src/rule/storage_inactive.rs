@@ -120,8 +120,7 @@ fn loss<'a>(graph: &'a Graph, node: &FreshNode<'a>, id: &str) -> Option<Loss<'a>
     };
     let running_guests = users.iter().filter(|it| it.running == Some(true)).count();
     let own = graph.need(name, &Purpose::Storage(id.to_owned()));
-    let mut tasks = node.tasks().into_iter().flat_map(|tasks| &tasks.running);
-    let has_job = tasks.any(|it| it.alive != Some(false) && it.storage.as_deref() == Some(id));
+    let has_job = node.tasks().is_some_and(|tasks| tasks.use_storage(id));
     let is_needed = running_guests > 0
         || has_job
         || users.iter().any(is_kept_running)

@@ -16,6 +16,7 @@ use crate::finding::{Finding, Severity, Thing};
 use crate::fleet::Hearing;
 use crate::rule_spec::*;
 use crate::text::Text;
+use crate::topology::is_nic;
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
 
@@ -454,8 +455,7 @@ pub(super) fn taken_at<'a>(
     let thing = |iface: &IfaceName| Thing::Iface(node.name().clone(), iface.clone());
     let is_taken = |iface: &IfaceName| taken.contains(&thing(iface));
     let links = node.links().into_iter().flatten();
-    let ports =
-        links.filter(|link| link.master.as_ref().is_some_and(is_taken) && stack::is_nic(link));
+    let ports = links.filter(|link| link.master.as_ref().is_some_and(is_taken) && is_nic(link));
     let ports: Vec<Thing> = ports.map(|link| thing(&link.name)).collect();
     taken.extend(ports);
     taken

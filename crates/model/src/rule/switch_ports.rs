@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Scene, lacp, link_flapping, stack};
+use super::{Scene, lacp, link_flapping};
 use crate::cluster::{FreshNode, Node, PortPast};
 use crate::fleet::Hearing;
 use crate::topology::PortId;
@@ -97,7 +97,7 @@ fn ports<'a>(
             && scene.site.switch_of(&node.name, &link.name).is_none()
     };
     // Take the ports of the graph, and links of any other kind that are known to lead to a switch.
-    let is_port = |link: &Link| stack::is_nic(link) || graph_port(link).is_some() || is_known(link);
+    let is_port = |link: &Link| graph_port(link).is_some() || is_known(link);
     let ports = links
         .iter()
         .filter(|link| link.admin_up != Some(false) && is_port(link) && !leads_to_node(link));

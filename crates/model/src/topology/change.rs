@@ -7,7 +7,7 @@ use std::fmt;
 
 use super::directory::Directory;
 use super::view::NodeView;
-use super::{Defect, FarEnd, Graph, GraphNode, Need, Path, PathState, Stack};
+use super::{Basis, Defect, FarEnd, Graph, GraphNode, Need, Path, PathState, PortGrouping, Stack};
 use crate::purpose::Purpose;
 use facts::name::{IfaceName, NodeName, VlanId, enumerated};
 
@@ -52,6 +52,12 @@ pub enum HarmKind {
     /// The ports stop speaking LACP, which the switch expects.
     LacpEnds,
     LacpBegins,
+    /// A bond spreads its traffic over its ports in another way.
+    BondMode(IfaceName),
+    /// A bridge without spanning tree joins these ports, which both have a link.
+    PossibleLoop(Vec<IfaceName>),
+    /// The path of the need is unknown, and this candidate for it changes.
+    PossiblePath(IfaceName),
     Mtu {
         from: u32,
         to: u32,
@@ -69,7 +75,11 @@ impl HarmKind {
             | Self::OtherGateway { is_certain, .. }
             | Self::OtherPorts { is_certain, .. }
             | Self::Mtu { is_certain, .. } => *is_certain,
-            Self::LacpBegins | Self::FewerPorts(_) => false,
+            Self::LacpBegins
+            | Self::BondMode(_)
+            | Self::PossibleLoop(_)
+            | Self::PossiblePath(_)
+            | Self::FewerPorts(_) => false,
         }
     }
 }
@@ -114,6 +124,19 @@ impl fmt::Display for HarmKind {
             }
             Self::LacpEnds => f.write_str("LACP is off, although the switch expects it"),
             Self::LacpBegins => f.write_str("LACP is on, which the switch must answer"),
+            Self::BondMode(bond) => {
+                write!(f, "{bond} has another mode, which must suit the switches")
+            }
+            Self::PossibleLoop(ports) => {
+                write!(
+                    f,
+                    "a bridge without spanning tree joins {}, which can make a loop",
+                    enumerated(ports)
+                )
+            }
+            Self::PossiblePath(interface) => {
+                write!(f, "{interface} changes, and the traffic might use it")
+            }
             Self::Mtu { from, to, .. } => {
                 write!(
                     f,
@@ -175,13 +198,17 @@ impl Change {
 pub(super) fn compare(graph: &Graph, name: &NodeName, after: &[Need]) -> Option<Change> {
     let node = graph.nodes.get(name)?;
     let comparison = Comparison { graph, name, node };
-    let is_working = |need: &&Need| need.is_traced() && graph.state(name, need) == PathState::Up;
+    let is_working = |need: &&Need| {
+        let is_judged = need.is_traced() || (need.basis == Basis::AnyAddress && need.is_vital());
+        is_judged && graph.state(name, need) == PathState::Up
+    };
     let mut harms = Vec::new();
     for need in node.needs.iter().filter(is_working) {
         let planned = after
             .iter()
             .find(|it| it.purpose == need.purpose && it.address == need.address);
         let kind = match planned {
+            _ if need.basis == Basis::AnyAddress => changed_candidate(need, planned),
             Some(planned) => comparison.harm(need, planned),
             None => Some(HarmKind::Defect(Defect::NoRoute)),
         };
@@ -206,6 +233,44 @@ pub(super) fn compare(graph: &Graph, name: &NodeName, after: &[Need]) -> Option<
         harms,
         ..Change::default()
     })
+}
+
+/// Returns a harm if any of the paths that an untraced need might use does not stay as it is.
+fn changed_candidate(need: &Need, planned: Option<&Need>) -> Option<HarmKind> {
+    let planned = planned.filter(|it| it.basis == Basis::AnyAddress)?;
+    let stays = |old: &Stack| {
+        planned.paths.iter().map(|path| &path.stack).any(|new| {
+            fault(new).is_none()
+                && new.shares_a_port_with(old)
+                && (&new.vlans, new.mtu_bytes()) == (&old.vlans, old.mtu_bytes())
+        })
+    };
+    let mut candidates = need.paths.iter().map(|path| &path.stack);
+    let changed = candidates.find(|old| fault(old).is_none() && !stays(old))?;
+    changed.top().cloned().map(HarmKind::PossiblePath)
+}
+
+/// Returns the harm of using the same ports in another way, or together with new ones.
+fn regrouping(old: &Stack, new: &Stack) -> Option<HarmKind> {
+    let live = new.ports.iter().filter(|it| it.state != PathState::Down);
+    let live = Vec::from_iter(live.map(|port| port.name.clone()));
+    let added = Vec::from_iter(live.iter().filter(|it| !old.has_port(it)).cloned());
+    let is_unmanaged = |stack: &Stack| stack.grouping == PortGrouping::Several;
+    match (old.bond(), new.bond()) {
+        (Some(bond), _) if bond.has_partner && !new.speaks_lacp() => Some(HarmKind::LacpEnds),
+        _ if new.speaks_lacp() && !old.speaks_lacp() => Some(HarmKind::LacpBegins),
+        _ if live.len() > 1 && is_unmanaged(new) && (!is_unmanaged(old) || !added.is_empty()) => {
+            Some(HarmKind::PossibleLoop(live))
+        }
+        _ if !added.is_empty() => Some(HarmKind::OtherPorts {
+            ports: added,
+            is_certain: false,
+        }),
+        (Some(before), Some(after)) if before.failover != after.failover && !new.speaks_lacp() => {
+            Some(HarmKind::BondMode(after.bond.clone()))
+        }
+        _ => None,
+    }
 }
 
 struct Comparison<'a> {
@@ -277,6 +342,12 @@ impl Comparison<'_> {
         if new.is_internal {
             return Some(HarmKind::Defect(Defect::NoUplink(new.top()?.clone())));
         }
+        // A default route from IPv6 router advertisements does not replace that of IPv4.
+        if let (Purpose::Gateway, Some(IpAddr::V4(_)), Some(IpAddr::V6(_))) =
+            (&need.purpose, old_path.gateway, new_path.gateway)
+        {
+            return Some(HarmKind::Defect(Defect::NoRoute));
+        }
         let mut harms = Vec::new();
         if let Some(gateway) = new_path.gateway.filter(|it| Some(*it) != old_path.gateway)
             && !peers().any(|path| path.gateway == Some(gateway))
@@ -300,10 +371,8 @@ impl Comparison<'_> {
                 ports: new.ports.iter().map(|port| port.name.clone()).collect(),
                 is_certain: self.is_in_another_network(need, old, new),
             });
-        } else if old.bond().is_some_and(|it| it.has_partner) && !new.speaks_lacp() {
-            harms.push(HarmKind::LacpEnds);
-        } else if new.speaks_lacp() && !old.speaks_lacp() {
-            harms.push(HarmKind::LacpBegins);
+        } else {
+            harms.extend(regrouping(old, new));
         }
         harms.extend(self.mtu_harm(need, old, new));
         let usable = |it: &Stack| {
@@ -312,7 +381,7 @@ impl Comparison<'_> {
                 .filter(|it| it.state != PathState::Down)
                 .count()
         };
-        if usable(new) < usable(old) && old.grouping != super::PortGrouping::Several {
+        if usable(new) < usable(old) && old.grouping != PortGrouping::Several {
             harms.push(HarmKind::FewerPorts(usable(new)));
         }
         harms.into_iter().rev().max_by_key(HarmKind::is_certain)

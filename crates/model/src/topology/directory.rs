@@ -225,7 +225,10 @@ fn management_network(nodes: Nodes<'_, '_>) -> Option<PeerNetwork> {
     let own_address = |(node, view): &(Reporter<'_>, Option<NodeView<'_>>)| {
         let mut members = node.members()?.nodes.iter();
         let address = members.find(|it| it.name == *node.name())?.ip?;
-        view.as_ref()?.homes(address).next()?;
+        // Behind NAT, the name can resolve to an address that is not on the node.
+        view.as_ref()?
+            .intended_addresses()
+            .find(|it| *it == address)?;
         Some((node.name().clone(), Some(address)))
     };
     let members: BTreeMap<_, _> = nodes.iter().filter_map(own_address).collect();
@@ -265,7 +268,7 @@ fn networks_by_prefix(nodes: Nodes<'_, '_>) -> Vec<PeerNetwork> {
     named.sort_by_key(|(_, witnesses)| std::cmp::Reverse(*witnesses));
     let network = |((purpose, prefix), witnesses): ((Purpose, IpNet), usize)| {
         let member = |(node, view): &(Reporter<'_>, Option<NodeView<'_>>)| {
-            let mut addresses = view.as_ref()?.addresses().map(|(_, it)| it.address);
+            let mut addresses = view.as_ref()?.intended_addresses();
             let address = addresses.find(|address| prefix.contains(address))?;
             uses(nodes, node, &purpose).then(|| (node.name().clone(), Some(address)))
         };

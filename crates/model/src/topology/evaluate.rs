@@ -98,7 +98,7 @@ impl Graph {
             }
             let [before, after] = [&present, failures].map(|it| Local::new(self, name, node, it));
             for (index, need) in node.needs.iter().enumerate() {
-                // Nobody knows on which side of a split a server is.
+                // It is unknown on which side of a split a server is.
                 let is_divided =
                     divided.contains(&need.purpose) && !need.purpose.is_between_nodes();
                 if after.touches(need) || is_divided {

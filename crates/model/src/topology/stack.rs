@@ -18,6 +18,8 @@ const MAX_PORTS: usize = 32;
 
 /// The maximum number of bridge ports searched for uplinks.
 const MAX_MEMBERS: usize = 1_024;
+/// The maximum number of peers whose routes are followed for one tunnel.
+const MAX_TUNNEL_PEERS: usize = 64;
 
 /// The part of a path that lies inside one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -141,6 +143,7 @@ impl Stack {
             return Self::default();
         };
         let mut search = Search::new(view);
+        search.is_from_node = true;
         search.descend(link, None);
         search.finish()
     }
@@ -238,6 +241,11 @@ pub(super) fn is_port(link: &Link) -> bool {
     is_ether && is_card && link.vlan.is_none() && link.name.as_str() != "lo"
 }
 
+/// Returns whether the link is a port with hardware behind it: a NIC or one of its functions.
+pub(crate) fn is_nic(link: &Link) -> bool {
+    is_port(link) && !is_veth(link)
+}
+
 pub(super) fn is_veth(link: &Link) -> bool {
     link.kind.as_deref() == Some("veth")
 }
@@ -266,6 +274,8 @@ struct Search<'v, 'a> {
     /// Set by an interface with several lower interfaces that do not form a known bond.
     fork: Option<PortGrouping>,
     steps: usize,
+    /// Whether the frames enter the next bridge by its own interface, and not by a port.
+    is_from_node: bool,
 }
 
 impl<'v, 'a> Search<'v, 'a> {
@@ -276,6 +286,7 @@ impl<'v, 'a> Search<'v, 'a> {
             bonds: Vec::new(),
             fork: None,
             steps: 0,
+            is_from_node: false,
         }
     }
 
@@ -349,6 +360,7 @@ impl<'v, 'a> Search<'v, 'a> {
             (Some("veth"), Some(peer)) => {
                 let master = peer.master.as_ref();
                 if let Some(bridge) = master.and_then(|name| self.view.link(name.as_str())) {
+                    self.is_from_node = false;
                     self.descend(bridge, tag);
                 }
             }
@@ -364,7 +376,12 @@ impl<'v, 'a> Search<'v, 'a> {
         let vlans = if *port == bridge.name {
             &table.vlans
         } else {
-            &table.ports.iter().find(|it| it.name == *port)?.vlans
+            &table
+                .ports
+                .iter()
+                .take(MAX_MEMBERS)
+                .find(|it| it.name == *port)?
+                .vlans
         };
         let is_aware = bridge.vlan_filtering.or(table.vlan_filtering) == Some(true);
         vlans.as_deref().filter(|_| is_aware)
@@ -405,7 +422,14 @@ impl<'v, 'a> Search<'v, 'a> {
             }
             return;
         };
+        if uplinks.len() > MAX_PORTS {
+            return;
+        }
         let mut tag = tag;
+        if tag.is_none() {
+            tag = self.own_native_vlan(bridge, &uplinks);
+            self.stack.vlans.extend(tag);
+        }
         if let Some(vlan) = tag {
             let defect_of = |port: &'a Link| self.vlan_defect(bridge, port, vlan);
             if uplinks.iter().all(|port| defect_of(port).is_some()) {
@@ -430,9 +454,26 @@ impl<'v, 'a> Search<'v, 'a> {
         }
     }
 
+    /// Returns the VLAN that the node's untagged frames enter on a VLAN-aware bridge. Those of a guest
+    /// are not checked, because a card without a tag is often a trunk.
+    fn own_native_vlan(&self, bridge: &Link, uplinks: &[&Link]) -> Option<VlanId> {
+        let is_known = |port: &&Link| self.vlans_of(bridge, &port.name).is_some();
+        let own = self.vlans_of(bridge, &bridge.name)?;
+        let native = own.iter().find(|range| range.pvid)?;
+        (self.is_from_node && uplinks.iter().all(is_known)).then_some(native.first)
+    }
+
     fn vlan_defect(&self, bridge: &Link, uplink: &'a Link, vlan: VlanId) -> Option<Defect> {
         let interface = uplink.name.clone();
-        if let Some(other) = self.view.vlan_on(&uplink.name, vlan.get()) {
+        let range = self
+            .vlans_of(bridge, &uplink.name)
+            .map(|all| range_with(all, vlan));
+        let is_tagged = range.flatten().is_none_or(|range| !range.untagged);
+        if let Some(other) = self
+            .view
+            .vlan_on(&uplink.name, vlan.get())
+            .filter(|_| is_tagged)
+        {
             let by = other.name.clone();
             return Some(Defect::VlanTaken {
                 interface,
@@ -440,8 +481,9 @@ impl<'v, 'a> Search<'v, 'a> {
                 by,
             });
         }
-        let is_carried = range_with(self.vlans_of(bridge, &uplink.name)?, vlan).is_some();
-        (!is_carried).then_some(Defect::VlanNotCarried { interface, vlan })
+        range?
+            .is_none()
+            .then_some(Defect::VlanNotCarried { interface, vlan })
     }
 
     fn descend_bond(&mut self, link: &'a Link) {
@@ -488,7 +530,10 @@ impl<'v, 'a> Search<'v, 'a> {
     /// Continues in the underlay. The tunnel's frames have none of the tags from above it.
     fn descend_tunnel(&mut self, link: &Link) {
         let configured = self.view.configured(&link.name);
-        let peers = configured.into_iter().flat_map(|it| &it.tunnel_peers);
+        let peers = configured
+            .into_iter()
+            .flat_map(|it| &it.tunnel_peers)
+            .take(MAX_TUNNEL_PEERS);
         let peers = peers.filter(|peer| self.view.homes(**peer).next().is_none());
         let hops = peers.flat_map(|peer| self.view.route_to(*peer, None).active);
         let mut lower: Vec<&Link> = hops
@@ -497,6 +542,7 @@ impl<'v, 'a> Search<'v, 'a> {
         lower.sort_by_key(|link| &link.name);
         lower.dedup_by_key(|link| &link.name);
         self.stack.vlans.clear();
+        self.is_from_node = true;
         if lower.len() > 1 {
             self.fork = Some(PortGrouping::Several);
         }

@@ -44,7 +44,7 @@ impl Tracer<'_, '_> {
         if let Some(collector) = self.view.routes.and_then(|routes| routes.collector) {
             needs.push(Need::new(Purpose::Collector, self.paths_to(collector)));
         }
-        let gateways = self.paths(self.view.default_route(), None);
+        let gateways = self.gateways();
         if !gateways.is_empty() {
             needs.push(Need::new(Purpose::Gateway, gateways));
         }
@@ -52,6 +52,29 @@ impl Tracer<'_, '_> {
         needs.extend(self.guest_networks());
         needs.sort_by(|one, other| one.purpose.cmp(&other.purpose));
         needs
+    }
+
+    /// Returns the paths to the default gateway of IPv4, or else of IPv6. A gateway that the files
+    /// declare is needed even if its route is gone.
+    fn gateways(&self) -> Vec<Path> {
+        let of_family = |is_ipv4: bool| {
+            let paths = self.paths(self.view.default_route(is_ipv4), None);
+            if !paths.is_empty() {
+                return Some(paths);
+            }
+            let interface = self.view.gateway_interface(is_ipv4)?;
+            let below = self
+                .view
+                .link(interface)
+                .map(|it| Stack::below(self.view, &it.name));
+            let defect = below.and_then(|stack| stack.defect);
+            Some(vec![
+                Stack::defective(defect.unwrap_or(Defect::NoRoute)).into(),
+            ])
+        };
+        of_family(true)
+            .or_else(|| of_family(false))
+            .unwrap_or_default()
     }
 
     fn running_guests(&self) -> impl Iterator<Item = &Guest> {
@@ -84,7 +107,27 @@ impl Tracer<'_, '_> {
 
     fn to_server<'h>(&self, purpose: Purpose, hosts: impl IntoIterator<Item = &'h str>) -> Need {
         let addresses = hosts.into_iter().filter_map(|it| self.view.resolve(it));
-        let paths = addresses.flat_map(|address| self.paths_to(address));
+        self.to_addresses(purpose, addresses)
+    }
+
+    fn to_storage(&self, purpose: Purpose, storage: &StorageConfig) -> Need {
+        let is_iscsi = matches!(storage.kind, StorageKind::Iscsi);
+        let portal = storage.hosts().find_map(|it| self.view.resolve(it));
+        let mut targets = self
+            .node
+            .storage()
+            .into_iter()
+            .flat_map(|it| &it.iscsi_portals);
+        match portal.and_then(|portal| targets.find(|all| is_iscsi && all.contains(&portal))) {
+            Some(portals) => self.to_addresses(purpose, portals.iter().copied()),
+            None => self.to_server(purpose, storage.hosts()),
+        }
+    }
+
+    fn to_addresses(&self, purpose: Purpose, addresses: impl Iterator<Item = IpAddr>) -> Need {
+        let paths = addresses
+            .take(MAX_PATHS)
+            .flat_map(|address| self.paths_to(address));
         let paths: Vec<Path> = paths.take(MAX_PATHS).collect();
         match paths.is_empty() {
             true => self.any_address(purpose),
@@ -268,12 +311,10 @@ impl Tracer<'_, '_> {
             let guests = users.remove(storage.id.as_str()).unwrap_or_default();
             let purpose = Purpose::Storage(storage.id.clone());
             let base = own.iter().find(|it| Some(&it.id) == storage.base.as_ref());
-            let need = match &storage.kind {
-                _ if storage.server.is_some() => self.to_server(purpose, storage.hosts()),
-                _ if base.is_some() => {
-                    self.to_server(purpose, base.into_iter().flat_map(|it| it.hosts()))
-                }
-                StorageKind::Rbd | StorageKind::Cephfs => {
+            let remote = Some(storage).filter(|it| it.server.is_some()).or(base);
+            let need = match (remote, &storage.kind) {
+                (Some(remote), _) => self.to_storage(purpose, remote),
+                (None, StorageKind::Rbd | StorageKind::Cephfs) => {
                     for ceph in needs
                         .iter_mut()
                         .filter(|it| it.purpose == Purpose::CephPublic)

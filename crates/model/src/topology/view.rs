@@ -14,6 +14,9 @@ use facts::ovs::Ovs;
 use facts::planned::Running;
 use facts::routes::{NeighbourEntry, NextHop, Route, RouteOrigin, Routes};
 
+/// The maximum number of routes that are searched. An agent sends no more.
+const MAX_ROUTES: usize = 1_024;
+
 /// A node's network as it runs, or as its files would make it.
 pub(super) struct NodeView<'a> {
     pub(super) links: &'a [Link],
@@ -147,21 +150,41 @@ impl<'a> NodeView<'a> {
         choice
     }
 
-    /// Returns the default route of IPv4, or else of IPv6.
-    pub(super) fn default_route(&self) -> RouteChoice {
-        let of = |is_ipv4: bool| {
-            self.choose(|route| {
-                route.destination.prefix_len() == 0 && route.destination.addr().is_ipv4() == is_ipv4
-            })
+    pub(super) fn default_route(&self, is_ipv4: bool) -> RouteChoice {
+        self.choose(|route| {
+            route.destination.prefix_len() == 0 && route.destination.addr().is_ipv4() == is_ipv4
+        })
+    }
+
+    /// Returns the interface on which the files set a gateway in the main table, if routes are known.
+    pub(super) fn gateway_interface(&self, is_ipv4: bool) -> Option<&'a str> {
+        self.routes?;
+        let has_gateway = |it: &&Interface| {
+            let is_in_vrf = it.details.as_ref().is_some_and(|it| it.vrf.is_some());
+            !is_in_vrf && it.gateways.iter().any(|it| it.is_ipv4() == is_ipv4)
         };
-        Some(of(true))
-            .filter(|choice| !choice.active.is_empty())
-            .unwrap_or_else(|| of(false))
+        Some(&self.automatic_interfaces().find(has_gateway)?.name)
+    }
+
+    /// Returns the addresses that the node has, and then those that its files give it.
+    pub(super) fn intended_addresses(&self) -> impl Iterator<Item = IpAddr> {
+        let configured = self.automatic_interfaces().flat_map(|it| &it.addresses);
+        let running = self.addresses().map(|(_, it)| it.address);
+        running.chain(configured.copied())
+    }
+
+    /// Returns the configured interfaces that come up at boot.
+    fn automatic_interfaces(&self) -> impl Iterator<Item = &'a Interface> {
+        let all = self.configuration.into_iter().flat_map(|it| &it.interfaces);
+        all.filter(|it| it.auto && !it.details.as_ref().is_some_and(|it| it.stays_down))
     }
 
     fn choose(&self, applies: impl Fn(&Route) -> bool) -> RouteChoice {
         let table = self.routes.into_iter().flat_map(|routes| &routes.table);
-        let mut routes: Vec<&Route> = table.filter(|route| applies(route)).collect();
+        let mut routes: Vec<&Route> = table
+            .take(MAX_ROUTES)
+            .filter(|route| applies(route))
+            .collect();
         routes.sort_by_key(|it| (std::cmp::Reverse(it.destination.prefix_len()), it.metric));
         let Some((best, others)) = routes.split_first() else {
             return RouteChoice::default();

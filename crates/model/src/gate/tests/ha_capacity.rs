@@ -125,7 +125,6 @@ fn on_storage(fixture: &mut ClusterFixture, kind: StorageKind, seen_on: &[&str])
     };
     fixture.edit("pve-03", |report| {
         report.storage = known(Storage {
-            inactive: None,
             configured: Some(vec![StorageConfig {
                 base: None,
                 id: "store".to_owned(),
@@ -138,6 +137,7 @@ fn on_storage(fixture: &mut ClusterFixture, kind: StorageKind, seen_on: &[&str])
             }]),
             seen: Some(seen_on.iter().map(seen).collect()),
             replication: Some(Vec::new()),
+            ..Storage::default()
         });
     });
 }

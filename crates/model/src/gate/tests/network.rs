@@ -375,6 +375,168 @@ fn shared_volume_group_depends_on_its_iscsi_target() {
 }
 
 #[test]
+fn iscsi_multipath_survives_one_switch_only() {
+    let mut fixture = separate();
+    fixture.edit_all(|_, report| {
+        let storage = value(&mut report.storage);
+        storage.configured.as_mut().unwrap()[0].kind = facts::storage::StorageKind::Iscsi;
+        storage.iscsi_portals = vec![vec![ip("10.20.0.200"), ip(NAS)]];
+    });
+    assert_eq!(take_down(&fixture, "sw-s").answer, Answer::Go);
+    pull(&mut fixture, "pve-02", "nic2");
+    expect!["warning pve-02/nic2: pve-02 nic2 lost link: its traffic takes another path, with less redundancy"].assert_eq(&alarms(&fixture));
+    expect(
+        &take_down(&fixture, "sw-c"),
+        Answer::NoGo,
+        ReasonKind::NetworkLost,
+    );
+}
+
+fn start_backup(fixture: &mut ClusterFixture, node: &str) {
+    fixture.edit(node, |report| {
+        let mut task = task(TaskKind::Backup, Some(true));
+        task.storage = Some("pbs".to_owned());
+        value(&mut report.tasks).running.push(task);
+    });
+}
+
+fn set_backup_server(fixture: &mut ClusterFixture, address: &str) {
+    fixture.edit_all(|_, report| {
+        let storages = value(&mut report.storage).configured.as_mut().unwrap();
+        storages[1].server = Some(address.to_owned());
+    });
+}
+
+#[test]
+fn node_with_the_backup_server_must_stay_during_a_backup() {
+    let mut fixture = stock(3);
+    set_backup_server(&mut fixture, "10.10.0.1");
+    assert_eq!(reboot(&fixture, "pve-01").answer, Answer::Go);
+    start_backup(&mut fixture, "pve-02");
+    expect!["NO-GO - do not reboot pve-01: pve-02, pve-03 would lose storage pbs: a running job writes to it; pve-01 provides it"].assert_eq(&reboot(&fixture, "pve-01").sentence());
+}
+
+#[test]
+fn backup_server_on_its_own_cable_can_sleep() {
+    let extra = "auto nic1\niface nic1 inet static\n address 10.50.0.{n}/24\n";
+    let mut fixture = layout(3, &format!("{STOCK}{extra}"), &["10.10.0"], &[]);
+    set_backup_server(&mut fixture, "10.50.0.200");
+    pull(&mut fixture, "pve-02", "nic1");
+    assert_eq!(alarms(&fixture), "");
+    start_backup(&mut fixture, "pve-02");
+    expect!["warning pve-02/nic1: pve-02 nic1 lost link: no path to storage pbs"]
+        .assert_eq(&alarms(&fixture));
+}
+
+/// Creates a cluster whose HA guests migrate over nic1.
+fn with_migration_network() -> ClusterFixture {
+    let extra = "auto nic1\niface nic1 inet static\n address 10.50.0.{n}/24\n";
+    let mut fixture = layout(3, &format!("{STOCK}{extra}"), &["10.10.0"], &[]);
+    migrate_by_ha(&mut fixture);
+    fixture.edit_all(|_, report| {
+        let datacenter = value(&mut report.ha).config.datacenter.as_mut().unwrap();
+        datacenter.migration_network = Some("10.50.0.0/24".to_owned());
+    });
+    fixture
+}
+
+#[test]
+fn ha_needs_the_migration_network() {
+    let mut fixture = with_migration_network();
+    assert_eq!(reboot(&fixture, "pve-02").answer, Answer::Go);
+    pull(&mut fixture, "pve-02", "nic1");
+    expect!["NO-GO - do not reboot pve-02: HA cannot migrate the guests of pve-02: the migration network is down on pve-02, so the shutdown would wait forever"].assert_eq(&reboot(&fixture, "pve-02").sentence());
+    pull(&mut fixture, "pve-03", "nic1");
+    expect(
+        &reboot(&fixture, "pve-01"),
+        Answer::NoGo,
+        ReasonKind::GuestStranded,
+    );
+}
+
+#[test]
+fn configured_address_or_gateway_that_is_gone_is_an_incident() {
+    let mut fixture = with_migration_network();
+    fixture.edit("pve-02", |it| link(it, "nic1").addresses = Some(Vec::new()));
+    expect![
+        "warning pve-02: on pve-02, address 10.50.0.2 is missing: no path to the migration network"
+    ]
+    .assert_eq(&alarms(&fixture));
+
+    let mut fixture = separate();
+    fixture.edit("pve-02", |report| {
+        value(&mut report.routes)
+            .table
+            .retain(|it| it.destination.prefix_len() > 0);
+    });
+    expect!["critical pve-02: on pve-02, there is no route: no path to the gateway"]
+        .assert_eq(&alarms(&fixture));
+}
+
+#[test]
+fn storage_that_was_mounted_by_hand_is_named_as_not_checked() {
+    expect(
+        &reboot(&with_manual_mount(), "pve-02"),
+        Answer::Go,
+        ReasonKind::NotChecked,
+    );
+}
+
+fn with_manual_mount() -> ClusterFixture {
+    let mut fixture = separate();
+    fixture.edit_all(|_, report| {
+        let nas = &mut value(&mut report.storage).configured.as_mut().unwrap()[0];
+        (nas.kind, nas.server, nas.shared) =
+            (facts::storage::StorageKind::Directory, None, Some(true));
+    });
+    fixture
+}
+
+#[test]
+fn node_that_is_out_blocks_a_switch_only_while_it_is_silent() {
+    let mut fixture = layout(
+        5,
+        &format!("{STOCK}{SEPARATE}"),
+        &["10.20.0", "10.10.0"],
+        &["sw-m", "sw-c", "sw-s", "sw-g"],
+    );
+    let alone = {
+        let mut own = None;
+        fixture.edit("pve-05", |report| {
+            own = Some(value(&mut report.corosync).clone())
+        });
+        let mut own = own.unwrap();
+        own.members.as_mut().unwrap().retain(|it| it.node_id == 5);
+        (own.quorate, own.total_votes) = (Some(false), Some(1));
+        own
+    };
+    without(&mut fixture, 5);
+    fixture.edit("pve-05", |report| report.corosync = known(alone));
+    for link in [0, 1] {
+        disconnect(&mut fixture, link, |one, other| (one == 5) != (other == 5));
+    }
+    expect(
+        &take_down(&fixture, "sw-g"),
+        Answer::Warn,
+        ReasonKind::NodeDown,
+    );
+    fixture.edit("pve-05", |report| {
+        card(report).bridge = Some("vmbr1".to_owned())
+    });
+    expect(
+        &take_down(&fixture, "sw-g"),
+        Answer::NoGo,
+        ReasonKind::NetworkLost,
+    );
+    fixture.hearing("pve-05", Hearing::Silent);
+    expect(
+        &take_down(&fixture, "sw-g"),
+        Answer::NoGo,
+        ReasonKind::NodeDown,
+    );
+}
+
+#[test]
 fn leftover_bridge_on_a_removed_card_does_not_block() {
     let text = format!("{STOCK}auto vmbr1\niface vmbr1 inet manual\n bridge-ports nic9\n");
     let fixture = layout(3, &text, &["10.10.0"], &[]);

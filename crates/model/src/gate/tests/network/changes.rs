@@ -105,6 +105,42 @@ fn untried_paths_and_lost_redundancy_warn() {
 }
 
 #[test]
+fn regrouped_ports_warn() {
+    let standby = TRUNK.replace("{mode}", ACTIVE_BACKUP);
+    let results = [
+        judge(stock(3), STOCK, &[("ports nic0", "ports nic0 nic1")]),
+        on_trunk(&[("nic0 nic1", "nic0 nic2")]),
+        judge(
+            trunk(ACTIVE_BACKUP),
+            &standby,
+            &[("active-backup", "balance-rr")],
+        ),
+    ];
+    let lines = results.map(|(answer, why)| format!("{answer}: {why}"));
+    expect![[r#"
+        WARN: this applies the pending network changes on pve-02: for storage nas, storage pbs, guest network vmbr0 and 3 more, a bridge without spanning tree joins nic0 and nic1, which can make a loop
+        WARN: this applies the pending network changes on pve-02: for storage nas, storage pbs, guest VLAN 30 on vmbr0 and 3 more, the traffic uses nic2 for the first time
+        WARN: this applies the pending network changes on pve-02: for storage nas, storage pbs, guest VLAN 30 on vmbr0 and 3 more, bond0 has another mode, which must suit the switches"#]].assert_eq(&lines.join("\n"));
+}
+
+#[test]
+fn uplink_must_keep_the_untagged_traffic_of_the_node() {
+    for option in ["bridge-pvid 31", "bridge-allow-untagged no"] {
+        let stanza = format!("bond-miimon 100\n {option}");
+        let (answer, why) = on_trunk(&[("bond-miimon 100", &stanza)]);
+        assert_eq!(answer, Answer::NoGo, "{option}: {why}");
+    }
+}
+
+#[test]
+fn storage_that_was_mounted_by_hand_might_use_any_address() {
+    let change = |edit| judge(with_manual_mount(), &format!("{STOCK}{SEPARATE}"), &[edit]);
+    let (answer, why) = change(("auto nic2\n", ""));
+    expect!["WARN: this applies the pending network changes on pve-02: for storage nas, nic2 changes, and the traffic might use it"].assert_eq(&format!("{answer}: {why}"));
+    assert_eq!(change(("auto nic2", "# Storage.\nauto nic2")).0, Answer::Go);
+}
+
+#[test]
 fn swapped_cards_are_refused() {
     let swap = [("nic2", "nic-"), ("nic3", "nic2"), ("nic-", "nic3")];
     let (answer, why) = judge(separate(), &format!("{STOCK}{SEPARATE}"), &swap);
