@@ -31,6 +31,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 /// The kernel tries several more times within this time.
 const SETTLES_MS: u64 = 25_000;
+/// One node's finding is a warning, which waits for another minute before it is sent.
+const ONE_NODE_SETTLES_MS: u64 = 5_000;
 
 type Witness<'a> = (&'a NodeName, &'a IfaceName, &'a Need);
 
@@ -92,7 +94,11 @@ fn finding(scene: &Scene<'_>, gateway: IpAddr, nodes: &[Witness<'_>]) -> Finding
                 .iter()
                 .map(|(name, ..)| Thing::Need((*name).clone(), Purpose::Gateway)),
         )
-        .settles_in(SETTLES_MS)
+        .settles_in(if nodes.len() == 1 {
+            ONE_NODE_SETTLES_MS
+        } else {
+            SETTLES_MS
+        })
         .remedy(remedy);
     nodes.iter().fold(found, |found, (name, interface, _)| {
         found.seen_in(
