@@ -151,6 +151,7 @@ has_bonds && poll 200 'LACP partners, seen inside the sandbox' \
 poll 100 'PSI, seen inside the sandbox' inside_matches '.host.known.pressure != null'
 poll 100 'that / can be written' inside_matches '.boot.known.file_systems[] | select(.mount_point == "/") | .read_only == false'
 poll 100 'the journal, seen inside the sandbox' inside_matches '.journal.known.events | length > 0'
+poll 100 'routes and forwarding, seen inside the sandbox' inside_matches '.routes.known.forwards != null'
 poll 300 'the sandbox hides no value' nothing_is_missing
 log "missing inside: $(missing_inside)"
 log "known values outside: $(jq -c '[paths(type != "object" and type != "array" and . != null)] | length' "$results/outside.json"), inside: $(jq -c '[paths(type != "object" and type != "array" and . != null)] | length' "$results/inside.json")"
