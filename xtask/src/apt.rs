@@ -62,8 +62,6 @@ fn run_when_unlocked(command: &mut Command) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::PermissionsExt as _;
-
     use super::*;
 
     #[test]
@@ -84,18 +82,25 @@ mod tests {
         let script = "deb-systemd-helper enable a.service; update-rc.d a defaults; \
                       deb-systemd-invoke start a.service; invoke-rc.d a start; \
                       deb-systemd-helper unmask a.service";
-        for call in script.split("; ") {
-            let program = dir.path().join(call.split(' ').next().unwrap());
-            std::fs::write(&program, "#!/bin/sh\necho \"$@\"\n").unwrap();
-            std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).unwrap();
-        }
+        // A child writes the programs. If this process did, a fork in another test could inherit the
+        // open file, and running it would fail with "Text file busy".
+        let write =
+            r#"for name; do printf '#!/bin/sh\necho "$@"\n' >"$name"; chmod +x "$name"; done"#;
+        let names = script.split("; ").filter_map(|call| call.split(' ').next());
+        let mut writer = Command::new("/bin/sh");
+        writer
+            .current_dir(&dir)
+            .args(["-ec", write, "sh"])
+            .args(names);
+        assert!(writer.status().unwrap().success());
         let shims = concat!(env!("CARGO_MANIFEST_DIR"), "/no-services");
         let mut shell = Command::new("/bin/sh");
         shell.env("PATH", format!("{shims}:{}", dir.path().display()));
         let output = shell.args(["-ec", script]).output().unwrap();
         assert_eq!(
             String::from_utf8_lossy(&output.stdout),
-            "update-state a.service\na defaults-disabled\nunmask a.service\n"
+            "update-state a.service\na defaults-disabled\nunmask a.service\n",
+            "{output:?}"
         );
     }
 }
