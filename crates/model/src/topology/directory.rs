@@ -289,7 +289,15 @@ pub(super) fn uses(nodes: Nodes<'_, '_>, node: &Reporter<'_>, purpose: &Purpose)
     let mut daemons = lists.flatten().filter(|it| it.is_on(node.name()));
     match purpose {
         Purpose::CephPublic => node.ceph().is_some() || daemons.next().is_some(),
-        Purpose::CephCluster => daemons.any(|daemon| daemon.kind == DaemonKind::Osd),
+        Purpose::CephCluster => {
+            // Without a cluster network in ceph.conf, the OSDs use the public one.
+            let is_unset = |(node, _): &(Reporter<'_>, _)| {
+                let networks = node.ceph().and_then(|it| it.networks.as_ref());
+                networks.is_some_and(|it| it.cluster.is_empty() && !it.public.is_empty())
+            };
+            let mut with_ceph = nodes.iter().filter(|(it, _)| it.ceph().is_some());
+            daemons.any(|daemon| daemon.kind == DaemonKind::Osd) && !with_ceph.all(is_unset)
+        }
         _ => true,
     }
 }

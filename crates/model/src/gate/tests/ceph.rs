@@ -585,6 +585,19 @@ fn switch_can_go_down_if_ceph_networks_survive() {
 }
 
 #[test]
+fn osds_use_the_public_network_if_no_cluster_network_is_set() {
+    let mut fixture = with_ceph();
+    fixture.edit_all(|_, report| {
+        value(&mut report.ceph).networks = Some(CephNetworks {
+            public: vec!["10.0.0.0/24".parse().unwrap()],
+            cluster: Vec::new(),
+        });
+    });
+    let verdict = without_these(&fixture, &[Part::Network(1)]);
+    expect(&verdict, Answer::Go, ReasonKind::NetworkKept);
+}
+
+#[test]
 fn one_node_cannot_name_ceph_networks_alone() {
     let mut fixture = with_ceph();
     let bond: Vec<ipnet::IpNet> = vec!["10.0.0.0/24".parse().unwrap()];
