@@ -428,6 +428,19 @@ fn backup_server_on_its_own_cable_can_sleep() {
         .assert_eq(&alarms(&fixture));
 }
 
+#[test]
+fn storage_with_unknown_users_is_not_idle() {
+    let mut unread = separate();
+    unread.edit("pve-02", |report| report.guests = Reading::NeverHeard);
+    let mut by_hand = with_manual_mount();
+    set_backup_server(&mut by_hand, NAS);
+    for mut fixture in [unread, by_hand] {
+        pull(&mut fixture, "pve-02", "nic2");
+        let found = alarms(&fixture);
+        assert!(found.contains("pve-02 nic2 lost link"), "{found}");
+    }
+}
+
 /// Creates a cluster whose HA guests migrate over nic1.
 fn with_migration_network() -> ClusterFixture {
     let extra = "auto nic1\niface nic1 inet static\n address 10.50.0.{n}/24\n";
