@@ -3,9 +3,48 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Generates `ReasonKind` and its names from one table.
+/// The promise of a GO that the reasons of a kind belong to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scope {
+    Quorum,
+    Network,
+    Guests,
+    Return,
+    /// The reason stands alone, such as another maintenance.
+    NoPromise,
+    /// For kinds that many rules share: a port belongs to the network, a corosync link to quorum.
+    /// A whole node or cluster belongs to no promise, so a rule about one should have its own kind.
+    BySubject,
+    /// Like `BySubject`, but a whole node or cluster belongs to quorum.
+    BySubjectOrQuorum,
+}
+
+/// Where a verdict shows the notes of a kind. Heavier reasons are always listed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum NoteStyle {
+    /// On a line of its own. This is the default.
+    Listed,
+    /// As a part of its promise's line, so it must be short: `7 of 8 votes remain, 5 needed`.
+    Line,
+    /// Only on request. For notes that a healthy cluster has.
+    Detail,
+    /// Its detail is a part of the "not checked" line.
+    NotChecked,
+}
+
+macro_rules! note_style {
+    () => {
+        NoteStyle::Listed
+    };
+    ($style:ident) => {
+        NoteStyle::$style
+    };
+}
+
+/// Generates `ReasonKind` from one table. A row is `Kind = "name" => Scope`, optionally followed by
+/// `as NoteStyle`.
 macro_rules! kinds {
-    ($($(#[$doc:meta])* $kind:ident = $name:literal,)+) => {
+    ($($(#[$doc:meta])* $kind:ident = $name:literal => $scope:ident $(as $style:ident)?,)+) => {
         /// The kind of a reason. The names appear in JSON output and must stay stable.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         pub enum ReasonKind {
@@ -20,80 +59,96 @@ macro_rules! kinds {
                     $(Self::$kind => $name,)+
                 }
             }
+
+            pub(crate) fn scope(self) -> Scope {
+                match self {
+                    $(Self::$kind => Scope::$scope,)+
+                }
+            }
+
+            pub(crate) fn note_style(self) -> NoteStyle {
+                match self {
+                    $(Self::$kind => note_style!($($style)?),)+
+                }
+            }
         }
     };
 }
 
 kinds! {
-    AuthorityUnsettled = "authority",
-    NothingKnown = "nothing-known",
-    LeasesUnknown = "leases-unknown",
-    LeaseHeld = "lease-held",
-    LeaseWithdrawn = "lease-withdrawn",
-    LeaseOwn = "lease-own",
-    NotBack = "not-back",
-    NotRecorded = "not-recorded",
-    NoSuchNode = "no-such-node",
-    TargetSilent = "target-silent",
-    VotesUnknown = "votes-unknown",
-    VotesUnconfirmed = "votes-unconfirmed",
-    VotesShort = "votes-short",
-    QuorumLostForSome = "quorum-lost-for-some",
-    Votes = "votes",
-    NoMargin = "no-margin",
-    OneMore = "one-more",
-    Reforming = "reforming",
-    PathsGone = "paths-gone",
-    MayBeMute = "may-be-mute",
+    AuthorityUnsettled = "authority" => NoPromise,
+    NothingKnown = "nothing-known" => NoPromise,
+    LeasesUnknown = "leases-unknown" => NoPromise,
+    LeaseHeld = "lease-held" => NoPromise,
+    LeaseWithdrawn = "lease-withdrawn" => NoPromise,
+    LeaseOwn = "lease-own" => NoPromise,
+    NotBack = "not-back" => NoPromise,
+    NotRecorded = "not-recorded" => NoPromise,
+    NoSuchNode = "no-such-node" => NoPromise,
+    TargetSilent = "target-silent" => Return,
+    VotesUnknown = "votes-unknown" => Quorum,
+    VotesUnconfirmed = "votes-unconfirmed" => Quorum,
+    /// Two sources on one node disagree about the votes.
+    VotesDiffer = "votes-differ" => Quorum,
+    VotesShort = "votes-short" => Quorum,
+    QuorumLostForSome = "quorum-lost-for-some" => Quorum,
+    Votes = "votes" => Quorum as Line,
+    NoMargin = "no-margin" => Quorum as Line,
+    OneMore = "one-more" => Quorum as Line,
+    Reforming = "reforming" => Quorum,
+    PathsGone = "paths-gone" => Quorum as Line,
+    MayBeMute = "may-be-mute" => Quorum,
     /// Nodes that stay, or their guests, would lose a network or a storage.
-    NetworkLost = "network-lost",
-    NetworkUnknown = "network-unknown",
-    NetworkKept = "network-kept",
+    NetworkLost = "network-lost" => Network,
+    NetworkUnknown = "network-unknown" => Network,
+    NetworkKept = "network-kept" => Network as Line,
     /// Traffic would move to a standby port that was never seen carrying it.
-    StandbyUntested = "standby-untested",
+    StandbyUntested = "standby-untested" => Network,
     /// HA could move a guest to a node that lacks its network or storage.
-    GuestStranded = "guest-stranded",
-    NodeDown = "node-down",
-    NodeGoing = "node-going",
-    NodeComing = "node-coming",
-    PowerUnknown = "power-unknown",
-    AgentSilent = "agent-silent",
-    AgentsSilent = "agents-silent",
-    WouldNotReturn = "would-not-return",
-    ReturnUnknown = "return-unknown",
-    NetworkWaits = "network-waits",
-    TaskRuns = "task-runs",
-    TaskElsewhere = "task-elsewhere",
-    TasksUnknown = "tasks-unknown",
-    GuestHeld = "guest-held",
-    ServiceStuck = "service-stuck",
+    GuestStranded = "guest-stranded" => Guests,
+    NodeDown = "node-down" => Quorum,
+    NodeGoing = "node-going" => Quorum,
+    NodeComing = "node-coming" => Quorum,
+    PowerUnknown = "power-unknown" => Quorum,
+    AgentSilent = "agent-silent" => Quorum,
+    AgentsSilent = "agents-silent" => Quorum,
+    WouldNotReturn = "would-not-return" => Return,
+    /// Corosync would start with other settings than the cluster has.
+    ConfigDiffers = "config-differs" => Return,
+    ReturnUnknown = "return-unknown" => Return,
+    NetworkWaits = "network-waits" => Return,
+    TaskRuns = "task-runs" => Guests,
+    TaskElsewhere = "task-elsewhere" => Guests,
+    TasksUnknown = "tasks-unknown" => Guests,
+    GuestHeld = "guest-held" => Guests,
+    ServiceStuck = "service-stuck" => Guests,
     /// An HA service that must move fits on no other node.
-    FitsNowhere = "fits-nowhere",
-    ServiceMoves = "service-moves",
-    HaMaster = "ha-master",
-    WatchdogArmed = "watchdog-armed",
-    HaUnknown = "ha-unknown",
-    CephNotAsked = "ceph-not-asked",
+    FitsNowhere = "fits-nowhere" => Guests,
+    ServiceMoves = "service-moves" => Guests as Detail,
+    HaMaster = "ha-master" => Guests,
+    WatchdogArmed = "watchdog-armed" => Quorum,
+    HaUnknown = "ha-unknown" => Guests,
+    CephNotAsked = "ceph-not-asked" => Network,
     /// Ceph was asked but gave no usable answer.
-    CephNoAnswer = "ceph-no-answer",
-    CephNotOk = "ceph-not-ok",
-    CephOk = "ceph-ok",
-    CephHealth = "ceph-health",
-    CephManager = "ceph-manager",
-    CollectorHere = "collector-here",
-    CollectorPlaceUnknown = "collector-place-unknown",
-    QdeviceHere = "qdevice-here",
+    CephNoAnswer = "ceph-no-answer" => Network,
+    CephNotOk = "ceph-not-ok" => Network,
+    CephOk = "ceph-ok" => Network as Detail,
+    CephHealth = "ceph-health" => Network,
+    CephManager = "ceph-manager" => Network,
+    CollectorHere = "collector-here" => NoPromise,
+    CollectorPlaceUnknown = "collector-place-unknown" => NoPromise as NotChecked,
+    QdeviceHere = "qdevice-here" => Quorum,
     /// An open fault has taken away a network path or a vote.
-    Redundancy = "redundancy",
+    Redundancy = "redundancy" => BySubjectOrQuorum,
     /// An open fault that no other kind covers.
-    Fault = "fault",
+    Fault = "fault" => BySubject,
     /// A weakness of the setup.
-    WeakPoint = "weak-point",
-    ReadingMissing = "reading-missing",
+    WeakPoint = "weak-point" => BySubject as Detail,
+    ReadingMissing = "reading-missing" => NoPromise,
     /// The verdict is based only on the data of the node's own agent.
-    OwnWordAlone = "own-word-alone",
-    GuestsStop = "guests-stop",
-    NoBackupSeen = "no-backup-seen",
+    OwnWordAlone = "own-word-alone" => NoPromise,
+    GuestsStop = "guests-stop" => Guests as Line,
+    NoBackupSeen = "no-backup-seen" => Guests,
     /// Something that no node can read.
-    NotChecked = "not-checked",
+    NotChecked = "not-checked" => NoPromise as NotChecked,
 }

@@ -53,6 +53,9 @@ fn judged(state: &Path) -> String {
     basis.found = Arc::new(found);
     let verdict = basis.judge();
     writeln!(out, "{}", verdict.sentence()).unwrap();
+    for line in &verdict.promises {
+        writeln!(out, "  {line}").unwrap();
+    }
     for reason in &verdict.reasons {
         let (weight, kind) = (reason.weight, reason.kind.name());
         writeln!(out, "  {weight:?} {kind}: {}", reason.text).unwrap();

@@ -90,11 +90,10 @@ impl<'a> Case<'a> {
         accepted.covering(key, self.scene.now.unix_ms)
     }
 
-    /// Returns the repair for a node whose agent is silent because a port has failed.
-    pub(super) fn repair_of_silence(&self, name: &NodeName) -> Option<String> {
+    /// Returns the finding about the failed port that explains why this node's agent is silent.
+    pub(super) fn cause_of_silence(&self, name: &NodeName) -> Option<Finding> {
         let found = findings_of(port_unreachable::RULE, self.scene);
-        let found = found.into_iter().find(|it| it.nodes.contains(name))?;
-        Some(found.remedy.join(" "))
+        found.into_iter().find(|it| it.nodes.contains(name))
     }
 
     pub(super) fn evidence(

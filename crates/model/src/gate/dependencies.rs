@@ -53,7 +53,7 @@ fn collector(case: &Case<'_>) -> Option<Reason> {
         (None, Some(_)) => None,
         (None, None) => {
             let detail = format!(
-                "it is not known if quorate-collector {} {}",
+                "whether quorate-collector {} {}",
                 if case.request.things.is_empty() {
                     "runs on"
                 } else {
@@ -61,7 +61,7 @@ fn collector(case: &Case<'_>) -> Option<Reason> {
                 },
                 case.request.names()
             );
-            let text = Text::new("alerts might pause", detail);
+            let text = Text::new("not checked", detail);
             Some(
                 Reason::note(ReasonKind::CollectorPlaceUnknown, Thing::Cluster, text)
                     .remedy(declare),

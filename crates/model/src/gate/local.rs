@@ -4,6 +4,7 @@
 //! nodes are going down, or what they see. The answer is therefore never better than WARN.
 
 use super::case::Case;
+use super::claims::{Claims, Proven};
 use super::verdict::{Reason, Verdict, WarnProof};
 use super::{
     Action, Request, backups, ceph, dependencies, findings, guests, ha, members, next_boot,
@@ -36,12 +37,19 @@ pub fn check_local(
     findings::evaluate(&case, found, &mut reasons);
     guests::evaluate(&case, &mut reasons);
     backups::evaluate(&case, &mut reasons);
+    let proven = Proven {
+        quorum: votes.is_some() && members.is_some(),
+        ceph: ceph.is_some(),
+        guests: tasks.is_some() && ha.is_some(),
+        next_boot: returns.is_some(),
+    };
+    let claims = Claims::new(&case, &proven, &reasons);
     let evidence = || {
         Some(WarnProof::new(
             votes?, members?, returns?, tasks?, ha?, ceph?,
         ))
     };
-    Verdict::of_own_word(&request, evidence().as_ref(), whose(node), reasons)
+    Verdict::of_own_word(&request, evidence().as_ref(), &claims, whose(node), reasons)
 }
 
 fn whose(node: &NodeName) -> Reason {

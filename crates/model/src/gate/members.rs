@@ -65,35 +65,46 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
     for node in case.others() {
         reasons.extend(power(case, node));
     }
-    match silent.as_slice() {
-        [] => {}
+    reasons.extend(silent_agents(case, &silent));
+    (is_known && silent.len() < 2).then_some(AllThere(()))
+}
+
+/// One silent agent on a member is a warning. Several leave too much unknown.
+fn silent_agents(case: &Case<'_>, silent: &[&NodeName]) -> Option<Reason> {
+    let port = silent.iter().find_map(|name| case.cause_of_silence(name));
+    let (reason, remedy) = match silent {
+        [] => return None,
         [one] => {
             let text = Text::new(
                 format!("the agent on {one} does not report"),
                 format!("{one} is up, but Quorate cannot check its health"),
             );
-            reasons.push(
-                Reason::warning(ReasonKind::AgentSilent, Thing::Node((*one).clone()), text).remedy(
-                    case.repair_of_silence(one).unwrap_or_else(|| {
-                        format!("Run `systemctl restart quorate-agent` on {one}, then check again.")
-                    }),
-                ),
-            );
+            (
+                Reason::warning(ReasonKind::AgentSilent, Thing::Node((*one).clone()), text),
+                format!("Run `systemctl restart quorate-agent` on {one}, then check again."),
+            )
         }
         several => {
-            is_known = false;
             let names: Vec<&str> = several.iter().map(|name| name.as_str()).collect();
+            // This reason outweighs the warning about the port, so it names the port itself.
+            let cause = port
+                .as_ref()
+                .map(|it| format!("{} is unreachable, and ", it.subject));
             let text = Text::new(
-                format!("{} agents are silent", several.len()),
+                format!(
+                    "{}{} agents are silent",
+                    cause.unwrap_or_default(),
+                    several.len()
+                ),
                 names.join(", "),
             );
-            reasons.push(
-                Reason::missing(ReasonKind::AgentsSilent, Thing::Cluster, text)
-                    .remedy("Run `systemctl status quorate-agent` on each of them."),
-            );
+            (
+                Reason::missing(ReasonKind::AgentsSilent, Thing::Cluster, text),
+                "Run `systemctl status quorate-agent` on each of them.".to_owned(),
+            )
         }
-    }
-    is_known.then_some(AllThere(()))
+    };
+    Some(reason.remedy(port.map_or(remedy, |it| it.remedy.join(" "))))
 }
 
 /// A reason if no two witnesses agree on the nodelist, or if one of them lists an additional node.

@@ -10,6 +10,7 @@ mod backups;
 mod basis;
 mod case;
 mod ceph;
+mod claims;
 mod dependencies;
 mod findings;
 mod guests;
@@ -22,6 +23,7 @@ mod members;
 mod next_boot;
 mod outcome;
 mod paths;
+mod promises;
 mod tasks;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -32,6 +34,7 @@ mod witnesses;
 use crate::finding::{Finding, Thing};
 use crate::scene::Scene;
 use case::Case;
+use claims::{Claims, Proven};
 use facts::name::NodeName;
 use verdict::GoProof;
 
@@ -45,6 +48,7 @@ pub use ceph::{CephQuestions, MAX_DAEMONS, OLDEST_ANSWER_MS, ceph_asking};
 pub use lease_end::{LeaseEnding, add_note, break_lease, end};
 pub use local::check_local;
 pub use outcome::{OutcomeStatus, RequestOutcome};
+pub use promises::{Promise, PromiseLine, PromiseState, Visibility};
 pub use verdict::{Reason, ReasonEvidence, Unavailable, VALID_MS, Verdict, Weight};
 
 /// Judges a request, without side effects. The caller passes the rules' findings as `found`,
@@ -73,12 +77,19 @@ fn judge(case: &Case<'_>, found: &[Finding]) -> Verdict {
     backups::evaluate(case, &mut reasons);
     accepting::evaluate(case, &mut reasons);
     findings::evaluate(case, found, &mut reasons);
+    let proven = Proven {
+        quorum: votes.is_some() && members.is_some(),
+        ceph: ceph.is_some(),
+        guests: tasks.is_some() && ha.is_some(),
+        next_boot: returns.is_some(),
+    };
+    let claims = Claims::new(case, &proven, &reasons);
     let evidence = || {
         Some(GoProof::new(
             votes?, members?, returns?, tasks?, ha?, ceph?, leases?,
         ))
     };
-    Verdict::new(request, evidence().as_ref(), reasons)
+    Verdict::new(request, evidence().as_ref(), &claims, reasons)
 }
 
 /// Returns a reason for each requested node name that is unknown. It is probably a typo, and must

@@ -43,10 +43,13 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
     }
     let before = reasons.len();
     for name in case.silent_targets().filter(|name| !case.is_out(name)) {
-        let text = format!("the agent on {name} does not report");
-        let remedy = case.repair_of_silence(name);
-        let remedy =
-            remedy.unwrap_or_else(|| format!("Run `systemctl status quorate-agent` on {name}."));
+        let (text, remedy) = match case.cause_of_silence(name) {
+            Some(port) => (port.text, port.remedy.join(" ")),
+            None => (
+                format!("the agent on {name} does not report").into(),
+                format!("Run `systemctl status quorate-agent` on {name}."),
+            ),
+        };
         reasons.push(
             Reason::missing(ReasonKind::TargetSilent, Thing::Node(name.clone()), text)
                 .remedy(remedy),

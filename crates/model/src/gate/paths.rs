@@ -30,6 +30,12 @@ pub(super) fn evaluate(
 ) {
     let groups = LossGroup::of(&dark.needs, |loss| weight(case, loss));
     reasons.extend(groups.iter().map(|group| lost(case, group, dark)));
+    let unread = unread(case, what_if);
+    reasons.extend(kept(case, &groups).filter(|_| unread.is_none()));
+    if !dark.not_checked.is_empty() {
+        let text = Text::new("not checked", dark.not_checked.join("; "));
+        reasons.push(Reason::note(ReasonKind::NotChecked, Thing::Cluster, text));
+    }
     if case.request.things.is_empty() {
         let graph = &what_if.topology().graph;
         let targets = case.request.nodes.iter();
@@ -37,19 +43,26 @@ pub(super) fn evaluate(
         reasons.extend(untraced(case, graph));
         return;
     }
-    let unread = unread(case, what_if);
-    if groups.is_empty() && unread.is_none() {
-        let text = "every node keeps a path to its storages and networks";
-        reasons.push(Reason::note(ReasonKind::NetworkKept, Thing::Cluster, text));
-    }
     reasons.extend(unread);
     reasons.extend(dark.networks.iter().map(corosync_link));
     reasons.extend(untested_standbys(case, what_if, dark));
     if dark.is_quorum_kept() == Certainty::Yes {
         reasons.extend(mute(case, what_if));
     }
-    let text = Text::new("not checked", dark.not_checked.join("; "));
-    reasons.push(Reason::note(ReasonKind::NotChecked, Thing::Cluster, text));
+}
+
+/// Returns the note that the network promise rests on, unless a loss counts against the request.
+fn kept(case: &Case<'_>, losses: &[LossGroup<'_>]) -> Option<Reason> {
+    let is_harmless = |group: &LossGroup<'_>| weight(case, group.first) == Weight::Note;
+    let text = match losses {
+        [] if case.request.things.is_empty() => {
+            format!("no other node depends on {}", case.request.names())
+        }
+        [] => "every node keeps a path to its storages and networks".to_owned(),
+        _ if losses.iter().all(is_harmless) => "no running guest loses a path for long".to_owned(),
+        _ => return None,
+    };
+    Some(Reason::note(ReasonKind::NetworkKept, Thing::Cluster, text))
 }
 
 /// Blocks if HA must migrate guests away from `target`, and cannot reach any other node. A migration

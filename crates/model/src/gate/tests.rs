@@ -29,6 +29,7 @@ mod ha;
 mod ha_capacity;
 mod local;
 mod network;
+mod promises;
 mod properties;
 
 /// A healthy cluster with guests but no HA, no Ceph, and two switches.
@@ -89,6 +90,7 @@ fn judged(fixture: &ClusterFixture, nodes: &[&str], action: Action) -> Verdict {
     for reason in &verdict.reasons {
         crate::cluster::testing::assert_short(&reason.text);
     }
+    promises::assert_consistent(&verdict);
     verdict
 }
 
@@ -125,10 +127,11 @@ fn every_healthy_node_is_safe_to_reboot() {
             notes,
             [
                 "votes",
-                "one-more",
+                "network-kept",
                 "collector-place-unknown",
                 "weak-point",
-                "guests-stop"
+                "guests-stop",
+                "not-checked"
             ]
         );
     }

@@ -3,6 +3,8 @@
 
 use std::fmt;
 
+use super::claims::Claims;
+use super::promises::{self, PromiseLine, Visibility};
 use super::{Request, ceph, ha, leases, members, next_boot, tasks, votes};
 use crate::answer::Answer;
 use crate::finding::Thing;
@@ -50,6 +52,8 @@ pub struct Reason {
     pub remedy: Vec<String>,
     /// Instructions to undo the remedy. Empty if it changes nothing.
     pub undo: String,
+    /// Set when the verdict is built, because it depends on the other reasons.
+    pub visibility: Visibility,
 }
 
 impl Reason {
@@ -68,6 +72,7 @@ impl Reason {
             evidence: Vec::new(),
             remedy: Vec::new(),
             undo: String::new(),
+            visibility: Visibility::Shown,
         }
     }
 
@@ -186,7 +191,11 @@ pub struct Verdict {
     pub headline: String,
     /// The main reason: `7 of 8 votes remain, 5 needed`.
     pub summary: String,
-    /// The reasons, heaviest first.
+    /// One line for each promise.
+    pub promises: Vec<PromiseLine>,
+    /// What the verdict does not cover. It can be empty.
+    pub not_checked: String,
+    /// The reasons, heaviest first. Among warnings, the most specific comes first.
     pub reasons: Vec<Reason>,
     pub valid_ms: u32,
 }
@@ -220,8 +229,13 @@ impl fmt::Display for Unavailable {
 }
 
 impl Verdict {
-    pub(super) fn new(request: &Request, evidence: Option<&GoProof>, reasons: Vec<Reason>) -> Self {
-        Self::weighed(request, evidence.map(|evidence| &evidence.votes), reasons)
+    pub(super) fn new(
+        request: &Request,
+        evidence: Option<&GoProof>,
+        claims: &Claims,
+        reasons: Vec<Reason>,
+    ) -> Self {
+        Self::weighed(request, evidence.map(|it| &it.votes), claims, reasons)
     }
 
     /// Builds a verdict from one node's own report. `whose` is the reason that states this
@@ -229,6 +243,7 @@ impl Verdict {
     pub(super) fn of_own_word(
         request: &Request,
         evidence: Option<&WarnProof>,
+        claims: &Claims,
         whose: Reason,
         mut reasons: Vec<Reason>,
     ) -> Self {
@@ -236,7 +251,7 @@ impl Verdict {
             weight: Weight::Warning,
             ..whose
         });
-        Self::weighed(request, evidence.map(|evidence| &evidence.votes), reasons)
+        Self::weighed(request, evidence.map(|it| &it.votes), claims, reasons)
     }
 
     /// Builds the verdict whose answer follows from the heaviest reason. `votes` is `Some` only if
@@ -244,9 +259,10 @@ impl Verdict {
     fn weighed(
         request: &Request,
         votes: Option<&votes::EnoughVotes>,
+        claims: &Claims,
         mut reasons: Vec<Reason>,
     ) -> Self {
-        reasons.sort_by_key(|reason| (std::cmp::Reverse(reason.weight), reason.kind));
+        reasons.sort_by_key(|it| (std::cmp::Reverse(it.weight), breadth(it), it.kind));
         let heaviest = reasons.iter().map(|reason| reason.weight).max();
         let answer = match (heaviest, votes) {
             (Some(Weight::Blocker), _) => Answer::NoGo,
@@ -260,6 +276,8 @@ impl Verdict {
             request: request.clone(),
             headline: headline(request, answer),
             summary: summary(answer, votes, &reasons),
+            promises: promises::summarize(claims, &mut reasons),
+            not_checked: promises::not_checked(claims, &reasons),
             reasons,
             valid_ms: VALID_MS,
         }
@@ -272,7 +290,7 @@ impl Verdict {
             Reason::missing(why.kind, Thing::Cluster, why.sentence).remedy_in_steps(remedy);
         Self {
             valid_ms: 0,
-            ..Self::weighed(request, None, vec![reason])
+            ..Self::weighed(request, None, &Claims::default(), vec![reason])
         }
     }
 
@@ -292,6 +310,16 @@ impl Verdict {
         self.reasons
             .iter()
             .filter(move |reason| reason.weight == weight)
+    }
+}
+
+/// Ranks warnings by how much their subject covers. A named port says what to look at, so it comes
+/// before its node, and that before the whole cluster.
+fn breadth(reason: &Reason) -> u8 {
+    match (reason.weight, &reason.subject) {
+        (Weight::Warning, Thing::Cluster | Thing::Margin) => 2,
+        (Weight::Warning, Thing::Node(_)) => 1,
+        _ => 0,
     }
 }
 

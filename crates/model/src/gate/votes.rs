@@ -318,7 +318,7 @@ fn more_votes(case: &Case<'_>, are_all_there: bool) -> &'static str {
     }
 }
 
-/// Notes whether quorum survives the failure of one more node.
+/// Adds a note if quorum would not survive the failure of one more node.
 fn one_more(case: &Case<'_>, what_if: &mut WhatIf, reasons: &mut Vec<Reason>) {
     let others: Vec<NodeName> = case.others().map(|node| node.name().clone()).collect();
     let mut lost = Vec::new();
@@ -333,16 +333,14 @@ fn one_more(case: &Case<'_>, what_if: &mut WhatIf, reasons: &mut Vec<Reason>) {
         }
     }
     let text = match lost.len() {
-        0 => "quorum survives if any one other node fails meanwhile".to_owned(),
+        0 => return,
         all if all == others.len() => "if another node fails meanwhile, quorum is lost".to_owned(),
         _ => format!(
             "if one of {} fails meanwhile, quorum is lost",
             lost.join(", ")
         ),
     };
-    if !others.is_empty() {
-        reasons.push(Reason::note(ReasonKind::OneMore, Thing::Margin, text));
-    }
+    reasons.push(Reason::note(ReasonKind::OneMore, Thing::Margin, text));
 }
 
 fn reforming(outcome: &Outcome, reasons: &mut Vec<Reason>) {

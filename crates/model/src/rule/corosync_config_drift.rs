@@ -21,7 +21,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     // Warn before a restart: corosync then reads the file, while its peers keep their running
     // configuration.
     gate: GateEffect::Counts {
-        kind: ReasonKind::Fault,
+        kind: ReasonKind::ConfigDiffers,
         on_target: Weigh::Warn(When::NodeRestarts),
         elsewhere: Weigh::Warn(When::NodeRestarts),
     },

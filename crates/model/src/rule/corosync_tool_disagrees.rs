@@ -18,7 +18,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
-        kind: ReasonKind::Fault,
+        kind: ReasonKind::VotesDiffer,
         on_target: Weigh::WarnIfItLasts(When::Always),
         elsewhere: Weigh::WarnIfItLasts(When::Always),
     },

@@ -162,6 +162,8 @@ fn go_requires_ceph_to_approve_every_daemon_kind() {
         Ceph keeps its own quorum without monitor pve-03
         Ceph I/O goes on without OSDs 4 and 5 on pve-03: redundancy is lower meanwhile"#]]
     .assert_eq(&sentences(&verdict, ReasonKind::CephOk).join("\n"));
+    expect!["Network Ok: no other node depends on pve-03; Ceph can spare 1 monitor and 2 OSDs"]
+        .assert_eq(&verdict.promises[1].to_string());
     // A yes for each node alone is not a yes for both together.
     yes(&mut fixture, CephDaemons::Osd, &["6", "7"]);
     let both = judged(&fixture, &["pve-03", "pve-04"], Action::Reboot);

@@ -30,7 +30,9 @@ fn judged_alone(report: &NodeReport, now: Now) -> Verdict {
     let cluster = Cluster::of_one(&name(NODE), report, now);
     let (thresholds, site) = (Thresholds::default(), Site::default());
     let scene = Scene::new(&cluster, now, &thresholds, &site);
-    check_local(&scene, &rule::findings(&scene), &name(NODE), Action::Reboot)
+    let verdict = check_local(&scene, &rule::findings(&scene), &name(NODE), Action::Reboot);
+    promises::assert_consistent(&verdict);
+    verdict
 }
 
 fn alone(fixture: &ClusterFixture) -> Verdict {
@@ -42,6 +44,13 @@ fn local_verdict_for_a_healthy_node_is_warn_not_go() {
     let verdict = alone(&ordinary(8));
     expect(&verdict, Answer::Warn, ReasonKind::OwnWordAlone);
     expect!["WARN - risky to reboot pve-03: only pve-03 itself was asked: it does not know if somebody works on another node"].assert_eq(&verdict.sentence());
+}
+
+#[test]
+fn local_verdict_does_not_vouch_for_other_nodes_paths() {
+    let verdict = alone(&ordinary(8));
+    assert_eq!(verdict.promises[1].state, PromiseState::NotChecked);
+    expect![[r#""#]].assert_eq(&promises::lines(&verdict));
 }
 
 #[test]

@@ -393,6 +393,8 @@ impl Question {
         } else {
             crate::gate::check
         };
-        judge(&scene, &found, &request)
+        let verdict = judge(&scene, &found, &request);
+        crate::gate::tests::promises::assert_consistent(&verdict);
+        verdict
     }
 }
