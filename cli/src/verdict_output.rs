@@ -1,11 +1,17 @@
 //! The text and the exit code of a verdict.
 
+use anstyle::Style;
 use facts::name_list::group_by_words;
-use model::gate::ReasonKind;
 use proto::v1;
+use proto::verdict_layout::{Row, Section};
 
 use crate::terminal::{BAD, DOUBTFUL, GOOD, PLAIN};
 use crate::{exit, terminal};
+
+/// The width of the column with the names of the promises.
+const NAME_COLUMN: usize = 10;
+/// On a narrower terminal, the name of a promise stands above its lines.
+const NARROW: usize = 50;
 
 /// Returns the exit code for a verdict. An unrecognised answer counts as UNKNOWN.
 pub(crate) fn code(verdict: &v1::Verdict) -> u8 {
@@ -17,12 +23,12 @@ pub(crate) fn code(verdict: &v1::Verdict) -> u8 {
     }
 }
 
-/// Formats a current verdict, with short notes.
+/// Formats a current verdict, without its background notes.
 pub(crate) fn render(verdict: &v1::Verdict, width: Option<usize>) -> String {
     lines(verdict, false, width)
 }
 
-/// Formats a past verdict, with evidence and advice on its notes too.
+/// Formats a past verdict, with its background notes and the evidence of all notes.
 pub(crate) fn render_replayed(verdict: &v1::Verdict, width: Option<usize>) -> String {
     lines(verdict, true, width)
 }
@@ -33,34 +39,24 @@ fn lines(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>) -> Stri
         v1::Answer::Warn => DOUBTFUL,
         v1::Answer::NoGo | v1::Answer::Unknown | v1::Answer::Unspecified => BAD,
     };
-    let sentence = format!(
-        "{}{}",
+    let first = format!(
+        "{}{} - {}",
         terminal::symbol(style),
-        terminal::foreign(&verdict.sentence)
+        verdict.answer().word(),
+        verdict.headline
     );
-    let sentence = terminal::wrap(&sentence, 2, width);
-    let mut text = format!("{style}{}{style:#}\n", sentence.trim_end());
-    let may = matches!(verdict.answer(), v1::Answer::Go | v1::Answer::Warn);
-    for (place, reason) in verdict.reasons.iter().enumerate() {
-        // Show informational notes only for GO and WARN. Next to NO-GO or UNKNOWN, a reassuring
-        // note could be misread as permission.
-        if reason.weight() != v1::Weight::Note || (may && !is_repeated(verdict, reason)) {
-            if place > 0 || !is_decisive(verdict.answer(), reason.weight()) {
-                text.push_str(&reason_line(reason, width));
-            } else {
-                text.push_str(&people(reason, width));
-            }
-            if is_replayed || reason.weight() != v1::Weight::Note {
-                text.push_str(&evidence(reason, width));
-            }
-            // Skip the advice about where the collector runs, except in a replay: it concerns
-            // Quorate's setup, not the planned work.
-            if is_replayed || !reason.is(ReasonKind::CollectorPlaceUnknown) {
-                text.push_str(&terminal::remedy(&reason.remedy, width));
-                text.push_str(&terminal::undo(&reason.undo, width));
-            }
-        }
+    let mut text = styled(style, &first, 2, width);
+    for section in verdict.sections() {
+        text.push_str(&section_lines(verdict, &section, is_replayed, width));
     }
+    if !verdict.not_checked.is_empty() {
+        let line = format!("  not checked: {}", verdict.not_checked);
+        text.push_str(&styled(PLAIN, &line, 4, width));
+    }
+    if is_replayed {
+        text.push_str(&section_lines(verdict, &verdict.details(), true, width));
+    }
+    let may = matches!(verdict.answer(), v1::Answer::Go | v1::Answer::Warn);
     if verdict.answer() == v1::Answer::Warn && !is_replayed {
         let meaning =
             "  WARN means: wait if you can. If it is urgent, go ahead and accept the risk above.";
@@ -85,53 +81,60 @@ fn lines(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>) -> Stri
     text
 }
 
-/// Whether a reason of this weight is severe enough to cause this answer. The verdict's first line
-/// summarises the first such reason.
-fn is_decisive(answer: v1::Answer, weight: v1::Weight) -> bool {
-    matches!(
-        (answer, weight),
-        (v1::Answer::Warn, v1::Weight::Warning)
-            | (v1::Answer::Unknown, v1::Weight::Missing)
-            | (v1::Answer::NoGo, v1::Weight::Blocker)
-    )
-}
-
-/// Whether another line of the verdict already says what this note says.
-fn is_repeated(verdict: &v1::Verdict, note: &v1::Reason) -> bool {
-    let mut reasons = verdict.reasons.iter();
-    let no_margin = reasons.find(|reason| reason.is(ReasonKind::NoMargin));
-    if note.is(ReasonKind::Votes) {
-        let is_in_warning = no_margin.is_some_and(|it| it.weight() == v1::Weight::Warning);
-        return verdict.answer() == v1::Answer::Go || is_in_warning;
+/// Formats a section. The name of its promise stands in a column on the left.
+fn section_lines(
+    verdict: &v1::Verdict,
+    section: &Section<'_>,
+    is_replayed: bool,
+    width: Option<usize>,
+) -> String {
+    let mut name = section.name.map(|name| format!("  {name}"));
+    let above = name.take_if(|_| width.is_some_and(|width| width < NARROW));
+    let mut text = above.map(|name| name + "\n").unwrap_or_default();
+    let margin = name.as_ref().map_or(0, |_| NAME_COLUMN);
+    let width = width.map(|width| width.saturating_sub(margin));
+    for row in &section.rows {
+        text.push_str(&row_line(verdict.answer(), row, width));
+        let Some(reason) = row.reason else {
+            continue;
+        };
+        let body = reason.text().body();
+        if !body.is_empty() {
+            text.push_str(&styled(PLAIN, &format!("    {body}"), 4, width));
+        }
+        if is_replayed || reason.weight() != v1::Weight::Note {
+            text.push_str(&evidence(reason, width));
+        }
+        if row.shows_remedy {
+            text.push_str(&terminal::remedy(&reason.remedy, width));
+            text.push_str(&terminal::undo(&reason.undo, width));
+        }
     }
-    note.is(ReasonKind::OneMore) && no_margin.is_some()
+    let with_name = |line: &str| format!("{:margin$}{line}\n", name.take().unwrap_or_default());
+    text.lines().map(with_name).collect()
 }
 
-fn reason_line(reason: &v1::Reason, width: Option<usize>) -> String {
-    let (word, style) = match reason.weight() {
-        v1::Weight::Blocker => ("no-go", BAD),
-        v1::Weight::Missing => ("unknown", BAD),
-        v1::Weight::Warning => ("warning", DOUBTFUL),
-        v1::Weight::Note if reason.is(ReasonKind::Votes) => ("quorum meanwhile", PLAIN),
-        v1::Weight::Note => ("note", PLAIN),
-        // An unknown weight from a newer collector counts as a warning.
-        v1::Weight::Unspecified => ("reason", DOUBTFUL),
+fn row_line(answer: v1::Answer, row: &Row<'_>, width: Option<usize>) -> String {
+    let style = match row.state {
+        None | Some(v1::PromiseState::Ok | v1::PromiseState::NotChecked) => PLAIN,
+        Some(v1::PromiseState::Warning) => DOUBTFUL,
+        Some(_) => BAD,
     };
-    let sentence = format!(
-        "  {word}: {}",
-        terminal::foreign(&reason.text().attributed())
-    );
-    let wrapped = terminal::wrap(&sentence, 4, width);
-    format!("{style}{}{style:#}\n", wrapped.trim_end())
+    let line = match row.text {
+        // Below a GO, "ok" on each line would be noise.
+        text if answer == v1::Answer::Go && row.state == Some(v1::PromiseState::Ok) => {
+            format!("  {text}")
+        }
+        "" => format!("  {}", row.word()),
+        text => format!("  {}: {text}", row.word()),
+    };
+    styled(style, &line, 4, width)
 }
 
-/// Formats the people that a reason mentions, one per line. Used for the reason that the verdict's
-/// first line already states.
-fn people(reason: &v1::Reason, width: Option<usize>) -> String {
-    let people = reason.text().people.into_iter();
-    people
-        .map(|one| terminal::wrap(&terminal::foreign(&format!("    {one}")), 6, width))
-        .collect()
+/// Escapes, wraps and colours one line.
+fn styled(style: Style, line: &str, indent: usize, width: Option<usize>) -> String {
+    let wrapped = terminal::wrap(&terminal::foreign(line), indent, width);
+    format!("{style}{}{style:#}\n", wrapped.trim_end())
 }
 
 fn evidence(reason: &v1::Reason, width: Option<usize>) -> String {
@@ -143,4 +146,70 @@ fn evidence(reason: &v1::Reason, width: Option<usize>) -> String {
         text.push_str(&terminal::wrap(&terminal::foreign(&line), 6, width));
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::expect;
+    use facts::name::NodeName;
+    use model::gate::{Action, Basis, ReasonKind, Request, Unavailable, Verdict};
+
+    use super::*;
+
+    const HEALTHY: &str = include_str!("../../crates/model/testdata/verdicts/healthy.json");
+    const MIGRATING: &str = include_str!("../../crates/model/testdata/verdicts/migrating.json");
+
+    fn judged(saved: &str) -> v1::Verdict {
+        let mut saved: serde_json::Value = serde_json::from_str(saved).unwrap();
+        Basis::from_json(saved["basis"].take())
+            .unwrap()
+            .judge()
+            .into()
+    }
+
+    fn plain(text: &str) -> String {
+        anstream::adapter::strip_str(text).to_string()
+    }
+
+    #[test]
+    fn go_has_one_line_for_each_promise() {
+        expect![[r#""#]].assert_eq(&plain(&render(&judged(HEALTHY), None)));
+    }
+
+    #[test]
+    fn replay_adds_the_background_notes() {
+        expect![[r#""#]].assert_eq(&plain(&render_replayed(&judged(HEALTHY), None)));
+    }
+
+    #[test]
+    fn broken_promise_comes_first() {
+        expect![[r#""#]].assert_eq(&plain(&render(&judged(MIGRATING), Some(80))));
+    }
+
+    #[test]
+    fn collector_that_cannot_judge_promises_nothing() {
+        let request = Request::of_nodes([NodeName::new("pve-01").unwrap()], Action::Reboot);
+        let why = "another collector claims this cluster".to_owned();
+        let why = Unavailable::new(ReasonKind::AuthorityUnsettled, why, "Stop one.".to_owned());
+        let verdict = Verdict::unknown(&request, why).into();
+        expect![[r#"
+            UNKNOWN - cannot tell if it is safe to reboot pve-01
+              unknown: another collector claims this cluster
+                What to do: Stop one.
+              quorum    not checked
+              network   not checked
+              guests    not checked
+              return    not checked
+        "#]]
+        .assert_eq(&plain(&render(&verdict, None)));
+    }
+
+    #[test]
+    fn no_line_is_wider_than_the_terminal() {
+        let verdict = judged(MIGRATING);
+        for width in 20..100 {
+            let text = plain(&render_replayed(&verdict, Some(width)));
+            assert!(text.lines().all(|it| it.chars().count() <= width), "{text}");
+        }
+    }
 }

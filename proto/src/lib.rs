@@ -21,6 +21,7 @@ pub mod text;
 pub mod tls;
 pub mod token;
 mod verdict;
+pub mod verdict_layout;
 pub mod what_if;
 mod words;
 

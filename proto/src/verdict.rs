@@ -2,8 +2,8 @@
 
 use model::finding::Thing;
 use model::gate::{
-    Action, Answer, OutcomeStatus, Reason, ReasonEvidence, ReasonKind, Request, RequestOutcome,
-    Verdict, Weight,
+    Action, Answer, OutcomeStatus, Promise, PromiseLine, PromiseState, Reason, ReasonEvidence,
+    ReasonKind, Request, RequestOutcome, Verdict, Visibility, Weight,
 };
 use model::whatif::Part;
 
@@ -21,6 +21,36 @@ impl From<Verdict> for v1::Verdict {
             reasons: verdict.reasons.into_iter().map(Into::into).collect(),
             valid_ms: verdict.valid_ms,
             id: verdict.id,
+            promises: verdict.promises.into_iter().map(Into::into).collect(),
+            not_checked: verdict.not_checked,
+        }
+    }
+}
+
+impl From<Promise> for v1::Promise {
+    fn from(promise: Promise) -> Self {
+        match promise {
+            Promise::Quorum => Self::Quorum,
+            Promise::Network => Self::Network,
+            Promise::Guests => Self::Guests,
+            Promise::Return => Self::Return,
+        }
+    }
+}
+
+impl From<PromiseLine> for v1::PromiseLine {
+    fn from(line: PromiseLine) -> Self {
+        let state = match line.state {
+            PromiseState::Ok => v1::PromiseState::Ok,
+            PromiseState::NotChecked => v1::PromiseState::NotChecked,
+            PromiseState::Warning => v1::PromiseState::Warning,
+            PromiseState::Unknown => v1::PromiseState::Unknown,
+            PromiseState::NoGo => v1::PromiseState::NoGo,
+        };
+        Self {
+            promise: v1::Promise::from(line.promise).into(),
+            state: state.into(),
+            text: line.text,
         }
     }
 }
@@ -81,7 +111,14 @@ impl From<Reason> for v1::Reason {
             Weight::Missing => v1::Weight::Missing,
             Weight::Blocker => v1::Weight::Blocker,
         };
+        let visibility = match reason.visibility {
+            Visibility::Shown => v1::Visibility::Shown,
+            Visibility::Detail => v1::Visibility::Detail,
+            Visibility::Covered => v1::Visibility::Covered,
+        };
         Self {
+            promise: reason.promise().map(|it| v1::Promise::from(it).into()),
+            visibility: visibility.into(),
             kind: reason.kind.name().to_owned(),
             subject: Some((&reason.subject).into()),
             people: crate::text::people(&reason.text),

@@ -4,7 +4,18 @@ use std::fmt;
 
 use facts::name_list::listed;
 
-use crate::v1::{Incident, Lease, LeaseState, Outcome, OutcomeStatus};
+use crate::v1::{Answer, Incident, Lease, LeaseState, Outcome, OutcomeStatus};
+
+impl Answer {
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Go => "GO",
+            Self::Warn => "WARN",
+            Self::NoGo => "NO-GO",
+            Self::Unknown | Self::Unspecified => "UNKNOWN",
+        }
+    }
+}
 
 impl OutcomeStatus {
     pub fn word(self) -> &'static str {

@@ -26,7 +26,8 @@ Examples:
   quorate check pve-03 && ssh pve-03 reboot
   quorate check --local
 
-The first line is the answer. Below it are the reasons, the most serious first.
+The first line is the answer. Below it is a line each for quorum, network and storage, guests, and the
+node's return, the most serious first.
 
 Exit codes (like Nagios plugins):
    0  GO

@@ -5,8 +5,6 @@ use askama::Template;
 use jiff::Timestamp;
 use proto::v1::Answer;
 
-use crate::parts;
-
 /// The age in seconds at which the badge turns grey and says that it is outdated.
 const TRUE_FOR_S: u32 = 60;
 
@@ -24,7 +22,7 @@ struct Badge<'a> {
 /// Renders the badge for a verdict given at `at`. The image expires by itself, without a script or
 /// a reload.
 pub fn svg(name: &str, answer: Answer, at: Timestamp) -> String {
-    let word = parts::answer_word(answer);
+    let word = answer.word();
     let badge = Badge {
         name,
         word,

@@ -96,11 +96,9 @@ impl MaintenancePage<'_> {
         }
     }
 
-    /// The reasons of the verdict or of the refusal.
-    fn reasons(&self) -> Vec<&Reason> {
-        let of_verdict = self.verdict().into_iter().flat_map(|it| &it.reasons);
-        let of_outcome = self.outcome().into_iter().flat_map(|it| &it.reasons);
-        of_verdict.chain(of_outcome).collect()
+    /// The reasons of a refusal.
+    fn reasons(&self) -> &[Reason] {
+        self.outcome().map_or(&[], |outcome| &outcome.reasons)
     }
 
     /// Whether to offer an override: only if the request was refused because of a safety verdict.

@@ -5,7 +5,8 @@ use std::fmt::Write as _;
 use askama::filters::Safe;
 use jiff::Timestamp;
 pub(crate) use proto::json::word as severity_word;
-use proto::v1::{Answer, Incident, Rank, Severity};
+use proto::v1::{Answer, Incident, PromiseState, Rank, Severity};
+use proto::verdict_layout::Row;
 
 use crate::text;
 
@@ -56,6 +57,16 @@ impl Symbol {
         }
     }
 
+    pub(crate) fn of_row(row: &Row<'_>) -> Self {
+        match row.state {
+            Some(PromiseState::Ok) => Self::Good,
+            Some(PromiseState::NotChecked) | None => Self::Plain,
+            Some(PromiseState::Warning) => Self::Doubtful,
+            Some(PromiseState::Unknown | PromiseState::Unspecified) => Self::Unknown,
+            Some(PromiseState::NoGo) => Self::Bad,
+        }
+    }
+
     pub(crate) fn of_severity(severity: Severity) -> Self {
         match severity {
             Severity::Info => Self::Plain,
@@ -85,16 +96,6 @@ pub(crate) fn symbol(symbol: Symbol) -> Html {
     Safe(format!(
         "<svg class=\"symbol {name}\" aria-hidden=\"true\"><use href=\"#{name}\"/></svg>"
     ))
-}
-
-/// The answer as the terminal prints it: `GO`.
-pub(crate) fn answer_word(answer: Answer) -> &'static str {
-    match answer {
-        Answer::Go => "GO",
-        Answer::Warn => "WARN",
-        Answer::NoGo => "NO-GO",
-        Answer::Unknown | Answer::Unspecified => "UNKNOWN",
-    }
 }
 
 /// A shape and a word for a state that is not a verdict.
@@ -146,7 +147,7 @@ pub(crate) fn verdict(answer: Answer) -> Html {
         "<span class=\"verdict {}\" data-verdict>{}<b>{}</b></span>",
         shape.name(),
         symbol(shape).0,
-        answer_word(answer)
+        answer.word()
     ))
 }
 

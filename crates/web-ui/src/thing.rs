@@ -3,14 +3,11 @@
 
 use askama::Template;
 use proto::v1::failure::Part;
-use proto::v1::{
-    BondStatus, ClusterStatus, Failure, HistoryEntry, Incident, NodeStatus, Reason, Subject,
-    Verdict,
-};
+use proto::v1::{BondStatus, ClusterStatus, Failure, HistoryEntry, Incident, NodeStatus, Subject};
 
 use crate::cabling::{Cabling, CablingPort};
 use crate::causes::{self, CauseList};
-use crate::now::{TakeDown, TakeDownAnswer, TakeDownTarget, symbol_of};
+use crate::now::{TakeDown, TakeDownAnswer, TakeDownTarget};
 use crate::parts::{self, Html, Symbol};
 use crate::region::{Layout, Page, PageContext, Region};
 use crate::text;
@@ -57,13 +54,6 @@ impl ThingPage<'_> {
 
     fn is_switch(&self) -> bool {
         matches!(self.take_down.target, TakeDownTarget::Switch { .. })
-    }
-
-    /// The reasons, with blockers first and notes last.
-    fn reasons(verdict: &Verdict) -> Vec<&Reason> {
-        let mut reasons: Vec<&Reason> = verdict.reasons.iter().collect();
-        reasons.sort_by_key(|reason| std::cmp::Reverse(symbol_of(reason.weight())));
-        reasons
     }
 
     fn status_of_node(&self) -> Option<&NodeStatus> {

@@ -536,10 +536,10 @@ pub struct Verdict {
     /// The main reason, such as `7 of 8 votes remain, 5 needed`.
     #[prost(string, tag = "5")]
     pub summary: ::prost::alloc::string::String,
-    /// Answer, headline and summary in one line, as `quorate check` prints it first.
+    /// Answer, headline and summary in one line, for logs and lists.
     #[prost(string, tag = "6")]
     pub sentence: ::prost::alloc::string::String,
-    /// The most serious first.
+    /// The most serious first. Among warnings, the most specific first.
     #[prost(message, repeated, tag = "7")]
     pub reasons: ::prost::alloc::vec::Vec<Reason>,
     /// How long the verdict is valid after it arrives.
@@ -548,6 +548,34 @@ pub struct Verdict {
     /// The id for `quorate replay` and Query.GetVerdict. Not set if the verdict was not saved.
     #[prost(string, optional, tag = "9")]
     pub id: ::core::option::Option<::prost::alloc::string::String>,
+    /// One line for each promise, in the order of `Promise`.
+    #[prost(message, repeated, tag = "10")]
+    pub promises: ::prost::alloc::vec::Vec<PromiseLine>,
+    /// What the verdict does not cover, such as `firmware`. It has no effect on the answer, and can be empty.
+    #[prost(string, tag = "11")]
+    pub not_checked: ::prost::alloc::string::String,
+}
+/// What a verdict says about one promise.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PromiseLine {
+    #[prost(enumeration = "Promise", tag = "1")]
+    #[serde(
+        rename = "promise",
+        serialize_with = "crate::json::field::word::<crate::v1::Promise, _>"
+    )]
+    #[schemars(with = "crate::v1::Promise")]
+    pub promise: i32,
+    #[prost(enumeration = "PromiseState", tag = "2")]
+    #[serde(
+        rename = "state",
+        serialize_with = "crate::json::field::word::<crate::v1::PromiseState, _>"
+    )]
+    #[schemars(with = "crate::v1::PromiseState")]
+    pub state: i32,
+    /// For OK, what was checked. For NOT_CHECKED, why not, or empty. Otherwise the headline of the promise's first reason.
+    #[prost(string, tag = "3")]
+    pub text: ::prost::alloc::string::String,
 }
 /// One reason for a verdict or a refusal.
 #[derive(serde::Serialize, schemars::JsonSchema)]
@@ -584,6 +612,21 @@ pub struct Reason {
     /// The rule that found the problem, if a rule did.
     #[prost(string, optional, tag = "10")]
     pub rule: ::core::option::Option<::prost::alloc::string::String>,
+    /// Not set if the reason belongs to no promise, such as another maintenance.
+    #[prost(enumeration = "Promise", optional, tag = "11")]
+    #[serde(
+        rename = "promise",
+        serialize_with = "crate::json::field::word::<crate::v1::Promise, _>"
+    )]
+    #[schemars(with = "Option<crate::v1::Promise>")]
+    pub promise: ::core::option::Option<i32>,
+    #[prost(enumeration = "Visibility", tag = "12")]
+    #[serde(
+        rename = "visibility",
+        serialize_with = "crate::json::field::word::<crate::v1::Visibility, _>"
+    )]
+    #[schemars(with = "crate::v1::Visibility")]
+    pub visibility: i32,
 }
 /// A reading that supports a reason or an incident.
 #[derive(serde::Serialize, schemars::JsonSchema)]
@@ -947,6 +990,140 @@ impl Answer {
             "ANSWER_WARN" => Some(Self::Warn),
             "ANSWER_NO_GO" => Some(Self::NoGo),
             "ANSWER_UNKNOWN" => Some(Self::Unknown),
+            _ => None,
+        }
+    }
+}
+/// One of the things that a GO promises.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Promise {
+    #[serde(rename = "unknown")]
+    Unspecified = 0,
+    /// The nodes that stay keep quorum, and none is fenced.
+    #[serde(rename = "quorum")]
+    Quorum = 1,
+    /// They and their guests keep every network and storage that they use.
+    #[serde(rename = "network")]
+    Network = 2,
+    /// The guests of the targets move or stop as the verdict says, and the shutdown does not hang.
+    #[serde(rename = "guests")]
+    Guests = 3,
+    /// Nothing readable on the targets says that they will fail to come back.
+    #[serde(rename = "return")]
+    Return = 4,
+}
+impl Promise {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "PROMISE_UNSPECIFIED",
+            Self::Quorum => "PROMISE_QUORUM",
+            Self::Network => "PROMISE_NETWORK",
+            Self::Guests => "PROMISE_GUESTS",
+            Self::Return => "PROMISE_RETURN",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "PROMISE_UNSPECIFIED" => Some(Self::Unspecified),
+            "PROMISE_QUORUM" => Some(Self::Quorum),
+            "PROMISE_NETWORK" => Some(Self::Network),
+            "PROMISE_GUESTS" => Some(Self::Guests),
+            "PROMISE_RETURN" => Some(Self::Return),
+            _ => None,
+        }
+    }
+}
+/// Only `Verdict.answer` says whether to go ahead. Clients treat a state that they do not know as UNKNOWN.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum PromiseState {
+    #[schemars(skip)]
+    #[serde(rename = "unknown")]
+    Unspecified = 0,
+    #[serde(rename = "ok")]
+    Ok = 1,
+    /// No reason speaks against the promise, but its evidence is incomplete.
+    #[serde(rename = "not_checked")]
+    NotChecked = 2,
+    #[serde(rename = "warning")]
+    Warning = 3,
+    #[serde(rename = "unknown")]
+    Unknown = 4,
+    #[serde(rename = "no_go")]
+    NoGo = 5,
+}
+impl PromiseState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "PROMISE_STATE_UNSPECIFIED",
+            Self::Ok => "PROMISE_STATE_OK",
+            Self::NotChecked => "PROMISE_STATE_NOT_CHECKED",
+            Self::Warning => "PROMISE_STATE_WARNING",
+            Self::Unknown => "PROMISE_STATE_UNKNOWN",
+            Self::NoGo => "PROMISE_STATE_NO_GO",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "PROMISE_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "PROMISE_STATE_OK" => Some(Self::Ok),
+            "PROMISE_STATE_NOT_CHECKED" => Some(Self::NotChecked),
+            "PROMISE_STATE_WARNING" => Some(Self::Warning),
+            "PROMISE_STATE_UNKNOWN" => Some(Self::Unknown),
+            "PROMISE_STATE_NO_GO" => Some(Self::NoGo),
+            _ => None,
+        }
+    }
+}
+/// Whether to show a reason below the lines of the promises. Only notes are ever left out.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Visibility {
+    #[serde(rename = "unknown")]
+    Unspecified = 0,
+    #[serde(rename = "shown")]
+    Shown = 1,
+    /// Background, shown on request.
+    #[serde(rename = "detail")]
+    Detail = 2,
+    /// Another line of the verdict says the same.
+    #[serde(rename = "covered")]
+    Covered = 3,
+}
+impl Visibility {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "VISIBILITY_UNSPECIFIED",
+            Self::Shown => "VISIBILITY_SHOWN",
+            Self::Detail => "VISIBILITY_DETAIL",
+            Self::Covered => "VISIBILITY_COVERED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "VISIBILITY_UNSPECIFIED" => Some(Self::Unspecified),
+            "VISIBILITY_SHOWN" => Some(Self::Shown),
+            "VISIBILITY_DETAIL" => Some(Self::Detail),
+            "VISIBILITY_COVERED" => Some(Self::Covered),
             _ => None,
         }
     }

@@ -41,7 +41,13 @@ fn check_command_explains_unknown_and_no_go_verdicts() {
         (json.status.code(), &verdict["answer"]),
         (Some(3), &"UNKNOWN".into())
     );
-    assert_eq!(verdict["sentence"], first);
+    let headline = verdict["headline"].as_str().unwrap();
+    assert_eq!(first, format!("UNKNOWN - {headline}"));
+    let promise = &verdict["promises"][3];
+    assert_eq!(
+        (&promise["promise"], &promise["state"]),
+        (&"return".into(), &"unknown".into())
+    );
     assert_eq!(
         (&verdict["action"], &verdict["targets"][0]["node"]),
         (&"reboot".into(), &"pve-03".into())

@@ -30,6 +30,10 @@ pub struct TakeDown {
 }
 
 #[derive(Debug, Clone, PartialEq)]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "nearly every answer is a verdict"
+)]
 pub enum TakeDownAnswer {
     /// The result of `Gate.Check` for rebooting the node or taking down the switch.
     Verdict(Verdict),

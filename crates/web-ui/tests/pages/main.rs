@@ -302,6 +302,16 @@ fn node_page_lists_incidents_that_affect_the_node() {
     assert!(!shows_it("/node/pve-01"));
 }
 
+#[test]
+fn node_page_reports_on_each_promise() {
+    let links = Links::default();
+    let sample = captured::all().remove(1);
+    let pages = pages(&sample, &links);
+    let (_, html) = pages.iter().find(|(at, _)| at == "/node/pve-01").unwrap();
+    let (answer, _) = html.split_once("<p class=\"actions\"").unwrap();
+    expect_file!["promises.txt"].assert_eq(&checks::words(answer));
+}
+
 /// Compares the start page's visible text with a snapshot file.
 #[test]
 fn start_page_shows_a_dead_switch_as_a_single_cause() {
