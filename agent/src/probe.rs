@@ -174,7 +174,11 @@ async fn etc_pve(
         return Err(error.into());
     }
     let reported = async {
-        for (kind, family) in [(Wake::Pve, Family::Ha), (Wake::Guests, Family::Guests)] {
+        for (kind, family) in [
+            (Wake::Pve, Family::Ha),
+            (Wake::Pve, Family::CorosyncConf),
+            (Wake::Guests, Family::Guests),
+        ] {
             let changed_ms = check.changed_ms.get(&kind).copied().unwrap_or_default();
             latest_facts.has_since(family, changed_ms).await;
         }

@@ -71,7 +71,11 @@ fn captured_report_matches_live_report() {
     let live = agent(&["snapshot", "--json"]);
     let from_tree = agent(&["snapshot", "--json", "--root", path(&out)]);
     assert_eq!(live.status.code(), from_tree.status.code());
-    let live: Value = serde_json::from_slice(&live.stdout).unwrap();
+    let mut live: Value = serde_json::from_slice(&live.stdout).unwrap();
+    // Corosync's next start can be tested only on the node.
+    if let Some(Value::Object(files)) = live.pointer_mut("/corosync_conf/known") {
+        files.remove("start");
+    }
     let from_tree: Value = serde_json::from_slice(&from_tree.stdout).unwrap();
     for (family, reading) in live.as_object().unwrap() {
         // A captured tree has no data about this agent, the node's load or its routes.

@@ -89,6 +89,17 @@ pub(super) fn run<S: AsRef<OsStr>>(
     on: &'static str,
     timeouts: &Timeouts,
 ) -> Result<Option<ToolOutput>, HostError> {
+    run_with_input(what, args, Stdio::null(), on, timeouts)
+}
+
+/// Like [`run`], with this standard input.
+pub(super) fn run_with_input<S: AsRef<OsStr>>(
+    what: &str,
+    args: &[S],
+    input: Stdio,
+    on: &'static str,
+    timeouts: &Timeouts,
+) -> Result<Option<ToolOutput>, HostError> {
     let hangs = || HostError::Hangs {
         what: what.to_owned(),
         on,
@@ -102,7 +113,7 @@ pub(super) fn run<S: AsRef<OsStr>>(
         what: what.to_owned(),
     })?;
     turn.begins_now();
-    let mut child = match spawn(what, args) {
+    let mut child = match spawn_with_input(what, args, input) {
         Ok(child) => child,
         Err(error) if is_absence(&error) => return Ok(None),
         Err(source) => return Err(failed(source)),
@@ -145,6 +156,10 @@ pub(super) fn run<S: AsRef<OsStr>>(
 /// Starts a command in its own process group, so that its children can be killed with it. It runs
 /// in `/`, because the caller's directory may be on a hanging file system.
 pub(super) fn spawn<S: AsRef<OsStr>>(path: &str, args: &[S]) -> io::Result<Child> {
+    spawn_with_input(path, args, Stdio::null())
+}
+
+fn spawn_with_input<S: AsRef<OsStr>>(path: &str, args: &[S], input: Stdio) -> io::Result<Child> {
     Process::new(path)
         .args(args)
         .env_clear()
@@ -152,7 +167,7 @@ pub(super) fn spawn<S: AsRef<OsStr>>(path: &str, args: &[S]) -> io::Result<Child
         .env("LC_ALL", "C")
         .current_dir("/")
         .process_group(0)
-        .stdin(Stdio::null())
+        .stdin(input)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()

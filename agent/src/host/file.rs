@@ -6,6 +6,8 @@ use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Component, Path, PathBuf};
 
+use nix::sys::memfd::{MFdFlags, memfd_create};
+
 use super::HostError;
 
 /// The largest file that is read into memory. A larger one gives an error that names it.
@@ -80,6 +82,23 @@ fn parts(path: &Path) -> Vec<PathBuf> {
         .collect();
     parts.reverse();
     parts
+}
+
+pub(super) fn stat(path: &Path) -> Result<Option<fs::Metadata>, HostError> {
+    match fs::metadata(path) {
+        Err(error) if is_absence(&error) => Ok(None),
+        found => found.map(Some).map_err(|source| HostError::Read {
+            path: path.to_owned(),
+            source,
+        }),
+    }
+}
+
+/// Creates a file that has no name and exists only in memory.
+pub(super) fn in_memory(text: &str) -> io::Result<File> {
+    let mut file = File::from(memfd_create("input", MFdFlags::MFD_CLOEXEC)?);
+    file.write_all(text.as_bytes())?;
+    Ok(file)
 }
 
 /// Opens a regular file. Returns `None` if it does not exist. Anything else (a directory, a pipe, a

@@ -17,6 +17,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::{self, BufRead, BufReader};
+use std::net::{IpAddr, ToSocketAddrs as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -85,6 +86,7 @@ pub(crate) enum HostService {
     Pmxcfs,
     Corosync,
     Ceph,
+    Dns,
 }
 
 impl HostService {
@@ -93,6 +95,7 @@ impl HostService {
             Self::Pmxcfs => "/etc/pve",
             Self::Corosync => "corosync",
             Self::Ceph => "ceph",
+            Self::Dns => "DNS",
         }
     }
 
@@ -310,6 +313,39 @@ impl Host {
             text: file::into_text(output.bytes),
             is_success: output.is_success,
         }))
+    }
+
+    /// Runs `corosync -t` on this text, on a live node. Returns the output if the test fails.
+    pub(crate) fn test_corosync_conf(&self, text: &str) -> Result<Option<String>, HostError> {
+        const COROSYNC: &str = "/usr/sbin/corosync";
+        let failed = |source| HostError::Run {
+            command: COROSYNC.to_owned(),
+            source,
+        };
+        let missing = || failed(io::ErrorKind::NotFound.into());
+        let timeouts = self.timeouts.as_ref().ok_or_else(missing)?;
+        let input = file::in_memory(text).map_err(failed)?;
+        let args = ["-t", "-c", facts::parse::corosync_test::INPUT];
+        let output = command::run_with_input(COROSYNC, &args, input.into(), COROSYNC, timeouts)?;
+        let output = output.ok_or_else(missing)?;
+        Ok((!output.is_success).then(|| file::into_text(output.bytes)))
+    }
+
+    /// Returns the addresses of each name, without a cache. An unknown name has none.
+    pub(crate) fn resolve(&self, names: Vec<String>) -> Result<Vec<Vec<IpAddr>>, HostError> {
+        let lookup = |name: &String| {
+            let found = (name.as_str(), 0).to_socket_addrs().into_iter().flatten();
+            found.map(|to| to.ip()).collect()
+        };
+        let service = HostService::Dns;
+        let work = move || Ok(names.iter().map(lookup).collect());
+        self.in_lane(service, Path::new(service.name()), work)
+    }
+
+    /// Returns the metadata of a file on a live node without opening it, or `None` if it does not
+    /// exist.
+    pub(crate) fn stat(&self, path: &str) -> Result<Option<fs::Metadata>, HostError> {
+        self.find(path, &self.locate(path)?, file::stat)
     }
 
     /// Runs a query through corosync's libraries, which can hang just like its tools.

@@ -27,6 +27,7 @@ const WATCHED: &[(&str, Wake)] = &[
     ("/boot/grub", Wake::Boot),
     ("/var/lib/dpkg", Wake::Boot),
     ("/etc/corosync", Wake::Pve),
+    ("/etc", Wake::Etc),
     ("/var/log/pve/tasks", Wake::Tasks),
     ("/run/systemd", Wake::Power),
     ("/run/systemd/shutdown", Wake::Power),

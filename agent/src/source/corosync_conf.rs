@@ -1,26 +1,278 @@
-//! Reads both copies of corosync.conf: the cluster-wide one, and the local one that corosync uses.
+//! Reads both copies of corosync.conf, and checks what pmxcfs and corosync would find at the next
+//! boot.
 
-use facts::corosync_conf::CorosyncConfFiles;
-use facts::parse::corosync_conf;
+use core::net::IpAddr;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use facts::corosync_conf::{
+    ConfCopy, CorosyncConf, CorosyncConfFiles, HostName, KeyFile, KeyState, NextStart, encryption,
+    setting,
+};
+use facts::parse::{corosync_conf, corosync_test};
 use facts::reading::Reading;
+use facts::text::error_chain;
 
-use crate::host::Host;
+use crate::host::{Host, HostError};
 use crate::source::reading_builder::ReadingBuilder;
 
 const CLUSTER: &str = "etc/pve/corosync.conf";
 pub(super) const LOCAL: &str = "etc/corosync/corosync.conf";
 pub(crate) const FILES: &[&str] = &[CLUSTER, LOCAL];
+const DEFAULT_KEY: &str = "/etc/corosync/authkey";
+const PID_FILE: &str = "run/corosync.pid";
+/// The shortest key that corosync accepts.
+const MIN_KEY_BYTES: u64 = 128;
+/// Maximum number of ring names that are resolved.
+const MAX_NAMES: usize = 256;
+/// The delay before a failed check or lookup is tried again.
+const RETRY_AFTER: Duration = Duration::from_secs(30);
+/// Errors that the agent's lack of privileges can cause, and that the real corosync would not get.
+const DENIALS: [&str; 3] = [
+    "Permission denied",
+    "Operation not permitted",
+    "Read-only file system",
+];
 
 pub(crate) fn collect(host: &Host) -> Reading<Box<CorosyncConfFiles>> {
     let mut builder = ReadingBuilder::default();
-    let mut copy = |path: &str| {
-        let text = builder.found(path, host.read(path))?;
-        builder.take(&text, corosync_conf::parse(&text.text))
+    let cluster = host.read(CLUSTER);
+    let is_proxmox = !matches!(cluster, Ok(None));
+    let cluster = builder.found(CLUSTER, cluster);
+    let local = builder.seen(LOCAL, host.read(LOCAL));
+    let is_local_unreadable = local.is_err();
+    let texts = [cluster, local.unwrap_or_default()];
+    let [cluster, local] = texts.each_ref().map(|text| {
+        let text = text.as_ref()?;
+        builder.take(text, corosync_conf::parse(&text.text))
+    });
+    let mut files = CorosyncConfFiles {
+        cluster,
+        local,
+        start: None,
     };
-    let files = CorosyncConfFiles {
-        cluster: copy(CLUSTER),
-        local: copy(LOCAL),
+    let [cluster, local] = texts.each_ref().map(|it| Some(it.as_ref()?.text.as_str()));
+    // If pmxcfs is down, the local copy is the best guess for the one in its database.
+    let copy = corosync_test::next_copy(cluster, local);
+    let (text, conf) = match copy {
+        ConfCopy::Cluster => (cluster, files.cluster.as_ref()),
+        ConfCopy::Local => (local, files.local.as_ref()),
     };
+    if !host.is_captured() {
+        let mut start = NextStart {
+            copy,
+            ..NextStart::default()
+        };
+        match text.filter(|_| !is_local_unreadable) {
+            Some(text) => check(host, text, conf, is_proxmox, &mut start),
+            None => start.errors.push(format!("/{LOCAL} cannot be read")),
+        }
+        files.start = Some(start);
+    }
     let value = (files.cluster.is_some() || files.local.is_some()).then_some(files);
     builder.finish(value.map(Box::new))
+}
+
+pub(super) fn due_in(files: &CorosyncConfFiles) -> Option<Duration> {
+    let start = files.start.as_ref()?;
+    let is_unresolved = start.ring_names.values().any(Option::is_none)
+        || start.host.as_ref().is_some_and(|it| it.address.is_none());
+    (is_unresolved || !start.errors.is_empty()).then_some(RETRY_AFTER)
+}
+
+/// Fills in `start`. A failed check is no problem of the reading, because the files were read.
+fn check(
+    host: &Host,
+    text: &str,
+    conf: Option<&CorosyncConf>,
+    is_proxmox: bool,
+    start: &mut NextStart,
+) {
+    let mut results = vec![test(host, text, start)];
+    if let Some(conf) = conf {
+        results.push(key(host, conf).map(|key| start.key = key));
+        results.push(resolve_rings(host, conf, start));
+    }
+    if is_proxmox {
+        results.push(host_name(host).map(|name| start.host = name));
+    }
+    let errors = results.into_iter().filter_map(Result::err);
+    start.errors.extend(errors.map(|error| error_chain(&error)));
+}
+
+fn test(host: &Host, text: &str, start: &mut NextStart) -> Result<(), HostError> {
+    // The agent's sandbox hides some other directories, such as /home.
+    let is_missing = |dir: &str| {
+        let dir = dir.trim_start_matches('/');
+        dir.starts_with("var/log/") && matches!(host.stat(dir), Ok(None))
+    };
+    let rejection = match corosync_test::input(text, is_missing) {
+        Ok(input) => (host.test_corosync_conf(&input)?).map(|it| corosync_test::rejection(&it)),
+        Err(reason) => Some(reason),
+    };
+    match rejection {
+        Some(why) if DENIALS.iter().any(|denial| why.contains(denial)) => {
+            start.errors.push(format!("`corosync -t` failed: {why}"));
+        }
+        rejection => start.rejection = rejection,
+    }
+    Ok(())
+}
+
+fn key(host: &Host, conf: &CorosyncConf) -> Result<Option<KeyFile>, HostError> {
+    let path = setting(conf, "totem.keyfile");
+    let is_inline = path.is_none() && setting(conf, "totem.key").is_some();
+    if is_inline || encryption(|key| setting(conf, key)) == ("none", "none") {
+        return Ok(None);
+    }
+    let path = path.unwrap_or(DEFAULT_KEY).to_owned();
+    // Corosync reads the key at its start, and at the reload that follows a new corosync.conf.
+    let started = host.written_at(PID_FILE);
+    let read_at = started.map(|started| host.written_at(LOCAL).unwrap_or(started).max(started));
+    let state = match host.stat(path.trim_start_matches('/'))? {
+        None if path.starts_with("/etc/") => KeyState::Missing,
+        None => {
+            let source = std::io::Error::other("it is missing, or hidden from the agent");
+            let path = path.into();
+            return Err(HostError::Read { path, source });
+        }
+        Some(file) if file.len() < MIN_KEY_BYTES => KeyState::TooShort,
+        Some(file) => {
+            let written: Option<jiff::Timestamp> =
+                file.modified().ok().and_then(|at| at.try_into().ok());
+            match read_at {
+                Some(read_at) if written > Some(read_at) => KeyState::Rewritten,
+                _ => KeyState::Present,
+            }
+        }
+    };
+    Ok(Some(KeyFile { path, state }))
+}
+
+fn resolve_rings(host: &Host, conf: &CorosyncConf, start: &mut NextStart) -> Result<(), HostError> {
+    let rings = conf.nodes.iter().flat_map(|node| node.addresses.values());
+    let names = BTreeSet::from_iter(rings.filter(|it| it.parse::<IpAddr>().is_err()));
+    let names = Vec::from_iter(names.into_iter().take(MAX_NAMES).cloned());
+    if !names.is_empty() {
+        let answers = host.resolve(names.clone())?;
+        let chosen = answers.iter().map(|it| choose(it, Some(ip_version(conf))));
+        start.ring_names = names.into_iter().zip(chosen).collect();
+    }
+    Ok(())
+}
+
+/// Looks up the host name of the next boot as pmxcfs does.
+fn host_name(host: &Host) -> Result<Option<HostName>, HostError> {
+    for path in ["etc/hostname", "proc/sys/kernel/hostname"] {
+        let text = host.read(path)?.map(|it| it.text).unwrap_or_default();
+        let mut lines = text.lines().map(str::trim);
+        let line = lines.find(|line| !line.is_empty() && !line.starts_with('#'));
+        if let Some(name) = line.and_then(|line| line.split('.').next()) {
+            let name = name.to_owned();
+            let mut addresses = host.resolve(vec![name.clone()])?.into_iter().flatten();
+            let address = addresses.find(|address| !address.is_loopback());
+            return Ok(Some(HostName { name, address }));
+        }
+    }
+    Ok(None)
+}
+
+pub(super) fn ip_version(conf: &CorosyncConf) -> &str {
+    let is_knet = conf.totem.transport.as_ref().is_none_or(|it| it == "knet");
+    let default = if is_knet { "ipv6-4" } else { "ipv4" };
+    conf.totem.ip_version.as_deref().unwrap_or(default)
+}
+
+/// Chooses among the addresses of a name as corosync does with this `ip_version`.
+pub(super) fn choose(addresses: &[IpAddr], ip_version: Option<&str>) -> Option<IpAddr> {
+    let v4 = addresses.iter().copied().find(IpAddr::is_ipv4);
+    let v6 = addresses.iter().copied().find(IpAddr::is_ipv6);
+    match ip_version {
+        Some("ipv4") => v4,
+        Some("ipv6") => v6,
+        Some("ipv4-6") => v4.or(v6),
+        Some("ipv6-4") => v6.or(v4),
+        _ => addresses.first().copied(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::{self, File};
+    use std::time::SystemTime;
+
+    use super::*;
+    use crate::host::Timeouts;
+
+    /// The ring address is one that every machine has.
+    const CONF: &str = "totem {\n version: 2\n config_version: 3\n secauth: on\n link_mode: passive\n}\n\
+        nodelist {\n node {\n name: pve-01\n nodeid: 1\n ring0_addr: 127.0.0.1\n }\n}\n\
+        logging {\n to_stderr: no\n to_logfile: yes\n logfile: /nowhere/corosync.log\n}\n";
+    const KEY: &str = "etc/corosync/authkey";
+
+    /// Checks a node with these files, each one a second newer than the one before.
+    fn start(files: &[(&str, &str)]) -> NextStart {
+        let root = tempfile::tempdir().unwrap();
+        for (second, (path, text)) in (1..).zip(files) {
+            let path = root.path().join(path);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(&path, text).unwrap();
+            let time = SystemTime::UNIX_EPOCH + Duration::from_secs(second);
+            File::open(path).unwrap().set_modified(time).unwrap();
+        }
+        let host = Host::live_below(root.path(), &Timeouts::new(Duration::from_secs(600)));
+        collect(&host).known().unwrap().start.clone().unwrap()
+    }
+
+    #[test]
+    #[ignore = "needs root"]
+    fn real_corosync_tests_the_copy_of_the_next_boot() {
+        let rejection = |cluster: &str, local: &str| {
+            let start = start(&[(CLUSTER, cluster), (LOCAL, local)]);
+            assert!(start.errors.is_empty(), "{start:?}");
+            start.rejection
+        };
+        let typo = CONF.replace("passive", "pasive");
+        assert_eq!(rejection(CONF, CONF), None);
+        assert_eq!(rejection(CONF, &typo), None);
+        assert!(rejection(&typo, CONF).unwrap().contains("pasive"));
+        assert!(rejection(CONF, &typo.replace(": 3", ": 4")).is_some());
+        let brace = CONF.replace("nodelist {", "nodelist");
+        assert!(rejection(&brace, CONF).unwrap().starts_with("line 7: "));
+        let log = CONF.replace("/nowhere/", "/var/log/quorate-missing/");
+        assert!(rejection(&log, CONF).unwrap().contains("logfile"));
+    }
+
+    #[test]
+    fn key_is_judged_by_its_size_and_time() {
+        let state = |files: &[(&str, &str)]| start(files).key.map(|key| key.state);
+        let bytes = "k".repeat(128);
+        let (conf, key, pid) = ((LOCAL, CONF), (KEY, bytes.as_str()), (PID_FILE, "1"));
+        assert_eq!(state(&[conf, key, pid]), Some(KeyState::Present));
+        assert_eq!(state(&[pid, key, conf]), Some(KeyState::Present));
+        assert_eq!(state(&[conf, key]), Some(KeyState::Present));
+        assert_eq!(state(&[conf, pid, key]), Some(KeyState::Rewritten));
+        assert_eq!(state(&[conf, (KEY, "short")]), Some(KeyState::TooShort));
+        assert_eq!(state(&[conf]), Some(KeyState::Missing));
+        let plain = CONF.replace("secauth: on", "secauth: off");
+        assert_eq!(state(&[(LOCAL, &plain)]), None);
+    }
+
+    #[test]
+    fn host_name_counts_only_on_proxmox_and_without_loopback() {
+        let name = ("etc/hostname", "# A comment.\nlocalhost.example.org\n");
+        assert_eq!(start(&[(LOCAL, CONF), name]).host, None);
+        let host = start(&[(CLUSTER, CONF), name]).host.unwrap();
+        assert_eq!((host.name.as_str(), host.address), ("localhost", None));
+    }
+
+    #[test]
+    fn ring_name_follows_ip_version() {
+        let [v4, v6]: [IpAddr; 2] = ["10.0.0.1", "fd00::1"].map(|it| it.parse().unwrap());
+        assert_eq!(choose(&[v6, v4], Some("ipv4-6")), Some(v4));
+        assert_eq!(choose(&[v6], Some("ipv4-6")), Some(v6));
+        assert_eq!(choose(&[v4, v6], Some("ipv6-4")), Some(v6));
+        assert_eq!(choose(&[v6], Some("ipv4")), None);
+        assert_eq!(choose(&[v6, v4], None), Some(v6));
+    }
 }

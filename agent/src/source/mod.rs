@@ -73,6 +73,8 @@ pub(crate) enum Wake {
     /// A configuration file below `/etc/pve` changed. Only polling detects this (see
     /// [`pve_version::changed`]).
     Pve,
+    /// A file directly in `/etc` changed, such as `hosts` or `hostname`.
+    Etc,
     /// A VM or container was created, moved, removed or reconfigured.
     Guests,
     /// systemd or logind logged that the node is shutting down or has started, or a shutdown is
@@ -95,7 +97,7 @@ pub(crate) const SOURCES: &[Source] = &[
     source(Family::Routes, |host| Fact::Routes(routes::collect(host))).woken_by(&[Wake::Routes, Wake::Pve, Wake::Boot]),
     source(Family::Interfaces, |host| Fact::Interfaces(interfaces::collect(host))).woken_by(&[Wake::Boot]),
     source(Family::Corosync, |host| Fact::Corosync(corosync::collect(host))).woken_by(&[Wake::Corosync]),
-    source(Family::CorosyncConf, |host| Fact::CorosyncConf(corosync_conf::collect(host))).woken_by(&[Wake::Pve]),
+    source(Family::CorosyncConf, |host| Fact::CorosyncConf(corosync_conf::collect(host))).woken_by(&[Wake::Pve, Wake::Etc]),
     source(Family::Cmap, |host| Fact::Cmap(corosync::cmap(host))).woken_by(&[Wake::Corosync]),
     source(Family::Quorumtool, |host| Fact::Quorumtool(quorumtool::collect(host))).woken_by(&[Wake::Membership]).once_settled_for(Duration::from_secs(5)),
     source(Family::Members, |host| Fact::Members(members::collect(host))).woken_by(&[Wake::Pve]),
@@ -156,6 +158,7 @@ impl Source {
 /// family's interval.
 pub(crate) fn due_in(fact: &Fact) -> Option<Duration> {
     match fact {
+        Fact::CorosyncConf(reading) => corosync_conf::due_in(reading.known()?),
         Fact::Storage(reading) => storage::due_in(reading.known()?),
         Fact::Tasks(reading) => tasks::due_in(reading.known()?),
         _ => None,

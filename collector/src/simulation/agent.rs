@@ -227,6 +227,7 @@ impl Agent {
         CorosyncConfFiles {
             cluster: Some(conf.clone()),
             local: Some(conf),
+            start: Some(facts::corosync_conf::NextStart::default()),
         }
     }
 

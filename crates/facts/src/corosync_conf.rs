@@ -1,5 +1,8 @@
 //! The two copies of corosync.conf that a Proxmox VE node keeps, and the nodes that they name.
 
+use core::net::IpAddr;
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 pub use quorum::conf::{
@@ -16,6 +19,101 @@ pub struct CorosyncConfFiles {
     pub cluster: Option<CorosyncConf>,
     /// `/etc/corosync/corosync.conf`, the one that corosync reads.
     pub local: Option<CorosyncConf>,
+    /// `None` in a captured tree, and from an agent that is too old to check it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start: Option<NextStart>,
+}
+
+impl CorosyncConfFiles {
+    /// Returns the copy that corosync uses after the next boot.
+    pub fn at_boot(&self) -> Option<&CorosyncConf> {
+        match self.start.as_ref().map(|start| start.copy) {
+            Some(ConfCopy::Cluster) => self.cluster.as_ref(),
+            Some(ConfCopy::Local) | None => self.local.as_ref(),
+        }
+    }
+}
+
+/// The conditions that pmxcfs and corosync would find at the next boot.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NextStart {
+    /// The copy that corosync would use. The other fields are about this one.
+    pub copy: ConfCopy,
+    /// The reason why `corosync -t` rejects the file.
+    pub rejection: Option<String>,
+    /// `None` if the file needs no key file.
+    pub key: Option<KeyFile>,
+    /// The address of each host name among the ring addresses. `None` if it does not resolve.
+    pub ring_names: BTreeMap<String, Option<IpAddr>>,
+    /// `None` without Proxmox VE, because only pmxcfs depends on the host name.
+    pub host: Option<HostName>,
+    /// The reasons why some of this could not be checked.
+    pub errors: Vec<String>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ConfCopy {
+    Cluster,
+    #[default]
+    Local,
+}
+
+impl ConfCopy {
+    pub fn path(self) -> &'static str {
+        match self {
+            Self::Cluster => "/etc/pve/corosync.conf",
+            Self::Local => "/etc/corosync/corosync.conf",
+        }
+    }
+}
+
+/// Corosync's key file. Only its size and time are read.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyFile {
+    pub path: String,
+    pub state: KeyState,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum KeyState {
+    Present,
+    Missing,
+    TooShort,
+    /// The file was written after the running corosync had read it.
+    Rewritten,
+}
+
+/// The name under which pmxcfs would start.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HostName {
+    /// The name in `/etc/hostname`, without its domain.
+    pub name: String,
+    /// Its first address that is not a loopback address.
+    pub address: Option<IpAddr>,
+}
+
+/// Returns the cipher and the hash that corosync uses. `setting` looks up a key such as
+/// `totem.secauth`.
+pub fn encryption<'a>(setting: impl Fn(&str) -> Option<&'a str>) -> (&'a str, &'a str) {
+    let (cipher, hash) = match setting("totem.secauth") {
+        Some("on") => ("aes256", "sha256"),
+        _ => ("none", "none"),
+    };
+    (
+        setting("totem.crypto_cipher").unwrap_or(cipher),
+        setting("totem.crypto_hash").unwrap_or(hash),
+    )
+}
+
+/// Looks up `totem.secauth`, `totem.transport` or a setting in [`CorosyncConf::other`].
+pub fn setting<'a>(conf: &'a CorosyncConf, key: &str) -> Option<&'a str> {
+    match key {
+        "totem.secauth" => conf.totem.secauth.as_deref(),
+        "totem.transport" => conf.totem.transport.as_deref(),
+        _ => conf.other.get(key)?.last().map(String::as_str),
+    }
 }
 
 /// Returns the names under which the nodes join a collector, in file order.

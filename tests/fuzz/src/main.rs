@@ -129,6 +129,11 @@ const PARSERS: &[(&str, Parser)] = &[
     ("corosync_conf", |text| {
         let _ = parse::corosync_conf::parse(text);
     }),
+    ("corosync_test", |text| {
+        let _ = parse::corosync_test::next_copy(Some(text), None);
+        let _ = parse::corosync_test::input(text, |_| false);
+        let _ = parse::corosync_test::rejection(text);
+    }),
     ("dpkg_status", |text| {
         let _ = parse::dpkg_status::parse(text);
     }),

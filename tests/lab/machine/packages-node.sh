@@ -173,6 +173,7 @@ make_node() { # NODE-NUMBER
   root=/lab/$in/root
   make_root "$in"
   cp "$pve/corosync.conf" /lab/authkey "$root/etc/corosync/"
+  echo "10.20.0.1$1 $in" >> "$root/etc/hosts"
 }
 
 # Returns once the container's systemd is up. nspawn's own network namespace option would mount the

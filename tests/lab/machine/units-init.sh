@@ -148,6 +148,8 @@ check 'and can be written' within touch /etc/pve/invitation
 check 'while /etc cannot' sh -c "! nsenter --mount --target $(agent_pid) touch /etc/written"
 has_bonds && poll 200 'LACP partners, seen inside the sandbox' \
   inside_matches '[.bonds.known[] | .slaves[] | .partner_mac | strings] | length == 2'
+poll 400 'corosync -t, inside the sandbox' \
+  inside_matches '.corosync_conf.known.start | .errors == [] and .rejection == null'
 poll 100 'PSI, seen inside the sandbox' inside_matches '.host.known.pressure != null'
 poll 100 'that / can be written' inside_matches '.boot.known.file_systems[] | select(.mount_point == "/") | .read_only == false'
 poll 100 'the journal, seen inside the sandbox' inside_matches '.journal.known.events | length > 0'

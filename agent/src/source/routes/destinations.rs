@@ -199,9 +199,7 @@ impl Destinations {
         answers: &Answers,
         kernel: &mut Kernel,
     ) -> io::Result<()> {
-        let is_knet = conf.totem.transport.as_ref().is_none_or(|it| it == "knet");
-        let default = if is_knet { "ipv6-4" } else { "ipv4" };
-        let ip_version = conf.totem.ip_version.as_deref().unwrap_or(default);
+        let ip_version = corosync_conf::ip_version(conf);
         let (mut own, mut peers) = (BTreeMap::new(), Vec::new());
         let rings = conf.nodes.iter().flat_map(|node| &node.addresses);
         for (link, host) in rings.take(MAX_DESTINATIONS) {
@@ -227,35 +225,7 @@ impl Destinations {
         if let Ok(address) = host.parse::<IpAddr>() {
             return Some(address.to_canonical());
         }
-        let address = choose(answers.get(host)?.as_ref()?, version)?;
+        let address = corosync_conf::choose(answers.get(host)?.as_ref()?, version)?;
         Some(*self.names.entry(host.to_owned()).or_insert(address))
-    }
-}
-
-/// Chooses among the addresses of a name as corosync does with this `ip_version`.
-fn choose(addresses: &[IpAddr], ip_version: Option<&str>) -> Option<IpAddr> {
-    let v4 = addresses.iter().copied().find(IpAddr::is_ipv4);
-    let v6 = addresses.iter().copied().find(IpAddr::is_ipv6);
-    match ip_version {
-        Some("ipv4") => v4,
-        Some("ipv6") => v6,
-        Some("ipv4-6") => v4.or(v6),
-        Some("ipv6-4") => v6.or(v4),
-        _ => addresses.first().copied(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn ring_name_follows_ip_version() {
-        let [v4, v6]: [IpAddr; 2] = ["10.0.0.1", "fd00::1"].map(|it| it.parse().unwrap());
-        assert_eq!(choose(&[v6, v4], Some("ipv4-6")), Some(v4));
-        assert_eq!(choose(&[v6], Some("ipv4-6")), Some(v6));
-        assert_eq!(choose(&[v4, v6], Some("ipv6-4")), Some(v6));
-        assert_eq!(choose(&[v6], Some("ipv4")), None);
-        assert_eq!(choose(&[v6, v4], None), Some(v6));
     }
 }

@@ -34,6 +34,7 @@ fn conf(latest_facts: &LatestFacts, names: &[&str], problems: Vec<Problem>) {
             ..CorosyncConf::default()
         }),
         local: None,
+        start: None,
     };
     post(
         latest_facts,

@@ -92,6 +92,7 @@ fn node(reported: &NodeReport) -> Arc<NodeView> {
         value: Box::new(CorosyncConfFiles {
             cluster: Some(conf),
             local: None,
+            start: None,
         }),
         at: Timestamp::UNIX_EPOCH,
         problems: reported.problems.clone(),

@@ -152,7 +152,9 @@ fn plainly(before: &Fact, after: &Fact) -> Vec<Change> {
     // value.
     let facts = |fact: &Fact| fact.to_json().map(|value| measure::without(family, &value));
     compare(family, &facts(before), &facts(after), |before, after| {
-        let found = value::differences(before, after);
+        let mut found = value::differences(before, after);
+        // The result of the start check also changes with other files, and with DNS.
+        found.retain(|it| family != Family::CorosyncConf || !it.is_below("start"));
         let sentence = (!found.is_empty()).then_some(news);
         let change = sentence.map(|news| Change::new(family, family.key(), news).with(found));
         change.into_iter().collect()

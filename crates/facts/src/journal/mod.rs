@@ -1,6 +1,7 @@
 //! Journal entries from the programs that affect quorum, each with its time, its meaning and its
 //! text as evidence.
 
+mod exit;
 mod meaning;
 mod standing;
 
@@ -9,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::name::IfaceName;
 
+pub use exit::Daemon;
 pub use meaning::Meaning;
 
 /// The maximum number of events per journal. The newest are kept.

@@ -68,6 +68,7 @@ impl Journal {
         let mut standing: Vec<&JournalEvent> = self.events.iter().filter(stands).collect();
         standing.drain(..standing.len().saturating_sub(MAX_EVENTS));
         standing.extend(self.loops().into_iter().flat_map(|(_, lines)| lines));
+        standing.extend(self.exit_lines());
         standing
     }
 }

@@ -9,6 +9,7 @@ pub mod ceph;
 pub mod chronyc;
 pub mod cmapctl;
 pub mod corosync_conf;
+pub mod corosync_test;
 pub mod dpkg_status;
 pub mod guests;
 pub mod ha_config;

@@ -469,6 +469,7 @@ fn corosync_conf(nodes: u32) -> Box<CorosyncConfFiles> {
     Box::new(CorosyncConfFiles {
         cluster: Some(conf.clone()),
         local: Some(conf),
+        start: Some(facts::corosync_conf::NextStart::default()),
     })
 }
 

@@ -196,6 +196,7 @@ impl Collector {
         let files = CorosyncConfFiles {
             cluster: Some(conf.clone()),
             local: Some(conf),
+            start: None,
         };
         let fact = Fact::CorosyncConf(node_report::known(Box::new(files), 0));
         let stream = self.streams.get_mut(&id).unwrap();

@@ -96,6 +96,7 @@ pub(crate) fn report(site: &SimulatedSite, ring: &Ring, node: &Node, now: &Momen
         Box::new(CorosyncConfFiles {
             cluster: Some(conf(site, node.config_version)),
             local: Some(conf(site, node.config_version)),
+            start: Some(facts::corosync_conf::NextStart::default()),
         }),
         read,
     );

@@ -119,6 +119,8 @@ pub(super) fn is_kept(program: LogProgram, message: &str) -> bool {
     let kept = match program {
         LogProgram::Kernel => KEPT_OF_KERNEL,
         LogProgram::Systemd => KEPT_OF_SYSTEMD,
+        // The agent's own `corosync -t` logs syntax errors under corosync's name.
+        LogProgram::Corosync => return !message.contains(crate::parse::corosync_test::INPUT),
         _ => return true,
     };
     kept.iter().any(|words| message.contains(words))

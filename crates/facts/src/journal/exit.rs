@@ -1,0 +1,132 @@
+//! Finds the reason why corosync or pmxcfs has exited.
+
+use super::{Journal, JournalEvent};
+
+/// An error counts as the reason if it is at most this far from the exit.
+const REASON_WITHIN_MS: u64 = 10_000;
+/// syslog's level `err`.
+const ERROR: u8 = 3;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Daemon {
+    Corosync,
+    Pmxcfs,
+}
+
+impl Daemon {
+    /// Returns the syslog identifier and the systemd unit.
+    fn names(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Corosync => ("corosync", "corosync.service"),
+            Self::Pmxcfs => ("pmxcfs", "pve-cluster.service"),
+        }
+    }
+}
+
+impl Journal {
+    /// Returns the daemon's last error before its exit, or else systemd's line about a failure.
+    /// Returns `None` if it was stopped without an error, or has been started since.
+    pub fn exit_reason(&self, daemon: Daemon) -> Option<&str> {
+        let (end, error) = self.exit(daemon)?;
+        Some(&error.unwrap_or(end).message)
+    }
+
+    /// Returns the lines that [`Self::exit_reason`] needs.
+    pub(super) fn exit_lines(&self) -> impl Iterator<Item = &JournalEvent> {
+        let exits = [Daemon::Corosync, Daemon::Pmxcfs].map(|daemon| self.exit(daemon));
+        let exits = exits.into_iter().flatten();
+        exits.flat_map(|(end, error)| error.into_iter().chain([end]))
+    }
+
+    /// Returns systemd's line about the exit, and the daemon's error.
+    fn exit(&self, daemon: Daemon) -> Option<(&JournalEvent, Option<&JournalEvent>)> {
+        let (identifier, unit) = daemon.names();
+        let is_from = |line: &JournalEvent, name: &str| line.identifier.as_deref() == Some(name);
+        let says = |line: &JournalEvent, words: &str| {
+            is_from(line, "systemd") && line.message.contains(unit) && line.message.contains(words)
+        };
+        let last_run = self.events.rsplit(|line| says(line, "Starting ")).next()?;
+        let has_failed = |line: &JournalEvent| says(line, "process exited");
+        let mut lines = last_run.iter();
+        let end = lines.find(|line| has_failed(line) || says(line, "Deactivated successfully"))?;
+        let is_reason = |line: &&JournalEvent| {
+            let apart_ms = (line.time.zip(end.time))
+                .map(|(one, other)| one.as_millisecond().abs_diff(other.as_millisecond()));
+            is_from(line, identifier)
+                && line.priority.is_some_and(|level| level <= ERROR)
+                && apart_ms.is_some_and(|ms| ms <= REASON_WITHIN_MS)
+                && !line.message.contains("Engine exiting")
+        };
+        let is_killed = says(end, "code=killed") || says(end, "code=dumped");
+        let error = last_run.iter().rfind(is_reason).filter(|_| !is_killed);
+        (error.is_some() || has_failed(end)).then_some((end, error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const STARTING: &str = "Starting corosync.service - Corosync Cluster Engine...";
+    const STOPPED: &str = "corosync.service: Deactivated successfully.";
+    const NO_KEY: &str = "[MAIN  ] Could not open /etc/corosync/authkey: No such file or directory";
+
+    /// Each line has its second and its sender. Only systemd's lines are no errors.
+    #[track_caller]
+    fn check(daemon: Daemon, lines: &[(i64, &str, &str)], reason: Option<&str>) {
+        let event = |(second, sender, message): &(i64, &str, &str)| JournalEvent {
+            time: jiff::Timestamp::from_second(*second).ok(),
+            identifier: Some((*sender).to_owned()),
+            priority: Some(if *sender == "systemd" { 5 } else { ERROR }),
+            message: (*message).to_owned(),
+            ..JournalEvent::default()
+        };
+        let journal = Journal {
+            events: lines.iter().map(event).collect(),
+            ..Journal::default()
+        };
+        assert_eq!(journal.exit_reason(daemon), reason);
+        assert_eq!(journal.only_standing().exit_reason(daemon), reason);
+    }
+
+    #[test]
+    fn failed_start_is_quoted_until_the_next_one() {
+        let exiting = "[MAIN  ] Corosync Cluster Engine exiting with status 8 at main.c:1417.";
+        let failed = "corosync.service: Main process exited, code=exited, status=8/n/a";
+        let mut lines = vec![
+            (0, "systemd", STARTING),
+            (1, "corosync", NO_KEY),
+            (1, "corosync", exiting),
+            (1, "systemd", failed),
+        ];
+        check(Daemon::Corosync, &lines, Some(NO_KEY));
+        check(Daemon::Pmxcfs, &lines, None);
+        lines.push((9, "systemd", STARTING));
+        check(Daemon::Corosync, &lines, None);
+    }
+
+    #[test]
+    fn orderly_exit_has_a_reason_only_after_a_recent_error() {
+        let version =
+            "[CMAP  ] Received config version (3) is different than my config version (2)! Exiting";
+        let lines = |second| [(0, "corosync", version), (second, "systemd", STOPPED)];
+        check(Daemon::Corosync, &lines(1), Some(version));
+        check(Daemon::Corosync, &lines(60), None);
+    }
+
+    #[test]
+    fn crash_is_quoted_from_systemd() {
+        let crash = "corosync.service: Main process exited, code=killed, status=11/SEGV";
+        let lines = [(0, "corosync", "unrelated"), (1, "systemd", crash)];
+        check(Daemon::Corosync, &lines, Some(crash));
+    }
+
+    #[test]
+    fn pmxcfs_is_quoted() {
+        let name = "[main] crit: Unable to resolve node name 'pve-02' to a non-loopback IP address - missing entry in '/etc/hosts' or DNS?";
+        let failed =
+            "pve-cluster.service: Control process exited, code=exited, status=255/EXCEPTION";
+        let lines = [(0, "pmxcfs", name), (0, "systemd", failed)];
+        check(Daemon::Pmxcfs, &lines, Some(name));
+    }
+}
