@@ -113,6 +113,8 @@ kinds! {
     AgentSilent = "agent-silent" => Quorum,
     AgentsSilent = "agents-silent" => Quorum,
     WouldNotReturn = "would-not-return" => Return,
+    /// pmxcfs or corosync would not start, or not reach the other nodes, after a boot.
+    WouldNotRejoin = "would-not-rejoin" => Return,
     /// Corosync would start with other settings than the cluster has.
     ConfigDiffers = "config-differs" => Return,
     ReturnUnknown = "return-unknown" => Return,

@@ -170,6 +170,7 @@ fn called(family: Family) -> &'static str {
         Family::Boot => "boot files",
         Family::Interfaces => "network configuration",
         Family::Links => "network ports",
+        Family::CorosyncConf => "corosync.conf",
         Family::Ha => "HA state",
         Family::Ceph => "Ceph daemons",
         other => other.key(),

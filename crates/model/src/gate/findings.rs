@@ -74,7 +74,10 @@ fn weigh<'a>(case: &Case<'a>, finding: &'a Finding) -> Option<WeighedFinding<'a>
             on_target,
             elsewhere,
         } => {
-            let mut nodes = finding.subject.nodes().into_iter();
+            // A bad corosync.conf is one finding about the cluster, for all nodes that have it.
+            let sharing = finding.nodes.iter();
+            let sharing = sharing.filter(|_| kind == ReasonKind::WouldNotRejoin);
+            let mut nodes = finding.subject.nodes().into_iter().chain(sharing);
             let is_on_target = nodes.any(|node| case.is_target(node));
             (kind, if is_on_target { on_target } else { elsewhere })
         }

@@ -63,7 +63,11 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
             }
         }
     }
+    let restarts = case.request.action.stops_guests();
+    let restarted = || case.targets().filter(move |_| restarts);
+    reasons.extend(restarted().filter_map(|node| corosync_unknown(case, node)));
     let is_clear = reasons.len() == before;
+    reasons.extend(restarted().filter_map(corosync_not_checked));
     reasons.extend(case.targets().filter_map(|node| network(case, node)));
     is_any |= case.targets().next().is_some();
     (is_any && is_clear).then_some(ComesBack(()))
@@ -75,6 +79,33 @@ fn unknown(case: &Case<'_>, node: &FreshNode<'_>, family: Family) -> Reason {
     Reason::missing(ReasonKind::ReturnUnknown, Thing::Node(name.clone()), text).remedy(format!(
         "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
     ))
+}
+
+/// Returns a reason if the agent failed to check corosync's next start.
+fn corosync_unknown(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
+    let mut reason = unknown(case, node, Family::CorosyncConf);
+    if let Some(files) = node.corosync_conf() {
+        let start = files.start.as_ref().filter(|it| !it.errors.is_empty())?;
+        let headline = format!("{} cannot check if corosync would start", node.name());
+        reason.text = Text::new(headline, start.errors.join("; "));
+    }
+    Some(reason)
+}
+
+fn corosync_not_checked(node: &FreshNode<'_>) -> Option<Reason> {
+    let name = node.name();
+    node.corosync_conf()?.start.is_none().then(|| {
+        let text = Text::new(
+            format!("corosync's start on {name} was not tested"),
+            "its agent is too old, or this is a capture",
+        );
+        Reason::new(
+            Weight::Note,
+            ReasonKind::NotChecked,
+            Thing::Node(name.clone()),
+            text,
+        )
+    })
 }
 
 fn state(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {

@@ -29,6 +29,7 @@ mod ha;
 mod ha_capacity;
 mod local;
 mod network;
+mod outages;
 mod promises;
 mod properties;
 

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use super::Scene;
 use super::membership::listed;
+use super::{Scene, rejoin};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
@@ -36,10 +36,14 @@ const SETTLES_MS: u64 = 60_000;
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let shared = shared(&nodes);
-    nodes
-        .iter()
-        .filter_map(|node| drift(node, shared))
-        .collect()
+    let mut found = Vec::from_iter(nodes.iter().filter_map(|node| drift(node, shared)));
+    if !found.is_empty() {
+        // A bad file is the reason why corosync did not reload it, and has its own finding.
+        for outlook in rejoin::outlooks(scene).iter().filter(|it| it.is_certain) {
+            found.retain(|it| it.subject != Thing::Node(outlook.node.clone()));
+        }
+    }
+    found
 }
 
 /// Returns the corosync.conf that more than half of the nodes, and at least three, have.
@@ -96,8 +100,9 @@ fn drift(node: &FreshNode<'_>, shared: Option<&CorosyncConf>) -> Option<Finding>
         .settles_in(SETTLES_MS)
         .seen_in(name, Family::CorosyncConf, version(local))
         .remedy(format!(
-            "On {name}: `diff /etc/pve/corosync.conf /etc/corosync/corosync.conf`. With quorum pmxcfs writes the second from \
-             the first by itself when config_version rises; else copy it, then `corosync-cfgtool -R`."
+            "On {name}, run `diff /etc/pve/corosync.conf /etc/corosync/corosync.conf`; `journalctl -u corosync` says why a \
+             reload failed. Write the right content to a copy, with a config_version above both. Test it with \
+             `corosync -t -c COPY`, and copy it to /etc/pve/corosync.conf. Do not restart corosync."
         ))
         .undo("Keep a copy of both files before (`cp -a FILE FILE.before`), and put it back.");
     Some(found)

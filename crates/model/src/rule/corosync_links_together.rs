@@ -87,7 +87,8 @@ fn finding(common: &Common, nodes: &[NodeName]) -> Finding {
     );
     let found = Finding::new(Severity::Warning, subject, text).remedy(
         "Give one corosync link a network of its own: a port that is not part of the others' bond, in another \
-         switch. Change its ringN_addr in /etc/pve/corosync.conf and raise config_version.",
+         switch. Add it to /etc/pve/corosync.conf as a new link, and remove the old one once it works; raise \
+         config_version each time. Corosync cannot change the address of a running link.",
     );
     let seen = |found: Finding, node: &NodeName| {
         found.seen_in(
@@ -99,7 +100,7 @@ fn finding(common: &Common, nodes: &[NodeName]) -> Finding {
     nodes
         .iter()
         .fold(found, seen)
-        .undo("Put the former ringN_addr back and raise config_version.")
+        .undo("Add the former link again, remove the new one, and raise config_version each time.")
 }
 
 #[cfg(test)]

@@ -5,11 +5,15 @@ use std::collections::BTreeSet;
 
 use super::Scene;
 use super::membership::{between, has_member, names, nodelist};
-use super::outage::{corosync_failure, guests_of, guests_without_room, resets, votes_left};
+use super::outage::{
+    corosync_failure, exit_quote, guests_of, guests_without_room, lacks_corosync, resets,
+    votes_left,
+};
 use crate::cluster::{FreshNode, witness};
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
+use facts::journal::Daemon;
 use facts::name::NodeName;
 use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
@@ -116,6 +120,12 @@ fn left(
     };
     let more: Vec<String> = more.into_iter().flatten().collect();
     let text = Text::new(format!("{name} {what}"), more.join("; "));
+    let stopped = itself.filter(|node| lacks_corosync(node));
+    let text = text.and(
+        &stopped
+            .map(|it| exit_quote(it, Daemon::Corosync))
+            .unwrap_or_default(),
+    );
     let found = Finding::new(Severity::Critical, Thing::Node(name.clone()), text)
         .recovers_as(format!("{name} is back in the cluster"))
         .remedy(Vec::from_iter(make_room.into_iter().chain([remedy])).join(" "));

@@ -7,7 +7,7 @@ use super::Scene;
 use super::ha_view::best;
 use super::membership::{all_have, between, id_of, nodelist};
 use super::outage::{
-    RESETS_AFTER_MS, RESTARTS_WITHIN_MS, armed, corosync_failure, lacks_corosync,
+    RESETS_AFTER_MS, RESTARTS_WITHIN_MS, armed, corosync_failure, exit_quote, lacks_corosync,
     may_be_restarting, time_of_day,
 };
 use crate::cluster::FreshNode;
@@ -16,6 +16,7 @@ use crate::fleet::Hearing;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::ha::{Armed, Ha};
+use facts::journal::Daemon;
 use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
 
@@ -91,6 +92,7 @@ fn finding(node: &FreshNode<'_>, reporting: &[FreshNode<'_>]) -> Option<Finding>
     } else {
         Text::new(format!("{name} runs without a vote"), run)
     };
+    let text = text.and(&exit_quote(node, Daemon::Corosync));
     let links = conf.map(|conf| between(conf, &BTreeSet::from([name.clone()])));
     let found = Finding::new(Severity::Critical, Thing::Node(name.clone()), text)
         .settles_in(

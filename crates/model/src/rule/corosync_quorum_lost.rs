@@ -9,13 +9,14 @@ use super::Scene;
 use super::lowered_votes::{forced_quorum, is_just_forced};
 use super::membership::{between, counted, listed, name_of, names, nodelist};
 use super::outage::{
-    RESTARTS_WITHIN_MS, corosync_failure, lacks_corosync, may_be_restarting, resets,
+    RESTARTS_WITHIN_MS, corosync_failure, exit_quote, lacks_corosync, may_be_restarting, resets,
 };
 use crate::cluster::{FreshNode, witness};
 use crate::finding::{Finding, Severity, Thing};
 use crate::fleet::Hearing;
 use crate::rule_spec::*;
 use crate::text::Text;
+use facts::journal::Daemon;
 use facts::name::NodeName;
 use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
@@ -324,6 +325,10 @@ fn lost(subject: Thing, text: Text, reporters: &[&NodeName], nodes: &[FreshNode<
          links are down. Do not use `pvecm expected`: two halves that both write destroy data.",
     );
     let stopped = nodes.iter().filter(|node| lacks_corosync(node));
+    let mut quotes = stopped.clone().map(|it| exit_quote(it, Daemon::Corosync));
+    found.text = found
+        .text
+        .and(&quotes.find(|it| !it.is_empty()).unwrap_or_default());
     let stopped: Vec<&NodeName> = stopped.map(FreshNode::name).collect();
     if !stopped.is_empty() {
         let step = format!(

@@ -39,7 +39,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .seen_in(node, Family::CorosyncConf, "only ring0_addr in the nodelist")
         .remedy(
             "Add `ring1_addr` on another network (another switch, no bond of the first) to every node in \
-             /etc/pve/corosync.conf, and raise config_version; `corosync-cfgtool -s` shows both links then.",
+             a copy of /etc/pve/corosync.conf, and raise config_version. Test it with `corosync -t -c COPY`, and copy it \
+             back; `corosync-cfgtool -s` shows both links then.",
         )
         .undo("Take the ring1_addr lines out again and raise config_version.");
     vec![found]

@@ -47,7 +47,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         .seen_in(name, Family::Corosync, libraries)
         .remedy(format!(
             "Compare `pvecm status` on {name} with another node's. If it is {name} that differs, restart its agent \
-             (`systemctl restart quorate-agent`), and if that changes nothing, corosync."
+             (`systemctl restart quorate-agent`). If that changes nothing, reboot it once `quorate check {name}` says GO."
         ));
     vec![found]
 }

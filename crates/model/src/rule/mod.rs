@@ -13,6 +13,7 @@ mod lowered_votes;
 pub(crate) mod membership;
 mod outage;
 mod peers;
+mod rejoin;
 mod stack;
 mod switch_ports;
 mod vlans;
@@ -34,7 +35,6 @@ pub mod bridge_loop;
 pub mod bridge_missing;
 pub mod bridge_without_port;
 pub mod cluster_out_of_sight;
-pub mod corosync_address_differs;
 pub mod corosync_config_drift;
 pub mod corosync_even_votes;
 pub mod corosync_expected_lowered;
@@ -51,6 +51,7 @@ pub mod corosync_over_bond;
 pub mod corosync_packet_loss;
 pub mod corosync_qdevice_not_voting;
 pub mod corosync_quorum_lost;
+pub mod corosync_rejoin_risk;
 pub mod corosync_retransmits;
 pub mod corosync_route_diverted;
 pub mod corosync_shared_path;
@@ -58,6 +59,7 @@ pub mod corosync_single_link;
 pub mod corosync_slow_reforming;
 pub mod corosync_tool_disagrees;
 pub mod corosync_two_quorate_parts;
+pub mod corosync_would_not_rejoin;
 pub mod dependency_inside;
 pub mod gateway_down;
 pub mod ha_disarmed;
@@ -283,7 +285,8 @@ registry! {
     Cluster(corosync_slow_reforming),
     Cluster(corosync_config_drift),
     Cluster(nodes_disagree),
-    Node(corosync_address_differs),
+    Cluster(corosync_would_not_rejoin),
+    Cluster(corosync_rejoin_risk),
     Cluster(corosync_packet_loss),
     Cluster(corosync_link_flapping),
     Cluster(corosync_latency),

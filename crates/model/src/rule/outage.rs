@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Thing};
 use facts::ha::{Armed, Ha, LrmMode, ServiceState};
+use facts::journal::Daemon;
 use facts::name::NodeName;
 use facts::power::PowerState;
 use facts::read_error::ReadErrorKind;
@@ -35,6 +36,13 @@ pub(super) fn lacks_corosync(node: &FreshNode<'_>) -> bool {
         Some(ReadErrorKind::Stopped) => !is_shutting_down(node),
         _ => false,
     }
+}
+
+/// Quotes the reason why the daemon has exited. Returns an empty string if the journal has none.
+pub(super) fn exit_quote(node: &FreshNode<'_>, daemon: Daemon) -> String {
+    let reason = node.journal().and_then(|it| it.exit_reason(daemon));
+    let quote = |reason| format!("the journal of {} says \"{reason}\"", node.name());
+    reason.map(quote).unwrap_or_default()
 }
 
 /// Whether corosync was stopped so recently that this can be a restart.

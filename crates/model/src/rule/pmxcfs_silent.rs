@@ -1,14 +1,15 @@
 //! Finds nodes whose pmxcfs hangs or has died. Nothing on such a node can read or write `/etc/pve`,
 //! including its HA manager.
 
-use super::Scene;
 use super::ha_view::{self, pmxcfs_failure, pmxcfs_hangs};
-use super::outage::{as_fencing, resets_at};
+use super::outage::{as_fencing, exit_quote, resets_at};
+use super::{Scene, rejoin};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::ha::Armed;
+use facts::journal::Daemon;
 use facts::name::NodeName;
 use facts::read_error::{ReadError, ReadErrorKind};
 use facts::report::Family;
@@ -75,6 +76,19 @@ fn hangs(name: &NodeName, error: &ReadError) -> Finding {
 }
 
 fn finding(node: &FreshNode<'_>, error: &ReadError, armed: Armed) -> Finding {
+    let mut found = effect(node, error, armed);
+    found.text = found.text.and(&exit_quote(node, Daemon::Pmxcfs));
+    if rejoin::lacks_host_address(node) {
+        let name = node.name();
+        let step = format!(
+            "First put the address of {name} into its /etc/hosts. pmxcfs does not start without it."
+        );
+        found.remedy.insert(0, step);
+    }
+    found
+}
+
+fn effect(node: &FreshNode<'_>, error: &ReadError, armed: Armed) -> Finding {
     let name = node.name();
     if armed == Armed::Yes {
         let resets = resets_at(name, node.node.past.lost_pmxcfs_unix_ms, 60);
@@ -108,7 +122,7 @@ fn described(name: &NodeName, error: &ReadError, severity: Severity, text: Text)
         format!("On {name}, run `systemctl restart pve-cluster` now. Guests and corosync keep running."),
             "If that takes more than 15 s, press Ctrl-C and run: `systemctl kill -s KILL pve-cluster; umount -l /etc/pve; systemctl start pve-cluster`".to_owned(),
             "Run `ls /etc/pve/nodes`. If it lists the nodes, the danger is over.".to_owned(),
-            "If it hangs or fails, find the cause in `journalctl -u pve-cluster` (a full or failing disk?), and repeat step 1. Do not restart corosync or HA services.".to_owned(),
+            "If it hangs or fails, find the cause in `journalctl -u pve-cluster` (a full or failing disk?), and repeat the restart. Do not restart corosync or HA services.".to_owned(),
         ])
 }
 

@@ -233,7 +233,10 @@ pub(super) fn gap(situation: &Situation, question: &Question) -> Option<&'static
     }
     let is_gap = |fault: &Fault| match fault {
         Fault::Power { on, state } => *on == target && *state == PowerState::Unknown,
-        Fault::Lost { on, family, .. } => *on == target && NEEDED.contains(family),
+        Fault::Lost { on, family, .. } => {
+            let is_for_boot = *family == Family::CorosyncConf && question.action != Action::Network;
+            *on == target && (is_for_boot || NEEDED.contains(family))
+        }
         _ => false,
     };
     let mut faults = situation.faults.iter();

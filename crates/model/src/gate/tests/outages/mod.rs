@@ -1,0 +1,5 @@
+//! Outages that happened on real clusters, and healthy setups that look like them.
+
+use super::*;
+
+mod conf;
