@@ -20,6 +20,8 @@ pub(crate) enum Event {
     Node(NodeFault, Node),
     /// One of the site's `mistakes`.
     Mistake(Node, String),
+    /// Somebody changes a file that pmxcfs or corosync reads at its start.
+    Edit(Edit, Node),
     AllPoweredOff,
     CollectorCutOff,
     QnetdStops,
@@ -72,6 +74,98 @@ pub(crate) enum NodeFault {
     DuplicateAddress,
 }
 
+/// The first word of a name is the file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Edit {
+    #[serde(rename = "corosync-conf typo")]
+    Typo,
+    #[serde(rename = "corosync-conf no-brace")]
+    NoBrace,
+    /// Only this node gets a further link.
+    #[serde(rename = "corosync-conf half-link")]
+    HalfLink,
+    /// The node gets ring addresses that it does not have. The version stays.
+    #[serde(rename = "corosync-conf other-addresses")]
+    OtherAddresses,
+    /// A typo in the local copy, which pmxcfs overwrites at boot.
+    #[serde(rename = "corosync-conf local-typo")]
+    LocalTypo,
+    /// The same with a higher version, which pmxcfs keeps.
+    #[serde(rename = "corosync-conf newer-local-typo")]
+    NewerLocalTypo,
+    #[serde(rename = "corosync-conf comment")]
+    Comment,
+    #[serde(rename = "corosync-conf log-file")]
+    LogFile,
+    #[serde(rename = "authkey removed")]
+    KeyRemoved,
+    #[serde(rename = "authkey emptied")]
+    KeyEmptied,
+    #[serde(rename = "authkey regenerated")]
+    KeyRegenerated,
+    /// The key is replaced by a copy that keeps its time.
+    #[serde(rename = "authkey restored")]
+    KeyRestored,
+    #[serde(rename = "hosts no-own-name")]
+    NoOwnName,
+    #[serde(rename = "hosts loopback")]
+    Loopback,
+    #[serde(rename = "hosts no-ring-names")]
+    NoRingNames,
+    /// The ring names of the next node resolve to addresses that it does not have.
+    #[serde(rename = "hosts other-ring-addresses")]
+    OtherRingAddresses,
+    /// The file gets another host, and loses the name of the next node.
+    #[serde(rename = "hosts other-hosts")]
+    OtherHosts,
+}
+
+impl Edit {
+    fn all(site: &Site) -> Vec<Self> {
+        let mut all = vec![
+            Self::Typo,
+            Self::NoBrace,
+            Self::HalfLink,
+            Self::OtherAddresses,
+            Self::LocalTypo,
+            Self::NewerLocalTypo,
+            Self::Comment,
+            Self::LogFile,
+            Self::KeyRemoved,
+            Self::KeyEmptied,
+            Self::KeyRegenerated,
+            Self::KeyRestored,
+            Self::NoOwnName,
+            Self::Loopback,
+            Self::OtherHosts,
+        ];
+        if site.ring_names {
+            all.extend([Self::NoRingNames, Self::OtherRingAddresses]);
+        }
+        all
+    }
+
+    fn is_harmless(self) -> bool {
+        matches!(
+            self,
+            Self::Comment | Self::LogFile | Self::KeyRestored | Self::OtherHosts
+        )
+    }
+
+    /// Whether it changes `/etc/pve/corosync.conf`, and so all nodes.
+    pub(crate) fn is_cluster_wide(self) -> bool {
+        matches!(
+            self,
+            Self::Typo
+                | Self::NoBrace
+                | Self::HalfLink
+                | Self::OtherAddresses
+                | Self::Comment
+                | Self::LogFile
+        )
+    }
+}
+
 /// Ordinary life, which must raise no alarm.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Harmless {
@@ -103,6 +197,7 @@ impl fmt::Display for Event {
             Self::SwitchLinkCut(one, other) => write!(f, "switch-link-cut {one} {other}"),
             Self::Node(fault, node) => write!(f, "{} {node}", variant_name(fault)),
             Self::Mistake(node, name) => write!(f, "{name} {node}"),
+            Self::Edit(edit, node) => write!(f, "{} {node}", variant_name(edit)),
             Self::AllPoweredOff => f.write_str("all-powered-off"),
             Self::CollectorCutOff => f.write_str("collector-cut-off"),
             Self::QnetdStops => f.write_str("qnetd-stops"),
@@ -161,7 +256,15 @@ impl Event {
     }
 
     pub(crate) fn is_fault(&self) -> bool {
-        !matches!(self, Self::Harmless(_))
+        match self {
+            Self::Edit(edit, _) => !edit.is_harmless(),
+            _ => !matches!(self, Self::Harmless(_)),
+        }
+    }
+
+    /// Whether a node can see the fault, but not whether it does harm. Agents never read the key.
+    pub(crate) fn is_only_a_risk(&self) -> bool {
+        matches!(self, Self::Edit(Edit::KeyRegenerated, _))
     }
 
     /// Whether the fault is inside a switch, where no node can read it.
@@ -201,6 +304,7 @@ impl Event {
             | Self::Harmless(Harmless::SpareCablePulled(port)) => Some(port.node),
             Self::Node(_, node)
             | Self::Mistake(node, _)
+            | Self::Edit(_, node)
             | Self::Harmless(Harmless::Maintenance(node) | Harmless::RebootScheduled(node)) => {
                 Some(*node)
             }
@@ -237,6 +341,9 @@ impl Event {
                 .iter()
                 .any(|switch| first.switches(site).contains(switch));
         let same_cable = matches!((self, first), (Self::Port(_, one), Self::Port(_, other)) if site.peer_of(one).as_ref() == Some(other));
+        // A second bad file can join the incident of the first.
+        let both_edit =
+            matches!((self, first), (Self::Edit(..), Self::Edit(..))) && first.is_fault();
         // A harmless event can only come first: its target may be gone after another event.
         self.is_fault()
             && self != first
@@ -244,6 +351,7 @@ impl Event {
             && !same_node
             && !is_behind_switch
             && !same_cable
+            && !both_edit
     }
 }
 
@@ -301,8 +409,10 @@ fn of_node(site: &Site, node: Node) -> Vec<Event> {
         .keys()
         .map(|name| Event::Mistake(node, name.clone()));
     let harmless = [Harmless::Maintenance(node), Harmless::RebootScheduled(node)];
+    let edits = Edit::all(site).into_iter();
     faults
         .chain(mistakes)
+        .chain(edits.map(|edit| Event::Edit(edit, node)))
         .chain(harmless.map(Event::Harmless))
         .collect()
 }

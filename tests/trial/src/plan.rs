@@ -112,6 +112,16 @@ impl Trial {
             actions.retain(|action| !leaves_action || is_possible(action, event));
             leaves_action
         });
+        // An edit shows its effect only when its node boots, so most of these trials do that.
+        let edited = events
+            .iter()
+            .rfind(|event| matches!(event, Event::Edit(..)));
+        let reboot = edited
+            .and_then(|event| event.node(site))
+            .map(Action::Reboot);
+        if let Some(reboot) = reboot.filter(|it| actions.contains(it) && random.u8(..4) > 0) {
+            actions = vec![reboot];
+        }
         let action = draw_by_kind(actions, random).context("the site allows no action")?;
         // The replay names the trial in full, so that it survives the addition of sites and faults.
         let events = Vec::from_iter(events.iter().map(Event::to_string));

@@ -57,6 +57,8 @@ pub(crate) struct Truth {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Need {
     Quorum(Node),
+    /// The simulated pmxcfs has started, for which the host name must resolve.
+    Pmxcfs(Node),
     Gateway(Node),
     /// A guest reaches its gateway.
     Guest(usize),
@@ -86,6 +88,7 @@ impl fmt::Display for Need {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Quorum(node) => write!(f, "quorum of {node}"),
+            Self::Pmxcfs(node) => write!(f, "pmxcfs of {node}"),
             Self::Gateway(node) => write!(f, "gateway of {node}"),
             Self::Guest(id) => write!(f, "network of guest {id}"),
             Self::GuestStorage(id) => write!(f, "storage of guest {id}"),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::action::Action;
-use crate::event::{Event, Harmless, NodeFault, PortFault, SwitchFault};
+use crate::event::{Edit, Event, Harmless, NodeFault, PortFault, SwitchFault};
 use crate::plan::FailureKind;
 use crate::record::{
     Answer, Forecast, Incident, Message, MessageKind, Need, Phase, Record, Severity, Subject,
@@ -51,7 +51,7 @@ pub(crate) fn score(record: &Record) -> Vec<Failure> {
         }));
         previous = phase;
     }
-    let is_hidden = has_only_hidden_causes(record);
+    let is_hidden = has_only(record, |fault| fault.is_hidden(site));
     let of_action = [
         score_verdict(record, &record.verdict),
         score_forecast(record.forecast.as_ref(), site, &record.during),
@@ -63,17 +63,15 @@ pub(crate) fn score(record: &Record) -> Vec<Failure> {
     failures
 }
 
-/// Whether there are faults, and nothing that a node could read may have made the action harmful.
-fn has_only_hidden_causes(record: &Record) -> bool {
+/// Whether there are faults, and only faults of this kind may have made the action harmful.
+fn has_only(record: &Record, is_of_kind: impl Fn(&Event) -> bool) -> bool {
     let trial = &record.trial;
     let mut faults = trial
         .events
         .iter()
         .filter(|event| event.is_fault())
         .peekable();
-    !trial.action.has_change()
-        && faults.peek().is_some()
-        && faults.all(|fault| fault.is_hidden(&trial.site))
+    !trial.action.has_change() && faults.peek().is_some() && faults.all(is_of_kind)
 }
 
 /// Returns the state just before the action.
@@ -107,12 +105,13 @@ pub(crate) fn score_verdict(record: &Record, verdict: &Verdict) -> Option<Failur
         (Answer::Go, is_harmless) => is_harmless,
         (Answer::NoGo | Answer::Unknown, false) => true,
         (Answer::NoGo | Answer::Unknown, true) => is_refusal_exempt(record, verdict.answer),
-        // Without a hidden fault, the outcome was certain from readable facts.
+        // With any other fault, the outcome was certain from readable facts.
         (Answer::Warn, false) => {
-            has_only_hidden_causes(record)
-                && events
-                    .iter()
-                    .any(|event| event.is_fault() && warns_of(event))
+            has_only(record, |fault| {
+                fault.is_hidden(site) || fault.is_only_a_risk()
+            }) && events
+                .iter()
+                .any(|event| event.is_fault() && warns_of(event))
         }
         (Answer::Warn, true) => {
             // To justify a warning, it is enough to name the fault's node or one of its links.
@@ -196,6 +195,9 @@ pub(crate) fn is_observable(event: &Event, site: &Site, before: &Truth) -> bool 
     let has_effect = match event {
         Event::Port(_, port) => site.peer_of(port).is_none_or(|peer| reports(peer.node)),
         Event::Node(NodeFault::GatewayLost, node) => before.working.contains(&Need::Gateway(*node)),
+        Event::Edit(edit, node) if edit.is_cluster_wide() => {
+            before.working.contains(&Need::Quorum(*node))
+        }
         Event::StorageStops(name) => site
             .nodes()
             .any(|node| before.working.contains(&Need::Storage(node, name.clone()))),
@@ -344,6 +346,7 @@ pub(crate) fn is_about(subject: &Subject, event: &Event, site: &Site, truth: &Tr
                 .map_or(&[][..], |mistake| &mistake.interfaces);
             is_vlan_on(*node) || names.iter().any(|name| is_interface(subject, *node, name))
         }
+        Event::Edit(edit, node) => event.is_fault() && has_file(subject, *edit, *node),
         Event::AllPoweredOff | Event::CollectorCutOff => is_lost_cluster,
         Event::QnetdStops => subject.qdevice.is_some(),
         Event::StorageStops(name) => subject.label == format!("storage {name}"),
@@ -356,6 +359,11 @@ fn is_switch(subject: &Subject, name: &str, site: &Site) -> bool {
     subject.switch.as_ref().is_some_and(|named| {
         named == name || subject.label == format!("switch {name}") || !site.names_switches()
     })
+}
+
+/// Whether the subject is the edited node, or the cluster if all nodes share the file.
+fn has_file(subject: &Subject, edit: Edit, node: Node) -> bool {
+    is_node(subject, node) || (edit.is_cluster_wide() && subject.cluster.is_some())
 }
 
 fn is_node(subject: &Subject, node: Node) -> bool {

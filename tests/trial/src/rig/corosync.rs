@@ -5,11 +5,29 @@ use crate::site::{Node, Site};
 /// Longer than the default of 3 s, because all nodes share few processors.
 const TOKEN_MS: u32 = 5_000;
 pub(super) const CLUSTER_NAME: &str = "trial";
+pub(super) const LOCAL_CONFIG: &str = "/etc/corosync/corosync.conf";
 pub(super) const QNETD: &str = "corosync-qnetd -f -s off -c off";
 
 /// Returns the host name of a node's address on one link.
 pub(super) fn ring_name(node: Node, link: usize) -> String {
     format!("{node}-ring{link}")
+}
+
+/// Returns a node's addresses, as corosync.conf has them.
+pub(super) fn rings(site: &Site, node: Node) -> impl Iterator<Item = String> {
+    site.rings.iter().enumerate().map(move |(link, address)| {
+        if site.ring_names {
+            ring_name(node, link)
+        } else {
+            site.fill(address, node)
+        }
+    })
+}
+
+/// Returns the `config_version` of a corosync.conf.
+pub(super) fn version(config: &str) -> Option<u64> {
+    let (_, rest) = config.split_once("config_version: ")?;
+    rest.lines().next()?.parse().ok()
 }
 
 pub(super) fn config(site: &Site) -> String {
@@ -19,12 +37,7 @@ pub(super) fn config(site: &Site) -> String {
             "  node {{\n    name: {node}\n    nodeid: {}\n    quorum_votes: 1\n",
             node.0
         );
-        for (link, address) in site.rings.iter().enumerate() {
-            let address = if site.ring_names {
-                ring_name(node, link)
-            } else {
-                site.fill(address, node)
-            };
+        for (link, address) in rings(site, node).enumerate() {
             text += &format!("    ring{link}_addr: {address}\n");
         }
         text += "  }\n";

@@ -58,6 +58,7 @@ impl Rig {
                 self.node(*node)?
                     .run(&self.site.fill(&mistake.command, *node))?;
             }
+            Event::Edit(edit, node) => self.edit(*edit, *node)?,
             Event::AllPoweredOff => self
                 .site
                 .nodes()

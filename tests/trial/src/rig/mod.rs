@@ -5,6 +5,7 @@
 
 mod ceph;
 mod corosync;
+mod edit;
 mod fabric;
 mod inject;
 mod machine;

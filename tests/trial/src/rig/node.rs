@@ -23,7 +23,7 @@ impl Rig {
     pub(crate) fn boot(&mut self, node: Node) -> Result<()> {
         let machine = self.fabric.power_on(node)?;
         boot::simulate(&machine.container)?;
-        if !machine.path("/etc/corosync/authkey").exists() {
+        if !machine.path("/etc/pve/nodes").exists() {
             install(&self.site, node, &machine)?;
             Proxmox::install(node, &machine)?;
         }
@@ -37,6 +37,7 @@ impl Rig {
         if self.site.lldp {
             machine.start("lldpd -d -I 'nic*'")?;
         }
+        Proxmox::start(machine)?;
         machine.start("corosync -f")?;
         if self.site.qnetd.is_some() {
             // The service restarts until corosync accepts it.
@@ -187,6 +188,8 @@ fn install(site: &Site, node: Node, machine: &Machine) -> Result<()> {
         }
     }
     machine.write("/etc/hosts", hosts)?;
-    machine.write("/etc/corosync/corosync.conf", corosync::config(site))?;
+    // The site has no DNS server. With this address, an unknown name fails at once.
+    machine.write("/etc/resolv.conf", "nameserver 127.0.0.1\n")?;
+    machine.write(corosync::LOCAL_CONFIG, corosync::config(site))?;
     machine.write("/etc/corosync/authkey", [0x5a; 256])
 }

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::net::IpAddr;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -23,6 +24,9 @@ const MAX_PAUSE: Duration = Duration::from_secs(30);
 const CLUSTER_ID: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 /// The cluster's CA and node certificates, which every node gets a copy of.
 const KEYS: &str = "/tmp/pve";
+/// The file that exists on a node whose pmxcfs has started.
+pub(super) const PMXCFS_RUNS: &str = "/run/pmxcfs";
+const COROSYNC_CONF: &str = "corosync.conf";
 
 /// Files by their path below /etc/pve.
 type Files = BTreeMap<String, String>;
@@ -88,6 +92,24 @@ impl Proxmox {
              ln -s nodes/{node}/lxc nodes/{node}/qemu-server .
              touch /var/log/pve/tasks/active /var/log/pve/tasks/index"
         ))
+    }
+
+    /// Starts like pmxcfs: only if the node's resolver has a non-loopback address for its name.
+    pub(super) fn start(machine: &Machine) -> Result<()> {
+        let found = machine.output("getent ahosts $(uname -n)")?;
+        let words = found.split_whitespace();
+        let mut addresses = words.filter_map(|word| word.parse::<IpAddr>().ok());
+        if addresses.any(|address| !address.is_loopback()) {
+            machine.write(PMXCFS_RUNS, "")?;
+            update_local_config(machine)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the cluster's corosync.conf. The next update distributes any change.
+    pub(super) fn corosync_conf(&mut self) -> &mut String {
+        self.invalidate();
+        self.replicated.entry(COROSYNC_CONF.into()).or_default()
     }
 
     /// Forgets the state that a node's pmxcfs keeps in memory.
@@ -220,6 +242,9 @@ impl Rig {
             .filter(|(path, text)| copy.files.get(*path) != Some(text))
         {
             machine.write(&format!("/etc/pve/{path}"), text)?;
+            if path == COROSYNC_CONF {
+                update_local_config(machine)?;
+            }
             let key = match path.as_str() {
                 ".members" => "clinfo",
                 ".vmlist" => "vmlist",
@@ -239,7 +264,19 @@ impl Rig {
     }
 }
 
-/// Returns the files that never change.
+/// Overwrites the local corosync.conf with the cluster's like pmxcfs: unless it has a higher version.
+fn update_local_config(machine: &Machine) -> Result<()> {
+    let local = fs::read_to_string(machine.path(corosync::LOCAL_CONFIG))?;
+    match fs::read_to_string(machine.path("/etc/pve/corosync.conf")) {
+        Ok(text) if text != local && corosync::version(&text) >= corosync::version(&local) => {
+            machine.write(corosync::LOCAL_CONFIG, text)
+        }
+        // A newly installed node has no copy yet.
+        _ => Ok(()),
+    }
+}
+
+/// Returns the files that only an administrator changes.
 fn configuration(site: &Site) -> Files {
     let mut storages =
         "lvmthin: local-lvm\n\tthinpool data\n\tvgname pve\n\tcontent rootdir,images\n".to_owned();
@@ -258,7 +295,7 @@ fn configuration(site: &Site) -> Files {
     }
     Files::from([
         ("storage.cfg".into(), storages),
-        ("corosync.conf".into(), corosync::config(site)),
+        (COROSYNC_CONF.into(), corosync::config(site)),
         (
             "datacenter.cfg".into(),
             "ha: shutdown_policy=migrate\n".into(),

@@ -6,6 +6,7 @@ use quorate_tests::Membership;
 
 use super::Rig;
 use super::machine::output_of;
+use super::proxmox::PMXCFS_RUNS;
 use crate::record::{Need, Truth};
 use crate::site::Node;
 
@@ -81,6 +82,7 @@ impl Rig {
         let site = &self.site;
         let ping = |address: &str| format!("ping -n -c 1 -i 0.3 -w {seconds} {address}");
         let mut probes = vec![(Need::Collector(node), ping(site.collector_address()))];
+        probes.push((Need::Pmxcfs(node), format!("test -e {PMXCFS_RUNS}")));
         probes.extend(
             site.gateway
                 .iter()

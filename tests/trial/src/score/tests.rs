@@ -233,3 +233,17 @@ fn forecast_must_match_the_real_memberships() {
     assert!(predict(&all, None));
     assert!(predict(&all[..2], Some(true)));
 }
+
+#[test]
+fn warning_suffices_only_for_an_edit_of_unknown_effect() {
+    let node: Subject = serde_json::from_value(json!({"node": "pve-02"})).unwrap();
+    for (event, expected) in [
+        ("authkey regenerated pve-02", None),
+        ("authkey removed pve-02", Some(FailureKind::WrongGo)),
+    ] {
+        let mut record = record("stock", &[event], "reboot pve-02");
+        break_need(&mut record.during, Need::Quorum(Node(2)));
+        let warned_of = std::slice::from_ref(&node);
+        assert_eq!(verdict_failure(&record, Answer::Warn, warned_of), expected);
+    }
+}
