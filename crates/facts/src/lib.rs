@@ -30,6 +30,7 @@ pub mod hardware_address;
 pub mod host;
 pub mod interfaces;
 pub mod journal;
+pub mod kernel;
 pub mod link;
 pub mod lldp;
 pub mod members;
@@ -42,6 +43,7 @@ pub mod routes;
 pub mod spool;
 pub mod storage;
 pub mod tasks;
+pub mod units;
 
 pub mod parse;
 pub mod report;

@@ -8,9 +8,11 @@ use std::sync::OnceLock;
 
 use facts::ceph::DaemonKind;
 use facts::guests::GuestKind;
+use facts::kernel::{Card, Naming};
 use facts::name::IfaceName;
 use facts::parse;
 use facts::report::Family;
+use facts::units::{Unit, UnitFile, Units};
 use libfuzzer_sys::fuzz_target;
 use prost::Message;
 use proto::fact::ReadFact;
@@ -137,6 +139,10 @@ const PARSERS: &[(&str, Parser)] = &[
     ("dpkg_status", |text| {
         let _ = parse::dpkg_status::parse(text);
     }),
+    ("grub", |text| {
+        let _ = parse::grub::default_entry(text, text);
+        let _ = parse::grub::updates_fallback(text);
+    }),
     ("guests", |text| {
         let _ = parse::guests::config::parse(&GuestKind::Machine, text);
         let _ = parse::guests::config::parse(&GuestKind::Container, text);
@@ -168,6 +174,26 @@ const PARSERS: &[(&str, Parser)] = &[
     }),
     ("members", |text| {
         let _ = parse::members::parse(text);
+    }),
+    ("modules", |text| {
+        let Ok(name) = IfaceName::new("eno1") else {
+            return;
+        };
+        let card = Card {
+            name,
+            mac: None,
+            naming: Naming::Automatic,
+            module: "igc".to_owned(),
+            is_out_of_tree: false,
+            next_driver: None,
+        };
+        let modules = parse::modules::Modules {
+            dep: text,
+            builtin: "",
+            alias: text,
+        };
+        let device = "pci:v00008086d0000125Csv00008086sd00000000bc02sc00i00";
+        let _ = modules.driver(&card, Some(device), &parse::modules::blacklist(text));
     }),
     ("mounts", |text| {
         let _ = parse::mounts::parse(text, &["/", "/boot/efi"]);
@@ -219,5 +245,16 @@ const PARSERS: &[(&str, Parser)] = &[
     }),
     ("timedatectl", |text| {
         let _ = parse::timedatectl::parse(text);
+    }),
+    // Each part that starts with `==> ` is a unit: its name, and then its file.
+    ("unit_file", |text| {
+        let _ = parse::unit_file::link(text);
+        let parts = text.split("==> ").filter_map(|part| part.split_once('\n'));
+        let files = parts.map(|(name, text)| {
+            let mut file = Box::<UnitFile>::default();
+            parse::unit_file::apply(&mut file, text);
+            (name.to_owned(), Unit::Loaded(file))
+        });
+        let _ = Units::predict(&files.collect(), "multi-user.target", &[]);
     }),
 ];

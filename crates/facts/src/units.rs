@@ -1,0 +1,334 @@
+//! The systemd units that the next boot starts, predicted from the unit files.
+//!
+//! The running systemd cannot tell: it has not read the latest edits, and it finds an ordering
+//! cycle only when it boots. The rules are those of systemd.unit(5) and its sibling pages.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+/// The units that a node may need in order to return. The agent adds the node's Ceph monitor.
+pub const WATCHED: &[&str] = &[
+    "networking.service",
+    "systemd-networkd.service",
+    "NetworkManager.service",
+    "openvswitch-switch.service",
+    "frr.service",
+    "corosync.service",
+    "corosync-qdevice.service",
+    "pve-cluster.service",
+    "pvedaemon.service",
+    "pveproxy.service",
+    "pvestatd.service",
+    "pve-guests.service",
+    "pve-ha-crm.service",
+    "pve-ha-lrm.service",
+    "watchdog-mux.service",
+    "quorate-agent.service",
+];
+const MAX_CYCLES: usize = 16;
+const NETWORK_FILE_SYSTEMS: &[&str] = &[
+    "afs",
+    "ceph",
+    "cifs",
+    "davfs",
+    "gfs2",
+    "glusterfs",
+    "lustre",
+    "nfs",
+    "nfs4",
+    "ocfs2",
+    "smb3",
+    "sshfs",
+];
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Units {
+    /// What the next boot does with each watched unit, leaving cycles aside.
+    pub at_boot: BTreeMap<String, UnitStart>,
+    /// The ordering cycles. Each unit waits for the next one, and the last for the first. systemd
+    /// skips one unit of each cycle, and not always the same.
+    pub cycles: Vec<Vec<String>>,
+    /// The units of the boot whose files the agent may not read.
+    pub unread: Vec<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum UnitStart {
+    /// It is enabled, or a unit that starts wants it.
+    Starts,
+    NotEnabled,
+    Masked,
+    NotInstalled,
+    /// systemd refuses the service because of its `ExecStart=` lines.
+    Invalid,
+    /// It requires this unit, which cannot start.
+    Blocked(String),
+}
+
+/// The result of looking for a unit's files.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Unit {
+    Loaded(Box<UnitFile>),
+    Masked,
+    NotFound,
+    Unread,
+}
+
+/// The settings of a unit and its drop-ins that decide whether and when it starts.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct UnitFile {
+    /// `Wants=` and `Upholds=`.
+    pub wants: Vec<String>,
+    /// `Requires=` and `BindsTo=`.
+    pub requires: Vec<String>,
+    pub after: Vec<String>,
+    pub before: Vec<String>,
+    /// `RequiresMountsFor=` and `WantsMountsFor=`.
+    pub paths: Vec<String>,
+    pub no_default_dependencies: bool,
+    /// `Type=` of a service or a mount.
+    pub kind: String,
+    pub start_commands: usize,
+    /// Whether it has `ExecStop=` or `SuccessAction=`, and so needs no start command.
+    pub has_other_work: bool,
+    pub mount_point: Option<String>,
+    pub mount_options: Vec<String>,
+    /// The unit that a socket, timer or path starts, if it is not the service of the same name.
+    pub triggers: Option<String>,
+}
+
+/// Returns whether a node's network, cluster, storage or guests can depend on this unit.
+pub fn is_essential(unit: &str) -> bool {
+    let families = [
+        "basic.",
+        "blk-",
+        "ceph",
+        "chrony",
+        "dbus",
+        "ifupdown",
+        "iscsi",
+        "local-fs",
+        "lvm",
+        "lxc",
+        "multipath",
+        "network",
+        "open-iscsi",
+        "ovs",
+        "pve",
+        "qmeventd",
+        "remote-fs",
+        "sockets.",
+        "sysinit.",
+        "systemd-",
+        "zfs",
+    ];
+    WATCHED.contains(&unit)
+        || unit.ends_with("mount")
+        || families.iter().any(|family| unit.starts_with(family))
+}
+
+type Files = BTreeMap<String, Unit>;
+/// For each unit, the units that it waits for.
+type Order<'a> = BTreeMap<&'a str, BTreeSet<&'a str>>;
+
+impl Units {
+    /// Predicts the boot into `target`. `files` has the `watched` units, `target`, and everything
+    /// that they want or require, with all aliases resolved. Each of `watched` is a name to report
+    /// and the unit that it resolves to.
+    pub fn predict(files: &Files, target: &str, watched: &[(String, String)]) -> Self {
+        let failing = failing(files);
+        let mut started: BTreeMap<&str, &UnitFile> = BTreeMap::new();
+        let mut unread = BTreeSet::new();
+        let mut ahead = vec![target];
+        while let Some(name) = ahead.pop() {
+            match files.get(name).filter(|_| !failing.contains_key(name)) {
+                Some(Unit::Loaded(file)) if !started.contains_key(name) => {
+                    started.insert(name, &**file);
+                    ahead.extend(file.wants.iter().chain(&file.requires).map(String::as_str));
+                }
+                Some(Unit::Unread) => drop(unread.insert(name.to_owned())),
+                _ => {}
+            }
+        }
+        // The root file system is mounted before systemd starts.
+        started.remove("-.mount");
+        let start = |name: &str| match failing.get(name) {
+            Some(why) => why.clone(),
+            None if started.contains_key(name) => UnitStart::Starts,
+            None => UnitStart::NotEnabled,
+        };
+        let at_boot = watched.iter().map(|(name, it)| (name.clone(), start(it)));
+        Self {
+            at_boot: at_boot.collect(),
+            cycles: cycles(order(&started)),
+            unread: unread.into_iter().collect(),
+        }
+    }
+}
+
+fn kind_of(name: &str) -> &str {
+    name.rsplit('.').next().unwrap_or_default()
+}
+
+/// Returns the units that cannot start, whoever asks for them.
+fn failing(files: &Files) -> BTreeMap<&str, UnitStart> {
+    let own_fault = |name: &str, unit: &Unit| match (unit, kind_of(name)) {
+        (Unit::Masked, _) => Some(UnitStart::Masked),
+        // Units of these kinds exist without a file.
+        (Unit::NotFound, "device" | "mount" | "scope" | "slice" | "swap") => None,
+        (Unit::NotFound, _) => Some(UnitStart::NotInstalled),
+        (Unit::Loaded(file), "service") => match file.start_commands {
+            0 if !file.has_other_work => Some(UnitStart::Invalid),
+            2.. if file.kind != "oneshot" => Some(UnitStart::Invalid),
+            _ => None,
+        },
+        (Unit::Loaded(_) | Unit::Unread, _) => None,
+    };
+    let all = files.iter();
+    let mut failing: BTreeMap<&str, UnitStart> = all
+        .filter_map(|(name, unit)| Some((name.as_str(), own_fault(name, unit)?)))
+        .collect();
+    loop {
+        let known = failing.len();
+        for (name, unit) in files {
+            if let Unit::Loaded(file) = unit
+                && let Some(by) =
+                    (file.requires.iter()).find(|it| failing.contains_key(it.as_str()))
+            {
+                let blocked = || UnitStart::Blocked(by.clone());
+                failing.entry(name).or_insert_with(blocked);
+            }
+        }
+        if failing.len() == known {
+            return failing;
+        }
+    }
+}
+
+/// Returns the units that systemd orders before and after this one by default.
+fn default_order(name: &str, file: &UnitFile) -> (&'static [&'static str], Option<&'static str>) {
+    let has = |option: &str| file.mount_options.iter().any(|it| it == option);
+    let is_remote = NETWORK_FILE_SYSTEMS.contains(&file.kind.trim_start_matches("fuse."));
+    match kind_of(name) {
+        _ if file.no_default_dependencies => (&[], None),
+        "service" => (&["sysinit.target", "basic.target"], None),
+        "socket" => (&["sysinit.target"], Some("sockets.target")),
+        "timer" => (&["sysinit.target"], Some("timers.target")),
+        "path" => (&["sysinit.target"], Some("paths.target")),
+        "swap" => (&[], Some("swap.target")),
+        "mount" if is_remote || has("_netdev") => (
+            &[
+                "remote-fs-pre.target",
+                "network.target",
+                "network-online.target",
+            ],
+            (!has("nofail")).then_some("remote-fs.target"),
+        ),
+        "mount" | "automount" => (
+            &["local-fs-pre.target"],
+            (!has("nofail")).then_some("local-fs.target"),
+        ),
+        _ => (&[], None),
+    }
+}
+
+fn order<'a>(started: &BTreeMap<&'a str, &'a UnitFile>) -> Order<'a> {
+    let mut order: Order<'a> = started.keys().map(|it| (*it, BTreeSet::new())).collect();
+    let add = |order: &mut Order<'a>, late: &str, early: &str| {
+        if let (Some(waits), Some((early, _))) = (order.get_mut(late), started.get_key_value(early))
+            && late != *early
+        {
+            waits.insert(*early);
+        }
+    };
+    let mounts = started.iter().filter(|(name, _)| kind_of(name) == "mount");
+    let mounts =
+        Vec::from_iter(mounts.filter_map(|(name, it)| Some((*name, it.mount_point.as_ref()?))));
+    for (name, file) in started {
+        let (after, before) = default_order(name, file);
+        let stem = name.rsplit_once('.').map_or(*name, |(stem, _)| stem);
+        let triggered = match kind_of(name) {
+            "socket" | "timer" | "path" => {
+                (file.triggers.clone()).or_else(|| Some(format!("{stem}.service")))
+            }
+            "automount" => Some(format!("{stem}.mount")),
+            _ => None,
+        };
+        let own = file.mount_point.iter().filter(|_| kind_of(name) == "mount");
+        let paths = file.paths.iter().chain(own);
+        let is_needed = |at: &String| paths.clone().any(|path| Path::new(path).starts_with(at));
+        let needed = mounts.iter().filter(|(_, at)| is_needed(at));
+        let listed = file.after.iter().map(String::as_str);
+        for early in listed
+            .chain(after.iter().copied())
+            .chain(needed.map(|it| it.0))
+        {
+            add(&mut order, name, early);
+        }
+        let listed = file.before.iter().chain(&triggered).map(String::as_str);
+        for late in listed.chain(before) {
+            add(&mut order, late, name);
+        }
+    }
+    // A target waits for the units that it pulls in, unless they wait for it.
+    let is_default = |name: &str| {
+        started
+            .get(name)
+            .is_some_and(|it| !it.no_default_dependencies)
+    };
+    let is_target = |name: &str| kind_of(name) == "target" && is_default(name);
+    for (target, file) in started.iter().filter(|(name, _)| is_target(name)) {
+        for unit in file.wants.iter().chain(&file.requires).map(String::as_str) {
+            if is_default(unit) && order.get(unit).is_some_and(|it| !it.contains(target)) {
+                add(&mut order, target, unit);
+            }
+        }
+    }
+    order
+}
+
+/// Returns a shortest cycle through each unit that is in one, essential units first.
+fn cycles(mut order: Order<'_>) -> Vec<Vec<String>> {
+    // Remove the units that can start in turn. On a healthy node that is all of them.
+    loop {
+        let is_ready = |waits: &BTreeSet<&str>| waits.iter().all(|it| !order.contains_key(*it));
+        let ready = order.iter().filter(|(_, waits)| is_ready(waits));
+        let ready = Vec::from_iter(ready.map(|(name, _)| *name));
+        if ready.is_empty() {
+            break;
+        }
+        order.retain(|name, _| ready.binary_search(name).is_err());
+    }
+    let mut names = Vec::from_iter(order.keys().copied());
+    names.sort_by_key(|name| (!WATCHED.contains(name), !is_essential(name)));
+    let mut cycles: Vec<Vec<String>> = Vec::new();
+    for name in names {
+        if cycles.len() < MAX_CYCLES && !cycles.iter().flatten().any(|it| it == name) {
+            cycles.extend(shortest_cycle(&order, name));
+        }
+    }
+    cycles
+}
+
+fn shortest_cycle<'a>(order: &Order<'a>, first: &'a str) -> Option<Vec<String>> {
+    let mut reached_from: BTreeMap<&str, &str> = BTreeMap::new();
+    let mut ahead = VecDeque::from([first]);
+    while let Some(name) = ahead.pop_front() {
+        for next in order.get(name).into_iter().flatten().copied() {
+            if next == first {
+                let back = std::iter::successors(Some(name), |it| reached_from.get(it).copied());
+                let mut cycle = Vec::from_iter(back.map(str::to_owned));
+                cycle.reverse();
+                return Some(cycle);
+            }
+            reached_from.entry(next).or_insert_with(|| {
+                ahead.push_back(next);
+                name
+            });
+        }
+    }
+    None
+}
