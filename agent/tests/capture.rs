@@ -35,6 +35,8 @@ const NOT_COMPARED: &[&str] = &[
     "seen",
     "booted_at",
     "network_pending",
+    "kernels",
+    "units",
     "installed",
     "size_mib",
     "used_percent",

@@ -243,6 +243,29 @@ pub(super) fn list(path: &Path) -> Result<Option<Vec<String>>, HostError> {
     Ok(Some(names))
 }
 
+pub(super) fn size(path: &Path) -> Result<Option<u64>, HostError> {
+    unless_absent(path, fs::metadata(path).map(|about| about.len()))
+}
+
+pub(super) fn link_target(path: &Path) -> Result<Option<String>, HostError> {
+    match fs::read_link(path) {
+        // It exists, but is no link.
+        Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(None),
+        found => unless_absent(path, found.map(|it| it.to_string_lossy().into_owned())),
+    }
+}
+
+fn unless_absent<T>(path: &Path, found: io::Result<T>) -> Result<Option<T>, HostError> {
+    match found {
+        Ok(value) => Ok(Some(value)),
+        Err(error) if is_absence(&error) => Ok(None),
+        Err(source) => Err(HostError::Read {
+            path: path.to_owned(),
+            source,
+        }),
+    }
+}
+
 /// Returns file system usage as `df` counts it, rounded up: the higher of block and inode usage.
 pub(super) fn used_percent(mount_point: &Path) -> Result<Option<u8>, HostError> {
     let held = nix::sys::statvfs::statvfs(mount_point).map_err(|errno| HostError::Read {

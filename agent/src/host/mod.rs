@@ -235,6 +235,17 @@ impl Host {
         self.find(dir, &self.locate(dir)?, file::list)
     }
 
+    /// Returns the size of a file, or `None` if it does not exist.
+    pub(crate) fn size(&self, path: &str) -> Result<Option<u64>, HostError> {
+        self.find(path, &self.locate(path)?, file::size)
+    }
+
+    /// Returns the target of a symbolic link, or `None` if there is no such link.
+    pub(crate) fn link_target(&self, path: &str) -> Result<Option<String>, HostError> {
+        let (dir, name) = path.rsplit_once('/').unwrap_or(("", path));
+        self.find(path, &self.locate(dir)?.join(name), file::link_target)
+    }
+
     /// Returns the usage of the file system at `mount_point`, or `None` in a captured tree.
     pub(crate) fn used_percent(&self, mount_point: &str) -> Result<Option<u8>, HostError> {
         if self.is_captured() {

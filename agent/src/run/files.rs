@@ -4,6 +4,7 @@
 
 use std::io;
 use std::os::fd::AsFd as _;
+use std::path::PathBuf;
 use std::thread;
 use std::time::Instant;
 
@@ -15,6 +16,8 @@ use crate::run::limits::Limits;
 use crate::run::wakes::Wakes;
 use crate::source::Wake;
 
+/// The administrator's units. Its directories, which hold drop-ins and enable units, are watched too.
+const UNITS: &str = "/etc/systemd/system";
 const WATCHED: &[(&str, Wake)] = &[
     ("/etc/network", Wake::Boot),
     ("/etc/network/interfaces.d", Wake::Boot),
@@ -25,6 +28,10 @@ const WATCHED: &[(&str, Wake)] = &[
     ("/etc/kernel", Wake::Boot),
     ("/boot", Wake::Boot),
     ("/boot/grub", Wake::Boot),
+    ("/etc/modprobe.d", Wake::Boot),
+    ("/etc/udev/rules.d", Wake::Boot),
+    (UNITS, Wake::Boot),
+    ("/run/systemd/generator", Wake::Boot),
     ("/var/lib/dpkg", Wake::Boot),
     ("/etc/corosync", Wake::Pve),
     ("/etc", Wake::Etc),
@@ -93,12 +100,17 @@ fn watch_all(inotify: &Inotify, watched: &mut Vec<(WatchDescriptor, Wake)>) {
         | WatchMask::MOVE
         | WatchMask::DELETE
         | WatchMask::ONLYDIR;
-    for (dir, wake) in WATCHED {
+    let entries = std::fs::read_dir(UNITS).into_iter().flatten().flatten();
+    let below = entries.filter(|entry| entry.file_type().is_ok_and(|it| it.is_dir()));
+    let fixed = WATCHED
+        .iter()
+        .map(|(dir, wake)| (PathBuf::from(dir), *wake));
+    for (dir, wake) in fixed.chain(below.map(|entry| (entry.path(), Wake::Boot))) {
         // A missing directory is retried later.
         if let Ok(watch) = inotify.watches().add(dir, mask)
             && !watched.iter().any(|(known, _)| *known == watch)
         {
-            watched.push((watch, *wake));
+            watched.push((watch, wake));
         }
     }
 }

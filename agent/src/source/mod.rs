@@ -112,7 +112,7 @@ pub(crate) const SOURCES: &[Source] = &[
     source(Family::Ceph, |host| Fact::Ceph(ceph::collect(host))),
     source(Family::Journal, |host| Fact::Journal(journal::collect(host))).woken_by(&[Wake::Journal]),
     source(Family::Power, |host| Fact::Power(power::collect(host))).woken_by(&[Wake::Power]),
-    source(Family::Boot, |host| Fact::Boot(boot::collect(host))).woken_by(&[Wake::Boot]),
+    source(Family::Boot, |host| Fact::Boot(boot::collect(host))).woken_by(&[Wake::Boot]).once_settled_for(Duration::from_millis(200)),
     source(Family::Time, |host| Fact::Time(clock::collect(host))),
     source(Family::Host, |host| Fact::Host(load::collect(host))),
     source(Family::Agent, |host| Fact::Agent(agent::collect(host))),
@@ -158,6 +158,7 @@ impl Source {
 /// family's interval.
 pub(crate) fn due_in(fact: &Fact) -> Option<Duration> {
     match fact {
+        Fact::Boot(reading) => boot::due_in(reading),
         Fact::CorosyncConf(reading) => corosync_conf::due_in(reading.known()?),
         Fact::Storage(reading) => storage::due_in(reading.known()?),
         Fact::Tasks(reading) => tasks::due_in(reading.known()?),

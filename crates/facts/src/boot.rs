@@ -1,6 +1,10 @@
-//! State that affects a node's next boot: pending network changes and free disk space.
+//! State that affects a node's next boot: pending network changes, free disk space, kernels and
+//! systemd units.
 
 use serde::{Deserialize, Serialize};
+
+use crate::kernel::Kernels;
+use crate::units::Units;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Boot {
@@ -10,6 +14,12 @@ pub struct Boot {
     /// The file systems needed to boot and log. `None` when reading a saved copy of a node's files
     /// that lacks `/proc/mounts`.
     pub file_systems: Option<Vec<FileSystem>>,
+    /// `None` in a container, without systemd, or if something is unreadable (reported as a problem).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kernels: Option<Box<Kernels>>,
+    /// `None` without systemd, or if something is unreadable (reported as a problem).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub units: Option<Units>,
 }
 
 /// A file system that the node needs to boot or to log.

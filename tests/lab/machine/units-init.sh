@@ -133,7 +133,21 @@ CONF
 
 status_matches() { systemctl show -P StatusText "$1" | grep -q "$2"; }
 
+# Gives the agent a boot to judge: proxmox-boot-tool with the installed kernel. It is not booted.
+prepare_boot() {
+  rm -f /run/systemd/container
+  mkdir -p /etc/kernel '/run/udev/links/disk\x2fby-uuid\x2fAAAA-0001'
+  echo AAAA-0001 > /etc/kernel/proxmox-boot-uuids
+}
+
+# Adds an ordering cycle, without telling the running systemd.
+add_cycle() {
+  mkdir -p /etc/systemd/system/lab.service.d
+  printf '[Unit]\nBefore=basic.target\n' > /etc/systemd/system/lab.service.d/cycle.conf
+}
+
 install_all
+prepare_boot
 mkdir -p /etc/pve
 systemctl start dbus.service systemd-logind.service
 # systemctl returns when the agent is ready. Corosync and /etc/pve do not exist yet.
@@ -152,6 +166,16 @@ poll 400 'corosync -t, inside the sandbox' \
   inside_matches '.corosync_conf.known.start | .errors == [] and .rejection == null'
 poll 100 'PSI, seen inside the sandbox' inside_matches '.host.known.pressure != null'
 poll 100 'that / can be written' inside_matches '.boot.known.file_systems[] | select(.mount_point == "/") | .read_only == false'
+poll 100 'the next kernel with its initrd and modules, seen inside the sandbox' \
+  inside_matches '.boot.known.kernels.next | .has_modules and .initrd_bytes > 0'
+check 'the ESP is found without its device' inside_matches '.boot.known.kernels.loader.esps[0].exists'
+check 'the modules cannot be written' sh -c "! nsenter --mount --target $(agent_pid) touch /usr/lib/modules/written"
+check 'no disk is visible' sh -c "[ -z \"\$(nsenter --mount --target $(agent_pid) find /dev -type b)\" ]"
+check 'the units are read' inside_matches '.boot.known.units | .at_boot["corosync.service"] == "not_enabled" and .cycles == []'
+add_cycle
+poll 100 'a cycle that was never booted' inside_matches '.boot.known.units.cycles | any(index("lab.service"))'
+rm -r /etc/systemd/system/lab.service.d
+poll 100 'the end of that cycle' inside_matches '.boot.known.units.cycles == []'
 poll 100 'the journal, seen inside the sandbox' inside_matches '.journal.known.events | length > 0'
 poll 100 'routes and forwarding, seen inside the sandbox' inside_matches '.routes.known.forwards != null'
 poll 300 'the sandbox hides no value' nothing_is_missing
@@ -201,6 +225,10 @@ fi
 add_agent_dropin blind '[Service]\nProcSubset=pid\n'
 systemctl restart quorate-agent.service
 poll 200 "that ProcSubset=pid hides the $hidden" is_missing "contains(\"$hidden\")"
+add_agent_dropin blind '[Service]\nProtectKernelModules=yes\n'
+systemctl restart quorate-agent.service
+poll 200 'that hidden modules are unreadable, not missing' \
+  inside_matches '.boot | .known.kernels == null and any(.problems[]; .source | contains("lib/modules"))'
 remove_agent_dropin blind
 
 # The watchdog restarts a hung agent.

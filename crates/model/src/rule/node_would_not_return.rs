@@ -28,7 +28,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 const FULL_PERCENT: u8 = 98;
 /// Half-installed packages are normal during an upgrade, so wait this long before reporting them.
-const UPGRADE_MS: u64 = 1_800_000;
+pub(super) const UPGRADE_MS: u64 = 1_800_000;
 
 type Reason = (Family, String);
 
@@ -110,7 +110,12 @@ fn network(
     missing: &[(String, String)],
 ) -> Option<Reason> {
     let is_read = node.interfaces().is_some_and(|it| it.pending.is_some());
-    if !is_read && node.boot().and_then(|boot| boot.network_pending) == Some(true) {
+    // The boot fact is read more slowly, and can still list a file that was just applied.
+    let is_whole = node.fact(Family::Interfaces).is_some_and(|fact| {
+        let standing = fact.standing();
+        standing.known && standing.problems.is_empty()
+    });
+    if !is_read && !is_whole && node.boot().and_then(|boot| boot.network_pending) == Some(true) {
         let description = "a pending network change cannot be read (interfaces.new)";
         return Some((Family::Boot, description.to_owned()));
     }

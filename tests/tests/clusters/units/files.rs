@@ -105,6 +105,7 @@ fn agent_unit_has_no_setting_that_hides_data() {
         "ProcSubset",
         "ProtectProc",
         "ProtectClock",
+        "ProtectKernelModules",
         "PrivateNetwork",
         "PrivateIPC",
         "IPAddressDeny",

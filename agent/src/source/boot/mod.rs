@@ -1,5 +1,12 @@
-//! Reads what affects the next boot: pending network changes, and whether the file systems are
-//! writable and have free space.
+//! Reads what affects the next boot: pending network changes, whether the file systems are
+//! writable and have free space, the kernels, and systemd's units.
+
+mod cards;
+mod files;
+mod kernels;
+mod units;
+
+use std::time::Duration;
 
 use facts::boot::{Boot, FileSystem};
 use facts::parse::mounts;
@@ -7,8 +14,9 @@ use facts::reading::Reading;
 use facts::text::Parsed;
 use jiff::Timestamp;
 
-use crate::host::Host;
+use crate::host::{Host, RawText};
 use crate::source::reading_builder::ReadingBuilder;
+use files::Files;
 
 const ETC_NETWORK: &str = "etc/network";
 const PENDING: &str = "interfaces.new";
@@ -16,6 +24,10 @@ const MOUNTS: &str = "proc/mounts";
 /// The system's mount table. Under its systemd unit the agent has its own, in which `/` is
 /// read-only.
 const SYSTEM_MOUNTS: &str = "proc/1/mounts";
+/// Exists if systemd is the init system.
+const SYSTEMD: &str = "run/systemd/system";
+/// Exists in a container, which does not boot a kernel.
+const CONTAINER: &str = "run/systemd/container";
 pub(crate) const FILES: &[&str] = &[MOUNTS];
 /// File systems that the node needs to boot, log and store the cluster configuration.
 const MOUNT_POINTS: &[&str] = &["/", "/boot", "/boot/efi", "/var", "/var/lib", "/var/log"];
@@ -24,11 +36,43 @@ const MOUNT_POINTS: &[&str] = &["/", "/boot", "/boot/efi", "/var", "/var/lib", "
 /// relevant files.
 pub(crate) fn collect(host: &Host) -> Reading<Boot> {
     let mut builder = ReadingBuilder::default();
-    let boot = Boot {
-        network_pending: network_pending(host, &mut builder),
-        file_systems: file_systems(host, &mut builder),
+    let network_pending = network_pending(host, &mut builder);
+    // A captured tree has no process 1, only the mount table of the capturing process.
+    let table = match host.read(SYSTEM_MOUNTS) {
+        Ok(Some(text)) => Some(text),
+        _ => builder.found(MOUNTS, host.read(MOUNTS)),
     };
+    let mut boot = Boot {
+        network_pending,
+        file_systems: (table.as_ref()).and_then(|it| file_systems(host, it, &mut builder)),
+        ..Boot::default()
+    };
+    if host.is_captured() || host.is_there(SYSTEMD) {
+        // Looking into an automounted directory would mount it.
+        let table = table.map(|it| it.text).unwrap_or_default();
+        let is_automatic = |place: &str| table.contains(&format!(" {place} autofs "));
+        let has_esp = table.contains(" /boot/efi vfat ") && !is_automatic("/boot/efi");
+        let files = &mut Files {
+            host,
+            builder: &mut builder,
+        };
+        if !host.is_there(CONTAINER) && !is_automatic("/boot") {
+            let kernels = kernels::read(files, has_esp || host.is_captured());
+            boot.kernels = kernels.ok().flatten().map(Box::new);
+        }
+        boot.units = units::read(files).ok().flatten();
+    }
+    if boot.kernels.is_some() || boot.units.is_some() {
+        builder.value(Timestamp::now(), ());
+    }
     builder.finish(Some(boot))
+}
+
+/// Returns the time after which to try again if something was unreadable. Verdicts are UNKNOWN
+/// until then.
+pub(crate) fn due_in(reading: &Reading<Boot>) -> Option<Duration> {
+    let is_partial = matches!(reading, Reading::Known { problems, .. } if !problems.is_empty());
+    is_partial.then_some(Duration::from_secs(30))
 }
 
 fn network_pending(host: &Host, builder: &mut ReadingBuilder) -> Option<bool> {
@@ -45,13 +89,12 @@ fn seen(builder: &mut ReadingBuilder, host: &Host, dir: &str) -> Option<Vec<Stri
     builder.take_from(dir, Timestamp::now(), Ok(Parsed::whole(names)))
 }
 
-fn file_systems(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<FileSystem>> {
-    // A captured tree has no process 1, only the mount table of the capturing process.
-    let text = match host.read(SYSTEM_MOUNTS) {
-        Ok(Some(text)) => text,
-        _ => builder.found(MOUNTS, host.read(MOUNTS))?,
-    };
-    let mut found = builder.take(&text, mounts::parse(&text.text, MOUNT_POINTS))?;
+fn file_systems(
+    host: &Host,
+    table: &RawText,
+    builder: &mut ReadingBuilder,
+) -> Option<Vec<FileSystem>> {
+    let mut found = builder.take(table, mounts::parse(&table.text, MOUNT_POINTS))?;
     for file_system in &mut found {
         let place = file_system.mount_point.trim_start_matches('/');
         let used = host.used_percent(place);
@@ -62,6 +105,9 @@ fn file_systems(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<FileSys
 
 #[cfg(test)]
 mod tests {
+    mod kernels;
+    mod units;
+
     use std::fs;
 
     use super::*;

@@ -1,0 +1,69 @@
+//! File access for the readers of kernels and units. An unreadable file ends the reader, so that it
+//! is never taken for a missing one.
+
+use std::collections::BTreeMap;
+
+use crate::host::Host;
+use crate::source::reading_builder::{NotRead, ReadingBuilder};
+
+pub(super) struct Files<'a> {
+    pub(super) host: &'a Host,
+    pub(super) builder: &'a mut ReadingBuilder,
+}
+
+impl Files<'_> {
+    pub(super) fn text(&mut self, path: &str) -> Result<Option<String>, NotRead> {
+        let text = self.builder.seen(path, self.host.read(path))?;
+        Ok(text.map(|text| text.text))
+    }
+
+    /// Returns the first line, unless it is empty.
+    pub(super) fn line(&mut self, path: &str) -> Result<Option<String>, NotRead> {
+        let text = self.text(path)?.unwrap_or_default();
+        let line = text.lines().next().map(str::trim);
+        Ok(line.filter(|line| !line.is_empty()).map(str::to_owned))
+    }
+
+    pub(super) fn names(&mut self, dir: &str) -> Result<Vec<String>, NotRead> {
+        let names = self.builder.seen(dir, self.host.list(dir))?;
+        Ok(names.unwrap_or_default())
+    }
+
+    pub(super) fn size(&mut self, path: &str) -> Result<Option<u64>, NotRead> {
+        self.builder.seen(path, self.host.size(path))
+    }
+
+    pub(super) fn link_target(&mut self, path: &str) -> Result<Option<String>, NotRead> {
+        self.builder.seen(path, self.host.link_target(path))
+    }
+
+    /// Returns the paths in `dirs` by file name. An earlier directory hides the later ones.
+    pub(super) fn merged(
+        &mut self,
+        dirs: &[impl AsRef<str>],
+    ) -> Result<BTreeMap<String, String>, NotRead> {
+        let mut paths = BTreeMap::new();
+        for dir in dirs.iter().rev().map(AsRef::as_ref) {
+            for name in self.names(dir)? {
+                let path = format!("{dir}/{name}");
+                paths.insert(name, path);
+            }
+        }
+        Ok(paths)
+    }
+
+    /// Returns the texts of the [`Self::merged`] files with this ending.
+    pub(super) fn texts(&mut self, dirs: &[&str], ending: &str) -> Result<Vec<String>, NotRead> {
+        let mut texts = Vec::new();
+        for path in self.merged(dirs)?.values() {
+            if path.ends_with(ending) {
+                texts.extend(self.text(path)?);
+            }
+        }
+        Ok(texts)
+    }
+}
+
+pub(super) fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}

@@ -1,0 +1,218 @@
+//! Finds the next kernel, and reads the state of the boot loader. It never mounts an EFI system
+//! partition (ESP), and looks into one only if it is mounted already.
+
+use std::io::Read as _;
+
+use facts::kernel::{Esp, Kernels, Loader, LoaderKind, NextKernel, version_numbers};
+use facts::parse::grub;
+use facts::parse::modules::Modules;
+
+use super::cards;
+use super::files::Files;
+use crate::host::HostError;
+use crate::source::reading_builder::NotRead;
+
+const MODULES: &str = "usr/lib/modules";
+const GRUB_MENU: &str = "boot/grub/grub.cfg";
+/// Exists if proxmox-boot-tool manages the boot.
+const ESP_LIST: &str = "etc/kernel/proxmox-boot-uuids";
+/// udev's record of the links in `/dev`, which the agent's unit hides.
+const DEVICE_LINKS: &str = "run/udev/links";
+const BY_UUID: &str = r"disk\x2fby-uuid\x2f";
+/// The vendor id of the firmware's own variables.
+const EFI_GLOBAL: &str = "8be4df61-93ca-11d2-aa0d-00e098032b8c";
+const MAX_VARIABLE_BYTES: u64 = 4 << 10;
+const MAX_KERNELS: usize = 100;
+
+/// Returns `None` on a machine that does not boot from `/boot`.
+pub(super) fn read(files: &mut Files<'_>, has_esp: bool) -> Result<Option<Kernels>, NotRead> {
+    let Some(running) = files.line("proc/sys/kernel/osrelease")? else {
+        return Ok(None);
+    };
+    let installed = installed(files)?;
+    let loader = loader(files, has_esp)?;
+    if installed.is_empty() && loader.kind == LoaderKind::Other {
+        return Ok(None);
+    }
+    let once = files.line("etc/kernel/next-boot-pin")?;
+    let mut kernels = Kernels {
+        running_initrd_bytes: files.size(&format!("boot/initrd.img-{running}"))?,
+        pinned: once.or(files.line("etc/kernel/proxmox-boot-pin")?),
+        running,
+        installed,
+        loader,
+        ..Kernels::default()
+    };
+    let mut next = match kernels.loader.kind {
+        LoaderKind::Grub => in_grub_menu(files, &mut kernels.loader)?,
+        LoaderKind::BootTool | LoaderKind::Other => pinned_or_newest(files, &kernels)?,
+    };
+    let mut index = None;
+    if let Some(next) = &next {
+        index = module_index(files, &next.version)?;
+    }
+    let modules = index.as_ref().map(|[dep, builtin, alias]| Modules {
+        dep,
+        builtin,
+        alias,
+    });
+    if let (Some(next), Some(modules)) = (&mut next, modules) {
+        next.has_modules = true;
+        next.has_zfs = modules.path("zfs").is_some() || modules.is_builtin("zfs");
+    }
+    kernels.cards = cards::read(files, modules)?;
+    kernels.next = next;
+    Ok(Some(kernels))
+}
+
+fn installed(files: &mut Files<'_>) -> Result<Vec<String>, NotRead> {
+    let is_copy = |name: &str| {
+        let endings = [".bak", ".old", ".sig"];
+        name.contains(".dpkg-") || endings.iter().any(|ending| name.ends_with(ending))
+    };
+    let names = files.names("boot")?;
+    let versions = names.iter().filter_map(|it| it.strip_prefix("vmlinuz-"));
+    let mut versions = Vec::from_iter(versions.filter(|it| !is_copy(it)).map(str::to_owned));
+    versions.sort_by(|one, other| version_numbers(other).cmp(version_numbers(one)));
+    versions.truncate(MAX_KERNELS);
+    Ok(versions)
+}
+
+fn next_kernel(
+    files: &mut Files<'_>,
+    version: &str,
+    initrd: Option<&str>,
+) -> Result<Option<NextKernel>, NotRead> {
+    let initrd_bytes = initrd.map(|name| files.size(&format!("boot/{name}")));
+    Ok(Some(NextKernel {
+        version: version.to_owned(),
+        image_bytes: files.size(&format!("boot/vmlinuz-{version}"))?,
+        loads_initrd: initrd.is_some(),
+        initrd_bytes: initrd_bytes.transpose()?.flatten(),
+        ..NextKernel::default()
+    }))
+}
+
+/// Reads GRUB's menu. A pin has an effect only through it.
+fn in_grub_menu(files: &mut Files<'_>, loader: &mut Loader) -> Result<Option<NextKernel>, NotRead> {
+    let menu = files.text(GRUB_MENU)?;
+    loader.is_menu_empty = menu.as_ref().is_some_and(|it| it.trim().is_empty());
+    let environment = files.text("boot/grub/grubenv")?.unwrap_or_default();
+    let entry = grub::default_entry(&menu.unwrap_or_default(), &environment).unwrap_or_default();
+    match (entry.linux.as_ref()).and_then(|name| name.strip_prefix("vmlinuz-")) {
+        Some(version) => next_kernel(files, version, entry.initrd.as_deref()),
+        None => Ok(None),
+    }
+}
+
+fn pinned_or_newest(
+    files: &mut Files<'_>,
+    kernels: &Kernels,
+) -> Result<Option<NextKernel>, NotRead> {
+    let added = files.text("etc/kernel/proxmox-boot-manual-kernels")?;
+    let added = added.unwrap_or_default();
+    // proxmox-boot-tool copies other kernels than Proxmox's only on request.
+    let is_offered = |version: &&String| {
+        kernels.loader.kind == LoaderKind::Other
+            || version.contains("-pve")
+            || added.lines().any(|line| line == version.as_str())
+    };
+    let all = &kernels.installed;
+    let pinned = kernels.pinned.as_ref().filter(|it| all.contains(it));
+    match pinned.or(all.iter().find(is_offered)).or(all.first()) {
+        Some(version) => next_kernel(files, version, Some(&format!("initrd.img-{version}"))),
+        None => Ok(None),
+    }
+}
+
+/// Returns the texts of [`Modules`], or `None` if the kernel has no `modules.dep`.
+fn module_index(files: &mut Files<'_>, version: &str) -> Result<Option<[String; 3]>, NotRead> {
+    let mut text = |name: &str| files.text(&format!("{MODULES}/{version}/modules.{name}"));
+    let Some(dep) = text("dep")? else {
+        // A sandbox hides a directory by mounting an empty one over it.
+        if files.names(MODULES)?.is_empty() {
+            files.builder.remark(MODULES, "it is empty or hidden");
+            return Err(NotRead);
+        }
+        return Ok(None);
+    };
+    let [builtin, alias] = [text("builtin")?, text("alias")?].map(Option::unwrap_or_default);
+    Ok(Some([dep, builtin, alias]))
+}
+
+fn loader(files: &mut Files<'_>, has_esp: bool) -> Result<Loader, NotRead> {
+    let booted_by_grub = match files.text("proc/cmdline")? {
+        Some(arguments) => arguments.contains("BOOT_IMAGE="),
+        None => files.size(GRUB_MENU)?.is_some(),
+    };
+    let mut loader = Loader {
+        is_uefi: files.size("sys/firmware/efi")?.is_some(),
+        booted_by_grub,
+        grub_installed_at: files.host.written_at("var/lib/dpkg/info/grub-common.list"),
+        ..Loader::default()
+    };
+    if let Some(uuids) = files.text(ESP_LIST)? {
+        let links = files.names(DEVICE_LINKS)?;
+        let known = Vec::from_iter(links.iter().filter_map(|it| it.strip_prefix(BY_UUID)));
+        let esp = |uuid: &str| Esp {
+            uuid: uuid.to_owned(),
+            exists: (!known.is_empty()).then(|| known.contains(&uuid)),
+        };
+        loader.kind = LoaderKind::BootTool;
+        loader.esps = uuids.split_whitespace().map(esp).collect();
+    } else if booted_by_grub {
+        loader.kind = LoaderKind::Grub;
+        if loader.is_uefi && has_esp {
+            loader.has_stale_fallback = has_stale_fallback(files)?;
+            loader.starts_empty_systemd_boot = starts_empty_systemd_boot(files)?;
+        }
+    }
+    Ok(loader)
+}
+
+fn has_stale_fallback(files: &mut Files<'_>) -> Result<bool, NotRead> {
+    let names = files.names("boot/efi/EFI/BOOT")?;
+    if !names
+        .iter()
+        .any(|it| it.eq_ignore_ascii_case("BOOTX64.EFI"))
+    {
+        return Ok(false);
+    }
+    let debconf = files.text("var/cache/debconf/config.dat")?;
+    Ok(!grub::updates_fallback(&debconf.unwrap_or_default()))
+}
+
+fn starts_empty_systemd_boot(files: &mut Files<'_>) -> Result<bool, NotRead> {
+    // Reading a variable calls the firmware, so that comes last.
+    if files.names("boot/efi/EFI/systemd")?.is_empty()
+        || !files.names("boot/efi/loader/entries")?.is_empty()
+        || !files.names("boot/efi/EFI/Linux")?.is_empty()
+    {
+        return Ok(false);
+    }
+    let order = [variable(files, "BootNext")?, variable(files, "BootOrder")?].concat();
+    let Some(first) = order.first_chunk::<2>().copied().map(u16::from_le_bytes) else {
+        return Ok(false);
+    };
+    // The entry has the loader's path in UTF-16.
+    let mut entry = variable(files, &format!("Boot{first:04X}"))?;
+    entry.retain(u8::is_ascii_graphic);
+    let entry = String::from_utf8_lossy(&entry).to_ascii_lowercase();
+    Ok(entry.contains("systemd-boot"))
+}
+
+/// Returns the value of a firmware variable, which is empty if there is none.
+fn variable(files: &mut Files<'_>, name: &str) -> Result<Vec<u8>, NotRead> {
+    let path = format!("sys/firmware/efi/efivars/{name}-{EFI_GLOBAL}");
+    let mut bytes = Vec::new();
+    if let Some(file) = files.builder.seen(&path, files.host.open(&path))? {
+        let read = file.lines.take(MAX_VARIABLE_BYTES).read_to_end(&mut bytes);
+        let read = read.map_err(|source| HostError::Read {
+            path: (&path).into(),
+            source,
+        });
+        files.builder.seen(&path, read)?;
+    }
+    // The file starts with four bytes of attributes.
+    Ok(bytes.get(4..).unwrap_or_default().to_vec())
+}

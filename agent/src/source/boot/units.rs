@@ -1,0 +1,168 @@
+//! Loads the unit files that systemd reads at the next boot.
+
+use std::collections::BTreeMap;
+
+use facts::parse::unit_file;
+use facts::units::{Unit, UnitFile, Units, WATCHED};
+
+use super::files::{Files, file_name};
+use crate::source::reading_builder::{NotRead, ReadingBuilder};
+
+/// systemd's search path. `/run/systemd/system` is left out, because a reboot empties it. The
+/// generators are assumed to write the same again.
+const DIRS: &[&str] = &[
+    "etc/systemd/system.control",
+    "run/systemd/generator.early",
+    "etc/systemd/system",
+    "run/systemd/generator",
+    "usr/local/lib/systemd/system",
+    "usr/lib/systemd/system",
+    "run/systemd/generator.late",
+];
+const DEFAULT_TARGET: &str = "default.target";
+const MASK: &str = "/dev/null";
+/// The limit of units in one boot. A stock node has about 250.
+const MAX_UNITS: usize = 5_000;
+const MAX_ALIAS_STEPS: usize = 8;
+
+/// Returns `None` if systemd is not installed.
+pub(super) fn read(files: &mut Files<'_>) -> Result<Option<Units>, NotRead> {
+    let index = Index::read(files)?;
+    if !index.entries.contains_key(DEFAULT_TARGET) {
+        return Ok(None);
+    }
+    let host_name = files.line("proc/sys/kernel/hostname")?;
+    let node = host_name.as_ref().and_then(|name| name.split('.').next());
+    let mut names = Vec::from_iter(WATCHED.iter().map(|name| (*name).to_owned()));
+    names.extend(node.map(|node| format!("ceph-mon@{node}.service")));
+    let watched = Vec::from_iter(names.iter().map(|name| index.resolve(name)));
+    let target = index.resolve(DEFAULT_TARGET);
+    let mut ahead = [watched.as_slice(), std::slice::from_ref(&target)].concat();
+    let mut units = BTreeMap::new();
+    while let Some(name) = ahead.pop() {
+        if units.contains_key(&name) {
+            continue;
+        }
+        if units.len() == MAX_UNITS {
+            let why = format!("the boot has more than {MAX_UNITS} units");
+            files.builder.remark(DEFAULT_TARGET, why);
+            return Err(NotRead);
+        }
+        let unit = if watched.contains(&name) || name == target {
+            index.load(files, &name)?
+        } else {
+            // A unit that is linked from a home directory must not make every verdict UNKNOWN.
+            let (host, builder) = (files.host, &mut ReadingBuilder::default());
+            let unit = index.load(&mut Files { host, builder }, &name);
+            unit.unwrap_or(Unit::Unread)
+        };
+        if let Unit::Loaded(file) = &unit {
+            ahead.extend(file.wants.iter().chain(&file.requires).cloned());
+        }
+        units.insert(name, unit);
+    }
+    let watched = Vec::from_iter(names.into_iter().zip(watched));
+    Ok(Some(Units::predict(&units, &target, &watched)))
+}
+
+/// The content of the search path.
+struct Index {
+    /// The paths of each name, the one that takes precedence first.
+    entries: BTreeMap<String, Vec<String>>,
+    /// The names that are links to other units.
+    aliases: BTreeMap<String, String>,
+}
+
+/// Splits `getty@tty1.service` into `getty@.service` and `tty1`.
+fn template_of(name: &str) -> Option<(String, &str)> {
+    let (prefix, rest) = name.split_once('@')?;
+    let (instance, kind) = rest.rsplit_once('.')?;
+    Some((format!("{prefix}@.{kind}"), instance))
+}
+
+impl Index {
+    fn read(files: &mut Files<'_>) -> Result<Self, NotRead> {
+        let mut entries: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for dir in DIRS {
+            for name in files.names(dir)? {
+                let path = format!("{dir}/{name}");
+                entries.entry(name).or_default().push(path);
+            }
+        }
+        let mut aliases = BTreeMap::new();
+        for (name, path) in entries
+            .iter()
+            .filter_map(|(it, at)| Some((it, at.first()?)))
+        {
+            let target = files.link_target(path)?.unwrap_or_default();
+            let other = file_name(&target);
+            if other != name && !other.contains("@.") && entries.contains_key(other) {
+                aliases.insert(name.clone(), other.to_owned());
+            }
+        }
+        Ok(Self { entries, aliases })
+    }
+
+    fn resolve(&self, name: &str) -> String {
+        let steps = std::iter::successors(Some(name), |it| Some(self.aliases.get(*it)?.as_str()));
+        let last = steps.take(MAX_ALIAS_STEPS).last();
+        last.unwrap_or(name).to_owned()
+    }
+
+    fn load(&self, files: &mut Files<'_>, name: &str) -> Result<Unit, NotRead> {
+        let (template, instance) = template_of(name).unwrap_or_default();
+        let mut names = vec![name, template.as_str()];
+        let Some(path) = names.iter().find_map(|it| self.entries.get(*it)?.first()) else {
+            return Ok(Unit::NotFound);
+        };
+        let text = match files.text(path)? {
+            None => return Ok(Unit::NotFound),
+            // A link to /dev/null reads as empty, too.
+            Some(text) if text.is_empty() => return Ok(Unit::Masked),
+            Some(text) => text,
+        };
+        let aliases = self.aliases.iter().filter(|(_, of)| *of == name);
+        names.extend(aliases.map(|(alias, _)| alias.as_str()));
+        // `service.d` applies to all services.
+        names.extend(name.rsplit('.').next());
+        let mut beside = |ending: &str| {
+            let dirs = names.iter().map(|name| format!("{name}.{ending}"));
+            let dirs = dirs.filter_map(|dir| self.entries.get(&dir)).flatten();
+            files.merged(&Vec::from_iter(dirs))
+        };
+        let drop_ins = beside("d")?;
+        let wants = [beside("wants")?, beside("upholds")?];
+        let requires = beside("requires")?;
+        let mut file = UnitFile::default();
+        unit_file::apply(&mut file, &text.replace("%i", instance));
+        for path in drop_ins.values().filter(|path| path.ends_with(".conf")) {
+            let text = files.text(path)?.unwrap_or_default();
+            unit_file::apply(&mut file, &text.replace("%i", instance));
+        }
+        for links in wants {
+            file.wants.extend(enabled(files, links)?);
+        }
+        file.requires.extend(enabled(files, requires)?);
+        let lists = [
+            &mut file.wants,
+            &mut file.requires,
+            &mut file.after,
+            &mut file.before,
+        ];
+        for other in lists.into_iter().flatten() {
+            *other = self.resolve(other);
+        }
+        Ok(Unit::Loaded(Box::new(file)))
+    }
+}
+
+/// Returns the names in a `.wants` or `.requires` directory that count: links that are no masks.
+fn enabled(files: &mut Files<'_>, links: BTreeMap<String, String>) -> Result<Vec<String>, NotRead> {
+    let mut names = Vec::new();
+    for (name, path) in links {
+        if files.link_target(&path)?.is_some_and(|it| it != MASK) {
+            names.push(name);
+        }
+    }
+    Ok(names)
+}
