@@ -2,7 +2,8 @@
 //! kernel.
 //!
 //! A fake `systemctl` reports that the node is up, a shutdown can be scheduled, every start gets a
-//! new boot id, and /etc/network/interfaces lists the cards. This is the only fake in a rack.
+//! new boot id, /etc/network/interfaces lists the cards, and a few unit files describe a healthy boot.
+//! This is the only fake in a rack.
 
 use std::fmt::Write as _;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
@@ -36,11 +37,34 @@ const BOOT_ID: &str = "/run/boot-id";
 /// Sets up the simulation for a node of a rack.
 pub(crate) fn play(container: &Container, plan: &Plan, number: usize) -> Result<()> {
     simulate(container)?;
+    replace_units(container)?;
     write(
         container,
         "/etc/network/interfaces",
         &interfaces(plan, number),
     )
+}
+
+/// Hides this machine's systemd units behind those of a healthy node.
+fn replace_units(container: &Container) -> Result<()> {
+    for dir in ["/usr/lib/systemd/system", "/etc/systemd/system"] {
+        if container.path(dir).exists() {
+            let tmpfs = ["-t", "tmpfs", MOUNT_SOURCE, dir];
+            run(container.command("mount").args(tmpfs))?;
+        }
+    }
+    let service = "[Service]\nExecStart=/bin/true\n";
+    for (name, text) in [
+        ("networking.service", service),
+        ("corosync.service", service),
+        (
+            "default.target",
+            "[Unit]\nWants=networking.service corosync.service\n",
+        ),
+    ] {
+        write(container, &format!("/etc/systemd/system/{name}"), text)?;
+    }
+    Ok(())
 }
 
 /// Installs the fake `systemctl` and a new boot id. Must run before anything else in the container.
@@ -53,6 +77,8 @@ pub fn simulate(container: &Container) -> Result<()> {
     // This directory marks a system as booted with systemd: see sd_booted(3).
     std::fs::create_dir_all(container.path("/run/systemd/system"))?;
     std::fs::create_dir_all(container.path("/run/systemd/shutdown"))?;
+    // As systemd does in a container. This machine's kernels are not the node's.
+    write(container, "/run/systemd/container", "rack\n")?;
     mount(container, PATH, "/usr/bin/systemctl")?;
     mount(container, BOOT_ID, "/proc/sys/kernel/random/boot_id")
 }

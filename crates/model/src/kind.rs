@@ -118,6 +118,8 @@ kinds! {
     /// Corosync would start with other settings than the cluster has.
     ConfigDiffers = "config-differs" => Return,
     ReturnUnknown = "return-unknown" => Return,
+    /// The kernel, boot loader or units of a node might keep it from coming back.
+    BootRisk = "boot-risk" => Return,
     NetworkWaits = "network-waits" => Return,
     TaskRuns = "task-runs" => Guests,
     TaskElsewhere = "task-elsewhere" => Guests,

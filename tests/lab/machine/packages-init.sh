@@ -116,7 +116,7 @@ build_site() {
   boot collector
   for in in $(every_node); do boot "$in" "$pve:/etc/pve"; done
   log "all have booted"
-  for in in $(every_node); do on "$in" systemctl start --no-block corosync.service; done
+  for in in $(every_node); do on "$in" systemctl enable --now --no-block corosync.service; done
   wait_for "$nodes nodes are one corosync cluster" all sees_all_nodes
 }
 sees_all_nodes() { on "$1" corosync-quorumtool -s | grep -q "^Nodes: *$nodes\$"; }

@@ -4,6 +4,7 @@
 //! A rule reads only fresh facts ([`FreshNode`]) and finds nothing when they are unknown. So a
 //! missing finding does not prove that a fault is over: [`crate::incident`] decides that.
 
+pub(crate) mod boot_problems;
 mod configured;
 #[cfg(test)]
 pub(crate) mod ha_testing;
@@ -31,6 +32,9 @@ pub mod bond_port_churned;
 pub mod bond_ports_missing;
 pub mod bond_speed_unknown;
 pub mod bond_speeds_differ;
+pub mod boot_at_risk;
+pub mod boot_weak_point;
+pub mod boot_would_fail;
 pub mod bridge_loop;
 pub mod bridge_missing;
 pub mod bridge_without_port;
@@ -298,6 +302,9 @@ registry! {
     Cluster(ha_disarmed),
     Cluster(ha_maintenance_lasting),
     Node(node_would_not_return),
+    Node(boot_would_fail),
+    Node(boot_at_risk),
+    Node(boot_weak_point),
     Cluster(node_clock_skew),
     Cluster(node_clock_unsynchronised),
     Cluster(node_certificate),

@@ -2,4 +2,5 @@
 
 use super::*;
 
+mod boot;
 mod conf;

@@ -1,0 +1,76 @@
+//! Checks that the next kernel is complete.
+
+use super::Outlook::{self, Fails, MightFail};
+use super::Problem;
+use facts::boot::{Boot, FileSystem};
+use facts::kernel::{Kernels, LoaderKind, NextKernel};
+
+/// An initrd is suspect if that of the running kernel is this many times larger.
+const MAX_SHRINKAGE: u64 = 3;
+
+pub(super) fn problems(boot: &Boot, kernels: &Kernels) -> Vec<Problem> {
+    let Some(next) = &kernels.next else {
+        let remedy = match kernels.loader.kind {
+            LoaderKind::Grub => "Check the kernels in /boot, and run `update-grub`.",
+            _ => "Install a kernel, and run `proxmox-boot-tool refresh`.",
+        };
+        return vec![match kernels.loader.is_menu_empty {
+            true => Fails.because("/boot/grub/grub.cfg is empty", remedy),
+            false => MightFail.because("the boot loader starts no kernel from /boot", remedy),
+        }];
+    };
+    let version = &next.version;
+    let mut problems = Vec::new();
+    if let Some(pinned) = kernels.pinned.as_ref().filter(|it| *it != version) {
+        problems.push(MightFail.because(
+            format!("kernel {pinned} is pinned, but {version} boots"),
+            "Pin an installed kernel with `proxmox-boot-tool kernel pin`, or run `proxmox-boot-tool kernel unpin`.",
+        ));
+    }
+    let mut all = boot.file_systems.iter().flatten();
+    let root = all.find(|it| it.mount_point == "/");
+    let lack = if next.image_bytes.is_none_or(|bytes| bytes == 0) {
+        Some("is missing from /boot")
+    } else if !next.has_modules {
+        Some("has no modules")
+    } else if !next.has_zfs && root.is_some_and(|it| it.kind == "zfs") {
+        Some("has no ZFS for the root file system")
+    } else {
+        None
+    };
+    match lack {
+        Some(lack) => problems.push(Fails.because(
+            format!("the next kernel, {version}, {lack}"),
+            "Install that kernel again, or choose another with `proxmox-boot-tool kernel pin`.",
+        )),
+        None => problems.extend(initrd(kernels, next, root)),
+    }
+    problems
+}
+
+fn initrd(kernels: &Kernels, next: &NextKernel, root: Option<&FileSystem>) -> Option<Problem> {
+    let running = kernels.running_initrd_bytes;
+    let is_plain = |root: &FileSystem| root.kind != "zfs" && !root.device.contains("/mapper/");
+    let (outlook, lack) = match next.initrd_bytes {
+        None if !next.loads_initrd && running.is_none() && root.is_some_and(is_plain) => {
+            return None;
+        }
+        // proxmox-boot-tool skips such a kernel, so an older copy or another kernel boots.
+        None => (
+            Outlook::fails_if(kernels.loader.kind != LoaderKind::BootTool),
+            "has no initrd",
+        ),
+        Some(0) => (Fails, "has an empty initrd"),
+        Some(bytes) if running.is_some_and(|it| bytes < it / MAX_SHRINKAGE) => {
+            (MightFail, "has a far smaller initrd than the running one")
+        }
+        Some(_) => return None,
+    };
+    let version = &next.version;
+    Some(outlook.because(
+        format!("the next kernel, {version}, {lack}"),
+        format!(
+            "Check `df -h /boot`, then run `update-initramfs -c -k {version}` and `update-grub`."
+        ),
+    ))
+}
