@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::site::{Card, Node, Port, Site};
+use crate::unit_edit::UnitEdit;
 
 /// User-mode Linux has one processor. With eight nodes, a site takes over ten minutes to start.
 const MAX_USER_MODE_NODES: usize = 4;
@@ -22,6 +23,7 @@ pub(crate) enum Event {
     Mistake(Node, String),
     /// Somebody changes a file that pmxcfs or corosync reads at its start.
     Edit(Edit, Node),
+    Units(UnitEdit, Node),
     AllPoweredOff,
     CollectorCutOff,
     QnetdStops,
@@ -198,6 +200,10 @@ impl fmt::Display for Event {
             Self::Node(fault, node) => write!(f, "{} {node}", variant_name(fault)),
             Self::Mistake(node, name) => write!(f, "{name} {node}"),
             Self::Edit(edit, node) => write!(f, "{} {node}", variant_name(edit)),
+            Self::Units(edit, node) => {
+                let kind = if edit.is_fault() { "broken" } else { "edited" };
+                write!(f, "units-{kind} {} {node}", variant_name(edit))
+            }
             Self::AllPoweredOff => f.write_str("all-powered-off"),
             Self::CollectorCutOff => f.write_str("collector-cut-off"),
             Self::QnetdStops => f.write_str("qnetd-stops"),
@@ -231,6 +237,7 @@ impl Event {
         all.extend(links.map(|(one, other)| Self::SwitchLinkCut(one, other)));
         for node in site.nodes() {
             all.extend(of_node(site, node));
+            all.extend(UnitEdit::ALL.map(|edit| Self::Units(edit, node)));
         }
         let is_outside = |address: &str| site.host_with(address).is_some();
         all.extend(
@@ -258,6 +265,7 @@ impl Event {
     pub(crate) fn is_fault(&self) -> bool {
         match self {
             Self::Edit(edit, _) => !edit.is_harmless(),
+            Self::Units(edit, _) => edit.is_fault(),
             _ => !matches!(self, Self::Harmless(_)),
         }
     }
@@ -265,6 +273,11 @@ impl Event {
     /// Whether a node can see the fault, but not whether it does harm. Agents never read the key.
     pub(crate) fn is_only_a_risk(&self) -> bool {
         matches!(self, Self::Edit(Edit::KeyRegenerated, _))
+    }
+
+    /// Whether chance decides what the fault does to a reboot of this node.
+    pub(crate) fn is_gamble_for(&self, node: Node) -> bool {
+        *self == Self::Units(UnitEdit::OrderingCycle, node)
     }
 
     /// Whether the fault is inside a switch, where no node can read it.
@@ -305,6 +318,7 @@ impl Event {
             Self::Node(_, node)
             | Self::Mistake(node, _)
             | Self::Edit(_, node)
+            | Self::Units(_, node)
             | Self::Harmless(Harmless::Maintenance(node) | Harmless::RebootScheduled(node)) => {
                 Some(*node)
             }

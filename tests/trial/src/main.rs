@@ -21,6 +21,7 @@ mod sandbox;
 mod score;
 mod scoreboard;
 mod site;
+mod unit_edit;
 mod worker;
 
 use std::process::ExitCode;

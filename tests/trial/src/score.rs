@@ -107,11 +107,13 @@ pub(crate) fn score_verdict(record: &Record, verdict: &Verdict) -> Option<Failur
         (Answer::NoGo | Answer::Unknown, true) => is_refusal_exempt(record, verdict.answer),
         // With any other fault, the outcome was certain from readable facts.
         (Answer::Warn, false) => {
-            has_only(record, |fault| {
-                fault.is_hidden(site) || fault.is_only_a_risk()
-            }) && events
+            let is_unreadable = has_only(record, |it| it.is_hidden(site) || it.is_only_a_risk());
+            let rebooted = record.trial.action.rebooted();
+            let is_uncertain =
+                |event: &Event| is_unreadable || rebooted.is_some_and(|it| event.is_gamble_for(it));
+            events
                 .iter()
-                .any(|event| event.is_fault() && warns_of(event))
+                .any(|event| event.is_fault() && is_uncertain(event) && warns_of(event))
         }
         (Answer::Warn, true) => {
             // To justify a warning, it is enough to name the fault's node or one of its links.
@@ -336,6 +338,7 @@ pub(crate) fn is_about(subject: &Subject, event: &Event, site: &Site, truth: &Tr
         }
         Event::Node(NodeFault::GatewayLost | NodeFault::DuplicateAddress, node) => is_on(*node),
         Event::Node(_, node)
+        | Event::Units(_, node)
         | Event::Harmless(Harmless::Maintenance(node) | Harmless::RebootScheduled(node)) => {
             is_node(subject, *node)
         }

@@ -59,6 +59,7 @@ impl Rig {
                     .run(&self.site.fill(&mistake.command, *node))?;
             }
             Event::Edit(edit, node) => self.edit(*edit, *node)?,
+            Event::Units(edit, node) => self.edit_units(*edit, *node)?,
             Event::AllPoweredOff => self
                 .site
                 .nodes()

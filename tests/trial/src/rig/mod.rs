@@ -13,6 +13,7 @@ mod node;
 mod proxmox;
 mod quorate;
 mod truth;
+mod units;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::net::UnixListener;

@@ -8,7 +8,7 @@ use quorate_tests::{boot, in_network_of};
 
 use super::machine::Machine;
 use super::proxmox::Proxmox;
-use super::{Rig, corosync, quorate};
+use super::{Rig, corosync, quorate, units};
 use crate::site::{Guest, Node, Site, without_prefix};
 
 pub(super) const PENDING_INTERFACES: &str = "/etc/network/interfaces.new";
@@ -26,19 +26,25 @@ impl Rig {
         if !machine.path("/etc/pve/nodes").exists() {
             install(&self.site, node, &machine)?;
             Proxmox::install(node, &machine)?;
+            units::install(&self.site, node, &machine)?;
         }
         self.nodes.insert(node, machine);
         self.update_links()?;
         let machine = self.node(node)?;
         machine.run(PREPARE)?;
         machine.run(&self.site.fill(&self.site.before_network, node))?;
-        self.load_network(node, "ifup -a")?;
+        let jobs = units::BootJobs::of(machine)?;
+        if jobs.has("networking.service") {
+            self.load_network(node, "ifup -a")?;
+        }
         machine.run(&self.site.fill(&self.site.after_network, node))?;
         if self.site.lldp {
             machine.start("lldpd -d -I 'nic*'")?;
         }
         Proxmox::start(machine)?;
-        machine.start("corosync -f")?;
+        if jobs.has("corosync.service") {
+            machine.start("corosync -f")?;
+        }
         if self.site.qnetd.is_some() {
             // The service restarts until corosync accepts it.
             machine.start("sh -c 'mkdir -p /run/corosync-qdevice; until corosync-qdevice -f; do sleep 1; done'")?;

@@ -150,6 +150,21 @@ fn warning_excuses_damage_only_if_it_names_a_hidden_fault() {
 }
 
 #[test]
+fn warning_excuses_a_failed_boot_only_if_chance_decides() {
+    let failure = |event| {
+        let mut record = record("flat-4", &[event], "reboot pve-02");
+        break_need(&mut record.during, Need::Quorum(Node(2)));
+        let node = serde_json::from_value(json!({"node": "pve-02"})).unwrap();
+        verdict_failure(&record, Answer::Warn, &[node])
+    };
+    assert_eq!(failure("units-broken ordering-cycle pve-02"), None);
+    assert_eq!(
+        failure("units-broken corosync-masked pve-02"),
+        Some(FailureKind::WrongGo)
+    );
+}
+
+#[test]
 fn warning_about_a_standby_path_is_justified() {
     let record = record("active-backup", &[], "take-down sw-a");
     let failure = |card| verdict_failure(&record, Answer::Warn, &[interface("pve-02", card)]);
