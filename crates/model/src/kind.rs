@@ -142,6 +142,8 @@ kinds! {
     CollectorHere = "collector-here" => NoPromise,
     CollectorPlaceUnknown = "collector-place-unknown" => NoPromise as NotChecked,
     QdeviceHere = "qdevice-here" => Quorum,
+    /// Quorum depends on a qdevice that might run on a target.
+    QdevicePlaceUnknown = "qdevice-place-unknown" => Quorum,
     /// An open fault has taken away a network path or a vote.
     Redundancy = "redundancy" => BySubjectOrQuorum,
     /// An open fault that no other kind covers.

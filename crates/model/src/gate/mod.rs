@@ -24,6 +24,7 @@ mod next_boot;
 mod outcome;
 mod paths;
 mod promises;
+mod qdevice;
 mod tasks;
 #[cfg(test)]
 pub(crate) mod tests;

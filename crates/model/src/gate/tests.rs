@@ -32,6 +32,7 @@ mod network;
 mod outages;
 mod promises;
 mod properties;
+mod qdevice;
 
 /// A healthy cluster with guests but no HA, no Ceph, and two switches.
 pub(crate) fn ordinary(nodes: u32) -> ClusterFixture {

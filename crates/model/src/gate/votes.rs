@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use super::case::Case;
-use super::paths;
 use super::verdict::{Reason, ReasonEvidence};
 use super::witnesses::disputed;
+use super::{paths, qdevice};
 use crate::cluster::FreshNode;
 use crate::cluster::witness::{self, Dispute};
 use crate::finding::Thing;
@@ -95,6 +95,7 @@ fn simulate(
             return None;
         }
     };
+    let outcome = qdevice::decide(case, &mut what_if, outcome, reasons);
     one_more(case, &mut what_if, reasons);
     paths::evaluate(case, &mut what_if, &outcome, reasons);
     reforming(&outcome, reasons);
@@ -143,13 +144,14 @@ fn unknown(why: impl Into<Text>) -> Reason {
 }
 
 /// The total votes, if at least two quorate nodes report and all agree on votes and members. One of
-/// them must not be a target.
+/// them must not be a target. They may differ in the qdevice's votes, which each node gets by itself.
 fn confirmed(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
     type VoteView = (u32, u32, Vec<u32>);
     let view = |node: &FreshNode<'_>| -> Option<VoteView> {
         let corosync = node.corosync().filter(|it| it.quorate == Some(true))?;
         let members = witness::member_ids(node)?;
-        Some((corosync.total_votes?, corosync.quorum?, members))
+        let of_nodes = corosync.total_votes?.checked_sub(qdevice_votes(node))?;
+        Some((of_nodes, corosync.quorum?, members))
     };
     let views: Vec<(&NodeName, VoteView)> = case
         .fresh_nodes
@@ -159,6 +161,7 @@ fn confirmed(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
     let stays = |name: &NodeName| !case.is_target(name);
     let seen = |name: &NodeName, (votes, needed, _): &VoteView| -> Option<ReasonEvidence> {
         let node = case.node(name)?;
+        let votes = votes.saturating_add(qdevice_votes(node));
         let words = format!("Total votes: {votes}, Quorum: {needed}");
         case.evidence(node, Family::Corosync, words)
     };
@@ -194,7 +197,14 @@ fn confirmed(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
         );
         return None;
     }
-    Some(view.0)
+    Some(view.0.saturating_add(qdevice_votes(case.node(first)?)))
+}
+
+fn qdevice_votes(node: &FreshNode<'_>) -> u32 {
+    let corosync = node.corosync();
+    corosync
+        .and_then(|it| it.qdevice.as_ref()?.votes)
+        .unwrap_or(0)
 }
 
 fn unconfirmed(case: &Case<'_>, text: Text) -> Reason {
@@ -314,7 +324,8 @@ fn more_votes(case: &Case<'_>, are_all_there: bool) -> &'static str {
         "Take down fewer nodes at a time."
     } else {
         "This cluster needs every vote. Without quorum, guests cannot be started or changed, and nodes with HA \
-         guests reset themselves. Add a node, or a qdevice: `pvecm qdevice setup ADDRESS`."
+         guests reset themselves. Add a node, or a qdevice: `pvecm qdevice setup ADDRESS`. To go on without one, \
+         follow `quorate explain corosync-margin`."
     }
 }
 

@@ -28,32 +28,75 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 const SETTLES_MS: u64 = 10_000;
 
+const START: &str = "Run `systemctl restart corosync-qdevice` there. If it fails, `journalctl -u corosync-qdevice` says why.";
+const REVIVE: &str = "Check that qnetd's machine is up, and run `systemctl status corosync-qnetd` there. If it runs, check that \
+                      the nodes reach its TCP port 5403, and `journalctl -u corosync-qdevice` on a node.";
+const CONNECT: &str = "Run `corosync-qdevice-tool -sv` on those nodes, and check that they reach qnetd's TCP port 5403.";
+
+/// The state of corosync-qdevice on a node that lacks the vote.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    NotRunning,
+    NoVote,
+}
+
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let is_configured = nodelist(&nodes).is_some_and(|(_, conf)| conf.quorum.device.is_some());
-    let silent: Vec<(&NodeName, String)> = nodes
-        .iter()
-        .filter_map(|node| Some((node.name(), why(node.corosync()?, is_configured)?)))
-        .collect();
+    let conf = nodelist(&nodes).map(|(_, conf)| conf);
+    let device = conf.and_then(|conf| conf.quorum.device.as_ref());
+    let silent = Vec::from_iter(nodes.iter().filter_map(|node| {
+        let (state, flags) = state(node.corosync()?, device.is_some())?;
+        Some((node, state, flags))
+    }));
     if silent.is_empty() {
         return Vec::new();
     }
-    let text = Text::new(
-        format!(
-            "the qdevice casts no vote for {}",
-            listed(silent.iter().map(|(name, _)| name))
-        ),
-        silent
-            .first()
-            .map(|(_, why)| why.as_str())
-            .unwrap_or_default(),
-    );
-    let found = Finding::new(Severity::Warning, Thing::Qdevice, text).remedy(
-        "Run `corosync-qdevice-tool -sv` and `systemctl status corosync-qdevice` on those nodes; does the qnetd's \
-         port 5403 answer? Its certificates may be another cluster's.",
-    );
-    let words = |found: Finding, (name, why): &(&NodeName, String)| {
-        found.seen_in(name, Family::Corosync, why.clone())
+    let names = |wanted| {
+        let those = silent.iter().filter(|(_, state, _)| *state == wanted);
+        listed(those.map(|(node, ..)| node.name()))
+    };
+    let qnetd = match device.and_then(|it| it.host.as_ref()) {
+        Some(host) => format!("qnetd at {host}"),
+        None => "qnetd".to_owned(),
+    };
+    // A qnetd that works votes for half of the nodes or more. It refuses fewer on purpose.
+    let deserves_vote = |node: &FreshNode<'_>| {
+        let members = node.corosync().and_then(|it| it.members.as_ref());
+        members
+            .zip(conf)
+            .is_some_and(|(it, conf)| it.len() * 2 >= conf.nodes.len())
+    };
+    let (stopped, waiting) = (names(State::NotRunning), names(State::NoVote));
+    let is_everywhere = silent.len() == nodes.iter().filter(|it| it.corosync().is_some()).count();
+    let (text, remedy) = if !stopped.is_empty() {
+        let headline = format!("corosync-qdevice does not run on {stopped}");
+        (
+            Text::new(headline, "the qdevice's vote is missing there"),
+            START,
+        )
+    } else if is_everywhere && silent.iter().any(|(node, ..)| deserves_vote(node)) {
+        let headline = format!("{qnetd} is down or unreachable");
+        (
+            Text::new(headline, "no node gets the qdevice's vote"),
+            REVIVE,
+        )
+    } else {
+        let headline = format!("the qdevice casts no vote for {waiting}");
+        (
+            Text::new(
+                headline,
+                format!("{qnetd} is unreachable from there, or prefers other nodes"),
+            ),
+            CONNECT,
+        )
+    };
+    let found = Finding::new(Severity::Warning, Thing::Qdevice, text).remedy(remedy);
+    let words = |found: Finding, (node, _, flags): &(&FreshNode<'_>, State, &str)| {
+        found.seen_in(
+            node.name(),
+            Family::Corosync,
+            format!("qdevice flags: {flags}"),
+        )
     };
     // If the qdevice fails with its host, its loss is noticed before the node's.
     let found = silent
@@ -73,30 +116,24 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     }]
 }
 
-/// Explains why the qdevice does not vote, from corosync's flags: `A` alive, `V` voting, `NA` not
-/// alive, `NV` not voting, `NR` not registered.
-fn why(corosync: &Corosync, is_configured: bool) -> Option<String> {
+/// Returns why the node lacks the qdevice's vote, and corosync's flags: `A` alive, `V` voting, `NA`
+/// not alive, `NV` not voting, `NR` not registered.
+fn state(corosync: &Corosync, is_configured: bool) -> Option<(State, &str)> {
     let device = corosync.qdevice.as_ref();
     let members = corosync.members.iter().flatten();
     let local = members
         .filter(|member| member.local == Some(true))
         .find_map(|member| member.qdevice_flags.as_ref());
     let flags = device.and_then(|device| device.flags.as_ref()).or(local);
-    let describe =
-        |word: &str| flags.is_some_and(|flags| flags.split(',').any(|flag| flag.trim() == word));
-    let flags = flags.map_or("", String::as_str);
-    if describe("NA") {
-        Some(format!("it is not alive there ({flags})"))
-    } else if describe("NV") {
-        Some(format!("it is registered but does not vote ({flags})"))
-    } else if is_configured && describe("NR") {
-        Some(format!("it is configured but not registered ({flags})"))
-    } else if device
-        .is_some_and(|device| device.votes == Some(0) && device.votes_if_cast != Some(0))
-    {
-        Some("it has 0 votes".to_owned())
+    // Corosync shows no flags at all until the daemon has registered on some node.
+    let is_unregistered = device.is_none() && corosync.flags.is_some();
+    let flags = flags.map_or(if is_unregistered { "NR" } else { "none" }, String::as_str);
+    let has = |word: &str| flags.split(',').any(|flag| flag.trim() == word);
+    let has_no_votes = device.is_some_and(|it| it.votes == Some(0) && it.votes_if_cast != Some(0));
+    if has("NA") || (is_configured && has("NR")) {
+        Some((State::NotRunning, flags))
     } else {
-        None
+        (has("NV") || has_no_votes).then_some((State::NoVote, flags))
     }
 }
 
@@ -124,6 +161,23 @@ mod tests {
         device(&mut fixture, 1, "A,V,NMW");
         assert!(fixture.found(RULE).is_empty());
         device(&mut fixture, 0, "A,NV,NMW");
-        expect!["warning qdevice: the qdevice casts no vote for pve-01, pve-02: it is registered but does not vote (A,NV,NMW)"].assert_eq(&fixture.sentences(RULE));
+        expect!["warning qdevice: qnetd is down or unreachable: no node gets the qdevice's vote"]
+            .assert_eq(&fixture.sentences(RULE));
+        fixture.edit("pve-01", |report| {
+            value(&mut report.corosync).qdevice = Some(Qdevice {
+                votes: Some(1),
+                ..Qdevice::default()
+            });
+        });
+        expect!["warning qdevice: the qdevice casts no vote for pve-02: qnetd is unreachable from there, or prefers other nodes"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn reports_daemon_that_never_registered() {
+        let mut fixture = ClusterFixture::with_nodes(2);
+        crate::whatif::tests::with_qdevice(&mut fixture);
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit_all(|_, report| value(&mut report.corosync).qdevice = None);
+        expect!["warning qdevice: corosync-qdevice does not run on pve-01, pve-02: the qdevice's vote is missing there"].assert_eq(&fixture.sentences(RULE));
     }
 }

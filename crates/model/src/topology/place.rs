@@ -4,16 +4,19 @@
 //! A qnetd is found by its address, which belongs to a node or to a guest; the guest's node checks
 //! for that (`Guests::with_qnetd`). The collector is found by its boot id, which equals a node's if
 //! it runs on that node or in one of its containers, or by a guest's hardware address. A service
-//! that is not found can be anywhere. Only a qnetd that answers with the hardware address of no node
-//! and no guest counts as external.
+//! that is not found can be anywhere. A qnetd counts as external only if it, or the router to it,
+//! answers with the hardware address of no node and no guest.
 
 use core::net::IpAddr;
 
-use super::{CollectorMachine, ServicePlace, SharedService, Site};
+use super::{
+    CollectorMachine, GraphNode, Need, Path, ServicePlace, SharedService, Site, Stack, cards,
+};
 use crate::cluster::witness::nodelist;
 use crate::cluster::{Cluster, FreshNode, Now};
 use crate::purpose::Purpose;
 use facts::guests::Guest;
+use facts::hardware_address::HardwareAddress;
 use facts::name::NodeName;
 use facts::report::Facts as _;
 
@@ -87,29 +90,42 @@ fn hosts_of_qnetd(cluster: &Cluster, now: Now) -> Vec<NodeName> {
     let needs = graph
         .current()
         .filter_map(|(_, it)| it.need(&Purpose::Qdevice));
-    let paths = needs
-        .flat_map(|need| &need.paths)
-        .filter(|it| it.gateway.is_none());
-    let hosts = Vec::from_iter(paths.flat_map(|path| &path.hosts).map(|host| &host.node));
+    let paths = needs.flat_map(|need| &need.paths);
+    let (routed, direct): (Vec<_>, Vec<_>) = paths.partition(|it| it.gateway.is_some());
+    let hosts = Vec::from_iter(
+        direct
+            .iter()
+            .flat_map(|path| &path.hosts)
+            .map(|host| &host.node),
+    );
     let has_it = |fresh: &FreshNode<'_>| {
         let links = fresh.links().into_iter().flatten();
         let mut own = links.flat_map(|link| link.addresses.iter().flatten());
         let is_own = own.any(|one| Some(one.address) == address);
         let is_in_guest = fresh.guests().is_some_and(|it| it.with_qnetd.is_some());
+        // No node sees the hardware address behind a router, but a container's file has its address.
+        let guests = fresh.guests().into_iter().flat_map(|it| &it.here);
+        let running = guests.filter(|it| it.running != Some(false));
+        let mut addresses = running
+            .flat_map(cards)
+            .flat_map(|(card, _)| &card.addresses);
+        let is_behind_router = direct.is_empty()
+            && addresses.any(|it| routed.iter().any(|path| path.destination == Some(*it)));
         is_own
             || is_in_guest
+            || is_behind_router
             || hosts.contains(&fresh.name())
             || fresh.name().as_str() == host.as_str()
     };
     those(cluster, now, has_it)
 }
 
-/// Returns whether every node has qnetd as a neighbour, with a hardware address that belongs to no
-/// node and no guest. Behind a router it could still be a guest.
+/// Returns whether every node sends to qnetd through a neighbour whose hardware address belongs to
+/// no node and no guest. If that is a router, it must not be able to lead back to a guest.
 fn is_qnetd_outside(cluster: &Cluster, now: Now) -> bool {
     let graph = cluster.graph(now);
     let nodes: Vec<FreshNode<'_>> = cluster.fresh(now).collect();
-    let is_of_node = |mac| {
+    let is_of_node = |mac: &HardwareAddress| {
         let mut links = nodes
             .iter()
             .flat_map(|node| node.links().into_iter().flatten());
@@ -120,12 +136,16 @@ fn is_qnetd_outside(cluster: &Cluster, now: Now) -> bool {
             .nodes
             .get(&name)
             .filter(|it| it.is_current && it.is_complete)?;
-        let [path] = node.need(&Purpose::Qdevice)?.paths.as_slice() else {
-            return None;
-        };
         let routes = nodes.iter().find(|node| *node.name() == name)?.routes()?;
-        let mac = path.neighbour(routes)?.mac.as_ref()?;
-        Some(path.gateway.is_none() && path.hosts.is_empty() && !is_of_node(mac))
+        let leads_outside = |path: &&Path| {
+            let mac = path.neighbour(routes).and_then(|it| it.mac.as_ref());
+            mac.is_some_and(|mac| !is_of_node(mac))
+                && path.hosts.is_empty()
+                && (path.gateway.is_none() || !graph.nodes.values().any(has_guests_behind_router))
+        };
+        let paths = node.need(&Purpose::Qdevice)?.paths.iter();
+        let active = Vec::from_iter(paths.filter(|it| !it.is_backup));
+        Some(!active.is_empty() && active.iter().all(leads_outside))
     };
     let names = nodelist(&nodes).and_then(|(_, conf)| facts::corosync_conf::node_names(conf));
     names.is_some_and(|names| {
@@ -133,6 +153,19 @@ fn is_qnetd_outside(cluster: &Cluster, now: Now) -> bool {
             .into_iter()
             .all(|name| sees_it_outside(name) == Some(true))
     })
+}
+
+/// Returns whether a running guest is in a network that the node itself is not in, such as another
+/// VLAN. A VM's address is unknown, so any routed address can be that guest's.
+fn has_guests_behind_router(node: &GraphNode) -> bool {
+    let is_of_guests = |need: &&Need| matches!(need.purpose, Purpose::Guests { .. });
+    let is_own = |stack: &Stack| {
+        let own = node.needs.iter().filter(|it| !is_of_guests(it));
+        let mut own = own.flat_map(Need::stacks);
+        own.any(|it| it.vlans == stack.vlans && it.shares_a_port_with(stack))
+    };
+    let mut networks = node.needs.iter().filter(is_of_guests);
+    networks.any(|need| !need.guests.is_empty() && !need.stacks().all(is_own))
 }
 
 #[cfg(test)]

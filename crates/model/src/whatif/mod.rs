@@ -114,6 +114,14 @@ impl WhatIf {
         })
     }
 
+    /// Returns a simulator that takes the qdevice to be outside the cluster, whatever is known.
+    pub(crate) fn with_qdevice_outside(&self) -> Self {
+        Self {
+            qdevice: Some(ServicePlace::External),
+            ..self.clone()
+        }
+    }
+
     pub fn topology(&self) -> &Topology {
         &self.topology
     }

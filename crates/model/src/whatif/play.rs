@@ -221,7 +221,10 @@ impl WhatIf {
             Some(ServicePlace::Node(node)) => Some(self.present.place(node)),
             _ => None,
         };
-        if failed.iter().any(is_it) || host.flatten().is_some_and(|host| removed.has(host)) {
+        if together.with_qdevice.and(nodes).is_empty()
+            || failed.iter().any(is_it)
+            || host.flatten().is_some_and(|host| removed.has(host))
+        {
             return DeviceVote::DoesNot;
         }
         if affected.qdevice_down.holds(nodes) {

@@ -311,21 +311,19 @@ impl Present {
     }
 }
 
-/// Returns whether the node has the qdevice's vote, by its own report or else by a peer's.
+/// Returns whether the node has the qdevice's vote: its own report or a peer's says so, and none
+/// denies it.
 fn has_qdevice(id: NodeId, reports: &[&Corosync]) -> bool {
     let own = reports.iter().find(|it| it.node_id == Some(id.get()));
-    if let Some(votes) = own.and_then(|it| it.qdevice.as_ref()?.votes) {
-        return votes > 0;
-    }
+    let own = own.and_then(|it| Some(it.qdevice.as_ref()?.votes? > 0));
     let rows = reports
         .iter()
         .flat_map(|corosync| corosync.members.iter().flatten());
-    let mut flags = rows
+    let flags = rows
         .filter(|row| row.node_id == id.get())
         .filter_map(|row| row.qdevice_flags.as_deref());
-    flags
-        .next()
-        .is_some_and(|flags| flags.split(',').any(|flag| flag == "V"))
+    let accounts = flags.map(|flags| flags.split(',').any(|flag| flag == "V"));
+    accounts.chain(own).min().unwrap_or(false)
 }
 
 fn reforming(fresh: &FreshNode<'_>) -> Option<u64> {

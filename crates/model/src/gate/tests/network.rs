@@ -230,7 +230,7 @@ fn qdevice_votes_for_the_node_that_still_reaches_it() {
         conf.quorum.device.as_mut().unwrap().host = Some("10.10.0.250".to_owned());
         files.cluster = Some(conf.clone());
     });
-    assert_eq!(reboot(&fixture, "pve-01").answer, Answer::Unknown);
+    assert_eq!(reboot(&fixture, "pve-01").answer, Answer::Warn);
     let entry = neighbour("10.10.0.250", "vmbr0", OUTSIDE);
     fixture.edit_all(|_, report| value(&mut report.routes).neighbours = vec![entry.clone()]);
     assert_eq!(reboot(&fixture, "pve-01").answer, Answer::Go);

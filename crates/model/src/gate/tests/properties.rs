@@ -61,6 +61,15 @@ fn is_allowed(verdict: &Verdict) -> bool {
     matches!(verdict.answer, Answer::Go | Answer::Warn)
 }
 
+/// Puts an unlocated qdevice outside the cluster, if the verdict warns that it assumes so.
+fn as_warned(mut situation: Situation, verdict: &Verdict) -> Situation {
+    let is_warned = against(verdict).contains(&ReasonKind::QdevicePlaceUnknown);
+    if situation.device == Device::Somewhere && is_warned {
+        situation.device = Device::External;
+    }
+    situation
+}
+
 /// Returns the kinds of the verdict's reasons that are more serious than a note.
 fn against(verdict: &Verdict) -> BTreeSet<ReasonKind> {
     let reasons = verdict.reasons.iter();
@@ -164,6 +173,7 @@ fn allowed_request_leaves_enough_votes() {
         if !is_allowed(&verdict) {
             continue;
         }
+        let situation = as_warned(situation, &verdict);
         let case = || format!("{}; {question:?}; {situation:?}", verdict.sentence());
         let is_enough = by_hand::enough_stay(&situation, &question.nodes);
         // The test's own vote count ignores the tie-breaker, which keeps one half quorate with too
@@ -262,6 +272,7 @@ fn only_harmless_requests_are_allowed() {
             ..Question::of(target, draw::action(&mut random))
         };
         let verdict = question.ask(&situation.fixture());
+        let situation = as_warned(situation, &verdict);
         let case = || format!("{question:?}; {situation:?}");
         if let Some(harm) = by_hand::harm(&situation, &question) {
             harmful.add(format!("{harm}: {}", verdict.answer), String::new());
@@ -308,6 +319,7 @@ fn reboot_in_two_node_cluster_is_allowed_only_if_quorum_survives() {
         };
         let question = Question::of(1, Action::Reboot);
         let verdict = question.ask(&situation.fixture());
+        let situation = as_warned(situation, &verdict);
         let is_kept = by_hand::machine_confirms(&situation, &question.nodes);
         assert_eq!(
             is_allowed(&verdict),
