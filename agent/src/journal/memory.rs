@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use facts::journal::{Journal, JournalEvent};
+use facts::journal::{Journal, JournalEvent, track_distress};
 use facts::read_error::ReadError;
 use facts::reading::{Problem, Reading};
 use jiff::Timestamp;
@@ -37,6 +37,8 @@ pub(super) struct JournalMemory {
     /// where dropping the oldest is cheap.
     journal: Journal,
     events: VecDeque<JournalEvent>,
+    /// The signs of distress among the dropped events. A failure often floods the journal.
+    older: Vec<JournalEvent>,
     problems: VecDeque<Problem>,
     complaint: Option<String>,
     not_stored: Option<String>,
@@ -51,6 +53,7 @@ impl JournalMemory {
             last_read_at: None,
             journal: Journal::default(),
             events: VecDeque::new(),
+            older: Vec::new(),
             problems: VecDeque::new(),
             complaint: None,
             not_stored: None,
@@ -73,8 +76,10 @@ impl JournalMemory {
     }
 
     fn push(&mut self, event: JournalEvent) {
-        if self.events.len() >= MAX_SHOWN {
-            self.events.pop_front();
+        if self.events.len() >= MAX_SHOWN
+            && let Some(oldest) = self.events.pop_front()
+        {
+            track_distress(&mut self.older, oldest);
             self.journal.events_dropped += 1;
         }
         self.events.push_back(event);
@@ -151,7 +156,7 @@ impl JournalMemory {
             JournalStatus::Failed(error) => Reading::Failed(error.clone()),
             JournalStatus::Known(at) => {
                 let mut value = self.journal.clone();
-                value.events = self.events.iter().cloned().collect();
+                value.events = self.older.iter().chain(&self.events).cloned().collect();
                 let mut problems: Vec<Problem> = self.problems.iter().cloned().collect();
                 let now = [&self.complaint, &self.not_stored].into_iter().flatten();
                 problems.extend(now.map(|why| Problem::whole(SOURCE, why.clone())));
@@ -168,6 +173,30 @@ impl JournalMemory {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn failure_outlasts_the_flood_that_it_causes() {
+        use facts::journal::Meaning;
+        let mut shown = JournalMemory::new();
+        shown.known();
+        let mut log = |meaning: Option<Meaning>, times| {
+            let event = JournalEvent {
+                meaning,
+                ..JournalEvent::default()
+            };
+            (0..times).for_each(|_| shown.entry(None, Some(event.clone())));
+            let reading = shown.reading(Instant::now());
+            reading
+                .known()
+                .unwrap()
+                .failure(&Meaning::PmxcfsFailed)
+                .is_some()
+        };
+        assert!(log(Some(Meaning::PmxcfsFailed), 1));
+        assert!(log(None, 2 * MAX_SHOWN));
+        assert!(!log(Some(Meaning::PmxcfsRestarts), 1));
+        assert!(!log(None, 2 * MAX_SHOWN));
+    }
 
     #[test]
     fn stalled_read_is_reported_as_failed() {

@@ -64,7 +64,8 @@ pub(crate) enum Start {
 pub(crate) struct View(Arc<Mutex<JournalMemory>>);
 
 impl View {
-    /// Returns the newest [`MAX_SHOWN`] events and any problems with reading the journal.
+    /// Returns the newest [`MAX_SHOWN`] events, older signs of distress, and any problems with
+    /// reading the journal.
     pub(crate) fn reading(&self) -> Reading<Journal> {
         locked(&self.0).reading(Instant::now())
     }

@@ -23,6 +23,7 @@ mod link;
 mod listen;
 mod names;
 mod neighbour;
+mod offload;
 pub(crate) mod routing;
 mod vlan;
 
@@ -40,6 +41,7 @@ pub(crate) use forwarding::Learnt;
 #[cfg(test)]
 pub(crate) use listen::KernelNotice;
 pub(crate) use listen::listen;
+pub(crate) use offload::has_tso;
 
 use attribute::UnreadParts;
 use dump::{DumpRequest, ask};

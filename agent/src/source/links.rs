@@ -173,6 +173,10 @@ fn add_sysfs(host: &Host, link: &mut Link, builder: &mut ReadingBuilder) {
     if is_nic {
         link.driver = sysfs.value("device/uevent", net_class::driver);
     }
+    if link.can_hang_with_tso() && !host.is_captured() {
+        // A problem would make the whole reading incomplete, and no verdict depends on this value.
+        link.tso = link.ifindex.and_then(|index| netlink::has_tso(index).ok()?);
+    }
 }
 
 struct Sysfs<'a> {

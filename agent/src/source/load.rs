@@ -5,7 +5,7 @@ use facts::host::{HostLoad, LoadAverage, Memory, Pressure};
 use facts::read_error::ReadError;
 use facts::reading::Reading;
 use jiff::Timestamp;
-use sysinfo::{MemoryRefreshKind, System};
+use sysinfo::{CpuRefreshKind, MemoryRefreshKind, System};
 
 use crate::host::Host;
 
@@ -35,6 +35,7 @@ fn read_host_load() -> Result<HostLoad, sysinfo::Error> {
         total_bytes: system.total_memory(),
         available_bytes: system.available_memory(),
     };
+    system.refresh_cpu_list(CpuRefreshKind::nothing());
     let load = System::load_average()?;
     Ok(HostLoad {
         uptime_s: System::uptime()?,
@@ -43,6 +44,7 @@ fn read_host_load() -> Result<HostLoad, sysinfo::Error> {
             over_5_min: load.five,
             over_15_min: load.fifteen,
         },
+        cpu_threads: u32::try_from(system.cpus().len()).ok().filter(|it| *it > 0),
         // Some sandboxes hide the memory figures.
         memory: Some(memory).filter(|memory| memory.total_bytes > 0),
         pressure: None,
@@ -57,12 +59,16 @@ fn pressure(host: &Host) -> Option<Pressure> {
     })
 }
 
-/// Reads `avg60` from the first line: `some avg10=1.62 avg60=1.02 avg300=0.91 total=2075318828`.
+/// Returns the lower of `avg60` and `avg300` in the first line:
+/// `some avg10=1.62 avg60=1.02 avg300=0.91 total=2075318828`.
 fn waited(host: &Host, path: &str) -> Option<f64> {
     let text = host.read(path).ok()??.text;
-    let (_, tail) = text.lines().next()?.split_once(" avg60=")?;
-    let share: f64 = tail.split(' ').next()?.parse().ok()?;
-    share.is_finite().then_some(share)
+    let average = |key: &str| {
+        let (_, tail) = text.lines().next()?.split_once(key)?;
+        let share: f64 = tail.split(' ').next()?.parse().ok()?;
+        share.is_finite().then_some(share)
+    };
+    Some(average(" avg60=")?.min(average(" avg300=")?))
 }
 
 #[cfg(test)]
@@ -76,5 +82,19 @@ mod tests {
         let memory = value.memory.as_ref().unwrap();
         assert!(memory.total_bytes >= memory.available_bytes && memory.available_bytes > 0);
         assert!(value.uptime_s > 0 && value.load.over_1_min.is_finite());
+        assert!(value.cpu_threads.is_some());
+    }
+
+    #[test]
+    fn pressure_must_be_both_lasting_and_current() {
+        let dir = tempfile::tempdir().unwrap();
+        for (minute, five) in [("90.00", "2.50"), ("2.50", "90.00")] {
+            let text = format!("some avg10=1.62 avg60={minute} avg300={five} total=20\n");
+            std::fs::write(dir.path().join("io"), text).unwrap();
+            assert_eq!(
+                waited(&Host::captured(dir.path()).unwrap(), "io"),
+                Some(2.5)
+            );
+        }
     }
 }

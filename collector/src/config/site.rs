@@ -238,7 +238,7 @@ fn threshold(key: &str, value: &Value<'_>) -> Taken<u32> {
         Some("us") => "microseconds".to_owned(),
         Some("ms") => "milliseconds".to_owned(),
         Some("s") => "seconds".to_owned(),
-        Some("days") => "days".to_owned(),
+        Some(unit @ ("days" | "percent")) => unit.to_owned(),
         _ => key.replace('_', " "),
     };
     whole_number(value, &unit, &(1..=MAX_THRESHOLD))

@@ -144,7 +144,7 @@ fn all_declaration_errors_are_reported_with_line_numbers() {
          node = 'pve-01'\n\
          interface = 'a b'\n",
         &expect![[r#"
-            collector.toml:2: unknown key `thresholds.flap`; did you mean `thresholds.flaps`? Known keys: flaps, flap_window_s, latency_warning_us, latency_critical_us, retransmits, port_errors, nic_hang_window_s, reforming_warning_ms, clock_skew_ms, certificate_days, maintenance_without_lease_s
+            collector.toml:2: unknown key `thresholds.flap`; did you mean `thresholds.flaps`? Known keys: flaps, flap_window_s, latency_warning_us, latency_critical_us, retransmits, port_errors, nic_hang_window_s, reforming_warning_ms, cpu_pressure_percent, io_pressure_percent, memory_pressure_percent, clock_skew_ms, certificate_days, maintenance_without_lease_s
             collector.toml:3: `thresholds.flaps` must be a whole number of flaps from 1 to 1000000000, and is 0
             collector.toml:4: `thresholds.latency_critical_us` must be at least `thresholds.latency_warning_us`, which is 2000
             collector.toml:5: `override.node` is missing: name a node, an interface or both; for all nodes there is [thresholds]

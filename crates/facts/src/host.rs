@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 pub struct HostLoad {
     pub uptime_s: u64,
     pub load: LoadAverage,
+    /// The number of CPU threads that are online.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cpu_threads: Option<u32>,
     pub memory: Option<Memory>,
     /// The kernel's pressure stall information (PSI). `None` if the kernel does not track it.
     pub pressure: Option<Pressure>,
@@ -25,7 +28,8 @@ pub struct Memory {
     pub available_bytes: u64,
 }
 
-/// The share of the last minute in which some process was stalled, in percent.
+/// The share of time in which some process was stalled, in percent. Each value is the lower of the
+/// averages over one and five minutes, so it rises slowly and falls quickly.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Pressure {
     pub cpu_percent: f64,

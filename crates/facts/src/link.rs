@@ -41,6 +41,9 @@ pub struct Link {
     pub duplex: Option<Duplex>,
     /// The device driver, for NICs only.
     pub driver: Option<String>,
+    /// Whether TCP segmentation offload is on. Read only if [`Self::can_hang_with_tso`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tso: Option<bool>,
     /// The kind of virtual device, such as `bond`, `bridge`, `vlan` or `veth`. `None` for a NIC.
     pub kind: Option<String>,
     /// The VLAN of a VLAN interface.
@@ -78,6 +81,7 @@ impl Link {
             speed_mbps: None,
             duplex: None,
             driver: None,
+            tso: None,
             kind: None,
             vlan: None,
             bond: None,
@@ -88,6 +92,11 @@ impl Link {
             addresses: None,
             statistics: None,
         }
+    }
+
+    /// Whether cards with this driver are known to hang under TCP segmentation offload.
+    pub fn can_hang_with_tso(&self) -> bool {
+        self.driver.as_deref() == Some("e1000e")
     }
 
     /// Sets `admin_up` and `carrier` from the flags `UP` and `LOWER_UP`.

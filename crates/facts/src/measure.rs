@@ -55,16 +55,14 @@ const MEASURES: &[Row] = &[
     (Family::Ha, &[("timestamp", 0.0)], &[]),
     (
         Family::Host,
-        &[("available_bytes", 536_870_912.0)],
         &[
-            "uptime_s",
-            "over_1_min",
-            "over_5_min",
-            "over_15_min",
-            "cpu_percent",
-            "io_percent",
-            "memory_percent",
+            ("available_bytes", 536_870_912.0),
+            ("over_5_min", 2.0),
+            ("cpu_percent", 5.0),
+            ("io_percent", 5.0),
+            ("memory_percent", 5.0),
         ],
+        &["uptime_s", "over_1_min", "over_15_min"],
     ),
     (
         Family::Journal,

@@ -112,6 +112,8 @@ kinds! {
     PowerUnknown = "power-unknown" => Quorum,
     AgentSilent = "agent-silent" => Quorum,
     AgentsSilent = "agents-silent" => Quorum,
+    /// Corosync or pmxcfs on a node is failing, or is short of resources.
+    NodeUnwell = "node-unwell" => Quorum,
     WouldNotReturn = "would-not-return" => Return,
     /// pmxcfs or corosync would not start, or not reach the other nodes, after a boot.
     WouldNotRejoin = "would-not-rejoin" => Return,

@@ -52,7 +52,11 @@ pub(crate) struct Kernel {
 
 impl Kernel {
     pub(crate) fn open() -> io::Result<Self> {
-        let mut socket = Socket::new(NETLINK_ROUTE)?;
+        Self::open_protocol(NETLINK_ROUTE)
+    }
+
+    pub(super) fn open_protocol(protocol: isize) -> io::Result<Self> {
+        let mut socket = Socket::new(protocol)?;
         socket.bind_auto()?;
         // A connected socket receives from nobody but the kernel.
         socket.connect(&SocketAddr::new(0, 0))?;
@@ -128,7 +132,12 @@ impl Kernel {
     }
 
     /// Sends a request and returns the payload of the answer, or `None` for the errors in `missing`.
-    fn get(&mut self, kind: u16, body: &[u8], missing: &[Errno]) -> io::Result<Option<&[u8]>> {
+    pub(super) fn get(
+        &mut self,
+        kind: u16,
+        body: &[u8],
+        missing: &[Errno],
+    ) -> io::Result<Option<&[u8]>> {
         let mut header = NetlinkHeader::default();
         header.length = u32::try_from(HEADER_BYTES + body.len()).unwrap_or(u32::MAX);
         header.message_type = kind;
@@ -165,7 +174,7 @@ fn header(family: u8, interface: u32, length: usize) -> Vec<u8> {
 }
 
 /// Appends an attribute.
-fn put(request: &mut Vec<u8>, kind: u16, value: &[u8]) {
+pub(super) fn put(request: &mut Vec<u8>, kind: u16, value: &[u8]) {
     let length = u16::try_from(4 + value.len()).unwrap_or(u16::MAX);
     request.extend(length.to_ne_bytes());
     request.extend(kind.to_ne_bytes());

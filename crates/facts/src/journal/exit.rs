@@ -1,11 +1,13 @@
 //! Finds the reason why corosync or pmxcfs has exited.
 
-use super::{Journal, JournalEvent};
+use super::{Journal, JournalEvent, Meaning};
 
 /// An error counts as the reason if it is at most this far from the exit.
 const REASON_WITHIN_MS: u64 = 10_000;
 /// syslog's level `err`.
 const ERROR: u8 = 3;
+/// The words with which systemd begins a run of a daemon.
+const STARTS: &str = "Starting ";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Daemon {
@@ -21,6 +23,16 @@ impl Daemon {
             Self::Pmxcfs => ("pmxcfs", "pve-cluster.service"),
         }
     }
+
+    /// Whether systemd says these words about the daemon's unit.
+    fn is_said(self, line: &JournalEvent, words: &str) -> bool {
+        let (_, unit) = self.names();
+        is_from(line, "systemd") && line.message.contains(unit) && line.message.contains(words)
+    }
+}
+
+fn is_from(line: &JournalEvent, name: &str) -> bool {
+    line.identifier.as_deref() == Some(name)
 }
 
 impl Journal {
@@ -31,21 +43,25 @@ impl Journal {
         Some(&error.unwrap_or(end).message)
     }
 
-    /// Returns the lines that [`Self::exit_reason`] needs.
+    /// Returns the lines that [`Self::exit_reason`] needs. They must follow those of
+    /// [`Self::distress`], which keeps old crashes: a later start shows that those are over.
     pub(super) fn exit_lines(&self) -> impl Iterator<Item = &JournalEvent> {
-        let exits = [Daemon::Corosync, Daemon::Pmxcfs].map(|daemon| self.exit(daemon));
-        let exits = exits.into_iter().flatten();
-        exits.flat_map(|(end, error)| error.into_iter().chain([end]))
+        let lines = |daemon: Daemon| {
+            let is_crash = |line: &JournalEvent| line.meaning == Some(Meaning::DaemonCrashed);
+            let start = self.events.iter().rfind(|it| daemon.is_said(it, STARTS));
+            let start = start.filter(|_| self.events.iter().any(is_crash));
+            let (end, error) = self.exit(daemon).unzip();
+            [start, error.flatten(), end]
+        };
+        let lines = [Daemon::Corosync, Daemon::Pmxcfs].map(lines);
+        lines.into_iter().flatten().flatten()
     }
 
     /// Returns systemd's line about the exit, and the daemon's error.
     fn exit(&self, daemon: Daemon) -> Option<(&JournalEvent, Option<&JournalEvent>)> {
-        let (identifier, unit) = daemon.names();
-        let is_from = |line: &JournalEvent, name: &str| line.identifier.as_deref() == Some(name);
-        let says = |line: &JournalEvent, words: &str| {
-            is_from(line, "systemd") && line.message.contains(unit) && line.message.contains(words)
-        };
-        let last_run = self.events.rsplit(|line| says(line, "Starting ")).next()?;
+        let (identifier, _) = daemon.names();
+        let says = |line: &JournalEvent, words: &str| daemon.is_said(line, words);
+        let last_run = self.events.rsplit(|line| says(line, STARTS)).next()?;
         let has_failed = |line: &JournalEvent| says(line, "process exited");
         let mut lines = last_run.iter();
         let end = lines.find(|line| has_failed(line) || says(line, "Deactivated successfully"))?;
@@ -79,6 +95,7 @@ mod tests {
             identifier: Some((*sender).to_owned()),
             priority: Some(if *sender == "systemd" { 5 } else { ERROR }),
             message: (*message).to_owned(),
+            meaning: message.ends_with("/SEGV").then_some(Meaning::DaemonCrashed),
             ..JournalEvent::default()
         };
         let journal = Journal {
@@ -117,8 +134,13 @@ mod tests {
     #[test]
     fn crash_is_quoted_from_systemd() {
         let crash = "corosync.service: Main process exited, code=killed, status=11/SEGV";
-        let lines = [(0, "corosync", "unrelated"), (1, "systemd", crash)];
+        let mut lines = vec![(0, "corosync", "unrelated"), (1, "systemd", crash)];
         check(Daemon::Corosync, &lines, Some(crash));
+        // The crash stays a sign of distress, but is not the reason for a later exit.
+        lines.extend([(2, "systemd", STARTING), (900, "systemd", STOPPED)]);
+        check(Daemon::Corosync, &lines, None);
+        lines.insert(3, (899, "corosync", NO_KEY));
+        check(Daemon::Corosync, &lines, Some(NO_KEY));
     }
 
     #[test]

@@ -28,6 +28,23 @@ words! {
         PortLost = "port_lost",
         CarrierLost = "carrier_lost",
         QdeviceLost = "qdevice_lost",
+        /// pmxcfs refuses all writes until it is restarted, usually after a database error.
+        PmxcfsFailed = "pmxcfs_failed",
+        /// pmxcfs has waited a second or more for corosync to accept a message.
+        PmxcfsRetries = "pmxcfs_retries",
+        /// pmxcfs could not pass a write on to the cluster.
+        PmxcfsWriteLost = "pmxcfs_write_lost",
+        /// knet could not deliver a message to its own node.
+        LoopbackFailed = "loopback_failed",
+        /// A round of the HA manager took more than half of the watchdog's timeout.
+        HaLoopSlow = "ha_loop_slow",
+        /// corosync or pmxcfs died of a signal that means a bug or damaged files.
+        DaemonCrashed = "daemon_crashed",
+        /// corosync serves no client until `MembershipComplete`.
+        MembershipForming = "membership_forming",
+        MembershipComplete = "membership_complete",
+        /// The pmxcfs process starts or exits.
+        PmxcfsRestarts = "pmxcfs_restarts",
 
         /// A bridge received a frame with its own source address. Only many of these mean a loop.
         OwnFrameReturned = "own_frame_returned",

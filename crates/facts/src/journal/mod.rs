@@ -1,6 +1,7 @@
 //! Journal entries from the programs that affect quorum, each with its time, its meaning and its
 //! text as evidence.
 
+mod distress;
 mod exit;
 mod meaning;
 mod standing;
@@ -10,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::name::IfaceName;
 
+pub use distress::{DISTRESS_MINUTES, track_distress};
 pub use exit::Daemon;
 pub use meaning::Meaning;
 

@@ -47,7 +47,8 @@ impl Journal {
     }
 
     /// Returns the unresolved watchdog alarm, and all hangs and recoveries of cards that hung,
-    /// oldest first. The lines of [`Self::loops`] follow, so that they never displace an alarm.
+    /// oldest first. The lines of [`Self::loops`] and [`Self::distress`] follow, so that they never
+    /// displace an alarm.
     pub fn standing(&self) -> Vec<&JournalEvent> {
         let mut of_watchdog = self
             .events
@@ -68,6 +69,7 @@ impl Journal {
         let mut standing: Vec<&JournalEvent> = self.events.iter().filter(stands).collect();
         standing.drain(..standing.len().saturating_sub(MAX_EVENTS));
         standing.extend(self.loops().into_iter().flat_map(|(_, lines)| lines));
+        standing.extend(self.distress());
         standing.extend(self.exit_lines());
         standing
     }

@@ -161,6 +161,19 @@ impl ClusterFixture {
         self
     }
 
+    /// Appends a line to the node's journal, as the agent's parser classifies it.
+    pub fn log(&mut self, node: &str, program: &str, message: &str) -> &mut Self {
+        let entry = serde_json::json!({"SYSLOG_IDENTIFIER": program, "MESSAGE": message});
+        let entry = facts::parse::journal::one(&entry.to_string()).unwrap();
+        let mut event = entry.event.unwrap();
+        event.time = Timestamp::from_millisecond(self.now.unix_ms).ok();
+        self.edit(node, |report| {
+            let mut journal = report.journal.known().cloned().unwrap_or_default();
+            journal.events.push(event);
+            report.journal = known(journal);
+        })
+    }
+
     pub fn hearing(&mut self, node: &str, hearing: Hearing) -> &mut Self {
         let node = name(node);
         self.hearing.insert(node.clone(), hearing);

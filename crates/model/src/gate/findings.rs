@@ -28,6 +28,10 @@ const READ: [Family; 9] = [
     Family::Tasks,
 ];
 
+/// The kinds of data that show whether a node is well. A node may lack them, so only a failed read
+/// is reported.
+const HEALTH: [Family; 2] = [Family::Journal, Family::Host];
+
 struct WeighedFinding<'a> {
     finding: &'a Finding,
     kind: ReasonKind,
@@ -154,6 +158,8 @@ fn topic(family: Family) -> &'static str {
         Family::Members => "cluster membership",
         Family::Ha => "HA state",
         Family::Tasks => "running tasks",
+        Family::Journal => "its journal",
+        Family::Host => "its load",
         other => other.key(),
     }
 }
@@ -165,7 +171,12 @@ fn unread(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let is_known = |family: Family| node.fact(family).is_some_and(|fact| fact.standing().known);
     let families = READ.into_iter().filter(counts);
     let unread = families.filter(|family| !is_known(*family) && !case.is_absent(node, *family));
-    let topics: Vec<&str> = unread.map(topic).collect();
+    let has_failed = |it: &Family| {
+        node.fact(*it)
+            .is_some_and(|it| it.standing().failed.is_some())
+    };
+    let failed = HEALTH.into_iter().filter(counts).filter(has_failed);
+    let topics: Vec<&str> = unread.chain(failed).map(topic).collect();
     if topics.is_empty() {
         return None;
     }

@@ -39,7 +39,16 @@ fn words(meaning: &Meaning) -> Option<&'static str> {
         Meaning::PortLost => "had a bond that lost a port",
         Meaning::CarrierLost => "had a network card that lost its carrier",
         Meaning::QdeviceLost => "lost the qdevice",
-        Meaning::OwnFrameReturned
+        Meaning::PmxcfsFailed
+        | Meaning::PmxcfsRetries
+        | Meaning::PmxcfsWriteLost
+        | Meaning::LoopbackFailed
+        | Meaning::HaLoopSlow
+        | Meaning::DaemonCrashed
+        | Meaning::MembershipForming
+        | Meaning::MembershipComplete
+        | Meaning::PmxcfsRestarts
+        | Meaning::OwnFrameReturned
         | Meaning::CardIsBack
         | Meaning::WatchdogIsFed
         | Meaning::Other(_) => return None,

@@ -120,12 +120,9 @@ fn shared_switch(scene: &Scene<'_>, seen: &[Sighting<'_>]) -> Option<String> {
 
 impl<'a> Sighting<'a> {
     fn of(node: FreshNode<'a>) -> Option<Self> {
-        // Journal entries use the node's clock.
-        let skew_ms = node.node.seen.skew_ms.unwrap_or_default();
-        let now_ms = node.now.unix_ms.saturating_add(skew_ms);
         let is_recent = |line: &&JournalEvent| {
-            line.time
-                .is_some_and(|at| at.as_millisecond().abs_diff(now_ms) < ENDED_MS)
+            node.age_of_line_ms(line)
+                .is_some_and(|ms| ms.unsigned_abs() < ENDED_MS)
         };
         let loops = node.journal()?.loops().into_iter();
         let (ports, lines): (Vec<IfaceName>, Vec<&JournalEvent>) = loops

@@ -47,6 +47,7 @@ pub mod corosync_link_down;
 pub mod corosync_link_flapping;
 pub mod corosync_links_together;
 pub mod corosync_margin;
+pub mod corosync_membership_stuck;
 pub mod corosync_network_down;
 pub mod corosync_node_left;
 pub mod corosync_not_running;
@@ -82,6 +83,7 @@ pub mod lease_withdrawn;
 pub mod link_errors;
 pub mod link_flapping;
 pub mod link_hung;
+pub mod link_offload_risky;
 pub mod link_slower_than_before;
 pub mod link_slower_than_peers;
 pub mod mtu_path_smaller;
@@ -92,6 +94,7 @@ pub mod node_clock_skew;
 pub mod node_clock_unsynchronised;
 pub mod node_in_maintenance;
 pub mod node_key_copied;
+pub mod node_overloaded;
 pub mod node_shutdown_hangs;
 pub mod node_shutting_down;
 pub mod node_silent;
@@ -99,9 +102,11 @@ pub mod node_versions_differ;
 pub mod node_would_not_return;
 pub mod nodes_disagree;
 pub mod path_broken;
+pub mod pmxcfs_failed;
 pub mod pmxcfs_silent;
 pub mod port_down;
 pub mod port_unreachable;
+pub mod services_unstable;
 pub mod storage_inactive;
 pub mod switch_contradicted;
 pub mod switch_down;
@@ -273,6 +278,8 @@ registry! {
     Cluster(corosync_two_quorate_parts),
     Cluster(node_shutting_down),
     Node(node_shutdown_hangs),
+    Cluster(corosync_membership_stuck),
+    Node(pmxcfs_failed),
     Cluster(pmxcfs_silent),
     Node(ha_watchdog_expiring),
     Node(ha_lrm_lost_lock),
@@ -286,6 +293,8 @@ registry! {
     Cluster(corosync_expected_lowered),
     Node(corosync_tool_disagrees),
     Cluster(corosync_retransmits),
+    Cluster(node_overloaded),
+    Cluster(services_unstable),
     Cluster(corosync_slow_reforming),
     Cluster(corosync_config_drift),
     Cluster(nodes_disagree),
@@ -297,6 +306,7 @@ registry! {
     Cluster(corosync_route_diverted),
     Cluster(corosync_over_bond),
     Cluster(corosync_single_link),
+    Node(link_offload_risky),
     Cluster(corosync_links_together),
     Cluster(corosync_shared_path),
     Cluster(ha_disarmed),

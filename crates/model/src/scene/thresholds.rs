@@ -94,6 +94,10 @@ thresholds! {
     /// The time to form a new membership above which a warning is raised, because it gets close to
     /// the watchdog timeout.
     reforming_warning_ms: u32 = 25_000;
+    /// The lasting shares of time that processes wait, from which a node can be overloaded.
+    cpu_pressure_percent: u32 = 60;
+    io_pressure_percent: u32 = 70;
+    memory_pressure_percent: u32 = 10;
     clock_skew_ms: u32 = 1_000;
     certificate_days: u32 = 14;
     /// How long HA fencing can be switched off, or a node in HA maintenance, without a lease before

@@ -226,6 +226,7 @@ fn thresholds(events: &[Event]) -> String {
     };
     format!(
         "[thresholds]\nlatency_warning_us = {latency_us}\nlatency_critical_us = {latency_us}\n\
+         cpu_pressure_percent = 101\nio_pressure_percent = 101\nmemory_pressure_percent = 101\n\
          clock_skew_ms = 60000\n{retransmits}"
     )
 }

@@ -18,6 +18,13 @@ const COROSYNC: &[Row] = &[
     ("main process was not scheduled", Meaning::CorosyncPaused),
     ("within the non-primary component", Meaning::QuorumLost),
     ("lost contact with quorum device", Meaning::QdeviceLost),
+    ("loopback: send local failed", Meaning::LoopbackFailed),
+    ("A new membership (", Meaning::MembershipForming),
+    ("continuously in gather state", Meaning::MembershipForming),
+    (
+        "Completed service synchronization",
+        Meaning::MembershipComplete,
+    ),
 ];
 const QDEVICE: &[Row] = &[
     ("Server didn't send echo reply", Meaning::QdeviceLost),
@@ -25,7 +32,24 @@ const QDEVICE: &[Row] = &[
     ("Connect timeout", Meaning::QdeviceLost),
     ("Server closed connection", Meaning::QdeviceLost),
 ];
-const PMXCFS: &[Row] = &[("node lost quorum", Meaning::QuorumLost)];
+const PMXCFS: &[Row] = &[
+    ("node lost quorum", Meaning::QuorumLost),
+    // `begin`, `commit` or `rollback`.
+    (" transaction failed: ", Meaning::PmxcfsFailed),
+    ("sqlite3_step failed: ", Meaning::PmxcfsFailed),
+    ("delete_inode failed: ", Meaning::PmxcfsFailed),
+    ("serious internal error", Meaning::PmxcfsFailed),
+    ("detected newer protocol", Meaning::PmxcfsFailed),
+    // Logged once a second. `retried 1 times` is normal when a node joins.
+    ("cpg_send_message retry ", Meaning::PmxcfsRetries),
+    ("cpg_join retry ", Meaning::PmxcfsRetries),
+    (
+        "[dcdb] crit: cpg_send_message failed",
+        Meaning::PmxcfsWriteLost,
+    ),
+    ("resolved node name ", Meaning::PmxcfsRestarts),
+    ("teardown filesystem", Meaning::PmxcfsRestarts),
+];
 const WATCHDOG: &[Row] = &[
     ("watchdog is about to expire", Meaning::WatchdogNear),
     ("watchdog expired", Meaning::WatchdogRanOut),
@@ -49,6 +73,7 @@ const HA: &[Row] = &[
     ("node need to be fenced", Meaning::FencesItself),
     ("node needs to be fenced", Meaning::FencesItself),
     ("Try to fence node", Meaning::Fencing),
+    ("loop took too long", Meaning::HaLoopSlow),
 ];
 const KERNEL: &[Row] = &[
     ("Linux version ", Meaning::Started),
@@ -108,10 +133,21 @@ pub(super) fn classify(program: LogProgram, message: &str) -> Option<Meaning> {
         LogProgram::Pmxcfs => PMXCFS,
         LogProgram::Watchdog => WATCHDOG,
         LogProgram::Ha => HA,
+        LogProgram::Systemd if is_crash(message) => return Some(Meaning::DaemonCrashed),
         LogProgram::Systemd => &[],
     };
     let row = rows.iter().find(|(words, _)| message.contains(words));
     row.map(|(_, meaning)| meaning.clone())
+}
+
+/// Matches `corosync.service: Main process exited, code=killed, status=11/SEGV`. `KILL` is left out,
+/// because operators send it.
+fn is_crash(message: &str) -> bool {
+    let exit = message.split_once(".service: Main process exited, ");
+    exit.is_some_and(|(unit, how)| {
+        let mut signals = ["/SEGV", "/ABRT", "/BUS", "/ILL", "/FPE"].into_iter();
+        ["corosync", "pve-cluster"].contains(&unit) && signals.any(|it| how.ends_with(it))
+    })
 }
 
 /// Whether to keep an unclassified message, which no monitoring rule looks for.

@@ -175,6 +175,38 @@ fn classifies_messages_of_proxmox_services() {
 }
 
 #[test]
+fn classifies_signs_of_distress() {
+    check("pmxcfs[1500]", &[
+        ("[database] crit: commit transaction failed: disk I/O error#010", "pmxcfs_failed"),
+        ("[database] crit: sqlite3_step failed: database or disk is full#010", "pmxcfs_failed"),
+        ("[dcdb] crit: serious internal error - stop cluster connection", "pmxcfs_failed"),
+        ("[status] notice: cpg_send_message retry 10", "pmxcfs_retries"),
+        ("[dcdb] notice: cpg_join retry 1230", "pmxcfs_retries"),
+        ("[dcdb] crit: cpg_send_message failed: 9", "pmxcfs_write_lost"),
+        ("[main] notice: resolved node name 'pve-01' to '10.0.0.1' for default node IP address", "pmxcfs_restarts"),
+        ("[main] notice: teardown filesystem", "pmxcfs_restarts"),
+        // These are part of every boot, or of a restart of corosync.
+        ("[status] notice: cpg_send_message retried 1 times", NOTHING),
+        ("[dcdb] crit: cpg_initialize failed: CS_ERR_LIBRARY (failed to connect to corosync)", NOTHING),
+        ("[dcdb] crit: can't initialize service", NOTHING),
+        ("[dcdb] crit: leaving CPG group", NOTHING),
+    ]);
+    check("corosync[1234]", &[
+        ("  [KNET  ] loopback: send local failed. error=Resource temporarily unavailable", "loopback_failed"),
+        ("  [TOTEM ] A new membership (1.1b) was formed. Members joined: 3", "membership_forming"),
+        ("  [MAIN  ] Totem is unable to form a cluster because of an operating system or network fault (reason: totem is continuously in gather state).", "membership_forming"),
+        ("  [MAIN  ] Completed service synchronization, ready to provide service.", "membership_complete"),
+    ]);
+    check("pve-ha-lrm[1700]", &[("loop took too long (47 seconds)", "ha_loop_slow")]);
+    check("systemd[1]", &[
+        ("corosync.service: Main process exited, code=killed, status=11/SEGV", "daemon_crashed"),
+        ("pve-cluster.service: Main process exited, code=dumped, status=6/ABRT", "daemon_crashed"),
+        ("pve-cluster.service: Main process exited, code=killed, status=9/KILL", NOTHING),
+        ("smartd.service: Main process exited, code=killed, status=11/SEGV", NOT_KEPT),
+    ]);
+}
+
+#[test]
 fn classifies_systemd_messages() {
     check("systemd-shutdown[1]", &[("Rebooting.", NOTHING)]);
     check("systemd-logind[700]", &[("The system will power off now!", NOTHING)]);

@@ -4,3 +4,4 @@ use super::*;
 
 mod boot;
 mod conf;
+mod well;

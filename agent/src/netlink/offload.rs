@@ -1,0 +1,82 @@
+//! Reads a card's offloading over generic netlink, as `ethtool -k` does. This needs no privileges.
+//! The reference is the kernel's `ethtool_netlink.h`.
+
+use std::io;
+
+use netlink_packet_core::{NLA_F_NESTED, NlasIterator, parse_u16};
+use netlink_sys::protocols::NETLINK_GENERIC;
+use nix::errno::Errno;
+use nix::libc;
+
+use super::attribute::Attribute;
+use super::routing::{Kernel, put};
+
+/// Size of the kernel's `struct genlmsghdr`: command, version and padding.
+const HEADER_BYTES: usize = 4;
+const ETHTOOL_MSG_FEATURES_GET: u8 = 11;
+const ETHTOOL_A_FEATURES_HEADER: u16 = 1;
+const ETHTOOL_A_FEATURES_ACTIVE: u16 = 4;
+const ETHTOOL_A_HEADER_DEV_INDEX: u16 = 1;
+const ETHTOOL_A_BITSET_BITS: u16 = 3;
+const ETHTOOL_A_BITSET_BITS_BIT: u16 = 1;
+const ETHTOOL_A_BITSET_BIT_NAME: u16 = 2;
+const TSO: [&[u8]; 2] = [b"tx-tcp-segmentation\0", b"tx-tcp6-segmentation\0"];
+
+/// Returns whether the interface has TCP segmentation offload on. `None` if the interface is gone,
+/// or the kernel does not tell.
+pub(crate) fn has_tso(index: u32) -> io::Result<Option<bool>> {
+    let mut kernel = Kernel::open_protocol(NETLINK_GENERIC)?;
+    let mut request = vec![libc::CTRL_CMD_GETFAMILY as u8, 1, 0, 0];
+    put(
+        &mut request,
+        libc::CTRL_ATTR_FAMILY_NAME as u16,
+        b"ethtool\0",
+    );
+    let answer = kernel.get(libc::GENL_ID_CTRL as u16, &request, &[Errno::ENOENT])?;
+    let family = attribute(answer, libc::CTRL_ATTR_FAMILY_ID as u16);
+    let Some(family) = family.and_then(|bytes| parse_u16(bytes).ok()) else {
+        return Ok(None);
+    };
+    let (mut request, mut device) = (vec![ETHTOOL_MSG_FEATURES_GET, 1, 0, 0], Vec::new());
+    put(
+        &mut device,
+        ETHTOOL_A_HEADER_DEV_INDEX,
+        &index.to_ne_bytes(),
+    );
+    put(
+        &mut request,
+        ETHTOOL_A_FEATURES_HEADER | NLA_F_NESTED,
+        &device,
+    );
+    let answer = kernel.get(family, &request, &[Errno::ENODEV])?;
+    // This set lists only the features that are on.
+    Ok(attribute(answer, ETHTOOL_A_FEATURES_ACTIVE).map(|active| {
+        nested(active, ETHTOOL_A_BITSET_BITS)
+            .flat_map(|bits| nested(bits, ETHTOOL_A_BITSET_BITS_BIT))
+            .flat_map(|bit| nested(bit, ETHTOOL_A_BITSET_BIT_NAME))
+            .any(|name| TSO.contains(&name))
+    }))
+}
+
+fn attribute(answer: Option<&[u8]>, kind: u16) -> Option<&[u8]> {
+    nested(answer?.get(HEADER_BYTES..)?, kind).next()
+}
+
+/// Returns the payloads of the attributes of this kind.
+fn nested(bytes: &[u8], kind: u16) -> impl Iterator<Item = &[u8]> {
+    let all = NlasIterator::new(bytes)
+        .map_while(Result::ok)
+        .map(Attribute::new);
+    all.filter(move |it| it.kind == kind).map(|it| it.bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn loopback_has_tso_and_a_missing_interface_is_unknown() {
+        assert_eq!(has_tso(1).unwrap(), Some(true));
+        assert_eq!(has_tso(0x7fff_fff0).unwrap(), None);
+    }
+}

@@ -1,0 +1,108 @@
+//! Selects the few journal events that show whether corosync, pmxcfs and the HA manager are unwell.
+
+use std::borrow::Borrow;
+
+use super::{Journal, JournalEvent, Meaning};
+
+/// The number of minutes for which the first line of a recurring complaint is kept.
+pub const DISTRESS_MINUTES: usize = 3;
+
+/// Adds the next event of a journal to `kept`, or removes the events that it ends.
+///
+/// `kept` holds the first line of each lasting failure, and [`DISTRESS_MINUTES`] lines of each
+/// recurring complaint. So it stays small and rarely changes, even in a flood.
+pub fn track_distress<T: Borrow<JournalEvent>>(kept: &mut Vec<T>, event: T) {
+    let is = |line: &T, meaning: &Meaning| line.borrow().meaning.as_ref() == Some(meaning);
+    let minute = |line: &T| line.borrow().time.map(|time| time.as_second() / 60);
+    let Some(meaning) = event.borrow().meaning.clone() else {
+        return;
+    };
+    match meaning {
+        Meaning::Started => kept.clear(),
+        Meaning::MembershipComplete => kept.retain(|it| !is(it, &Meaning::MembershipForming)),
+        Meaning::PmxcfsRestarts => {
+            kept.retain(|it| !is(it, &Meaning::PmxcfsFailed) && !is(it, &Meaning::PmxcfsWriteLost));
+        }
+        Meaning::PmxcfsFailed | Meaning::MembershipForming
+            if !kept.iter().any(|it| is(it, &meaning)) =>
+        {
+            kept.push(event);
+        }
+        Meaning::PmxcfsRetries
+        | Meaning::PmxcfsWriteLost
+        | Meaning::LoopbackFailed
+        | Meaning::CorosyncPaused
+        | Meaning::HaLoopSlow
+        | Meaning::DaemonCrashed => {
+            let mut same = kept.iter().filter(|it| is(it, &meaning));
+            if same.clone().any(|it| minute(it) == minute(&event)) {
+                return;
+            }
+            if same.nth(DISTRESS_MINUTES - 1).is_some()
+                && let Some(oldest) = kept.iter().position(|it| is(it, &meaning))
+            {
+                kept.remove(oldest);
+            }
+            kept.push(event);
+        }
+        _ => {}
+    }
+}
+
+impl Journal {
+    /// Returns the events that [`track_distress`] keeps, oldest first.
+    pub fn distress(&self) -> Vec<&JournalEvent> {
+        let mut kept = Vec::new();
+        for event in &self.events {
+            track_distress(&mut kept, event);
+        }
+        kept
+    }
+
+    /// Returns the line with which a lasting failure began, unless it has ended.
+    pub fn failure(&self, meaning: &Meaning) -> Option<&JournalEvent> {
+        let mut lines = self.distress().into_iter();
+        lines.find(|line| line.meaning.as_ref() == Some(meaning))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use Meaning::*;
+
+    /// Returns the seconds of the lines that are sent to the collector.
+    fn sent(lines: impl IntoIterator<Item = (i64, Meaning)>) -> Vec<i64> {
+        let event = |(second, meaning)| JournalEvent {
+            time: jiff::Timestamp::from_second(second).ok(),
+            meaning: Some(meaning),
+            ..JournalEvent::default()
+        };
+        let journal = Journal {
+            events: lines.into_iter().map(event).collect(),
+            ..Journal::default()
+        }
+        .only_standing();
+        assert_eq!(journal.clone().only_standing(), journal);
+        Vec::from_iter(journal.events.iter().map(|it| it.time.unwrap().as_second()))
+    }
+
+    #[test]
+    fn failure_is_kept_from_its_first_line_to_its_end() {
+        for (failure, end, other) in [
+            (PmxcfsFailed, PmxcfsRestarts, MembershipComplete),
+            (MembershipForming, MembershipComplete, PmxcfsRestarts),
+        ] {
+            let then = |last| sent([(1, failure.clone()), (99, failure.clone()), (100, last)]);
+            assert_eq!(then(other), [1]);
+            assert!(then(end).is_empty() && then(Started).is_empty());
+        }
+    }
+
+    #[test]
+    fn flood_is_reduced_to_a_line_of_each_recent_minute() {
+        let flood = (10..300).map(|second| (second, LoopbackFailed));
+        let lines = [(1, HaLoopSlow)].into_iter().chain(flood);
+        assert_eq!(sent(lines), [1, 120, 180, 240]);
+    }
+}
