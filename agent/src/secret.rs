@@ -87,6 +87,9 @@ fn proxmox_line_filter(path: &str) -> Option<fn(&str) -> bool> {
             let key = line.split_once(':').map(|(key, _)| key);
             key.is_some_and(|key| ha_config::DATACENTER_KEYS.contains(&key))
         }),
+        "pci.cfg" | "usb.cfg" | "directory.cfg" => {
+            Some(|line| is_section_or(line, ha_config::MAPPING_OPTIONS))
+        }
         ".rrd" => Some(storage::is_of_storage),
         "replication.cfg" | "resources.cfg" | "groups.cfg" | "rules.cfg" => Some(|line| {
             !line.starts_with('#') && line.split_ascii_whitespace().next() != Some("comment")

@@ -5,8 +5,9 @@
 
 use std::collections::BTreeMap;
 
+use facts::guests::DeviceKind;
 use facts::ha::{Ha, LrmStatus, ManagerStatus, is_old};
-use facts::ha_config::HaConfig;
+use facts::ha_config::{DeviceMapping, HaConfig};
 use facts::name::NodeName;
 use facts::parse::{ha_config, lrm_status};
 use facts::reading::Reading;
@@ -29,6 +30,9 @@ const RESOURCES: &str = "etc/pve/ha/resources.cfg";
 const GROUPS: &str = "etc/pve/ha/groups.cfg";
 const RULES: &str = "etc/pve/ha/rules.cfg";
 pub(super) const DATACENTER: &str = "etc/pve/datacenter.cfg";
+const PCI_MAPPINGS: &str = "etc/pve/mapping/pci.cfg";
+const USB_MAPPINGS: &str = "etc/pve/mapping/usb.cfg";
+const DIRECTORY_MAPPINGS: &str = "etc/pve/mapping/directory.cfg";
 pub(crate) const FILES: &[&str] = &[
     "etc/pve/nodes/*/lrm_status",
     LOCAL,
@@ -38,6 +42,9 @@ pub(crate) const FILES: &[&str] = &[
     GROUPS,
     RULES,
     DATACENTER,
+    PCI_MAPPINGS,
+    USB_MAPPINGS,
+    DIRECTORY_MAPPINGS,
 ];
 
 /// The maximum number of queued commands to report.
@@ -103,7 +110,23 @@ fn config(host: &Host, builder: &mut ReadingBuilder) -> HaConfig {
         groups: read(host, builder, GROUPS, ha_config::parse_groups),
         rules: read(host, builder, RULES, ha_config::parse_rules),
         datacenter: read(host, builder, DATACENTER, ha_config::parse_datacenter),
+        mappings: mappings(host, builder),
     }
+}
+
+fn mappings(host: &Host, builder: &mut ReadingBuilder) -> Vec<DeviceMapping> {
+    let mut mappings = Vec::new();
+    for (kind, path) in [
+        (DeviceKind::Pci, PCI_MAPPINGS),
+        (DeviceKind::Usb, USB_MAPPINGS),
+        (DeviceKind::Directory, DIRECTORY_MAPPINGS),
+    ] {
+        if let Some(text) = builder.found(path, host.read(path)) {
+            let parsed = ha_config::parse_mappings(&kind, &text.text);
+            mappings.extend(builder.take(&text, Ok(parsed)).unwrap_or_default());
+        }
+    }
+    mappings
 }
 
 fn read<T>(
@@ -301,7 +324,9 @@ mod tests {
                 "node-affinity: a\n\tnodes pve1\n\tresources vm:100\n",
             ),
             ("etc/pve/datacenter.cfg", "ha: shutdown_policy=migrate\n"),
+            (USB_MAPPINGS, "zigbee\n\tmap id=10c4:ea60,node=pve1\n"),
         ]);
+        assert_eq!(ha.config.mappings[0].nodes, [node("pve1")]);
         assert_eq!(ha.config.resources.unwrap()[0].id, "vm:100");
         assert_eq!(ha.config.rules.unwrap()[0].resources, ["vm:100"]);
         assert_eq!(ha.config.groups, None);

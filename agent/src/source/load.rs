@@ -5,7 +5,7 @@ use facts::host::{HostLoad, LoadAverage, Memory, Pressure};
 use facts::read_error::ReadError;
 use facts::reading::Reading;
 use jiff::Timestamp;
-use sysinfo::{CpuRefreshKind, MemoryRefreshKind, System};
+use sysinfo::{MemoryRefreshKind, System};
 
 use crate::host::Host;
 
@@ -15,10 +15,15 @@ pub(crate) fn collect(host: &Host) -> Reading<HostLoad> {
     if host.is_captured() {
         return Reading::Absent;
     }
+    let cpuinfo = host.read("proc/cpuinfo").ok().flatten();
+    let processor = cpuinfo.map(|it| facts::parse::proc::processor(&it.text));
+    let (cpu_threads, cpu_generation) = processor.unwrap_or_default();
     match read_host_load() {
         Ok(load) => Reading::Known {
             value: HostLoad {
                 pressure: pressure(host),
+                cpu_threads,
+                cpu_generation,
                 ..load
             },
             at: Timestamp::now(),
@@ -35,7 +40,6 @@ fn read_host_load() -> Result<HostLoad, sysinfo::Error> {
         total_bytes: system.total_memory(),
         available_bytes: system.available_memory(),
     };
-    system.refresh_cpu_list(CpuRefreshKind::nothing());
     let load = System::load_average()?;
     Ok(HostLoad {
         uptime_s: System::uptime()?,
@@ -44,10 +48,9 @@ fn read_host_load() -> Result<HostLoad, sysinfo::Error> {
             over_5_min: load.five,
             over_15_min: load.fifteen,
         },
-        cpu_threads: u32::try_from(system.cpus().len()).ok().filter(|it| *it > 0),
         // Some sandboxes hide the memory figures.
         memory: Some(memory).filter(|memory| memory.total_bytes > 0),
-        pressure: None,
+        ..HostLoad::default()
     })
 }
 
@@ -81,8 +84,8 @@ mod tests {
         let value = reading.known().unwrap();
         let memory = value.memory.as_ref().unwrap();
         assert!(memory.total_bytes >= memory.available_bytes && memory.available_bytes > 0);
-        assert!(value.uptime_s > 0 && value.load.over_1_min.is_finite());
         assert!(value.cpu_threads.is_some());
+        assert!(value.uptime_s > 0 && value.load.over_1_min.is_finite());
     }
 
     #[test]

@@ -21,9 +21,17 @@ use crate::source::{members, pve_version};
 pub(super) const CONFIG: &str = "etc/pve/storage.cfg";
 const STATISTICS: &str = "etc/pve/.rrd";
 const JOBS: &str = "etc/pve/replication.cfg";
+const JOB_STATES: &str = "var/lib/pve-manager/pve-replication-state.json";
 const ISCSI_TARGETS: &str = "sys/class/iscsi_session/*/targetname";
 const ISCSI_PORTALS: &str = "sys/class/iscsi_connection/*/persistent_address";
-pub(crate) const FILES: &[&str] = &[CONFIG, STATISTICS, JOBS, ISCSI_TARGETS, ISCSI_PORTALS];
+pub(crate) const FILES: &[&str] = &[
+    CONFIG,
+    STATISTICS,
+    JOBS,
+    JOB_STATES,
+    ISCSI_TARGETS,
+    ISCSI_PORTALS,
+];
 const MAX_ISCSI_SESSIONS: usize = 256;
 
 /// The interval between reads if a storage depends on the network.
@@ -56,7 +64,15 @@ pub(crate) fn collect(host: &Host) -> Reading<Storage> {
         }
         _ => None,
     };
-    let jobs = builder.file(host, JOBS, storage::parse_replication);
+    let mut jobs = builder.file(host, JOBS, storage::parse_replication);
+    if let Ok(Some(jobs)) = &mut jobs
+        && let Ok(Some(results)) = builder.file(host, JOB_STATES, storage::parse_replication_state)
+    {
+        for job in jobs {
+            let key = job.guest.zip(job.target.clone());
+            job.is_working = key.and_then(|key| results.get(&key).copied());
+        }
+    }
     // A missing job list means "no jobs" only if pmxcfs answers at all.
     let has_pmxcfs = configured.is_some() || seen.is_some();
     let anything = has_pmxcfs || matches!(jobs, Ok(Some(_)));
@@ -205,6 +221,22 @@ mod tests {
         assert_eq!((&storage.seen, &storage.replication), (&None, &None));
         assert_eq!(read(&[]), Reading::Absent);
         assert!(matches!(read(&[(JOBS, "\0\0")]), Reading::Failed(_)));
+    }
+
+    #[test]
+    fn replication_jobs_get_their_last_result() {
+        let reading = read(&[
+            (
+                JOBS,
+                "local: 100-0\n\ttarget b\n\nlocal: 100-1\n\ttarget c\n",
+            ),
+            (JOB_STATES, r#"{"100":{"local/b":{"fail_count":2}}}"#),
+        ]);
+        let jobs = reading.known().unwrap().replication.iter().flatten();
+        assert_eq!(
+            Vec::from_iter(jobs.map(|it| it.is_working)),
+            [Some(false), None]
+        );
     }
 
     const STORAGES: &str = "dir: local\n\nnfs: nas\n\tserver x\n\nnfs: off\n\tdisable\n\n\

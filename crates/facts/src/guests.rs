@@ -35,6 +35,14 @@ pub struct Guest {
 }
 
 impl Guest {
+    /// Returns the name that HA uses for the guest: `vm:100` or `ct:101`.
+    pub fn service_id(&self) -> String {
+        match self.kind {
+            GuestKind::Container => format!("ct:{}", self.id),
+            GuestKind::Machine | GuestKind::Other(_) => format!("vm:{}", self.id),
+        }
+    }
+
     /// Returns the addresses of the guest's network cards.
     pub fn hardware_addresses(&self) -> impl Iterator<Item = &HardwareAddress> {
         let nets = self.config.iter().flat_map(|config| &config.nets);
@@ -42,8 +50,7 @@ impl Guest {
     }
 }
 
-/// A guest's file up to its first section. A `[name]` section holds a snapshot or changes pending
-/// for the next start.
+/// A guest's current configuration, without the changes pending for its next start.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GuestConfig {
     /// The `name` of a VM, or the `hostname` of a container.
@@ -55,9 +62,22 @@ pub struct GuestConfig {
     pub disks: Vec<GuestDisk>,
     pub nets: Vec<GuestNet>,
     pub passthrough: Vec<Passthrough>,
+    /// Whether the node starts the guest when it boots. HA guests ignore this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub onboot: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cores: Option<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sockets: Option<u32>,
+    /// Whether the VM sees all features of its node's processor (CPU type `host` or `max`).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_host_cpu: bool,
+    /// The disks that snapshots refer to, without duplicates.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub snapshot_disks: Vec<GuestDisk>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GuestDisk {
     /// The disk's key in the configuration, such as `scsi0`, `rootfs`, `mp1`, `efidisk0` or
     /// `unused0`.
@@ -67,6 +87,30 @@ pub struct GuestDisk {
     pub cdrom: bool,
     /// Whether the operator marked the device or directory as identical on every node.
     pub shared: bool,
+    /// `None` for an ordinary volume, an ISO image or an empty drive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<DiskOrigin>,
+    /// Whether replication jobs leave the disk out (`replicate=0`).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skips_replication: bool,
+}
+
+impl GuestDisk {
+    /// Whether the guest opens the disk when it starts.
+    pub fn is_attached(&self) -> bool {
+        !self.slot.starts_with("unused")
+    }
+}
+
+words! {
+    pub enum DiskOrigin {
+        /// A device, directory or CD drive of the node.
+        Host = "host",
+        /// An image that Proxmox VE generates at each start.
+        CloudInit = "cloud-init",
+        /// A volume that needs its template's volume on the same storage.
+        LinkedClone = "linked-clone",
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,16 +132,36 @@ pub struct GuestNet {
     pub addresses: Vec<IpAddr>,
 }
 
-/// A host device passed through to a guest.
+/// A device, directory or processor feature of the host that a guest uses directly.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Passthrough {
-    /// The device's key in the configuration, such as `hostpci0`, `usb1`, `serial0` or `dev0`.
+    /// The device's key in the configuration, such as `hostpci0`, `usb1`, `virtiofs0` or `amd-sev`.
     pub slot: String,
     /// The name of a cluster-wide mapping, which can name a device on each node.
     pub mapping: Option<String>,
     /// A device of this node, instead of a mapping: `0000:01:00.0`, `1234:5678`,
     /// `/dev/dri/renderD128`.
     pub device: Option<String>,
+}
+
+impl Passthrough {
+    pub fn kind(&self) -> DeviceKind {
+        DeviceKind::from_word(self.slot.trim_end_matches(|it: char| it.is_ascii_digit()))
+    }
+}
+
+words! {
+    /// The kind of a [`Passthrough`], named by its key in the configuration.
+    pub enum DeviceKind {
+        Pci = "hostpci",
+        Usb = "usb",
+        Directory = "virtiofs",
+        Port = "serial" | "parallel",
+        /// A device node in a container.
+        DeviceNode = "dev",
+        /// Memory that is shared with the host, or encrypted by its processor.
+        Memory = "ivshmem" | "amd-sev" | "intel-tdx",
+    }
 }
 
 words! {

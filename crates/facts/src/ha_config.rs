@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::guests::DeviceKind;
 use crate::name::NodeName;
 use crate::word::words;
 
@@ -16,6 +17,19 @@ pub struct HaConfig {
     pub rules: Option<Vec<HaRule>>,
     /// The settings from `datacenter.cfg`. `None` if there is no such file, so all defaults apply.
     pub datacenter: Option<Datacenter>,
+    /// The resource mappings in `/etc/pve/mapping`, as far as they could be read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub mappings: Vec<DeviceMapping>,
+}
+
+/// A cluster-wide name for a device or directory that exists on some nodes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeviceMapping {
+    pub kind: DeviceKind,
+    pub id: String,
+    pub nodes: Vec<NodeName>,
+    /// Whether the PCI device is marked `live-migration-capable`.
+    pub migrates_live: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,6 +75,9 @@ pub struct Datacenter {
     /// The fencing mode: `watchdog`, or one of two other modes that Proxmox VE never finished
     /// implementing.
     pub fencing: Option<String>,
+    /// How HA picks a node: `basic`, `static` or `dynamic`. `None` means `basic`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scheduler: Option<String>,
 }
 
 /// The nodes that a rule or a group prefers for a resource.

@@ -12,6 +12,9 @@ pub struct HostLoad {
     pub memory: Option<Memory>,
     /// The kernel's pressure stall information (PSI). `None` if the kernel does not track it.
     pub pressure: Option<Pressure>,
+    /// The processor's vendor, family and model, such as `GenuineIntel 6 85`. Known only on x86.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cpu_generation: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -89,6 +89,10 @@ pub struct ReplicationJob {
     pub disabled: bool,
     /// Whether the job is being removed.
     pub removed: bool,
+    /// Whether the job's last run succeeded. `None` if it has not run or its state is unreadable.
+    /// Only the guest's own node knows this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub is_working: Option<bool>,
 }
 
 words! {

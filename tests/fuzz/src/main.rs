@@ -155,6 +155,7 @@ const PARSERS: &[(&str, Parser)] = &[
         let _ = parse::ha_config::parse_groups(text);
         let _ = parse::ha_config::parse_rules(text);
         let _ = parse::ha_config::parse_datacenter(text);
+        let _ = parse::ha_config::parse_mappings(&facts::guests::DeviceKind::Pci, text);
     }),
     ("interfaces", |text| {
         let _ = parse::interfaces::parse("interfaces", text);
@@ -214,6 +215,7 @@ const PARSERS: &[(&str, Parser)] = &[
     }),
     ("proc", |text| {
         let _ = parse::proc::uptime(text);
+        let _ = parse::proc::processor(text);
     }),
     ("pve_version", |text| {
         if let Ok(parsed) = parse::pve_version::parse(text) {
@@ -230,6 +232,7 @@ const PARSERS: &[(&str, Parser)] = &[
         let _ = parse::storage::parse(text);
         let _ = parse::storage::parse_rrd(text);
         let _ = parse::storage::parse_replication(text);
+        let _ = parse::storage::parse_replication_state(text);
     }),
     ("systemctl", |text| {
         let _ = parse::systemctl::show(text);

@@ -1,15 +1,23 @@
 //! Parses the HA configuration: `/etc/pve/ha/resources.cfg`, `groups.cfg` and `rules.cfg`
 //! (pve-ha-manager, PVE/HA/Config.pm and PVE/HA/Rules), and the shutdown and migration settings in
-//! `/etc/pve/datacenter.cfg` (pve-cluster, PVE/DataCenterConfig.pm).
+//! `/etc/pve/datacenter.cfg` (pve-cluster, PVE/DataCenterConfig.pm), and the resource mappings in
+//! `/etc/pve/mapping` (pve-guest-common, PVE/Mapping).
 
+use crate::guests::DeviceKind;
 use crate::ha_config::{
-    Affinity, Datacenter, HaGroup, HaResource, HaRule, HaRuleKind, RequestedState, ShutdownPolicy,
+    Affinity, Datacenter, DeviceMapping, HaGroup, HaResource, HaRule, HaRuleKind, RequestedState,
+    ShutdownPolicy,
 };
-use crate::parse::section_config::{property, sections};
-use crate::text::{BadLines, Parsed, Unreadable, lines};
+use crate::name::NodeName;
+use crate::parse::section_config::{flag, property, sections};
+use crate::text::{BadLine, BadLines, Parsed, Unreadable, lines};
 
 /// The keys of `datacenter.cfg` that are read; others can hold a password.
-pub const DATACENTER_KEYS: &[&str] = &["ha", "migration", "fencing"];
+pub const DATACENTER_KEYS: &[&str] = &["ha", "migration", "fencing", "crs"];
+/// The options of a mapping that are read.
+pub const MAPPING_OPTIONS: &[&str] = &["map", "live-migration-capable"];
+/// The maximum number of mappings of one kind, and of nodes in one mapping.
+const MAX_MAPPINGS: usize = 1024;
 
 pub fn parse_resources(text: &str) -> Result<Parsed<Vec<HaResource>>, Unreadable> {
     let mut bad_lines = BadLines::default();
@@ -72,6 +80,7 @@ pub fn parse_datacenter(text: &str) -> Result<Parsed<Datacenter>, Unreadable> {
             "ha" => datacenter.shutdown_policy = part("shutdown_policy").map(ShutdownPolicy::from),
             "migration" => datacenter.migration_network = part("network"),
             "fencing" => datacenter.fencing = Some(value.to_owned()),
+            "crs" => datacenter.scheduler = part("ha"),
             _ => {}
         }
     }
@@ -81,12 +90,49 @@ pub fn parse_datacenter(text: &str) -> Result<Parsed<Datacenter>, Unreadable> {
     Ok(Parsed::whole(datacenter))
 }
 
+/// Reads a file of mappings. Unlike in other section files, a section begins with its id alone.
+pub fn parse_mappings(kind: &DeviceKind, text: &str) -> Parsed<Vec<DeviceMapping>> {
+    let mut bad_lines = BadLines::default();
+    let mut mappings: Vec<DeviceMapping> = Vec::new();
+    for line in lines(text).filter(|it| !it.is_blank() && !it.text.starts_with('#')) {
+        let words = line.text.trim();
+        if line.indent() == 0 {
+            if mappings.len() == MAX_MAPPINGS {
+                let why = format!("only the first {MAX_MAPPINGS} mappings are kept");
+                bad_lines.push(BadLine::new(line, why));
+                break;
+            }
+            mappings.push(DeviceMapping {
+                kind: kind.clone(),
+                id: words.to_owned(),
+                nodes: Vec::new(),
+                migrates_live: false,
+            });
+            continue;
+        }
+        let (key, value) = words.split_once(char::is_whitespace).unwrap_or((words, ""));
+        match (key, mappings.last_mut()) {
+            ("map", Some(mapping)) => {
+                match property(value, "node").and_then(|it| NodeName::new(it).ok()) {
+                    Some(node) if mapping.nodes.contains(&node) => {}
+                    Some(node) if mapping.nodes.len() < MAX_MAPPINGS => mapping.nodes.push(node),
+                    _ => bad_lines.push(BadLine::new(line, "its node cannot be read")),
+                }
+            }
+            ("live-migration-capable", Some(mapping)) => {
+                mapping.migrates_live = flag(value.trim()) == Some(true);
+            }
+            _ => {}
+        }
+    }
+    bad_lines.with(mappings)
+}
+
 #[cfg(test)]
 mod tests {
     //! The fixtures are hand-written from Proxmox VE's source code, not captured.
 
     use super::*;
-    use crate::name::NodeName;
 
     const RESOURCES: &str = include_str!("../../fixtures/ha_config/written-resources.cfg");
     const GROUPS: &str = include_str!("../../fixtures/ha_config/written-pve8-groups.cfg");
@@ -154,6 +200,22 @@ mod tests {
             Datacenter::default()
         );
         assert_eq!(whole(parse_datacenter("")), Datacenter::default());
+    }
+
+    #[test]
+    fn parses_mappings_and_the_scheduler() {
+        let text = "gpu\n\tlive-migration-capable 1\n\tmap id=10de:1eb8,node=a,path=0000:01:00.0\n\
+                    \tmap id=10de:1eb8,node=a,path=0000:02:00.0\n\tmap node=b,path=0000:01:00.0\n\n\
+                    hba\n\tdescription map node=c\n";
+        let mappings = whole(Ok(parse_mappings(&DeviceKind::Pci, text)));
+        assert_eq!(mappings[0].nodes, [node("a"), node("b")]);
+        assert!(mappings[0].migrates_live && !mappings[1].migrates_live);
+        assert_eq!(
+            (mappings[1].id.as_str(), mappings[1].nodes.len()),
+            ("hba", 0)
+        );
+        let datacenter = whole(parse_datacenter("crs: ha=static,ha-rebalance-on-start=1\n"));
+        assert_eq!(datacenter.scheduler.as_deref(), Some("static"));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Parses a node's uptime (proc(5)).
+//! Parses a node's uptime and processor (proc(5)).
 
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 
@@ -21,6 +21,18 @@ pub fn started_s(text: &str) -> Result<Parsed<f64>, Unreadable> {
     let ticks = after_name.and_then(|rest| rest.split_ascii_whitespace().nth(19));
     let ticks = share(line, ticks.unwrap_or_default(), "the time of its start")?;
     Ok(BadLines::default().with(ticks / TICKS))
+}
+
+/// Parses `/proc/cpuinfo`, and returns the number of threads and the processor's generation.
+pub fn processor(text: &str) -> (Option<u32>, Option<String>) {
+    let values = |key: &'static str| {
+        let pairs = text.lines().filter_map(|line| line.split_once(':'));
+        pairs.filter_map(move |(known, value)| (known.trim() == key).then_some(value.trim()))
+    };
+    let threads = u32::try_from(values("processor").count()).ok();
+    let parts = ["vendor_id", "cpu family", "model"].map(|key| values(key).next());
+    let parts: Option<Vec<&str>> = parts.into_iter().collect();
+    (threads.filter(|it| *it > 0), parts.map(|it| it.join(" ")))
 }
 
 fn first_line(text: &str) -> Result<Line<'_>, Unreadable> {
@@ -48,6 +60,15 @@ mod tests {
         for bad in ["", "x", "NaN 0", "-1 0", "inf 0"] {
             assert!(uptime(bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn counts_the_threads_of_the_processor() {
+        let thread = "processor\t: 0\nvendor_id\t: GenuineIntel\ncpu family\t: 6\nmodel\t\t: 85\n\
+                      model name\t: Intel(R) Xeon(R) Processor\n\n";
+        let generation = Some("GenuineIntel 6 85".to_owned());
+        assert_eq!(processor(&thread.repeat(2)), (Some(2), generation));
+        assert_eq!(processor(""), (None, None));
     }
 
     #[test]

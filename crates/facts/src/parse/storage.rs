@@ -3,9 +3,12 @@
 //! PVE/Service/pvestatd.pm), and `/etc/pve/replication.cfg` (pve-guest-common,
 //! PVE/ReplicationConfig.pm).
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 
 use crate::name::NodeName;
+use crate::parse::json::{Fields, object_of};
 use crate::parse::section_config::sections;
 use crate::storage::{ReplicationJob, StorageConfig, StorageKind, StorageSeen};
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
@@ -113,9 +116,43 @@ pub fn parse_replication(text: &str) -> Result<Parsed<Vec<ReplicationJob>>, Unre
             source: section.node("source", &mut bad_lines),
             disabled: section.flag("disable", &mut bad_lines) == Some(true),
             removed: section.text("remove_job").is_some(),
+            is_working: None,
         });
     }
     Ok(bad_lines.with(jobs))
+}
+
+/// Whether the last replication succeeded, by guest and target node.
+pub type ReplicationResults = BTreeMap<(u32, NodeName), bool>;
+
+/// Reads `pve-replication-state.json` (pve-guest-common, PVE/ReplicationState.pm):
+/// `{"100":{"local/pve-02":{"last_sync":1700000000,"fail_count":0}}}`.
+pub fn parse_replication_state(text: &str) -> Result<Parsed<ReplicationResults>, Unreadable> {
+    let mut results = ReplicationResults::new();
+    let mut bad_lines = BadLines::default();
+    // Proxmox VE accepts an empty file.
+    let text = if text.trim().is_empty() { "{}" } else { text };
+    for (guest, jobs) in object_of(text)?.into_iter().take(MAX_ENTRIES) {
+        let serde_json::Value::Object(jobs) = jobs else {
+            continue;
+        };
+        for (key, job) in jobs {
+            let target = key
+                .strip_prefix("local/")
+                .and_then(|it| NodeName::new(it).ok());
+            let (Ok(guest), Some(target), serde_json::Value::Object(job)) =
+                (guest.parse(), target, job)
+            else {
+                continue;
+            };
+            let mut fields = Fields::new(job, &mut bad_lines);
+            let has_failed = fields.number::<u64>("fail_count").is_some_and(|it| it > 0);
+            if has_failed || fields.number::<u64>("last_sync").is_some_and(|it| it > 0) {
+                results.insert((guest, target), !has_failed);
+            }
+        }
+    }
+    Ok(bad_lines.with(results))
 }
 
 #[cfg(test)]
@@ -214,6 +251,19 @@ mod tests {
         assert_eq!((parsed.bad_lines.len(), parsed.value.len()), (2, 3));
         assert!(whole(parse_rrd("")).is_empty());
         assert!(parse_rrd("Transport endpoint is not connected").is_err());
+    }
+
+    #[test]
+    fn replication_without_a_finished_run_has_no_result() {
+        let text = r#"{"100":{"local/a":{"last_sync":17,"fail_count":0},
+            "local/b":{"last_sync":17,"fail_count":3,"error":"out of space"},
+            "local/c":{"last_sync":0,"fail_count":0,"pid":9}}}"#;
+        let results = Vec::from_iter(whole(parse_replication_state(text)));
+        assert_eq!(
+            results,
+            [((100, node("a")), true), ((100, node("b")), false)]
+        );
+        assert!(whole(parse_replication_state("")).is_empty());
     }
 
     #[test]

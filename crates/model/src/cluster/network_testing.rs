@@ -162,8 +162,7 @@ pub(crate) fn layout(nodes: u32, text: &str, rings: &[&str], switches: &[&str]) 
         config.disks = vec![GuestDisk {
             slot,
             storage,
-            cdrom: false,
-            shared: false,
+            ..GuestDisk::default()
         }];
     });
     fixture

@@ -5,7 +5,9 @@
 //! snapshot or pending changes. Only the keys below are read, because others can contain passwords,
 //! keys or private notes.
 
-use crate::guests::{GuestConfig, GuestDisk, GuestKind, GuestLock, GuestNet, Passthrough};
+use crate::guests::{
+    DiskOrigin, GuestConfig, GuestDisk, GuestKind, GuestLock, GuestNet, Passthrough,
+};
 use crate::name::VlanId;
 use crate::parse::section_config::{flag, properties, property};
 use crate::text::{BadLine, BadLines, Line, Parsed, lines};
@@ -14,15 +16,22 @@ use crate::text::{BadLine, BadLines, Line, Parsed, lines};
 const MAX_DEVICES: usize = 300;
 
 /// The keys with simple values.
-const PLAIN: &[&str] = &["name", "hostname", "memory", "lock", "template"];
+const PLAIN: &[&str] = &[
+    "name", "hostname", "memory", "lock", "template", "onboot", "cores", "sockets", "cpu",
+];
+/// The host devices whose keys have no number.
+const SINGLE_DEVICES: &[&str] = &["ivshmem", "amd-sev", "intel-tdx"];
 const DISKS: &[&str] = &[
     "ide", "sata", "scsi", "virtio", "efidisk", "tpmstate", "unused", "mp",
 ];
-const DEVICES: &[&str] = &["hostpci", "usb", "serial", "parallel", "dev"];
+const DEVICES: &[&str] = &["hostpci", "usb", "serial", "parallel", "dev", "virtiofs"];
 
 /// Whether the parser reads this configuration key. All other keys are treated as private.
 pub fn is_read(key: &str) -> bool {
-    PLAIN.contains(&key) || key == "rootfs" || numbered(key).is_some()
+    PLAIN.contains(&key)
+        || SINGLE_DEVICES.contains(&key)
+        || key == "rootfs"
+        || numbered(key).is_some()
 }
 
 /// Returns the prefix of a disk, network card or device key: `scsi` for `scsi0`.
@@ -36,16 +45,26 @@ fn numbered(key: &str) -> Option<&str> {
 pub fn parse(kind: &GuestKind, text: &str) -> Parsed<GuestConfig> {
     let mut config = GuestConfig::default();
     let mut bad_lines = BadLines::default();
+    let mut section = None;
     for line in lines(text) {
-        // Sections like `[snap1]`, `[PENDING]` and `[special:cloudinit]` are not the current
-        // configuration.
-        if line.text.starts_with('[') {
-            break;
+        if let Some(name) = line.text.strip_prefix('[') {
+            section = Some(name.trim_end().trim_end_matches(']'));
+            continue;
         }
-        if let Some((key, value)) = line.key_value()
-            && !key.starts_with('#')
-        {
-            take(&mut config, kind, line, (key, value), &mut bad_lines);
+        let Some((key, value)) = line.key_value().filter(|(key, _)| !key.starts_with('#')) else {
+            continue;
+        };
+        match section {
+            None => take(&mut config, kind, line, (key, value), &mut bad_lines),
+            // `[PENDING]`, `[pve:pending]` and `[special:cloudinit]` are not snapshots.
+            Some(name) if name.contains(':') || name.eq_ignore_ascii_case("pending") => {}
+            Some(_) if key == "rootfs" || numbered(key).is_some_and(|it| DISKS.contains(&it)) => {
+                let disk = disk(key, value, kind);
+                if !config.snapshot_disks.contains(&disk) {
+                    keep(&mut config.snapshot_disks, disk, line, &mut bad_lines);
+                }
+            }
+            Some(_) => {}
         }
     }
     bad_lines.with(config)
@@ -67,6 +86,21 @@ fn take(
             config.memory_mib = bad_lines.keep(line.number(plain, "the memory"));
         }
         "template" => config.template = yes_or_no(line, value, bad_lines) == Some(true),
+        "onboot" => config.onboot = yes_or_no(line, value, bad_lines) == Some(true),
+        "cores" => config.cores = bad_lines.keep(line.number(value, "the number of cores")),
+        "sockets" => config.sockets = bad_lines.keep(line.number(value, "the number of sockets")),
+        "cpu" => {
+            let model = property(value, "cputype").or(property(value, ""));
+            config.has_host_cpu = matches!(model, Some("host" | "max"));
+        }
+        _ if SINGLE_DEVICES.contains(&key) => {
+            let device = Passthrough {
+                slot: key.to_owned(),
+                mapping: None,
+                device: None,
+            };
+            keep(&mut config.passthrough, device, line, bad_lines);
+        }
         "lock" => config.lock = kept().map(GuestLock::from),
         "rootfs" => keep(&mut config.disks, disk(key, value, kind), line, bad_lines),
         _ => match numbered(key) {
@@ -113,14 +147,31 @@ fn set(value: &str, key: &str) -> Option<bool> {
 fn disk(slot: &str, value: &str, kind: &GuestKind) -> GuestDisk {
     let named = property(value, "file").or(property(value, "volume"));
     let place = named.or(property(value, "")).unwrap_or_default();
-    let of_node = place.starts_with('/');
+    let of_node = place.starts_with('/') || place == "cdrom";
+    let name = place.rsplit([':', '/']).next().unwrap_or_default();
+    let origin = if of_node {
+        Some(DiskOrigin::Host)
+    } else if name.split('.').next().is_some_and(is_cloud_init) {
+        Some(DiskOrigin::CloudInit)
+    } else {
+        // `base-100-disk-0/vm-101-disk-0`, or `100/base-100-disk-0.qcow2/101/vm-101-disk-0.qcow2`.
+        let mut parents = place.rsplit([':', '/']).skip(1);
+        let is_template = |it: &str| it.starts_with("base") && it.contains("-disk-");
+        parents.any(is_template).then_some(DiskOrigin::LinkedClone)
+    };
     let storage = place.split_once(':').map(|(storage, _)| storage);
     GuestDisk {
         slot: slot.to_owned(),
         storage: storage.filter(|_| !of_node).map(str::to_owned),
         cdrom: *kind == GuestKind::Machine && property(value, "media") == Some("cdrom"),
         shared: set(value, "shared") == Some(true),
+        origin,
+        skips_replication: set(value, "replicate") == Some(false),
     }
+}
+
+fn is_cloud_init(volume: &str) -> bool {
+    volume == "cloudinit" || (volume.starts_with("vm-") && volume.ends_with("-cloudinit"))
 }
 
 /// Parses a network card, such as `virtio=02:00:00:00:00:01,bridge=vmbr0,tag=10` or
@@ -157,6 +208,14 @@ fn net(slot: &str, value: &str, line: Line<'_>, bad_lines: &mut BadLines) -> Gue
 /// Parses `mapping=gpu,pcie=1`, `0000:01:00,pcie=1` or `host=1234:5678`. Returns `None` for `spice`
 /// and `socket`, which are not host devices.
 fn device(slot: &str, value: &str) -> Option<Passthrough> {
+    if slot.starts_with("virtiofs") {
+        let directory = property(value, "dirid").or(property(value, ""));
+        return Some(Passthrough {
+            slot: slot.to_owned(),
+            mapping: directory.map(str::to_owned),
+            device: None,
+        });
+    }
     let mapping = property(value, "mapping");
     let plain = ["host", "path"]
         .into_iter()

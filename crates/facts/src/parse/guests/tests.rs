@@ -3,7 +3,7 @@
 
 use super::config;
 use super::*;
-use crate::guests::{GuestConfig, GuestKind, GuestLock};
+use crate::guests::{DeviceKind, DiskOrigin, GuestConfig, GuestKind, GuestLock};
 use crate::name::{NodeName, VlanId};
 
 const MACHINE: &str = include_str!("../../../fixtures/guests/written-machine.conf");
@@ -101,6 +101,54 @@ fn parses_networks_and_host_devices() {
             ("usb0", None, Some("1234:5678")),
         ]
     );
+}
+
+#[test]
+fn parses_start_and_processor_settings() {
+    let config = machine("onboot: 1\ncores: 4\nsockets: 2\ncpu: host,flags=+aes\n");
+    assert_eq!((config.cores, config.sockets), (Some(4), Some(2)));
+    assert!(config.onboot && config.has_host_cpu);
+    assert!(machine("cpu: cputype=host\n").has_host_cpu);
+    assert!(!machine("cpu: x86-64-v2-AES\n").has_host_cpu);
+}
+
+#[test]
+fn tells_special_disks_from_ordinary_ones() {
+    use DiskOrigin::{CloudInit, Host, LinkedClone};
+    for (disk, origin) in [
+        ("none,media=cdrom", None),
+        ("local:iso/debian-cloudinit.iso,media=cdrom", None),
+        ("base-pool:vm-100-disk-0", None),
+        ("lvm:base-100-disk-0", None),
+        ("cdrom,media=cdrom", Some(Host)),
+        ("/dev/disk/by-id/ata-1:2", Some(Host)),
+        ("lvm:vm-100-cloudinit,media=cdrom", Some(CloudInit)),
+        ("local:100/vm-100-cloudinit.qcow2", Some(CloudInit)),
+        ("zfs:base-9-disk-0/vm-100-disk-0", Some(LinkedClone)),
+        ("zfs:basevol-9-disk-0/subvol-100-disk-0", Some(LinkedClone)),
+    ] {
+        let config = machine(&format!("ide0: {disk}\n"));
+        assert_eq!(config.disks[0].origin, origin, "{disk}");
+    }
+}
+
+#[test]
+fn snapshots_contribute_only_their_disks() {
+    let config = machine(
+        "memory: 1\n[PENDING]\nscsi1: a:vm-1-disk-1\n[special:cloudinit]\nide2: b:x\n\
+         [one]\nmemory: 2\nscsi0: c:vm-1-disk-0\n[two]\nscsi0: c:vm-1-disk-0\n",
+    );
+    assert_eq!((config.memory_mib, config.disks.len()), (Some(1), 0));
+    let storages = config.snapshot_disks.iter().map(|it| it.storage.as_deref());
+    assert_eq!(Vec::from_iter(storages), [Some("c")]);
+}
+
+#[test]
+fn directories_and_encrypted_memory_are_host_devices() {
+    let devices = machine("virtiofs0: media,cache=always\namd-sev: type=std\n").passthrough;
+    assert_eq!(devices[0].mapping.as_deref(), Some("media"));
+    let kinds = Vec::from_iter(devices.iter().map(|it| it.kind()));
+    assert_eq!(kinds, [DeviceKind::Directory, DeviceKind::Memory]);
 }
 
 #[test]

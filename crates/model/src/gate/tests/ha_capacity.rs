@@ -116,6 +116,7 @@ fn on_storage(fixture: &mut ClusterFixture, kind: StorageKind, seen_on: &[&str])
             storage: Some("store".to_owned()),
             cdrom: false,
             shared: false,
+            ..GuestDisk::default()
         }];
     });
     let seen = |node: &&str| StorageSeen {
@@ -173,6 +174,7 @@ fn replicated_disk_limits_the_destination() {
             source: None,
             disabled: false,
             removed: false,
+            is_working: None,
         }]);
     });
     assert_eq!(reboot(&fixture, "pve-03").answer, Answer::Go);

@@ -117,6 +117,7 @@ fn on_local_storage(report: &mut NodeReport) {
         storage: Some("store".to_owned()),
         cdrom: false,
         shared: false,
+        ..GuestDisk::default()
     }];
     report.storage = storage(StorageKind::Zfs);
 }
