@@ -128,9 +128,10 @@ kinds! {
     TasksUnknown = "tasks-unknown" => Guests,
     GuestHeld = "guest-held" => Guests,
     ServiceStuck = "service-stuck" => Guests,
-    /// An HA service that must move fits on no other node.
+    /// A guest would not start, or might not work, where it ends up.
     FitsNowhere = "fits-nowhere" => Guests,
-    ServiceMoves = "service-moves" => Guests as Detail,
+    /// HA does not move a service: it is disarmed, or has given up on the service.
+    ServiceMoves = "service-moves" => Guests,
     HaMaster = "ha-master" => Guests,
     WatchdogArmed = "watchdog-armed" => Quorum,
     HaUnknown = "ha-unknown" => Guests,
@@ -155,7 +156,18 @@ kinds! {
     ReadingMissing = "reading-missing" => NoPromise,
     /// The verdict is based only on the data of the node's own agent.
     OwnWordAlone = "own-word-alone" => NoPromise,
+    /// Guests that HA migrates while they run.
+    GuestsMove = "guests-move" => Guests as Line,
+    /// Guests that stop, and that HA starts on another node.
+    GuestsRelocate = "guests-relocate" => Guests as Line,
+    /// HA guests that stay down until their node is back.
+    GuestsFrozen = "guests-frozen" => Guests as Line,
+    /// Guests that stop, and start again at boot.
+    GuestsRestart = "guests-restart" => Guests as Line,
+    /// Guests that stop, and do not start again by themselves.
     GuestsStop = "guests-stop" => Guests as Line,
+    /// Guests without HA that cannot be migrated to any other node.
+    GuestsTied = "guests-tied" => Guests,
     NoBackupSeen = "no-backup-seen" => Guests,
     /// Something that no node can read.
     NotChecked = "not-checked" => NoPromise as NotChecked,

@@ -30,6 +30,7 @@ pub mod lookup;
 pub mod request;
 pub mod unknown_name;
 
+pub mod placement;
 pub mod whatif;
 
 pub mod gate;

@@ -1,19 +1,19 @@
-//! Checks what the HA manager will do with the targets' services, and whether it can.
+//! Checks that the HA manager is able to handle the targets' services. The `guests` module says
+//! where they go.
 
 use super::case::Case;
-use super::ha_capacity::{self, MovingService};
 use super::verdict::{Reason, Weight};
 use super::witnesses::worst;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::kind::ReasonKind;
+use crate::placement::migrates_first;
 use crate::request::Action;
 use crate::rule::ha_view::{lacks_master, witnesses};
 use crate::rule::membership::is_quorate;
 use crate::rule::{ha_lrm_lost_lock, ha_lrm_silent};
 use crate::text::Text;
 use facts::ha::{Armed, Ha, HaNodeState, HaService, LrmState, ServiceState};
-use facts::ha_config::{HaConfig, ShutdownPolicy};
 use facts::name::NodeName;
 use facts::report::Family;
 
@@ -71,13 +71,12 @@ fn unknown(case: &Case<'_>, node: &FreshNode<'_>) -> Reason {
 
 /// Runs all checks on one report. The gaps in an incomplete report are no cause for a warning.
 fn according_to(case: &Case<'_>, report: HaReport<'_>, found: &[Finding]) -> Vec<Reason> {
-    let (mut reasons, mut leaving) = (Vec::new(), Vec::new());
+    let mut reasons = Vec::new();
     for node in case.targets() {
-        leaving.extend(services(case, node, report, &mut reasons));
+        services(case, node.name(), report, &mut reasons);
     }
     reasons.extend(in_maintenance(case, report));
     reasons.extend(stalled_elsewhere(case, report, found));
-    ha_capacity::evaluate(case, &leaving, &mut reasons);
     if !case.is_whole(report.witness, Family::Ha) {
         reasons.retain(|reason| reason.weight == Weight::Blocker);
     }
@@ -116,14 +115,9 @@ fn stalled_elsewhere(case: &Case<'_>, report: HaReport<'_>, found: &[Finding]) -
         .collect()
 }
 
-/// Adds reasons about the node's services. Returns those that HA moves elsewhere.
-fn services<'a>(
-    case: &Case<'_>,
-    node: &'a FreshNode<'_>,
-    report: HaReport<'a>,
-    reasons: &mut Vec<Reason>,
-) -> Vec<MovingService<'a>> {
-    let (name, HaReport { witness, ha }) = (node.name(), report);
+/// Adds reasons about the node's services.
+fn services(case: &Case<'_>, name: &NodeName, report: HaReport<'_>, reasons: &mut Vec<Reason>) {
+    let HaReport { witness, ha } = report;
     let here: Vec<(&String, &HaService)> = ha
         .services()
         // A service whose node is unknown counts as being on every node. A migrating one counts on
@@ -135,11 +129,10 @@ fn services<'a>(
         .collect();
     if case.request.action == Action::Network {
         reasons.extend(watchdog(case, name, report));
-        return Vec::new();
+        return;
     }
     reasons.extend(would_hang(case, name, report));
     reasons.extend(not_taken_up(case, name, report, &here));
-    let mut leaving = Vec::new();
     for (id, service) in &here {
         let subject = Thing::Service((*id).clone());
         if is_in_transit(service) {
@@ -155,35 +148,8 @@ fn services<'a>(
             );
             continue;
         }
-        if let Some(reason) = stays(case, name, report, id, service) {
-            reasons.push(reason);
-            continue;
-        }
-        let what = what_becomes(&ha.config, case.request.action);
-        let moving = MovingService::new(case, node, witness, id);
-        if what == ServiceFate::Moves
-            && let Some(why) = ha_capacity::tied(case, moving)
-        {
-            let text = Text::new(
-                format!("{id} cannot leave {name}"),
-                format!(
-                    "{why}, and with shutdown_policy migrate the shutdown waits for it forever"
-                ),
-            );
-            reasons.push(
-                Reason::blocker(ReasonKind::ServiceStuck, subject, text)
-                    .seen(case.evidence(node, Family::Guests, why))
-                    .remedy(format!("Stop it first (`ha-manager set {id} --state stopped`), or remove what ties it to this node."))
-                    .undo(format!("`ha-manager set {id} --state started`")),
-            );
-        } else {
-            let text = format!("{id}: HA {}", what.words(name));
-            reasons.push(Reason::note(ReasonKind::ServiceMoves, subject, text));
-            let is_to_run = service.state != Some(ServiceState::Stopped);
-            leaving.extend((what != ServiceFate::Freezes && is_to_run).then_some(moving));
-        }
+        reasons.extend(stays(case, name, report, id, service));
     }
-    leaving
 }
 
 /// Returns a reason if HA does nothing for this service when its node goes down.
@@ -347,49 +313,9 @@ pub(super) fn moves_first(
     counts: impl Fn(&str, Option<&NodeName>) -> bool,
 ) -> bool {
     let witnesses = witnesses(&case.fresh_nodes);
-    let migrates = |ha: &Ha| {
-        let mut services = ha
-            .services()
-            .filter(|(id, it)| counts(id, it.node.as_ref()));
-        let is_started = services.any(|(_, it)| it.state == Some(ServiceState::Started));
-        let fate = what_becomes(&ha.config, case.request.action);
-        is_started && fate == ServiceFate::Moves && !ha.is_disarmed() && !ha.is_disarming()
-    };
-    case.request.action.stops_guests()
-        && !witnesses.is_empty()
-        && witnesses.iter().all(|(_, ha)| migrates(ha))
-}
-
-/// The fate of a service when its node goes down.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum ServiceFate {
-    Freezes,
-    IsTakenOver,
-    Moves,
-}
-
-impl ServiceFate {
-    fn words(self, node: &NodeName) -> String {
-        match self {
-            Self::Freezes => format!("stops it, and it stays down until {node} is back"),
-            Self::IsTakenOver => "stops it, and another node takes it over".to_owned(),
-            Self::Moves => "moves it to another node first".to_owned(),
-        }
-    }
-}
-
-fn what_becomes(config: &HaConfig, action: Action) -> ServiceFate {
-    let policy = config.datacenter.as_ref();
-    let policy = policy.and_then(|datacenter| datacenter.shutdown_policy.as_ref());
-    match policy {
-        Some(ShutdownPolicy::Freeze) => ServiceFate::Freezes,
-        Some(ShutdownPolicy::Failover) => ServiceFate::IsTakenOver,
-        Some(ShutdownPolicy::Migrate) => ServiceFate::Moves,
-        // Assume that an unknown policy is the one that can hold up the shutdown.
-        Some(ShutdownPolicy::Other(_)) => ServiceFate::Moves,
-        Some(ShutdownPolicy::Conditional) | None if action == Action::Shutdown => {
-            ServiceFate::IsTakenOver
-        }
-        Some(ShutdownPolicy::Conditional) | None => ServiceFate::Freezes,
-    }
+    let action = case.request.action;
+    !witnesses.is_empty()
+        && witnesses
+            .iter()
+            .all(|(_, ha)| migrates_first(ha, action, &counts))
 }

@@ -15,7 +15,6 @@ mod dependencies;
 mod findings;
 mod guests;
 mod ha;
-mod ha_capacity;
 mod lease_end;
 mod leases;
 mod local;

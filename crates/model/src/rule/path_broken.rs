@@ -138,7 +138,8 @@ fn finding(node: &FreshNode<'_>, subject: Thing, needs: &[(&Need, &Defect)]) -> 
 fn remedy(node: &NodeName, defect: &Defect) -> String {
     match defect {
         Defect::VlanNotCarried { interface, vlan } => format!(
-            "Add VLAN {vlan} to `bridge-vids` (or the `trunks` of Open vSwitch) in /etc/network/interfaces on {node}. \
+            "Add VLAN {vlan} to `bridge-vids` (or the `trunks` of Open vSwitch) in /etc/network/interfaces on {node}, \
+             and make the bridge VLAN-aware if it is not. \
              `bridge vlan show dev {interface}` shows the running VLANs."
         ),
         Defect::VlanTaken { vlan, by, .. } => {

@@ -153,17 +153,20 @@ impl<'a> Directory<'a> {
 /// Returns the guest's plugged-in cards, each with its network.
 pub(crate) fn cards(guest: &Guest) -> impl Iterator<Item = (&GuestNet, Purpose)> {
     let cards = guest.config.iter().flat_map(|config| &config.nets);
-    cards.filter(|card| !card.is_unplugged).filter_map(|card| {
-        let bridge = IfaceName::new(card.bridge.clone()?).ok()?;
-        let vlan = card.vlan.map(VlanId::get);
-        Some((card, Purpose::Guests { bridge, vlan }))
-    })
+    let plugged_in = cards.filter(|card| !card.is_unplugged);
+    plugged_in.filter_map(|card| Some((card, network_of(card)?)))
+}
+
+pub(crate) fn network_of(card: &GuestNet) -> Option<Purpose> {
+    let bridge = IfaceName::new(card.bridge.clone()?).ok()?;
+    let vlan = card.vlan.map(VlanId::get);
+    Some(Purpose::Guests { bridge, vlan })
 }
 
 /// Returns the storages of the disks that the guest runs from.
 pub(crate) fn storages(guest: &Guest) -> impl Iterator<Item = &str> {
     let disks = guest.config.iter().flat_map(|config| &config.disks);
-    let used = disks.filter(|disk| !disk.cdrom && !disk.slot.starts_with("unused"));
+    let used = disks.filter(|disk| !disk.cdrom && disk.is_attached());
     used.filter_map(|disk| disk.storage.as_deref())
 }
 

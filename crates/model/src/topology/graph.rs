@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::change::{self, Change};
 use super::directory::{Directory, uses};
 use super::stack::{is_port, is_veth, port_state};
-use super::trace::Tracer;
+use super::trace::{Tracer, guest_network};
 use super::view::NodeView;
 use super::{Need, PathState, cables};
 use crate::cluster::{Cluster, Derived, FreshNode, HeldFact, Node, Now, limit_ms};
@@ -295,6 +295,15 @@ impl Graph {
     pub fn current(&self) -> impl Iterator<Item = (&NodeName, &GraphNode)> {
         self.nodes.iter().filter(|(_, node)| node.is_current)
     }
+}
+
+/// Traces a guest network that the node does not need yet. `None` if its interfaces are unknown.
+pub(crate) fn guest_need(node: &FreshNode<'_>, purpose: &Purpose) -> Option<Need> {
+    let reporter = Reporter {
+        node: node.node,
+        fresh: Some(*node),
+    };
+    reporter.view().map(|view| guest_network(&view, purpose))
 }
 
 /// Returns the node's cards. A veth counts only if a path uses it.

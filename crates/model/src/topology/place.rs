@@ -9,9 +9,8 @@
 
 use core::net::IpAddr;
 
-use super::{
-    CollectorMachine, GraphNode, Need, Path, ServicePlace, SharedService, Site, Stack, cards,
-};
+use super::directory::cards;
+use super::{CollectorMachine, GraphNode, Need, Path, ServicePlace, SharedService, Site, Stack};
 use crate::cluster::witness::nodelist;
 use crate::cluster::{Cluster, FreshNode, Now};
 use crate::purpose::Purpose;

@@ -166,6 +166,14 @@ impl Stack {
             (_, Some(tag)) if is_unaware => {
                 search.stack.vlans.push(tag);
                 search.descend(link, None);
+                // Proxmox VE needs an uplink, and adds a VLAN interface such as `nic0.30` to each.
+                let uplinks = search.uplinks(link);
+                let is_too_long =
+                    |it: &&Link| IfaceName::new(format!("{}.{tag}", it.name)).is_err();
+                if uplinks.is_empty() || uplinks.iter().any(is_too_long) {
+                    let (interface, vlan) = (bridge.clone(), tag);
+                    search.fail(Defect::VlanNotCarried { interface, vlan });
+                }
             }
             _ => {
                 search.stack.vlans.extend(tag);

@@ -340,16 +340,7 @@ impl Tracer<'_, '_> {
 
     fn guest_networks(&self) -> Vec<Need> {
         let mut needs: BTreeMap<Purpose, Need> = BTreeMap::new();
-        let trace = |purpose: &Purpose| {
-            let stack = match purpose {
-                Purpose::Guests { bridge, vlan } => {
-                    let tag = vlan.and_then(|id| VlanId::new(id.into()).ok());
-                    Stack::of_guest(self.view, bridge, tag)
-                }
-                _ => Stack::default(),
-            };
-            Need::new(purpose.clone(), vec![stack.into()])
-        };
+        let trace = |purpose: &Purpose| guest_network(self.view, purpose);
         for guest in self.running_guests() {
             for (card, purpose) in cards(guest) {
                 if needs.len() < MAX_NEEDS || needs.contains_key(&purpose) {
@@ -373,6 +364,17 @@ impl Tracer<'_, '_> {
         }
         needs.into_values().collect()
     }
+}
+
+pub(super) fn guest_network(view: &NodeView<'_>, purpose: &Purpose) -> Need {
+    let stack = match purpose {
+        Purpose::Guests { bridge, vlan } => {
+            let tag = vlan.and_then(|id| VlanId::new(id.into()).ok());
+            Stack::of_guest(view, bridge, tag)
+        }
+        _ => Stack::default(),
+    };
+    Need::new(purpose.clone(), vec![stack.into()])
 }
 
 /// Returns each next hop, and whether it is a backup.

@@ -108,7 +108,7 @@ fn node_without_quorum_is_no_witness() {
     });
     let verdict = reboot(&fixture, "pve-03");
     let kinds: Vec<ReasonKind> = verdict.reasons.iter().map(|it| it.kind).collect();
-    assert!(kinds.contains(&ReasonKind::ServiceMoves), "{kinds:?}");
+    assert!(kinds.contains(&ReasonKind::GuestsFrozen), "{kinds:?}");
     assert!(!kinds.contains(&ReasonKind::HaMaster), "{kinds:?}");
 }
 

@@ -169,7 +169,9 @@ fn harm_of(
                 state,
                 ServiceState::Migrate | ServiceState::Relocate | ServiceState::Recovery
             );
-            let is_tied = situation.is_tied(target);
+            // The shutdown waits only for services that are to run.
+            let is_idle = matches!(state, ServiceState::Stopped | ServiceState::Error);
+            let is_tied = !is_idle && situation.is_tied(target);
             let waits = situation.policy == Some(ShutdownPolicy::Migrate) && is_tied;
             (is_moving || waits).then_some("a service is stuck")
         }

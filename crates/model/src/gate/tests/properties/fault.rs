@@ -234,6 +234,9 @@ fn without_services(situation: &Situation) -> Ha {
         lrm: (1..=situation.nodes).map(lrm).collect(),
         manager: Some(ManagerStatus {
             service_status: Some([].into()),
+            node_status: (1..=situation.nodes)
+                .map(|id| (node_name(id), facts::ha::HaNodeState::Online))
+                .collect(),
             ..ManagerStatus::default()
         }),
         config: HaConfig {

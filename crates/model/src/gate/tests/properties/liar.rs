@@ -113,10 +113,9 @@ fn lrm(ha: &mut Ha, id: u32) -> &mut facts::ha::LrmStatus {
 fn on_local_storage(report: &mut NodeReport) {
     let guests = known_mut(&mut report.guests).unwrap();
     guests.here[0].config.as_mut().unwrap().disks = vec![GuestDisk {
-        slot: "scsi0".to_owned(),
+        slot: "ide2".to_owned(),
         storage: Some("store".to_owned()),
-        cdrom: false,
-        shared: false,
+        cdrom: true,
         ..GuestDisk::default()
     }];
     report.storage = storage(StorageKind::Zfs);
