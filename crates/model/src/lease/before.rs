@@ -48,6 +48,10 @@ pub enum Sign {
     ClockSynchronised,
     /// HA managed this service on the node, and the service was not in the error state.
     Service(String),
+    /// The guest ran on the node, and starts at boot or is kept running by HA.
+    Guest(u32),
+    /// The storage was active on the node, and its guests or HA guests use it.
+    Storage(String),
     /// A Ceph monitor on this node was in quorum.
     CephMonitor(String),
     /// The number of running OSDs in the cluster.

@@ -1,6 +1,7 @@
 //! Checks whether a node has recovered. Everything that was healthy when the lease was taken must
 //! be healthy again. Earlier faults and faults elsewhere do not block the end of the lease.
 
+mod guests;
 mod switch;
 
 use std::collections::BTreeSet;
@@ -67,6 +68,7 @@ fn signs(scene: &Scene<'_>, node: &FreshNode<'_>) -> BTreeSet<Sign> {
         }));
     }
     signs.extend(knet(scene, node));
+    signs.extend(guests::signs(scene, node));
     signs.extend(needs(scene, node.name(), PathState::Up).map(Sign::Need));
     let lrm = |ha: &Ha| ha.lrm.get(node.name())?.mode.clone();
     if node.ha().and_then(lrm) == Some(LrmMode::Active) {
@@ -395,6 +397,8 @@ impl Sign {
             // A guest can have left, and its network with it. The gateway is always needed.
             Self::Need(Purpose::Gateway) => true,
             Self::Need(purpose) => needs(scene, node, PathState::Down).any(|it| it == *purpose),
+            Self::Guest(id) => action.stops_guests() && guests::is_missing(scene, node, *id),
+            Self::Storage(id) => guests::is_storage_wanted(scene, node, id),
             Self::Link(_) | Self::BondPort { .. } => action != Action::Network,
             Self::Vlans { port, first, last } => {
                 let covers = |vlan: u16| {
@@ -419,14 +423,17 @@ impl Sign {
             Self::Link(_)
             | Self::BondPort { .. }
             | Self::Need(_)
+            | Self::Storage(_)
             | Self::To { .. }
             | Self::From { .. }
             | Self::CephMonitor(_)
             | Self::CephOsds(_)
             | Self::CephUnclean(_) => true,
-            Self::Vlans { .. } | Self::LrmActive | Self::ClockSynchronised | Self::Service(_) => {
-                false
-            }
+            Self::Vlans { .. }
+            | Self::Guest(_)
+            | Self::LrmActive
+            | Self::ClockSynchronised
+            | Self::Service(_) => false,
         }
     }
 
@@ -434,6 +441,8 @@ impl Sign {
     fn missing(&self, node: &NodeName, now: &BTreeSet<Self>) -> String {
         match self {
             Self::Service(id) => format!("HA has given up on {id}, which ran on {node}"),
+            Self::Guest(id) => format!("guest {id} of {node} is not reported running yet"),
+            Self::Storage(id) => format!("storage {id} is not reported active on {node} yet"),
             Self::CephMonitor(id) => format!("monitor {id} of {node} is not back in Ceph's quorum"),
             Self::CephOsds(before) => match osds_up(now) {
                 Some(up) => format!("{up} OSDs are up, of {before} before"),
