@@ -4,4 +4,5 @@ use super::*;
 
 mod boot;
 mod conf;
+mod guests;
 mod well;
