@@ -27,6 +27,12 @@ pub struct Ceph {
     pub daemons: Option<Vec<Daemon>>,
     /// The networks configured in ceph.conf. `None` if that file was not read.
     pub networks: Option<CephNetworks>,
+    /// The OSDs that should run and do not. One that an operator has taken out is not listed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub osds_down: Option<Vec<DownOsd>>,
+    /// The slowest of the heartbeats that Ceph warns of. Empty if the warning is muted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slow_heartbeats: Option<Vec<SlowHeartbeat>>,
 }
 
 impl Ceph {
@@ -43,8 +49,51 @@ impl Ceph {
             mgrmap: self.mgrmap.or(other.mgrmap),
             daemons: self.daemons.or(other.daemons),
             networks: self.networks.or(other.networks),
+            osds_down: self.osds_down.or(other.osds_down),
+            slow_heartbeats: self.slow_heartbeats.or(other.slow_heartbeats),
         }
     }
+
+    /// Returns the monitors that are not in the quorum.
+    pub fn monitors_down(&self) -> Option<Vec<String>> {
+        let quorum = self.quorum_names.as_ref()?;
+        let all = self.monmap.as_ref()?.mons.as_ref()?.iter();
+        let down = all.filter(|mon| !quorum.contains(&mon.name));
+        Some(down.map(|mon| mon.name.clone()).collect())
+    }
+
+    /// Returns the number of placement groups that lack the OSDs to serve I/O. Those that are only
+    /// peering, or unknown to a new manager, do not count.
+    pub fn blocked_pgs(&self) -> Option<u64> {
+        let is_blocked = |word: &str| matches!(word, "peered" | "down" | "incomplete");
+        let groups = self.pgmap.as_ref()?.pgs_by_state.iter();
+        let blocked = groups.filter(|group| group.state_name.split('+').any(is_blocked));
+        Some(blocked.fold(0_u64, |sum, group| sum.saturating_add(group.count)))
+    }
+
+    /// Returns the cluster-wide flags that Ceph warns of, such as `noout`.
+    pub fn flags(&self) -> Vec<&str> {
+        let checks = self.health.as_ref().map(|health| &health.checks);
+        let flags = checks.and_then(|checks| checks.get("OSDMAP_FLAGS")?.flags());
+        flags.unwrap_or_default()
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DownOsd {
+    pub id: u32,
+    /// Whether Ceph has given up waiting and moves its data elsewhere. Ceph's health then no longer
+    /// mentions the OSD.
+    pub is_out: bool,
+}
+
+/// Two OSDs whose heartbeats took more than a second on average, within the last 15 minutes.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct SlowHeartbeat {
+    /// The OSDs, the lower id first.
+    pub osds: [u32; 2],
+    /// Whether this is on the cluster network, and not on the public one.
+    pub is_back: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,6 +124,14 @@ pub struct HealthCheck {
     /// Whether an operator muted the check.
     #[serde(default)]
     pub muted: bool,
+}
+
+impl HealthCheck {
+    /// Returns the flags in a summary such as `noout,norebalance flag(s) set`.
+    pub fn flags(&self) -> Option<Vec<&str>> {
+        let flags = self.summary.message.strip_suffix(" flag(s) set")?;
+        Some(flags.split(',').collect())
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,26 +1,34 @@
-//! Parses Ceph's JSON output: `quorum_status`, `health detail`, `status`, `node ls` and
-//! `ok-to-stop`.
+//! Parses Ceph's JSON output: `quorum_status`, `health detail`, `status`, `node ls`, `osd info`
+//! and `ok-to-stop`.
 
 pub mod conf;
 pub mod ok_to_stop;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use crate::ceph::{Ceph, Daemon, DaemonKind};
+use crate::ceph::{Ceph, Daemon, DaemonKind, DownOsd, SlowHeartbeat};
 use crate::text::Unreadable;
 
 /// Parses one response, detecting the command from its keys. Missing parts are `None`.
 pub fn parse(text: &str) -> Result<Ceph, Unreadable> {
+    if text.trim_start().starts_with("[{") || text.trim() == "[]" {
+        let osds: Vec<OsdInfo> = Unreadable::unless_json(text)?;
+        return Ok(Ceph {
+            osds_down: Some(osds.iter().filter_map(OsdInfo::down).collect()),
+            ..Ceph::default()
+        });
+    }
     if !text.trim_start().starts_with('{') {
         return Err(Unreadable::complaint(text));
     }
     let mut answer: Map<String, Value> = Unreadable::unless_json(text)?;
+    let slow_heartbeats = answer.get("checks").map(slow_heartbeats);
     if answer.contains_key("checks") {
         answer = Map::from_iter([("health".to_owned(), answer.into())]);
     }
@@ -37,8 +45,52 @@ pub fn parse(text: &str) -> Result<Ceph, Unreadable> {
     };
     match ceph {
         Ok(ceph) if ceph == Ceph::default() => Err(Unreadable::foreign(text)),
-        Ok(ceph) => Ok(ceph),
+        Ok(ceph) => Ok(Ceph {
+            slow_heartbeats,
+            ..ceph
+        }),
         Err(error) => Err(Unreadable::from_json(text, &error)),
+    }
+}
+
+/// Reads the OSDs from details such as `Slow OSD heartbeats on back from osd.2 [] to osd.1 []
+/// 1213.423 msec`. Ceph lists the ten slowest for each network.
+fn slow_heartbeats(checks: &Value) -> Vec<SlowHeartbeat> {
+    let mut slow = BTreeSet::new();
+    for (name, is_back) in [
+        ("OSD_SLOW_PING_TIME_FRONT", false),
+        ("OSD_SLOW_PING_TIME_BACK", true),
+    ] {
+        let check = checks.get(name);
+        let check = check.filter(|it| it.get("muted") != Some(&Value::Bool(true)));
+        let details = check.and_then(|it| it.get("detail")?.as_array());
+        slow.extend(details.into_iter().flatten().filter_map(|detail| {
+            let words = detail.get("message")?.as_str()?.split(' ');
+            let mut ids = words.filter_map(|word| word.strip_prefix("osd.")?.parse::<u32>().ok());
+            let (one, other) = (ids.next()?, ids.next()?);
+            let osds = [one.min(other), one.max(other)];
+            Some(SlowHeartbeat { osds, is_back })
+        }));
+    }
+    slow.into_iter().collect()
+}
+
+/// One entry of `ceph osd info`.
+#[derive(Deserialize)]
+struct OsdInfo {
+    osd: u32,
+    up: u8,
+    r#in: u8,
+    state: Vec<String>,
+}
+
+impl OsdInfo {
+    fn down(&self) -> Option<DownOsd> {
+        let is = |state: &str| self.state.iter().any(|it| it == state);
+        let is_out = self.r#in == 0;
+        let should_run = (!is_out || is("autoout")) && !is("new") && !is("destroyed");
+        let id = self.osd;
+        (self.up == 0 && should_run).then_some(DownOsd { id, is_out })
     }
 }
 

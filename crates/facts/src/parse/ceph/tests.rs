@@ -190,3 +190,48 @@ fn unreadable_ok_to_stop_answer_is_never_a_yes() {
         assert!(ok_to_stop::parse(DaemonKind::Osd, text).is_err(), "{text}");
     }
 }
+
+macro_rules! reef {
+    ($name:literal) => {
+        include_str!(concat!(
+            "../../../fixtures/ceph/captured-reef-18.2.7-",
+            $name
+        ))
+    };
+}
+
+#[test]
+fn osd_is_down_unless_it_was_taken_out_on_purpose() {
+    let down = |text: &str| parse(text).unwrap().osds_down.unwrap();
+    let info = reef!("auto-out-osd_info.json");
+    let osd = |id, is_out| DownOsd { id, is_out };
+    assert_eq!(down(info), [osd(2, true)]);
+    assert_eq!(down(&info.replace("\"in\":0", "\"in\":1")), [osd(2, false)]);
+    assert_eq!(down(&info.replace("\"autoout\",", "")), []);
+    for state in ["new", "destroyed"] {
+        assert_eq!(down(&info.replace("exists", state)), []);
+    }
+    assert_eq!(down("[]\n"), []);
+    assert!(parse("[errno 110] RADOS timed out").is_err());
+}
+
+#[test]
+fn slow_heartbeats_name_each_pair_once_per_network() {
+    let slow = |text: &str| parse(text).unwrap().slow_heartbeats;
+    let health = reef!("slow-heartbeats-health-detail.json");
+    let pairs = slow(health).unwrap();
+    let back = pairs.iter().filter(|it| it.is_back).map(|it| it.osds);
+    assert_eq!(Vec::from_iter(back), [[0, 1], [0, 2], [1, 2]]);
+    assert_eq!(pairs.len(), 6);
+    let muted = health.replace("\"muted\":false", "\"muted\":true");
+    assert_eq!(slow(&muted), Some(Vec::new()));
+    // `status` has no details.
+    assert_eq!(slow(reef!("rbd-only-status.json")), None);
+}
+
+#[test]
+fn only_groups_without_enough_osds_are_blocked() {
+    let blocked = |text| parse(text).unwrap().blocked_pgs();
+    assert_eq!(blocked(reef!("two-osds-down-status.json")), Some(8));
+    assert_eq!(blocked(reef!("cephfs-recovering-status.json")), Some(0));
+}
