@@ -11,6 +11,7 @@ use facts::parse::ceph;
 use facts::read_error::{ReadError, ReadErrorKind};
 use facts::report::{Fact, Family};
 use proto::v1;
+use serde_json::{Value, json};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
@@ -21,7 +22,7 @@ use crate::source::pve_version::CounterChecks;
 use crate::source::{self, Wake};
 
 /// Maximum number of Ceph probes per daemon kind within `IN`.
-const MAX_CEPH_PROBES: usize = 60;
+const MAX_CEPH_PROBES: usize = 240;
 /// The limit for `/etc/pve` probes, each of which is one small read.
 const MAX_ETC_PVE_PROBES: usize = 600;
 const IN: Duration = Duration::from_secs(60);
@@ -31,9 +32,6 @@ const REPORT_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Maximum number of daemons in one probe.
 const MAX_IDS: usize = 64;
 const MAX_ID_BYTES: usize = 64;
-/// Connection timeout for `ceph`, in seconds. By default it waits five minutes if the monitors have
-/// no quorum.
-const CONNECT_TIMEOUT_S: &str = "3";
 
 /// The reason why a probe is not answered.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -190,7 +188,7 @@ async fn etc_pve(
 
 fn joining(host: &Host, node: &NodeName) -> Result<String, ProbeRefusal> {
     let announced = announced_by(host, node).map_err(|error| failed(&error))?;
-    Ok(serde_json::json!(announced).to_string())
+    Ok(json!(announced).to_string())
 }
 
 /// The times of recent probes, by kind.
@@ -301,14 +299,8 @@ fn ok_to_stop(
             return Err(ProbeRefusal::NoSuchDaemon { id: id.clone() });
         }
     }
-    let word = match what {
-        DaemonKind::Mon => "mon",
-        DaemonKind::Osd => "osd",
-        _ => "mds",
-    };
-    let mut args = vec![word, "ok-to-stop"];
-    args.extend(ids.iter().map(String::as_str));
-    let output = ceph(host, &args)?;
+    let prefix = format!("{what} ok-to-stop");
+    let output = ceph(host, json!({"prefix": prefix, "ids": ids}))?;
     // Take the daemon ids from ceph's output, not from the request: an approval covers only the
     // daemons that it names.
     let answer = ceph::ok_to_stop::parse(what, &output.text).map_err(ReadError::from)?;
@@ -321,12 +313,12 @@ fn ok_to_stop(
 
 /// Returns all daemons of one kind that the monitors know.
 fn known_to_ceph(host: &Host, what: &DaemonKind) -> Result<Vec<String>, ProbeRefusal> {
-    let args: &[&str] = match what {
+    let prefix = match what {
         // A monitor that never joined has no host, but is still in the monitor map.
-        DaemonKind::Mon => &["quorum_status", "-f", "json"],
-        _ => &["node", "ls", "-f", "json"],
+        DaemonKind::Mon => "quorum_status",
+        _ => "node ls",
     };
-    let output = ceph(host, args)?;
+    let output = ceph(host, json!({"prefix": prefix, "format": "json"}))?;
     let output = ceph::parse(&output.text).map_err(ReadError::from)?;
     if *what == DaemonKind::Mon {
         let mons = output.monmap.and_then(|map| map.mons).into_iter().flatten();
@@ -337,11 +329,8 @@ fn known_to_ceph(host: &Host, what: &DaemonKind) -> Result<Vec<String>, ProbeRef
     Ok(of_kind.map(|daemon| daemon.id).collect())
 }
 
-fn ceph(host: &Host, args: &[&str]) -> Result<CephOutput, ProbeRefusal> {
-    let before = ["--connect-timeout", CONNECT_TIMEOUT_S];
-    let args = before.iter().chain(args).map(|arg| (*arg).to_owned());
-    let answer = host.ask_ceph(&args.collect::<Vec<String>>());
-    answer
+fn ceph(host: &Host, command: Value) -> Result<CephOutput, ProbeRefusal> {
+    host.ask_ceph(&[command])
         .map_err(|error| ReadError::from(&error))?
         .ok_or(ProbeRefusal::NoCeph)
 }

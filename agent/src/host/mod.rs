@@ -24,6 +24,7 @@ use std::time::Duration;
 
 use facts::read_error::{ReadError, ReadErrorKind};
 use jiff::Timestamp;
+use serde_json::Value;
 
 pub(crate) use command::HostCommand;
 pub(crate) use file::Edit;
@@ -70,11 +71,11 @@ impl From<&HostError> for ReadError {
     }
 }
 
-/// The output of a `ceph` command.
+/// Ceph's answers and messages, one per line.
 #[derive(Debug)]
 pub(crate) struct CephOutput {
     pub(crate) text: String,
-    /// The command exited with code 0.
+    /// All commands succeeded.
     pub(crate) is_success: bool,
 }
 
@@ -308,17 +309,30 @@ impl Host {
         Ok(answers)
     }
 
-    /// Runs `ceph` on a live node with validated arguments. Returns `None` if it is not installed.
-    pub(crate) fn ask_ceph(&self, args: &[String]) -> Result<Option<CephOutput>, HostError> {
-        /// The path of `ceph`, the only program that is run with variable arguments.
-        const CEPH: &str = "usr/bin/ceph";
+    /// Sends commands to Ceph's monitors from a live node, until one fails. Returns `None` if Python
+    /// is not installed.
+    ///
+    /// `ceph` spends most of its CPU time on its own start, for every command. A short script with
+    /// the same library answers all of them for a third of that.
+    pub(crate) fn ask_ceph(&self, commands: &[Value]) -> Result<Option<CephOutput>, HostError> {
+        /// The only program that is run with variable arguments.
+        const PYTHON: &str = "usr/bin/python3";
         let Some(timeouts) = &self.timeouts else {
             return Ok(None);
         };
         let service = HostService::Ceph;
-        let ceph = self.root.join(CEPH).display().to_string();
-        let output = self.unless_hanging(&ceph, Some(service), || {
-            command::run(&ceph, args, service.name(), timeouts)
+        let python = self.root.join(PYTHON).display().to_string();
+        // `-I` keeps the working directory and the user's modules out of the import path.
+        let mut args = Vec::from(["-I", "-c", include_str!("ceph.py")].map(str::to_owned));
+        args.extend(commands.iter().map(Value::to_string));
+        let output = self.unless_hanging(service.name(), Some(service), || {
+            command::run(&python, &args, service.name(), timeouts).map_err(|error| match error {
+                HostError::Deadline { after, .. } => HostError::Deadline {
+                    what: service.name().to_owned(),
+                    after,
+                },
+                other => other,
+            })
         });
         Ok(output?.map(|output| CephOutput {
             text: file::into_text(output.bytes),

@@ -127,7 +127,7 @@ const NODE_LS: &str =
 const QUORUM: &str =
     include_str!("../../../crates/facts/fixtures/ceph/written-quincy-quorum_status.json");
 
-/// A node whose `ceph` is a shell script.
+/// A node on which a shell script answers in place of Ceph.
 struct Node {
     root: tempfile::TempDir,
 }
@@ -141,11 +141,11 @@ impl Node {
         let asked = asked.display();
         let node_ls = printing(NODE_LS, "", 0);
         let script = format!(
-            "#!/bin/sh\necho \"$*\" >>'{asked}'\ncase \"$*\" in *'node ls'*) {{\n{node_ls}\n}} ;; esac\n{script}\n"
+            "#!/bin/sh\nshift 3\necho \"$*\" >>'{asked}'\ncase \"$*\" in *'node ls'*) {{\n{node_ls}\n}} ;; esac\n{script}\n"
         );
-        std::fs::write(bin.join("ceph"), script).unwrap();
+        std::fs::write(bin.join("python3"), script).unwrap();
         let mode = std::fs::Permissions::from_mode(0o755);
-        std::fs::set_permissions(bin.join("ceph"), mode).unwrap();
+        std::fs::set_permissions(bin.join("python3"), mode).unwrap();
         node
     }
 
@@ -160,9 +160,10 @@ impl Node {
         self.root.path().join("asked")
     }
 
-    /// Returns the arguments of each call of the fake `ceph`, one call per line.
-    fn asked(&self) -> String {
-        std::fs::read_to_string(self.asked_path()).unwrap_or_default()
+    /// Returns the commands that Ceph got.
+    fn asked(&self) -> Vec<Value> {
+        let text = std::fs::read_to_string(self.asked_path()).unwrap_or_default();
+        Vec::from_iter(text.lines().map(|line| serde_json::from_str(line).unwrap()))
     }
 
     fn answer(&self, what: DaemonKind, ids: &[&str], timeouts: Duration) -> Result<Value, String> {
@@ -277,8 +278,8 @@ fn ceph_probe_fails_on_a_node_without_ceph() {
     let answer = node.answer(DaemonKind::Osd, &["3"], LONG);
     assert_eq!(answer, Err(ProbeRefusal::NoCeph.to_string()));
     assert_eq!(
-        node.asked(),
-        "",
+        node.asked().len(),
+        0,
         "it would wait for monitors that are not there"
     );
 }
@@ -294,7 +295,7 @@ fn hanging_ceph_times_out_and_is_not_retried() {
             .all(|part| why.contains(part)),
         "{why}"
     );
-    assert_eq!(node.asked().lines().count(), 1);
+    assert_eq!(node.asked().len(), 1);
 }
 
 #[test]
@@ -309,17 +310,15 @@ fn monitor_is_looked_up_before_ok_to_stop() {
     let node = Node::with(&script);
     let answer = node.answer(DaemonKind::Mon, &["pve-02"], LONG).unwrap();
     assert_eq!(answer["ok"], true, "{answer}");
-    let asked =
-        "--connect-timeout 3 quorum_status -f json\n--connect-timeout 3 mon ok-to-stop pve-02\n";
+    let asked = [
+        json!({"prefix": "quorum_status", "format": "json"}),
+        json!({"prefix": "mon ok-to-stop", "ids": ["pve-02"]}),
+    ];
     assert_eq!(node.asked(), asked);
     let node = Node::with(&script);
     let why = node.answer(DaemonKind::Mon, &["pve-99"], LONG).unwrap_err();
     expect![[r#"Ceph's monitors know no daemon "pve-99""#]].assert_eq(&why);
-    assert_eq!(
-        node.asked().lines().count(),
-        1,
-        "nothing was asked about it"
-    );
+    assert_eq!(node.asked().len(), 1, "nothing was asked about it");
 }
 
 #[test]
@@ -350,6 +349,9 @@ fn unknown_osd_or_mds_is_rejected() {
         let why = node.answer(what, &[id], LONG).unwrap_err();
         let id = id.to_owned();
         assert_eq!(why, ProbeRefusal::NoSuchDaemon { id }.to_string());
-        assert_eq!(node.asked(), "--connect-timeout 3 node ls -f json\n");
+        assert_eq!(
+            node.asked(),
+            [json!({"prefix": "node ls", "format": "json"})]
+        );
     }
 }

@@ -18,7 +18,7 @@ use crate::cost;
 use crate::host::{Host, Timeouts};
 use crate::run::hub::HubEvent;
 use crate::run::wakes::{Subscriber, Wakes};
-use crate::source::{Source, due_in};
+use crate::source::{Source, due_in, faults_to_recheck};
 
 /// Minimum idle time after a read, as a multiple of the read's CPU time. This limits each data
 /// source to 5 % of a core.
@@ -28,6 +28,9 @@ const MAX_REST: Duration = Duration::from_secs(30);
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 /// Poll interval for a data source that does not exist on this node.
 const ABSENT_POLL_INTERVAL: Duration = Duration::from_secs(MISSING_EVERY_S);
+/// The interval and the number of the extra reads after a new fault.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(15);
+const RECHECKS: u32 = 8;
 
 /// State shared by the polling loops of all data sources.
 #[derive(Debug, Clone)]
@@ -53,6 +56,7 @@ impl Sampler {
             wakes: self.wakes.listen(source.woken_by),
             sampler: self.clone(),
             failures: 0,
+            rechecks: Rechecks::default(),
         };
         task::spawn(asking.keep_on());
     }
@@ -72,6 +76,27 @@ struct SourceLoop {
     sampler: Sampler,
     /// Number of consecutive failures.
     failures: u32,
+    rechecks: Rechecks,
+}
+
+/// Extra reads after a new fault, which tell a restart from a failure. They end after a while, so
+/// that a lasting fault costs no CPU time.
+#[derive(Debug, Default)]
+struct Rechecks {
+    faults: usize,
+    left: u32,
+}
+
+impl Rechecks {
+    fn due_in(&mut self, faults: usize) -> Option<Duration> {
+        self.left = match faults {
+            0 => 0,
+            _ if faults > self.faults => RECHECKS,
+            _ => self.left.saturating_sub(1),
+        };
+        self.faults = faults;
+        (self.left > 0).then_some(RECHECK_INTERVAL)
+    }
 }
 
 impl SourceLoop {
@@ -116,7 +141,10 @@ impl SourceLoop {
             }
         };
         let pause = self.pause_after(&fact.standing());
-        let pause = due_in(&fact).map_or(pause, |due| due.min(pause));
+        let recheck = self.rechecks.due_in(faults_to_recheck(&fact));
+        let pause = due_in(&fact)
+            .or(recheck)
+            .map_or(pause, |due| due.min(pause));
         self.hand_on(fact, noticed, began).await?;
         Some(SampleTiming { pause, cost })
     }
@@ -237,6 +265,13 @@ mod tests {
             settle: Duration::ZERO,
             collect,
         }
+    }
+
+    #[test]
+    fn only_a_new_fault_is_rechecked() {
+        let mut rechecks = Rechecks::default();
+        let mut count = |faults| (0..100).filter_map(|_| rechecks.due_in(faults)).count();
+        assert_eq!([0, 1, 1, 3, 2, 0].map(&mut count), [0, 8, 0, 8, 0, 0]);
     }
 
     #[tokio::test]

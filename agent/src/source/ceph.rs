@@ -1,21 +1,23 @@
 //! Ceph, if this node is set up for it.
 //!
-//! Without a monitor quorum, `ceph` waits five minutes by default, and `/usr/bin/ceph` is installed
-//! on every Proxmox VE node. So it runs only if there is a `ceph.conf`, and no further command runs
-//! after one has failed.
+//! Ceph's client is installed on every Proxmox VE node, and waits five minutes for monitors that do
+//! not answer. So Ceph is asked only if there is a `ceph.conf`.
 
 use facts::ceph::Ceph;
 use facts::parse::ceph;
 use facts::read_error::ReadError;
 use facts::reading::Reading;
 use facts::text::Parsed;
+use jiff::Timestamp;
+use serde_json::{Value, json};
 
 use crate::host::{Host, HostCommand, RawText};
 use crate::source::reading_builder::ReadingBuilder;
 
 const CEPH: &str = "/usr/bin/ceph";
 
-/// The `ceph` commands to run. If their answers overlap, the earlier command takes precedence.
+/// The commands of a capture, which people can also run by hand. If their answers overlap, the
+/// earlier command takes precedence.
 pub(crate) const COMMANDS: &[HostCommand] = &[
     HostCommand {
         path: CEPH,
@@ -37,7 +39,23 @@ pub(crate) const COMMANDS: &[HostCommand] = &[
         args: &["--connect-timeout", "5", "node", "ls", "-f", "json"],
         words: &["node"],
     },
+    HostCommand {
+        path: CEPH,
+        args: &["--connect-timeout", "5", "osd", "info", "-f", "json"],
+        words: &["info"],
+    },
 ];
+
+/// Returns [`COMMANDS`] in the form that the monitors take.
+fn queries() -> [Value; COMMANDS.len()] {
+    [
+        json!({"prefix": "quorum_status", "format": "json"}),
+        json!({"prefix": "health", "detail": "detail", "format": "json"}),
+        json!({"prefix": "status", "format": "json"}),
+        json!({"prefix": "node ls", "format": "json"}),
+        json!({"prefix": "osd info", "format": "json"}),
+    ]
+}
 
 /// The paths of ceph.conf. The cluster-wide file comes first, because reading it has a deadline:
 /// `/etc/pve` can hang, and on Proxmox VE the other path is a link into it.
@@ -60,7 +78,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Ceph> {
     match (builder.finish(None), configuration) {
         // Use this generic error only if no more specific one was recorded.
         (Reading::Absent, Some(text)) => Reading::Failed(ReadError::other(format!(
-            "{} exists, but {CEPH} gave no output",
+            "{} exists, but Ceph gave no output",
             text.source
         ))),
         (reading, _) => reading,
@@ -95,26 +113,39 @@ fn configuration(host: &Host, builder: &mut ReadingBuilder) -> Option<RawText> {
 /// Merges the answers of all commands. Earlier ones win, so `health detail` overrides the health in
 /// `status`.
 fn ask(host: &Host, builder: &mut ReadingBuilder) -> Option<Ceph> {
-    let mut known: Option<Ceph> = None;
-    for command in COMMANDS {
-        let texts = builder.ask(host, command);
-        let answers = texts
-            .iter()
-            .filter_map(|text| builder.take(text, ceph::parse(&text.text).map(Parsed::whole)));
-        let answers: Vec<Ceph> = answers.collect();
-        if answers.is_empty() && !host.is_captured() {
-            break;
+    let parse = |text: &str| ceph::parse(text).map(Parsed::whole);
+    let mut answers: Vec<Ceph> = Vec::new();
+    if host.is_captured() {
+        for command in COMMANDS {
+            let texts = builder.ask(host, command);
+            answers.extend(
+                texts
+                    .iter()
+                    .filter_map(|it| builder.take(it, parse(&it.text))),
+            );
         }
-        known = known.into_iter().chain(answers).reduce(Ceph::or);
+    } else {
+        let output = builder.found("ceph", host.ask_ceph(&queries()))?;
+        let lines = output.text.lines().filter(|line| !line.trim().is_empty());
+        let at = Timestamp::now();
+        answers.extend(lines.filter_map(|line| builder.take_from("ceph", at, parse(line))));
     }
-    known
+    answers.into_iter().reduce(Ceph::or)
+}
+
+/// Counts the monitors and OSDs that are down.
+pub(super) fn daemons_down(ceph: &Ceph) -> usize {
+    ceph.monitors_down().map_or(0, |down| down.len()) + ceph.osds_down.as_ref().map_or(0, Vec::len)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
     use facts::ceph::HealthStatus;
 
     use super::*;
+    use crate::host::Timeouts;
 
     fn tree(files: &[(&str, &str)]) -> Reading<Ceph> {
         let dir = tempfile::tempdir().unwrap();
@@ -143,6 +174,34 @@ mod tests {
             panic!("it has not failed");
         };
         assert!(error.detail.contains("RADOS timed out"), "{error}");
+    }
+
+    #[test]
+    fn live_reading_starts_one_process() {
+        let root = tempfile::tempdir().unwrap();
+        let calls = root.path().join("calls");
+        let script = format!(
+            "#!/bin/sh\necho $# >>{}\ncat <<'END'\n{}\n\nError EACCES: denied\nEND\n",
+            calls.display(),
+            QUORUM.replace('\n', "")
+        );
+        for (name, text) in [(OWN, "[global]\n"), ("usr/bin/python3", script.as_str())] {
+            let path = root.path().join(name);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(&path, text).unwrap();
+            std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755)).unwrap();
+        }
+        let timeouts = Timeouts::new(std::time::Duration::from_secs(600));
+        let reading = collect(&Host::live_below(root.path(), &timeouts));
+        let Reading::Known {
+            value, problems, ..
+        } = reading
+        else {
+            panic!("{reading:?}");
+        };
+        assert_eq!(value.monitors_down(), Some(Vec::new()));
+        assert_eq!(problems.len(), 1, "{problems:?}");
+        assert_eq!(std::fs::read_to_string(calls).unwrap(), "8\n");
     }
 
     #[test]

@@ -166,6 +166,14 @@ pub(crate) fn due_in(fact: &Fact) -> Option<Duration> {
     }
 }
 
+/// Counts the faults in a fact that may be only a restart, and whose end nothing announces.
+pub(crate) fn faults_to_recheck(fact: &Fact) -> usize {
+    match fact {
+        Fact::Ceph(reading) => reading.known().map_or(0, ceph::daemons_down),
+        _ => 0,
+    }
+}
+
 /// Reads every source once.
 pub(crate) fn report(host: &Host) -> NodeReport {
     let mut report = NodeReport::never_heard();
@@ -184,7 +192,8 @@ pub(crate) fn is_ceph_set_up(host: &Host) -> bool {
     ceph::is_set_up(host)
 }
 
-/// All commands of all sources. The agent runs no others, and a capture records these.
+/// All commands of all sources, which a capture records. The agent runs no others, except that it
+/// asks Ceph through [`Host::ask_ceph`].
 pub(crate) const COMMANDS: &[&[HostCommand]] = &[
     links::COMMANDS,
     bridges::COMMANDS,

@@ -1,5 +1,5 @@
 //! Tests how `quorate check` takes Ceph into account, with real agents. The test cluster has no
-//! Ceph, so each node has a fake `ceph` that answers in the format of ceph 16.2.15
+//! Ceph, so each node has a fake client that answers in the format of ceph 16.2.15
 //! (`crates/facts/fixtures/ceph`).
 //!
 //! Needs root, corosync, iproute2 and util-linux.
@@ -14,24 +14,27 @@ use super::{ask, json};
 const TOKEN_MS: u32 = 2_000;
 const EXTERNAL: &str = "[[dependency]]\nservice = \"collector\"\non = \"external\"\n";
 
-/// A fake `ceph` command. It reports a monitor and an OSD on each of three nodes, and no CephFS.
+/// Replaces the Python that runs the agent's Ceph client. It reports a monitor and an OSD on each
+/// of three nodes, and no CephFS.
 const FAKE: &str = r#"#!/bin/sh
 # A fake: it says what Ceph would say.
-case "$*" in
+shift 3
+for command; do case "$command" in
   *quorum_status*) echo '{"quorum":[0,1,2],"quorum_names":["pve-01","pve-02","pve-03"],"monmap":{"epoch":1,"mons":[{"rank":0,"name":"pve-01"},{"rank":1,"name":"pve-02"},{"rank":2,"name":"pve-03"}]}}' ;;
   *"node ls"*) echo '{"mon":{"pve-01":["pve-01"],"pve-02":["pve-02"],"pve-03":["pve-03"]},"osd":{"pve-01":[0],"pve-02":[1],"pve-03":[2]},"mgr":{"pve-01":["pve-01"]}}' ;;
-  *"health detail"*) echo '{"status":"HEALTH_OK","checks":{},"mutes":[]}' ;;
-  *"status -f json"*) echo '{"health":{"status":"HEALTH_OK","checks":{},"mutes":[]},"osdmap":{"epoch":18,"num_osds":3,"num_up_osds":3,"num_in_osds":3},"fsmap":{"epoch":1,"by_rank":[],"up:standby":0},"mgrmap":{"available":true}}' ;;
-  *"mon ok-to-stop pve-03"*) echo 'quorum should be preserved (pve-01,pve-02) after stopping [pve-03]' >&2 ;;
-  *"osd ok-to-stop 2"*)
+  *health*) echo '{"status":"HEALTH_OK","checks":{},"mutes":[]}' ;;
+  *"osd info"*) echo '[{"osd":0,"up":1,"in":1,"state":["exists","up"]}]' ;;
+  *status*) echo '{"health":{"status":"HEALTH_OK","checks":{},"mutes":[]},"osdmap":{"epoch":18,"num_osds":3,"num_up_osds":3,"num_in_osds":3},"fsmap":{"epoch":1,"by_rank":[],"up:standby":0},"mgrmap":{"available":true}}' ;;
+  *"mon ok-to-stop"*) echo 'quorum should be preserved (pve-01,pve-02) after stopping [pve-03]' ;;
+  *"osd ok-to-stop"*)
     if [ -e /run/osd-is-needed ]; then
       echo '{"ok_to_stop":false,"osds":[2],"num_ok_pgs":14,"num_not_ok_pgs":1,"bad_become_inactive":["1.0"]}'
-      echo 'Error EBUSY: unsafe to stop osd(s) at this time (1 PGs are or would become offline)' >&2
+      echo 'Error EBUSY: unsafe to stop osd(s) at this time (1 PGs are or would become offline)'
       exit 16
     fi
     echo '{"ok_to_stop":true,"osds":[2],"num_ok_pgs":15,"num_not_ok_pgs":0}' ;;
-  *) echo 'Error EINVAL: invalid command' >&2; exit 22 ;;
-esac
+  *) echo 'Error EINVAL: invalid command'; exit 22 ;;
+esac; done
 "#;
 
 fn kinds(verdict: &Value, weight: &str) -> Vec<String> {
@@ -137,7 +140,7 @@ fn reboot_verdict_depends_on_the_answer_from_ceph() {
     let mut cluster =
         TestCluster::with_config(plan, &format!("{RELAXED_THRESHOLDS}{EXTERNAL}")).unwrap();
     let dir = tempfile::tempdir().unwrap();
-    let ceph = dir.path().join("ceph");
+    let ceph = dir.path().join("python3");
     std::fs::write(&ceph, FAKE).unwrap();
     std::fs::set_permissions(&ceph, std::fs::Permissions::from_mode(0o755)).unwrap();
     osd_is_needed_on(&cluster, &["pve-01", "pve-02", "pve-03"]);
@@ -164,7 +167,6 @@ fn reboot_verdict_depends_on_the_answer_from_ceph() {
     pve_01_cannot_lift_the_refusal(&cluster);
     pve_01_alone_refuses(&cluster);
 
-    // Ceph's refusal is cached for a while and shared by all requests.
     let revoke = ["node", "revoke", "pve-01"];
     cluster.collector.command(&cluster.rack, &revoke).unwrap();
     wait_until("Ceph's yes to be reported", TIMEOUT, || {
