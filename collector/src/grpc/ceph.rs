@@ -40,11 +40,21 @@ const _: () = assert!(
     "what is shared must still count when it is judged"
 );
 
+/// Which answers of other callers can be used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reuse {
+    /// Those of a query that is running, or ended within [`SHARED_MS`].
+    Recent,
+    /// Only those of a query that began after this request arrived.
+    Never,
+}
+
 /// Returns Ceph's answers for this request. The result is empty if there is nothing to ask.
 pub(crate) async fn answers(
     keeper: &Keeper,
     declared: &Declarations,
     request: &Request,
+    reuse: Reuse,
 ) -> Vec<CephAnswer> {
     let Some(asking) = asking(keeper, declared, request).await else {
         return Vec::new();
@@ -58,7 +68,7 @@ pub(crate) async fn answers(
             .cloned()
             .collect();
         let keeper = keeper.clone();
-        asked.spawn(async move { answer(&keeper, question, &of).await });
+        asked.spawn(async move { answer(&keeper, question, &of, reuse).await });
     }
     let mut answers = Vec::new();
     while let Some(done) = asked.join_next().await {
@@ -94,8 +104,13 @@ fn may_have_ceph(view: &ClusterView) -> bool {
     facts.any(|fact| **fact != Family::Ceph.absent())
 }
 
-async fn answer(keeper: &Keeper, question: CephQuestion, of: &[NodeName]) -> Vec<CephAnswer> {
-    let until = Instant::now() + ALL_NODES;
+async fn answer(
+    keeper: &Keeper,
+    question: CephQuestion,
+    of: &[NodeName],
+    reuse: Reuse,
+) -> Vec<CephAnswer> {
+    let (came_ms, until) = (keeper.now().mono_ms, Instant::now() + ALL_NODES);
     let cache = keeper.answer_cache().of_ceph(question.what);
     let Ok(mut cache) = timeout_at(until, cache.lock()).await else {
         let timed_out = |node: &NodeName| CephAnswer {
@@ -108,15 +123,23 @@ async fn answer(keeper: &Keeper, question: CephQuestion, of: &[NodeName]) -> Vec
     };
     let now_ms = keeper.now().mono_ms;
     cache.retain(|cached| now_ms.saturating_sub(cached.done_ms) <= SHARED_MS);
-    if let Some(same) = cache.iter().find(|cached| cached.question == question) {
+    let is_usable = |cached: &&CachedAnswers| match reuse {
+        Reuse::Never => cached.began_ms > came_ms,
+        // One failure must not turn all checks of the next seconds into UNKNOWN.
+        Reuse::Recent => cached.done_ms > came_ms || is_settled(&cached.answers),
+    };
+    let same = cache.iter().find(|cached| cached.question == question);
+    if let Some(same) = same.filter(is_usable) {
         return same.answers.clone();
     }
     let answers = ask(keeper, &question, of, until).await;
+    cache.retain(|cached| cached.question != question);
     if cache.len() >= MAX_CACHED {
         cache.remove(0);
     }
     cache.push(CachedAnswers {
         question,
+        began_ms: now_ms,
         done_ms: keeper.now().mono_ms,
         answers: answers.clone(),
     });
@@ -150,6 +173,11 @@ async fn ask(
         }
     }
     answers
+}
+
+/// Whether enough nodes agree, or none has failed.
+fn is_settled(answers: &[CephAnswer]) -> bool {
+    agreeing(answers) >= NEEDED || answers.iter().all(|it| it.said.is_ok())
 }
 
 /// Returns the size of the largest group of equal answers.

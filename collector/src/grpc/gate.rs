@@ -17,6 +17,7 @@ use crate::authorization::refusal::{RefusalReason, Refusals};
 use crate::authorization::role::{Asker, asker};
 use crate::clusters::keepers::Keepers;
 use crate::grpc::accepted;
+use crate::grpc::ceph::Reuse;
 use crate::grpc::enrol::{bounded, node_name};
 use crate::grpc::judged_verdict::{self, JudgedVerdict, basis};
 use crate::grpc::lease::{self, LeaseView};
@@ -196,7 +197,7 @@ impl GateService {
         let fresh_answers = if check.is_watch {
             node_questions::ask_without_ceph(&keeper).await
         } else {
-            node_questions::ask(&keeper, declared, &wanted).await
+            node_questions::ask(&keeper, declared, &wanted, Reuse::Recent).await
         };
         // Asking the nodes can take seconds, in which another collector may have taken over.
         let keeper = match self.judging_keeper(cluster).await {
@@ -289,7 +290,8 @@ impl GateService {
         lookup::check_lease_request(&keeper, declared, &ask).await?;
         // Ask the nodes first: the cluster's task decides synchronously and cannot wait for them.
         if let LeaseRequest::Begin(begin) = &mut ask {
-            begin.fresh_answers = node_questions::ask(&keeper, declared, &begin.request).await;
+            begin.fresh_answers =
+                node_questions::ask(&keeper, declared, &begin.request, Reuse::Never).await;
         }
         let (asker, to_judge) = (ask.asker().to_owned(), ask.to_judge().cloned());
         let mut answer = keeper.lease(ask).await.unwrap_or_else(|| {

@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::declarations::Declarations;
-use crate::grpc::ceph;
+use crate::grpc::ceph::{self, Reuse};
 use crate::keeper::fresh_answers::FreshAnswers;
 use crate::keeper::handle::Keeper;
 use crate::keeper::state::QuestionError;
@@ -28,8 +28,9 @@ pub(crate) async fn ask(
     keeper: &Keeper,
     declared: &Declarations,
     request: &Request,
+    reuse: Reuse,
 ) -> FreshAnswers {
-    let ceph = ceph::answers(keeper, declared, request);
+    let ceph = ceph::answers(keeper, declared, request, reuse);
     let (ceph, hanging) = tokio::join!(ceph, hanging(keeper));
     FreshAnswers { ceph, hanging }
 }

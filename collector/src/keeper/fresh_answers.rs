@@ -35,6 +35,8 @@ impl FreshAnswers {
 #[derive(Debug)]
 pub(crate) struct CachedAnswers {
     pub(crate) question: CephQuestion,
+    /// When the first node was asked.
+    pub(crate) began_ms: u64,
     /// When the last answer arrived.
     pub(crate) done_ms: u64,
     pub(crate) answers: Vec<CephAnswer>,

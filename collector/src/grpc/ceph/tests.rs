@@ -170,7 +170,11 @@ impl FakeCephCluster {
     }
 
     async fn ask(&self) -> Vec<CephAnswer> {
-        let mut answers = answers(&self.keeper, &Declarations::default(), &request()).await;
+        self.ask_with(Reuse::Recent).await
+    }
+
+    async fn ask_with(&self, reuse: Reuse) -> Vec<CephAnswer> {
+        let mut answers = answers(&self.keeper, &Declarations::default(), &request(), reuse).await;
         answers.sort_by_key(|answer| (answer.question.what, answer.node.clone()));
         answers
     }
@@ -230,7 +234,7 @@ async fn cluster_without_ceph_is_not_queried() {
     }
     let before = Instant::now();
     assert_eq!(
-        answers(&keeper, &Declarations::default(), &request()).await,
+        answers(&keeper, &Declarations::default(), &request(), Reuse::Recent).await,
         []
     );
     assert_eq!(before.elapsed(), Duration::ZERO);
@@ -263,7 +267,7 @@ async fn third_node_is_asked_if_two_disagree() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn failure_is_reported_and_cached_briefly() {
+async fn failure_is_reported_and_not_reused() {
     let cluster = FakeCephCluster::of(Reply::TooOften, Reply::Nonsense).await;
     let answers = cluster.ask().await;
     let why = [1, 2]
@@ -272,10 +276,44 @@ async fn failure_is_reported_and_cached_briefly() {
     expect!["pve-02 cannot answer: asked 6 times in 60 s; ask again later; cannot read the answer of pve-03: missing field `what` at line 1 column 2"].assert_eq(&why);
     assert_eq!(cluster.received().len(), 6);
     cluster.ask().await;
-    assert!(cluster.received().is_empty());
-    tokio::time::sleep(Duration::from_millis(SHARED_MS + 1)).await;
-    cluster.ask().await;
     assert_eq!(cluster.received().len(), 6);
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiting_callers_share_a_failure() {
+    let cluster = FakeCephCluster::of(Reply::Nothing, Reply::Nothing).await;
+    let later = async {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        cluster.ask().await
+    };
+    let (one, other) = tokio::join!(cluster.ask(), later);
+    assert_eq!(one, other);
+    assert_eq!(cluster.received().len(), 6);
+}
+
+#[tokio::test(start_paused = true)]
+async fn begin_asks_again_and_later_checks_get_its_answers() {
+    let cluster = FakeCephCluster::of(Reply::Yes, Reply::Yes).await;
+    let checked = cluster.ask().await;
+    let first = cluster.received();
+    tokio::time::sleep(Duration::from_millis(1)).await;
+    let begun = cluster.ask_with(Reuse::Never).await;
+    assert_eq!(cluster.received(), first);
+    assert_ne!(begun, checked);
+    assert_eq!(cluster.ask().await, begun);
+}
+
+#[tokio::test(start_paused = true)]
+async fn begin_does_not_share_a_query_that_is_already_running() {
+    let cluster = FakeCephCluster::of(Reply::Nothing, Reply::Yes).await;
+    let later = async {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let came_ms = cluster.keeper.now().mono_ms;
+        (came_ms, cluster.ask_with(Reuse::Never).await)
+    };
+    let (_, (came_ms, begun)) = tokio::join!(cluster.ask(), later);
+    assert!(are_yes(&begun), "{begun:?}");
+    assert!(begun.iter().all(|it| it.asked_at_ms >= came_ms));
 }
 
 async fn begin(cluster: &FakeCephCluster, ceph: Vec<CephAnswer>) -> LeaseAnswer {
