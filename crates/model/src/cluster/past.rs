@@ -13,6 +13,7 @@ use super::{NodeFacts, Now};
 use crate::fleet::Hearing;
 use facts::bond::Bond;
 use facts::bridge::Bridge;
+use facts::ceph::Ceph;
 use facts::cmap::Cmap;
 use facts::corosync::Corosync;
 use facts::ha::{FencingState, Ha, HaNodeState, LrmState};
@@ -240,6 +241,9 @@ pub struct NodePast {
     pub going_down: Option<GoingDown>,
     /// Set while the node shuts down.
     pub shutdown_progress: Option<ShutdownProgress>,
+    /// Ceph's last answer, while it gives none. Its networks are needed to explain that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_ceph: Option<Box<Ceph>>,
 }
 
 /// The return of a silent node.
@@ -336,6 +340,18 @@ impl NodePast {
         };
     }
 
+    fn ceph(&mut self, before: &NodeFacts, seen: &NodeFacts) {
+        let is = seen.facts.get(&Family::Ceph);
+        if is.is_none_or(|held| held.fact.standing().failed.is_none()) {
+            self.last_ceph = None;
+        } else if let Some(held) = before.facts.get(&Family::Ceph)
+            && let Fact::Ceph(was) = &*held.fact
+            && let Some(was) = was.known()
+        {
+            self.last_ceph = Some(Box::new(was.clone()));
+        }
+    }
+
     pub(super) fn learn(&mut self, before: &NodeFacts, seen: &NodeFacts, now: Now) {
         self.hearing(seen, now);
         if !before.boot_id.is_empty() && before.boot_id != seen.boot_id {
@@ -349,6 +365,7 @@ impl NodePast {
             }
         }
         self.power(seen, now);
+        self.ceph(before, seen);
         let news = |family| {
             let is = seen.facts.get(&family)?;
             let was = before.facts.get(&family);

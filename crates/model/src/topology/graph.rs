@@ -12,6 +12,7 @@ use super::{Need, PathState, cables};
 use crate::cluster::{Cluster, Derived, FreshNode, HeldFact, Node, Now, limit_ms};
 use crate::fleet::Hearing;
 use crate::purpose::Purpose;
+use facts::ceph::Ceph;
 use facts::interfaces::Configuration;
 use facts::name::{IfaceName, NodeName, is_guest_interface};
 use facts::planned::{Planned, Running, plan};
@@ -167,6 +168,14 @@ impl Facts for Reporter<'_> {
         match &self.fresh {
             Some(fresh) => fresh.fact(family),
             None => Some(&self.node.held(family)?.fact),
+        }
+    }
+
+    /// A node that loses its path to Ceph gets no answer from it, and still has the same needs.
+    fn ceph(&self) -> Option<&Ceph> {
+        match self.fact(Family::Ceph)? {
+            Fact::Ceph(reading) => reading.known().or(self.node.past.last_ceph.as_deref()),
+            _ => None,
         }
     }
 }
