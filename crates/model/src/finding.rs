@@ -129,6 +129,10 @@ impl Thing {
             }
             (Self::Node(node), Self::Knet { from, to, .. }) => node == from || node == to,
             (Self::Network(network), Self::Knet { link, .. }) => network == link,
+            // An OSD without the public network is down, and leaves the cluster network too.
+            (Self::Need(node, Purpose::CephPublic), Self::Need(of, Purpose::CephCluster)) => {
+                node == of
+            }
             (Self::Iface(node, iface), Self::Vlan(of, on, _)) => (node, iface) == (of, on),
             _ => false,
         }

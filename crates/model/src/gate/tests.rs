@@ -22,7 +22,7 @@ use facts::reading::{Problem, Reading};
 use facts::tasks::{RunningTask, Task, TaskKind, Tasks};
 
 mod accepting;
-mod ceph;
+pub(crate) mod ceph;
 mod ceph_captures;
 mod findings;
 mod guests;

@@ -5,6 +5,9 @@
 //! missing finding does not prove that a fault is over: [`crate::incident`] decides that.
 
 pub(crate) mod boot_problems;
+#[cfg(test)]
+pub(crate) mod ceph_testing;
+pub(crate) mod ceph_view;
 mod configured;
 #[cfg(test)]
 pub(crate) mod ha_testing;
@@ -38,6 +41,9 @@ pub mod boot_would_fail;
 pub mod bridge_loop;
 pub mod bridge_missing;
 pub mod bridge_without_port;
+pub mod ceph_daemons_down;
+pub mod ceph_heartbeats_slow;
+pub mod ceph_unavailable;
 pub mod cluster_out_of_sight;
 pub mod corosync_config_drift;
 pub mod corosync_even_votes;
@@ -266,6 +272,9 @@ registry! {
     Cluster(path_broken),
     Cluster(address_duplicate),
     Cluster(gateway_down),
+    Cluster(ceph_unavailable),
+    Cluster(ceph_daemons_down),
+    Cluster(ceph_heartbeats_slow),
     Cluster(storage_inactive),
     Cluster(switch_contradicted),
     Cluster(cluster_out_of_sight),

@@ -87,17 +87,12 @@ fn complaint(name: &str, check: &HealthCheck) -> Reason {
         return Reason::note(ReasonKind::CephHealth, subject, text);
     }
     let text = Text::new(format!("Ceph says {severity}"), words);
-    let is_usual = USUAL.contains(&name)
-        || (name == "OSDMAP_FLAGS" && are_usual_flags(&check.summary.message));
+    let are_usual = |flags: Vec<&str>| flags.iter().all(|flag| USUAL_FLAGS.contains(flag));
+    let is_usual =
+        USUAL.contains(&name) || (name == "OSDMAP_FLAGS" && check.flags().is_some_and(are_usual));
     if is_usual && *severity == HealthStatus::Warn {
         return Reason::note(ReasonKind::CephHealth, subject, text);
     }
     let remedy = "If your work can wait, fix that first (`ceph health detail`): it can get worse while a node is down.";
     Reason::warning(ReasonKind::CephHealth, subject, text).remedy(remedy)
-}
-
-/// Whether a health summary such as `noout,norebalance flag(s) set` names only `USUAL_FLAGS`.
-fn are_usual_flags(summary: &str) -> bool {
-    let flags = summary.strip_suffix(" flag(s) set");
-    flags.is_some_and(|flags| flags.split(',').all(|flag| USUAL_FLAGS.contains(&flag)))
 }

@@ -15,7 +15,7 @@ use facts::ceph::{
 };
 use facts::report::Family;
 
-pub(super) fn of_nodes(nodes: u32) -> Ceph {
+pub(crate) fn of_nodes(nodes: u32) -> Ceph {
     let on = |kind: DaemonKind, id: u32, name: String| Daemon {
         kind,
         id: name,

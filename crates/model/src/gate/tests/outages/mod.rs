@@ -3,6 +3,7 @@
 use super::*;
 
 mod boot;
+mod ceph;
 mod conf;
 mod guests;
 mod well;
