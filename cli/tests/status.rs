@@ -219,6 +219,7 @@ fn status() -> v1::GetStatusResponse {
             ledger_error: None,
             receivers: Vec::new(),
             undelivered_alerts: None,
+            subsystems: Vec::new(),
             votes: vec![v1::PartitionVotes {
                 sentence: "OK, 1 of 1 votes, 1 needed, no vote to spare".to_owned(),
                 quorate: true,

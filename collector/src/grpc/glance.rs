@@ -2,7 +2,8 @@
 
 use facts::name::NodeName;
 use model::glance::{
-    BondState, Glance, LinkMatrix, LinkRows, LinkState, NodeBonds, PartitionVotes,
+    BondState, Glance, LinkMatrix, LinkRows, LinkState, NodeBonds, PartitionVotes, Subsystem,
+    SubsystemState,
 };
 use proto::v1;
 
@@ -25,6 +26,20 @@ pub(crate) fn votes(glance: &Glance) -> Vec<v1::PartitionVotes> {
         reported_by: word.whose(glance.nodes),
     };
     glance.votes.iter().map(message).collect()
+}
+
+pub(crate) fn subsystems(glance: &Glance) -> Vec<v1::Subsystem> {
+    let message = |one: &Subsystem| v1::Subsystem {
+        name: one.name.to_owned(),
+        state: i32::from(match one.state {
+            SubsystemState::Ok => v1::SubsystemState::Ok,
+            SubsystemState::Degraded => v1::SubsystemState::Degraded,
+            SubsystemState::Failed => v1::SubsystemState::Failed,
+            SubsystemState::Unknown => v1::SubsystemState::Unspecified,
+        }),
+        sentence: one.to_string(),
+    };
+    glance.subsystems.iter().map(message).collect()
 }
 
 pub(crate) fn link_matrix(matrix: &LinkMatrix) -> v1::LinkMatrix {

@@ -22,7 +22,7 @@ use super::find_cluster;
 use crate::authorization::quota::turn;
 use crate::authorization::role::asker;
 use crate::clusters::keepers::Keepers;
-use crate::grpc::glance::{bonds, glance, link_matrix, votes};
+use crate::grpc::glance::{bonds, glance, link_matrix, subsystems, votes};
 use crate::grpc::history;
 use crate::grpc::incidents::incidents;
 use crate::grpc::receivers::{self, ReceiverHealth, Receivers};
@@ -378,6 +378,7 @@ fn cluster_status(
         },
         ledger_error,
         votes: votes(&glance),
+        subsystems: subsystems(&glance),
         link_matrix: Some(link_matrix(&glance.links)),
         receivers: receivers::messages(receivers, view),
         undelivered_alerts: receivers::undelivered(view),

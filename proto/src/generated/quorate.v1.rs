@@ -4630,6 +4630,27 @@ pub struct ClusterStatus {
     /// How many alerts of this cluster were ever given up. Not set if the ledger cannot be read.
     #[prost(uint64, optional, tag = "13")]
     pub undelivered_alerts: ::core::option::Option<u64>,
+    /// HA, Ceph and the QDevice, as far as the cluster has them.
+    #[prost(message, repeated, tag = "15")]
+    pub subsystems: ::prost::alloc::vec::Vec<Subsystem>,
+}
+/// A one-line summary of HA, Ceph or the QDevice.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Subsystem {
+    /// `HA`, `Ceph` or `QDevice`.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(enumeration = "SubsystemState", tag = "2")]
+    #[serde(
+        rename = "state",
+        serialize_with = "crate::json::field::word::<crate::v1::SubsystemState, _>"
+    )]
+    #[schemars(with = "crate::v1::SubsystemState")]
+    pub state: i32,
+    /// For people: `OK, 3 of 3 monitors, 6 of 6 OSDs up`.
+    #[prost(string, tag = "3")]
+    pub sentence: ::prost::alloc::string::String,
 }
 /// A configured destination of alerts.
 #[derive(serde::Serialize, schemars::JsonSchema)]
@@ -5429,6 +5450,45 @@ pub struct VerdictSummary {
     /// The verdict, for people.
     #[prost(string, tag = "4")]
     pub sentence: ::prost::alloc::string::String,
+}
+/// How well a subsystem works.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum SubsystemState {
+    /// The state is not known.
+    #[serde(rename = "unknown")]
+    Unspecified = 0,
+    #[serde(rename = "ok")]
+    Ok = 1,
+    #[serde(rename = "degraded")]
+    Degraded = 2,
+    #[serde(rename = "failed")]
+    Failed = 3,
+}
+impl SubsystemState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "SUBSYSTEM_STATE_UNSPECIFIED",
+            Self::Ok => "SUBSYSTEM_STATE_OK",
+            Self::Degraded => "SUBSYSTEM_STATE_DEGRADED",
+            Self::Failed => "SUBSYSTEM_STATE_FAILED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SUBSYSTEM_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "SUBSYSTEM_STATE_OK" => Some(Self::Ok),
+            "SUBSYSTEM_STATE_DEGRADED" => Some(Self::Degraded),
+            "SUBSYSTEM_STATE_FAILED" => Some(Self::Failed),
+            _ => None,
+        }
+    }
 }
 /// The state of a node's connection to one peer.
 #[derive(serde::Serialize, schemars::JsonSchema)]

@@ -67,6 +67,15 @@ fn render_cluster(status: &v1::ClusterStatus, width: usize, text: &mut String) {
         let line = "  this collector gives no verdicts while another one also claims the cluster";
         text.push_str(&terminal::wrap(line, INDENT * 2, Some(width)));
     }
+    for one in &status.subsystems {
+        let style = match one.state() {
+            v1::SubsystemState::Ok => PLAIN,
+            v1::SubsystemState::Degraded | v1::SubsystemState::Unspecified => DOUBTFUL,
+            v1::SubsystemState::Failed => BAD,
+        };
+        let words = terminal::foreign(&format!("{} {}", one.name, one.sentence));
+        push(text, &format!("  {words}"), INDENT * 2, width, style);
+    }
     incidents(status, width, text);
     for finding in &status.findings {
         let line = format!("  ! {}", terminal::foreign(finding));

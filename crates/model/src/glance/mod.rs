@@ -1,15 +1,17 @@
-//! A cluster overview for the terminal and the web UI: votes, links between all nodes, and bonds.
+//! A cluster overview for the terminal and the web UI: votes, subsystems, links and bonds.
 //!
 //! Stale facts are shown as unknown. The overview only describes the state; rules judge it.
 
 mod bonds;
 mod links;
+mod subsystems;
 mod votes;
 
 use std::collections::BTreeMap;
 
 pub use bonds::{BondState, NodeBonds};
 pub use links::{LinkMatrix, LinkRows, LinkState};
+pub use subsystems::{Subsystem, SubsystemState};
 pub use votes::PartitionVotes;
 
 use crate::cluster::{Cluster, Now};
@@ -21,6 +23,8 @@ use facts::name::NodeName;
 pub struct Glance {
     /// The votes of each partition, the quorate one first. Empty if no node reports its votes.
     pub votes: Vec<PartitionVotes>,
+    /// HA, Ceph and the QDevice, as far as the cluster has them.
+    pub subsystems: Vec<Subsystem>,
     /// The number of enrolled nodes.
     pub nodes: usize,
     pub links: LinkMatrix,
@@ -47,6 +51,7 @@ impl Glance {
         });
         Self {
             votes: votes::partitions(cluster, now),
+            subsystems: subsystems::all(cluster, now),
             nodes: enrolled.count(),
             links: LinkMatrix::from_cluster(cluster, now),
             bonds: bonds.collect(),

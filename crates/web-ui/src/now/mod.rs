@@ -6,7 +6,9 @@ mod next;
 mod take_down;
 
 use askama::Template;
-use proto::v1::{ClusterStatus, Incident, Lease, ListRisksResponse, PartitionVotes};
+use proto::v1::{
+    ClusterStatus, Incident, Lease, ListRisksResponse, PartitionVotes, Subsystem, SubsystemState,
+};
 
 use crate::causes::CauseList;
 use crate::matrix::{self, LinkPicture};
@@ -94,6 +96,15 @@ impl NowPage<'_> {
             },
         };
         (0..all).map(square).collect()
+    }
+
+    fn symbol_of_subsystem(subsystem: &Subsystem) -> Symbol {
+        match subsystem.state() {
+            SubsystemState::Ok => Symbol::Good,
+            SubsystemState::Degraded => Symbol::Doubtful,
+            SubsystemState::Failed => Symbol::Bad,
+            SubsystemState::Unspecified => Symbol::Unknown,
+        }
     }
 
     fn symbol_of(word: &PartitionVotes) -> Symbol {

@@ -319,6 +319,23 @@ fn start_page_shows_a_dead_switch_as_a_single_cause() {
     expect_file!["dead-switch.txt"].assert_eq(&text);
 }
 
+#[test]
+fn start_page_has_a_line_for_each_subsystem() {
+    let mut sample = sample::healthy("three", &sample::numbered(3));
+    sample.status.subsystems = vec![v1::Subsystem {
+        name: "Ceph".to_owned(),
+        state: v1::SubsystemState::Degraded.into(),
+        sentence: "degraded, 4 of 6 OSDs up".to_owned(),
+    }];
+    let links = Links {
+        base: "/quorate".to_owned(),
+        cluster: String::new(),
+    };
+    let (_, html) = pages(&sample, &links).remove(0);
+    assert!(html.contains(r#"subsystem warn" data-verdict="Ceph unknown""#));
+    assert!(html.contains("<b>Ceph</b> <span>degraded, 4 of 6 OSDs up</span>"));
+}
+
 /// Without LLDP, the worst risk of an MLAG pair is that both halves fail.
 #[test]
 fn start_page_shows_the_risk_of_losing_an_lacp_partner() {

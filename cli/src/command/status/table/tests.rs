@@ -665,3 +665,20 @@ fn newest_backup_is_shown_on_the_last_line() {
     let text = render_status(&answered, 80);
     expect!["newest backup of the collector: 3 d ago"].assert_eq(text.lines().last().unwrap());
 }
+
+#[test]
+fn subsystems_get_a_line_each_below_the_votes() {
+    let line = |name: &str, sentence: &str| v1::Subsystem {
+        name: name.to_owned(),
+        state: v1::SubsystemState::Ok.into(),
+        sentence: sentence.to_owned(),
+    };
+    let mut status = cluster(&["pve-01".to_owned()]);
+    status.subsystems = vec![line("HA", "OK, 1 guest"), line("Ceph", "OK")];
+    let mut text = String::new();
+    render_cluster(&status, 80, &mut text);
+    assert!(
+        text.starts_with("  HA OK, 1 guest\n  Ceph OK\n"),
+        "{text:?}"
+    );
+}
