@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use clap::Subcommand;
 use jiff::SignedDuration;
+use model::kind::ReasonKind;
 use proto::v1;
 
 use super::action::ActionArg;
@@ -205,8 +206,7 @@ fn render_begin(response: &v1::LeaseResponse, action: ActionArg, width: Option<u
     let mut text = verdict_output::render(&verdict, width) + "\n";
     text += &outcome::render(&response.outcome.clone().unwrap_or_default(), width);
     if let Some(lease) = response.lease.as_ref().filter(|_| response.is_done()) {
-        let is_safe = matches!(verdict.answer(), v1::Answer::Go | v1::Answer::Warn);
-        for line in next_steps(lease, action, is_safe) {
+        for line in next_steps(lease, action, &verdict) {
             text += &terminal::wrap(&terminal::foreign(&line), 5, width);
         }
     }
@@ -215,12 +215,14 @@ fn render_begin(response: &v1::LeaseResponse, action: ActionArg, width: Option<u
 
 /// Returns the instructions printed after `maintenance begin`: what to do next, and how the
 /// maintenance ends.
-fn next_steps(lease: &v1::Lease, action: ActionArg, is_safe: bool) -> Vec<String> {
+fn next_steps(lease: &v1::Lease, action: ActionArg, verdict: &v1::Verdict) -> Vec<String> {
     let mut lines = Vec::new();
-    if is_safe {
+    if matches!(verdict.answer(), v1::Answer::Go | v1::Answer::Warn) {
         lines.push("Until you finish, all other maintenance gets NO-GO.".to_owned());
         lines.push("Now do these steps yourself:".to_owned());
-        let steps = (1..).zip(work_steps(lease, action));
+        let mut reasons = verdict.reasons.iter();
+        let stops_ceph = reasons.any(|it| it.kind == ReasonKind::CephOk.name());
+        let steps = (1..).zip(work_steps(lease, action, stops_ceph));
         lines.extend(steps.map(|(number, step)| format!("  {number}. {step}")));
     } else {
         lines.push("If you go on, you risk an outage.".to_owned());
@@ -237,7 +239,7 @@ fn next_steps(lease: &v1::Lease, action: ActionArg, is_safe: bool) -> Vec<String
     lines
 }
 
-fn work_steps(lease: &v1::Lease, action: ActionArg) -> Vec<String> {
+fn work_steps(lease: &v1::Lease, action: ActionArg, stops_ceph: bool) -> Vec<String> {
     let check =
         |what: String| format!("Check again right before you start: `quorate check {what}`");
     let node = match lease.nodes.as_slice() {
@@ -257,12 +259,18 @@ fn work_steps(lease: &v1::Lease, action: ActionArg) -> Vec<String> {
         ActionArg::Network => ("Change the network of", " --action network"),
     };
     let ha = "ha-manager crm-command node-maintenance";
-    vec![
-        format!("Migrate the guests that must keep running. With HA: `{ha} enable {node}`"),
-        check(lease.nodes.join(" ") + option),
-        format!("{verb} {}.", lease.target()),
-        format!("With HA, afterwards: `{ha} disable {node}`"),
-    ]
+    let with_ceph = |step: &str| stops_ceph.then(|| step.to_owned());
+    let steps = [
+        Some(format!(
+            "Migrate the guests that must keep running. With HA: `{ha} enable {node}`"
+        )),
+        with_ceph("Keep Ceph from moving data meanwhile: `ceph osd set noout`"),
+        Some(check(lease.nodes.join(" ") + option)),
+        Some(format!("{verb} {}.", lease.target())),
+        with_ceph("When the OSDs are up again, or if you cancel: `ceph osd unset noout`"),
+        Some(format!("With HA, afterwards: `{ha} disable {node}`")),
+    ];
+    steps.into_iter().flatten().collect()
 }
 
 fn list(args: &Args, client: &Client) -> Result<String, ClientError> {
@@ -327,6 +335,22 @@ mod tests {
     use super::*;
 
     fn steps(nodes: &[&str], action: ActionArg, is_safe: bool) -> String {
+        steps_after(nodes, action, is_safe, ReasonKind::Votes)
+    }
+
+    fn steps_after(nodes: &[&str], action: ActionArg, is_safe: bool, kind: ReasonKind) -> String {
+        let verdict = v1::Verdict {
+            answer: i32::from(if is_safe {
+                v1::Answer::Go
+            } else {
+                v1::Answer::NoGo
+            }),
+            reasons: vec![v1::Reason {
+                kind: kind.name().to_owned(),
+                ..v1::Reason::default()
+            }],
+            ..v1::Verdict::default()
+        };
         let lease = v1::Lease {
             nodes: nodes.iter().map(ToString::to_string).collect(),
             switch: nodes.is_empty().then(|| "sw-b".to_owned()),
@@ -334,7 +358,28 @@ mod tests {
             settles_ms: 30_000,
             ..v1::Lease::default()
         };
-        next_steps(&lease, action, is_safe).join("\n")
+        next_steps(&lease, action, &verdict).join("\n")
+    }
+
+    #[test]
+    fn next_steps_on_a_ceph_node_set_and_unset_noout() {
+        expect![[r#"
+            Until you finish, all other maintenance gets NO-GO.
+            Now do these steps yourself:
+              1. Migrate the guests that must keep running. With HA: `ha-manager crm-command node-maintenance enable pve-03`
+              2. Keep Ceph from moving data meanwhile: `ceph osd set noout`
+              3. Check again right before you start: `quorate check pve-03`
+              4. Reboot pve-03.
+              5. When the OSDs are up again, or if you cancel: `ceph osd unset noout`
+              6. With HA, afterwards: `ha-manager crm-command node-maintenance disable pve-03`
+            The reservation ends by itself after the reboot, once all is healthy for 30 s.
+            If you need more than 60 min, the reservation stays, and Quorate sends a warning.
+            To end it without a reboot: `quorate maintenance end pve-03 --not-rebooted`"#]].assert_eq(&steps_after(
+            &["pve-03"],
+            ActionArg::Reboot,
+            true,
+            ReasonKind::CephOk,
+        ));
     }
 
     #[test]
