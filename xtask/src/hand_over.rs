@@ -13,7 +13,11 @@ use crate::programs::build;
 use crate::shell;
 
 pub(crate) fn to_lab(command: &Command) -> Result<()> {
-    let (profile, dir) = if matches!(command, Command::Bench(_)) {
+    let measures = match command {
+        Command::Trial(trial) => trial.measure_ceph,
+        other => matches!(other, Command::Bench(_)),
+    };
+    let (profile, dir) = if measures {
         ("bench", "target/release")
     } else {
         ("dev", "target/debug")

@@ -18,7 +18,7 @@ use crate::record::Record;
 use crate::score::broken_by_action;
 use crate::scoreboard::{self, Entry};
 use crate::site::Site;
-use crate::{regression, sandbox};
+use crate::{ceph_cost, regression, sandbox};
 
 const OUTPUT: &str = "target/trial";
 /// The pause between the starts of the first trials. Building a site is what needs the processor.
@@ -37,7 +37,7 @@ impl Job {
 
     /// Returns the record of an earlier run of the same trial.
     fn earlier_record(&self) -> Option<Record> {
-        let record = sandbox::read_record(&self.output()).ok()?;
+        let record: Record = sandbox::read_record(&self.output()).ok()?;
         let json = |trial: &Trial| serde_json::to_value(trial).ok();
         (json(&record.trial) == json(&self.trial)).then_some(record)
     }
@@ -46,6 +46,9 @@ impl Job {
 pub(crate) fn run(args: &trial::Trial) -> Result<()> {
     if args.list {
         return list(args.site.as_deref());
+    }
+    if args.measure_ceph {
+        return ceph_cost::run(&Path::new(OUTPUT).join("ceph-cost"));
     }
     let mut report = Report {
         args,
@@ -166,18 +169,19 @@ fn run_all(jobs: &[Job], report: &mut Report<'_>) -> Result<()> {
     let has_time = || deadline.is_none_or(|deadline| Instant::now() < deadline);
     let version =
         xtask::record::commit_and_date().unwrap_or_else(|_| "an unknown commit".to_owned());
+    let task = sandbox::Task::Conduct { version };
     let next = AtomicUsize::new(0);
     thread::scope(|scope| {
         let (sender, results) = mpsc::channel();
         for delay in (0..).map(|index| STAGGER * index).take(at_once) {
-            let (sender, next, version) = (sender.clone(), &next, &version);
+            let (sender, next, task) = (sender.clone(), &next, &task);
             scope.spawn(move || {
                 thread::sleep(delay);
                 while has_time()
                     && let Some(job) = jobs.get(next.fetch_add(1, Ordering::Relaxed))
                 {
                     println!("started {}: {}", job.trial.id, job.trial);
-                    let result = sandbox::run(&job.trial, version, &job.output());
+                    let result = sandbox::run(&job.trial, task, &job.output());
                     if sender.send((job, result)).is_err() {
                         return;
                     }

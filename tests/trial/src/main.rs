@@ -11,6 +11,7 @@
 )]
 
 mod action;
+mod ceph_cost;
 mod driver;
 mod event;
 mod plan;

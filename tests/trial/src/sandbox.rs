@@ -12,21 +12,31 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use quorate_tests::{Container, agent_binary, collector_binary, terminal_binary, wait_until};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use xtask::shell;
 
 use crate::plan::Trial;
-use crate::record::Record;
 use crate::site::{Site, crate_path};
 
 /// The trial's output directory, as the worker sees it.
 pub(crate) const OUTPUT: &str = "/trial/output";
-/// The worker's input: the trial, and the version of Quorate.
+/// The worker's input: the trial, and its [`Task`].
 pub(crate) const TRIAL_FILE: &str = "trial.json";
 pub(crate) const RECORD_FILE: &str = "record.json";
 const WORKER_LOG: &str = "worker.log";
 /// The limit for one trial, which takes about five minutes.
 const TIMEOUT: Duration = Duration::from_secs(30 * 60);
 const CEPH_PACKAGES: [&str; 3] = ["ceph-mon", "ceph-mgr", "ceph-osd"];
+
+/// What the worker does with a trial.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Task {
+    /// Conducts it, and records this version of Quorate.
+    Conduct { version: String },
+    /// Measures the cost of asking Ceph on its site.
+    MeasureCeph,
+}
 
 /// Returns the root directory for a site, and builds it unless it is cached.
 pub(crate) fn root(site: &Site) -> Result<PathBuf> {
@@ -55,15 +65,12 @@ pub(crate) fn root(site: &Site) -> Result<PathBuf> {
 }
 
 /// Runs a trial. `output` receives its record and the logs of all machines.
-pub(crate) fn run(trial: &Trial, version: &str, output: &Path) -> Result<Record> {
+pub(crate) fn run<R: DeserializeOwned>(trial: &Trial, task: &Task, output: &Path) -> Result<R> {
     if output.exists() {
         fs::remove_dir_all(output)?;
     }
     fs::create_dir_all(output)?;
-    fs::write(
-        output.join(TRIAL_FILE),
-        serde_json::to_vec(&(trial, version))?,
-    )?;
+    fs::write(output.join(TRIAL_FILE), serde_json::to_vec(&(trial, task))?)?;
     let root = root(&trial.site)?;
     let sandbox = Container::fabric()?;
     fs::create_dir(sandbox.path("/run/programs"))?;
@@ -101,7 +108,7 @@ pub(crate) fn run(trial: &Trial, version: &str, output: &Path) -> Result<Record>
     read_record(output)
 }
 
-pub(crate) fn read_record(output: &Path) -> Result<Record> {
+pub(crate) fn read_record<R: DeserializeOwned>(output: &Path) -> Result<R> {
     let path = output.join(RECORD_FILE);
     serde_json::from_slice(&fs::read(&path)?)
         .with_context(|| format!("cannot read {}", path.display()))

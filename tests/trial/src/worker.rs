@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 
+use crate::ceph_cost;
 use crate::plan::Trial;
 use crate::record::{Phase, Record, Truth};
 use crate::rig::{Quorate, Rig};
-use crate::sandbox::{OUTPUT, RECORD_FILE, TRIAL_FILE};
+use crate::sandbox::{OUTPUT, RECORD_FILE, TRIAL_FILE, Task};
 
 /// How long Quorate has to report a fault, and how long a healthy site must stay quiet.
 const LISTEN: Duration = Duration::from_secs(120);
@@ -29,12 +30,12 @@ const REJOIN: Duration = Duration::from_secs(90);
 
 pub(crate) fn run() -> Result<()> {
     let output = Path::new(OUTPUT);
-    let (trial, version) = serde_json::from_slice(&fs::read(output.join(TRIAL_FILE))?)?;
-    let record = conduct(trial, version)?;
-    Ok(fs::write(
-        output.join(RECORD_FILE),
-        serde_json::to_vec(&record)?,
-    )?)
+    let (trial, task) = serde_json::from_slice(&fs::read(output.join(TRIAL_FILE))?)?;
+    let record = match task {
+        Task::Conduct { version } => serde_json::to_vec(&conduct(trial, version)?)?,
+        Task::MeasureCeph => serde_json::to_vec(&ceph_cost::measure(&trial)?)?,
+    };
+    Ok(fs::write(output.join(RECORD_FILE), record)?)
 }
 
 fn conduct(trial: Trial, version: String) -> Result<Record> {

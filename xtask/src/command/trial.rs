@@ -26,6 +26,9 @@ pub struct Trial {
     /// Perform this action, as --list prints it
     #[arg(long, value_name = "TEXT", requires = "site", conflicts_with_all = ["seed", "count", "cases"])]
     pub action: Option<String>,
+    /// Measure on a real Ceph the agent's CPU time, and whether 200 checks in a row are answered
+    #[arg(long, exclusive = true)]
+    pub measure_ceph: bool,
     /// List the sites, or the events and actions of --site
     #[arg(long)]
     pub list: bool,

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use quorate_tests::{Hook, Reply};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -13,7 +13,7 @@ use super::machine::Machine;
 use crate::action::Action;
 use crate::event::{Event, NodeFault, PortFault, SwitchFault};
 use crate::record::{Answer, Forecast, Incident, Message, Verdict};
-use crate::site::Site;
+use crate::site::{Node, Site};
 
 const OPERATOR: &str = "/var/lib/quorate/operator.json";
 /// Exists on a node once its agent has joined.
@@ -144,6 +144,28 @@ impl Quorate {
             saved = serde_json::from_str(&text).ok();
         }
         Ok((Verdict::deserialize(&answer)?, saved))
+    }
+
+    /// Runs `quorate check` once, and saves nothing.
+    pub(crate) fn check_once(&self, rig: &Rig, node: Node) -> Result<Value> {
+        let command = format!("quorate check {node} --json --identity {OPERATOR}");
+        Ok(serde_json::from_str(
+            &rig.host("collector")?.output(&command)?,
+        )?)
+    }
+
+    /// Returns the CPU time of a node's agent, with that of the programs that it has run.
+    pub(crate) fn agent_cpu(&self, rig: &Rig, node: Node) -> Result<Duration> {
+        // utime, stime, cutime and cstime; see proc_pid_stat(5).
+        let script = "getconf CLK_TCK; cut -d ' ' -f 14-17 /proc/$(pgrep -ox quorate-agent)/stat";
+        let output = rig.node(node)?.output(script)?;
+        let numbers: Result<Vec<u64>, _> = output.split_whitespace().map(str::parse).collect();
+        match numbers?.as_slice() {
+            [per_s, ticks @ ..] if ticks.len() == 4 && *per_s > 0 => Ok(Duration::from_millis(
+                ticks.iter().sum::<u64>() * 1_000 / per_s,
+            )),
+            _ => bail!("cannot read the CPU time of the agent on {node}: {output}"),
+        }
     }
 
     /// Asks `quorate what-if` about an event, if it can express that event.
