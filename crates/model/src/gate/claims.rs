@@ -124,11 +124,19 @@ fn guests(case: &Case<'_>, reasons: &[Reason]) -> Claim {
 /// A part of the next boot that rules judge, and whether a node reports enough for them.
 type BootPart = (&'static str, fn(&Case<'_>, &FreshNode<'_>) -> bool);
 
+const NETWORK_FILES: BootPart = ("network files", |case, node| {
+    let graph = case.scene.cluster.graph(case.scene.now);
+    let own = graph.nodes.get(node.name());
+    own.is_some_and(|it| it.change.is_some())
+});
+
 const BOOT_PARTS: &[BootPart] = &[
-    ("network configuration", |case, node| {
-        let graph = case.scene.cluster.graph(case.scene.now);
-        let own = graph.nodes.get(node.name());
-        own.is_some_and(|it| it.change.is_some())
+    ("kernel", |_, node| {
+        node.boot().is_some_and(|it| it.kernels.is_some())
+    }),
+    NETWORK_FILES,
+    ("corosync files", |_, node| {
+        node.corosync_conf().is_some_and(|it| it.start.is_some())
     }),
     ("packages", |case, node| {
         node.packages().is_some_and(|it| it.unsettled.is_some())
@@ -143,11 +151,16 @@ fn next_boot(case: &Case<'_>) -> Claim {
     if case.request.nodes.is_empty() {
         return Claim::Checked(Some("no node restarts".to_owned()));
     }
+    // Without a boot, a fault in the other parts is only a note, so they may not be in order.
+    let parts = match case.request.action.stops_guests() {
+        true => BOOT_PARTS,
+        false => &[NETWORK_FILES],
+    };
     let is_unread = |(_, is_read): &&BootPart| !case.targets().all(|node| is_read(case, node));
-    let unread = Vec::from_iter(BOOT_PARTS.iter().filter(is_unread).map(|(name, _)| name));
+    let unread = Vec::from_iter(parts.iter().filter(is_unread).map(|(name, _)| name));
     if !unread.is_empty() {
         return Claim::Unchecked(format!("too little is known about {}", enumerated(unread)));
     }
-    let all = enumerated(BOOT_PARTS.iter().map(|(name, _)| name));
+    let all = enumerated(parts.iter().map(|(name, _)| name));
     Claim::Checked(Some(format!("{all} are in order")))
 }

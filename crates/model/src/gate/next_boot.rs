@@ -64,10 +64,9 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
         }
     }
     let restarts = case.request.action.stops_guests();
-    let restarted = || case.targets().filter(move |_| restarts);
-    reasons.extend(restarted().filter_map(|node| corosync_unknown(case, node)));
+    let restarted = case.targets().filter(|_| restarts);
+    reasons.extend(restarted.filter_map(|node| corosync_unknown(case, node)));
     let is_clear = reasons.len() == before;
-    reasons.extend(restarted().filter_map(corosync_not_checked));
     reasons.extend(case.targets().filter_map(|node| network(case, node)));
     is_any |= case.targets().next().is_some();
     (is_any && is_clear).then_some(ComesBack(()))
@@ -90,22 +89,6 @@ fn corosync_unknown(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
         reason.text = Text::new(headline, start.errors.join("; "));
     }
     Some(reason)
-}
-
-fn corosync_not_checked(node: &FreshNode<'_>) -> Option<Reason> {
-    let name = node.name();
-    node.corosync_conf()?.start.is_none().then(|| {
-        let text = Text::new(
-            format!("corosync's start on {name} was not tested"),
-            "its agent is too old, or this is a capture",
-        );
-        Reason::new(
-            Weight::Note,
-            ReasonKind::NotChecked,
-            Thing::Node(name.clone()),
-            text,
-        )
-    })
 }
 
 fn state(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {

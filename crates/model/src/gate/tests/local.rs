@@ -50,7 +50,13 @@ fn local_verdict_for_a_healthy_node_is_warn_not_go() {
 fn local_verdict_does_not_vouch_for_other_nodes_paths() {
     let verdict = alone(&ordinary(8));
     assert_eq!(verdict.promises[1].state, PromiseState::NotChecked);
-    expect![[r#""#]].assert_eq(&promises::lines(&verdict));
+    expect![[r#"
+        Quorum Ok: 7 of 8 votes remain, 5 needed
+        Network NotChecked: the paths of some nodes are not known
+        Guests Ok: 1 stops and will not start again by itself (vm:100)
+        Return NotChecked: too little is known about kernel, network files, packages and disk space
+          Warning None: only pve-03 itself was asked
+        not checked: firmware; services that guests provide to other guests; the guests and storages of pve-01, pve-02, pve-04..08, which are not all known"#]].assert_eq(&promises::lines(&verdict));
 }
 
 #[test]

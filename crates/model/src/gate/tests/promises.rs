@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::cluster::network_testing::{ACTIVE_BACKUP, disconnect, separate, stock, trunk};
+use crate::rule::boot_problems::testing::{healthy_kernels, install};
 use facts::packages::Packages;
 use facts::report::{Family, NodeReport};
 
@@ -42,11 +43,14 @@ pub(super) fn lines(verdict: &Verdict) -> String {
 /// Adds the facts that the return line speaks of.
 fn complete(mut fixture: ClusterFixture) -> ClusterFixture {
     fixture.edit_all(|_, report| {
-        value(&mut report.boot).file_systems = Some(Vec::new());
+        let boot = value(&mut report.boot);
+        boot.file_systems = Some(Vec::new());
+        boot.kernels = Some(Box::new(healthy_kernels()));
         report.packages = known(Packages {
             unsettled: Some(Vec::new()),
             ..Packages::default()
         });
+        install(report, "grub-efi-amd64", "2.06-13+pmx7");
     });
     fixture
 }
@@ -62,7 +66,7 @@ fn healthy_go_has_only_the_four_lines() {
     expect![[r#"
         Quorum Ok: 2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
         Network Ok: no other node depends on pve-02
-        Guests Ok: 1 stops and will not start again by itself (vm:102)
+        Guests Ok: 1 running guest on pve-02 stops, unless HA moves it
         Return Ok: kernel, network files, corosync files, packages and disk space are in order
         not checked: firmware; whether quorate-collector runs on pve-02; services that guests provide to other guests"#]].assert_eq(&lines(&reboot(&complete(stock(3)), "pve-02")));
 }
@@ -78,6 +82,7 @@ fn promise_without_its_evidence_is_never_good() {
         ("pve-02", Family::Ceph, Network),
         ("pve-02", Family::Power, Return),
         ("pve-02", Family::Boot, Return),
+        ("pve-02", Family::CorosyncConf, Return),
         ("pve-02", Family::Interfaces, Return),
         ("pve-02", Family::Packages, Return),
         ("pve-03", Family::Power, Quorum),
@@ -95,6 +100,23 @@ fn promise_without_its_evidence_is_never_good() {
         let good = good(&reboot(&fixture, "pve-02"));
         assert!(!good.contains(&promise), "{node} {family:?}: {good:?}");
     }
+}
+
+#[test]
+fn return_line_claims_only_what_was_tested() {
+    let mut fixture = complete(stock(3));
+    fixture.edit("pve-02", |report| {
+        value(&mut report.boot).kernels = None;
+        value(&mut report.corosync_conf).start = None;
+    });
+    let line = |action| {
+        let verdict = judged(&fixture, &["pve-02"], action);
+        assert_eq!(verdict.answer, Answer::Go);
+        verdict.promises[3].to_string()
+    };
+    expect!["Return NotChecked: too little is known about kernel and corosync files"]
+        .assert_eq(&line(Action::Reboot));
+    expect!["Return Ok: network files are in order"].assert_eq(&line(Action::Network));
 }
 
 #[test]
@@ -130,7 +152,7 @@ fn reason_without_a_promise_stays_visible() {
     expect![[r#"
         Quorum Ok: 2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
         Network Ok: no other node depends on pve-02
-        Guests Ok: 1 stops and will not start again by itself (vm:102)
+        Guests Ok: 1 running guest on pve-02 stops, unless HA moves it
         Return Ok: kernel, network files, corosync files, packages and disk space are in order
           Blocker None: this collector runs on pve-02
         not checked: firmware; services that guests provide to other guests"#]]
@@ -141,7 +163,13 @@ fn reason_without_a_promise_stays_visible() {
 fn warning_does_not_repeat_the_votes() {
     let nodes = ["pve-01", "pve-02", "pve-03"];
     let verdict = judged(&complete(stock(8)), &nodes, Action::Shutdown);
-    expect![[r#""#]].assert_eq(&lines(&verdict));
+    expect![[r#"
+        Quorum Warning: if another node fails meanwhile, quorum is lost
+        Network Ok: no other node depends on pve-01, pve-02 and pve-03
+        Guests Ok: 3 stop and will not start again by themselves (vm:101, vm:102, vm:103)
+        Return Ok: kernel, network files, corosync files, packages and disk space are in order
+          Warning Some(Quorum): if another node fails meanwhile, quorum is lost
+        not checked: firmware; whether quorate-collector runs on pve-01, pve-02 and pve-03; services that guests provide to other guests"#]].assert_eq(&lines(&verdict));
 }
 
 #[test]
@@ -149,7 +177,18 @@ fn untested_standby_port_leads_the_warning_about_its_switch() {
     let switch = [Part::Switch("sw-a".to_owned())];
     let verdict = without_these(&trunk(ACTIVE_BACKUP), &switch);
     assert_eq!(verdict.reasons[0].kind, ReasonKind::StandbyUntested);
-    expect![[r#""#]].assert_eq(&lines(&verdict));
+    expect![[r#"
+        Quorum Warning: switch sw-a can keep its links up and drop all traffic
+        Network Warning: pve-01 would fail over to nic1, which is untested
+        Guests Ok: no guest is stopped or moved
+        Return Ok: no node restarts
+          Warning Some(Network): pve-01 would fail over to nic1, which is untested
+          Warning Some(Network): pve-02 would fail over to nic1, which is untested
+          Warning Some(Network): pve-03 would fail over to nic1, which is untested
+          Warning Some(Quorum): switch sw-a can keep its links up and drop all traffic
+          Note Some(Quorum): 3 of 3 votes remain, 2 needed
+          Note Some(Network): every node keeps a path to its storages and networks
+        not checked: the return of switch sw-a; whether quorate-collector depends on switch sw-a; servers, routers and other switches that are plugged into a failed switch; traffic that no setting of Proxmox VE names, such as a manual mount"#]].assert_eq(&lines(&verdict));
 }
 
 #[test]
@@ -162,8 +201,23 @@ fn dead_port_leads_when_it_explains_a_silent_agent() {
         let first = &verdict.reasons[0].text.headline;
         assert_eq!(first, "pve-03 is unreachable over nic0");
     }
-    expect![[r#""#]].assert_eq(&lines(&other));
-    expect![[r#""#]].assert_eq(&lines(&own));
+    expect![[r#"
+        Quorum Warning: the agent on pve-03 does not report
+        Network Warning: pve-03 is unreachable over nic0
+        Guests Ok: 1 stops and will not start again by itself (vm:101)
+        Return Ok: kernel, network files, corosync files, packages and disk space are in order
+          Warning Some(Network): pve-03 is unreachable over nic0
+          Warning Some(Quorum): the agent on pve-03 does not report
+          Note Some(Quorum): 2 of 3 votes remain, 2 needed
+          Note Some(Quorum): if another node fails meanwhile, quorum is lost
+        not checked: firmware; whether quorate-collector runs on pve-01; services that guests provide to other guests; the guests and storages of pve-03, which are not all known"#]].assert_eq(&lines(&other));
+    expect![[r#"
+        Quorum Ok: 2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
+        Network NotChecked
+        Guests NotChecked
+        Return Unknown: pve-03 is unreachable over nic0
+          Missing Some(Return): pve-03 is unreachable over nic0
+        not checked: firmware; whether quorate-collector runs on pve-03; services that guests provide to other guests; the guests and storages of pve-03, which are not all known"#]].assert_eq(&lines(&own));
 
     fixture.hearing("pve-02", Hearing::Silent).advance_s(60);
     let reasons = reboot(&fixture, "pve-01").reasons;

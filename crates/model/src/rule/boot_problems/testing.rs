@@ -8,8 +8,8 @@ use facts::units::{UnitStart, Units, WATCHED};
 
 pub(crate) const TARGET: &str = "pve-03";
 
-/// Returns a cluster whose [`TARGET`] has had an ordinary kernel update, and then `change`.
-pub(crate) fn updated(change: impl FnOnce(&mut NodeReport)) -> ClusterFixture {
+/// Returns the kernels after an ordinary update.
+pub(crate) fn healthy_kernels() -> Kernels {
     let card = |name| Card {
         name: iface(name),
         mac: None,
@@ -18,7 +18,7 @@ pub(crate) fn updated(change: impl FnOnce(&mut NodeReport)) -> ClusterFixture {
         is_out_of_tree: false,
         next_driver: Some(NextDriver::Same),
     };
-    let kernels = Kernels {
+    Kernels {
         running: "6.8.12-9-pve".to_owned(),
         running_initrd_bytes: Some(60 << 20),
         next: Some(NextKernel {
@@ -38,7 +38,12 @@ pub(crate) fn updated(change: impl FnOnce(&mut NodeReport)) -> ClusterFixture {
         // eno4 is a spare.
         cards: ["eno1", "eno2", "eno3", "eno4"].map(card).into(),
         ..Kernels::default()
-    };
+    }
+}
+
+/// Returns a cluster whose [`TARGET`] has had an ordinary kernel update, and then `change`.
+pub(crate) fn updated(change: impl FnOnce(&mut NodeReport)) -> ClusterFixture {
+    let kernels = healthy_kernels();
     let others = ["systemd-networkd.service", "NetworkManager.service"];
     let enabled = WATCHED.iter().filter(|name| !others.contains(name));
     let units = Units {
