@@ -82,6 +82,21 @@ impl Tracer<'_, '_> {
         guests.filter(|guest| guest.running != Some(false))
     }
 
+    /// Returns the stopped guests that the next boot starts. HA guests ignore `onboot`.
+    fn starting_guests(&self) -> impl Iterator<Item = &Guest> {
+        let is_managed = |guest: &Guest| {
+            let resources = self.node.ha().and_then(|ha| ha.config.resources.as_ref());
+            let id = guest.service_id();
+            resources.into_iter().flatten().any(|it| it.id == id)
+        };
+        let guests = self.node.guests().into_iter().flat_map(|it| &it.here);
+        guests.filter(move |guest| {
+            let config = guest.config.as_ref();
+            let starts = config.is_some_and(|it| it.onboot && !it.template);
+            starts && guest.running == Some(false) && !is_managed(guest)
+        })
+    }
+
     /// Returns the HA guests of other nodes that use `purpose` and are allowed here.
     fn arriving(&self, purpose: &Purpose) -> impl Iterator<Item = &HaGuest<'_>> {
         let name = self.node.name();
@@ -360,6 +375,12 @@ impl Tracer<'_, '_> {
                     .arriving(purpose)
                     .map(|it| it.mtu_bytes.zip(Some(it.id)));
                 need.guest_mtu = mtus.fold(need.guest_mtu, Ord::max);
+            }
+        }
+        // These needs list no guest, so they are not vital.
+        for (_, purpose) in self.starting_guests().flat_map(cards) {
+            if needs.len() < MAX_NEEDS {
+                needs.entry(purpose).or_insert_with_key(trace);
             }
         }
         needs.into_values().collect()

@@ -105,6 +105,24 @@ fn untried_paths_and_lost_redundancy_warn() {
 }
 
 #[test]
+fn stopped_guest_needs_its_network_only_if_it_starts_at_boot() {
+    let change = |onboot, edit| {
+        let mut fixture = trunk(LACP);
+        fixture.edit("pve-02", |report| {
+            let guest = &mut value(&mut report.guests).here[0];
+            guest.running = Some(false);
+            guest.config.as_mut().unwrap().onboot = onboot;
+        });
+        assert_eq!(alarms(&fixture), "");
+        judge(fixture, &TRUNK.replace("{mode}", LACP), &[edit])
+    };
+    let (answer, why) = change(true, ("20 30 31", "20 31"));
+    expect!["WARN: this applies the pending network changes on pve-02: for guest VLAN 30 on vmbr0, bond0 does not carry VLAN 30"].assert_eq(&format!("{answer}: {why}"));
+    assert_eq!(change(false, ("20 30 31", "20 31")).0, Answer::Go);
+    assert_eq!(change(true, ("20 30 31", "20 30")).0, Answer::Go);
+}
+
+#[test]
 fn regrouped_ports_warn() {
     let standby = TRUNK.replace("{mode}", ACTIVE_BACKUP);
     let results = [
