@@ -67,7 +67,9 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
     let restarted = case.targets().filter(|_| restarts);
     reasons.extend(restarted.filter_map(|node| corosync_unknown(case, node)));
     let is_clear = reasons.len() == before;
-    reasons.extend(case.targets().filter_map(|node| network(case, node)));
+    for node in case.targets() {
+        reasons.extend(early_reload(case, node).or_else(|| network(case, node)));
+    }
     is_any |= case.targets().next().is_some();
     (is_any && is_clear).then_some(ComesBack(()))
 }
@@ -121,6 +123,29 @@ fn state(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
     };
     let seen = case.evidence(node, Family::Power, power.state.to_string());
     reasons.push(weight(kind, Thing::Node(name.clone()), text).seen(seen));
+}
+
+/// Objects to a reload of files that use the names which the cards get only at the next boot.
+fn early_reload(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
+    let name = node.name();
+    let graph = case.scene.cluster.graph(case.scene.now);
+    let own = graph.nodes.get(name)?;
+    let change = own
+        .change_by_reload
+        .as_ref()
+        .filter(|it| case.request.action == Action::Network && Some(*it) != own.change.as_ref())?;
+    let (weight, harms) = match change.describe(true) {
+        fatal if fatal.is_empty() => (Weight::Warning, change.describe(false)),
+        fatal => (Weight::Blocker, fatal),
+    };
+    harms.first()?;
+    let text = Text::new(
+        format!("the cards of {name} get their new names only at a boot"),
+        harms.join("; "),
+    );
+    let subject = Thing::Node(name.clone());
+    let reason = Reason::new(weight, ReasonKind::NetworkWaits, subject, text);
+    Some(reason.remedy(format!("Reboot {name} instead of applying the files.")))
 }
 
 /// Describes what applying the node's network files does. Fatal harm is a separate, blocking finding.

@@ -12,8 +12,11 @@ use super::{Need, PathState, cables};
 use crate::cluster::{Cluster, Derived, FreshNode, HeldFact, Node, Now, limit_ms};
 use crate::fleet::Hearing;
 use crate::purpose::Purpose;
+use facts::boot::Boot;
 use facts::ceph::Ceph;
 use facts::interfaces::Configuration;
+use facts::kernel::Naming;
+use facts::link::Link;
 use facts::name::{IfaceName, NodeName, is_guest_interface};
 use facts::planned::{Planned, Running, plan};
 use facts::report::{Fact, Facts, Family};
@@ -24,7 +27,7 @@ const MAX_CARDS: usize = 1_024;
 const MAX_PORTS: usize = 64;
 
 /// The kinds of facts that the graph is built from.
-const INPUTS: [Family; 14] = [
+const INPUTS: [Family; 15] = [
     Family::Links,
     Family::Bonds,
     Family::Bridges,
@@ -39,6 +42,7 @@ const INPUTS: [Family; 14] = [
     Family::Members,
     Family::Ceph,
     Family::Ha,
+    Family::Boot,
 ];
 
 /// The needs of all nodes with their paths, as far as the ports. It knows nothing of switches.
@@ -60,6 +64,8 @@ pub struct GraphNode {
     pub ports: BTreeMap<IfaceName, GraphPort>,
     /// The effect of applying the node's network files. `None` if it cannot be predicted.
     pub change: Option<Change>,
+    /// The effect of applying them without a boot. `None` unless the next boot renames a card.
+    pub change_by_reload: Option<Change>,
     /// Whether some path passes through another node.
     pub(super) depends_on_nodes: bool,
 }
@@ -147,20 +153,49 @@ impl<'a> Reporter<'a> {
         })
     }
 
-    /// Returns the configuration that the next reload or boot applies, and the network that it builds.
-    fn planned(&self) -> Option<(&Configuration, Planned)> {
+    /// Returns the links, if the next boot renames a card. The new name is added as an altname, so
+    /// that the files can use it while the prediction keeps today's names.
+    fn renamed_links(&self) -> Option<Vec<Link>> {
+        let renames = Vec::from_iter(renames(self.boot()?));
+        renames.first()?;
+        let mut links = self.links()?.to_vec();
+        for (old, new) in renames {
+            let link = links.iter_mut().find(|link| link.name == *old);
+            if let Some(link) = link {
+                link.altnames.push(new.clone());
+            }
+        }
+        Some(links)
+    }
+
+    /// Returns the configuration that the next reload or boot applies, and the network that it builds
+    /// from these links.
+    fn planned(&self, links: &[Link]) -> Option<(&Configuration, Planned)> {
         // Interfaces in an unread file would look removed.
         let standing = self.fact(Family::Interfaces)?.standing();
         let files = self.interfaces().filter(|_| standing.problems.is_empty())?;
         let current = files.current.as_ref()?;
         let next = files.pending.as_ref().unwrap_or(current);
-        Some((next, plan(next, current, &self.running()?)?))
+        let running = Running {
+            links,
+            ..self.running()?
+        };
+        Some((next, plan(next, current, &running)?))
     }
 
     fn view(&self) -> Option<NodeView<'_>> {
         let configuration = self.interfaces().and_then(|it| it.current.as_ref());
         Some(NodeView::new(&self.running()?, configuration))
     }
+}
+
+/// Returns the cards that a link file renames at the next boot, each with its new name.
+fn renames(boot: &Boot) -> impl Iterator<Item = (&IfaceName, &String)> {
+    let cards = boot.kernels.iter().flat_map(|it| &it.cards);
+    cards.take(MAX_CARDS).filter_map(|card| match &card.naming {
+        Naming::LinkFile(new) if new != card.name.as_str() => Some((&card.name, new)),
+        _ => None,
+    })
 }
 
 impl Facts for Reporter<'_> {
@@ -225,28 +260,41 @@ impl Graph {
         graph.join(&directory, &reporters);
         cables::find(&mut graph, &views);
         for node in reporters.iter().filter(|node| node.fresh.is_some()) {
-            let change = || {
-                let (next, planned) = node.planned()?;
-                let state = Running {
-                    links: &planned.links,
-                    bonds: &planned.bonds,
-                    bridges: &planned.bridges,
-                    ovs: planned.ovs.as_ref(),
-                    routes: Some(&planned.routes),
-                };
-                let view = NodeView::new(&state, Some(next));
-                let after = trace(node, &view);
-                let mut change = change::compare(&graph, node.name(), &after)?;
-                change.add_conflicts(node.name(), &view, &directory);
-                change.missing_ports.clone_from(&planned.missing_ports);
-                Some(change)
-            };
-            let change = change();
-            if let Some(part) = graph.nodes.get_mut(node.name()) {
-                part.change = change;
-            }
+            graph.predict(node, &directory, |view| trace(node, view));
         }
         graph
+    }
+
+    /// Sets the effect of applying the node's network files. `trace` lists its needs in a state.
+    fn predict(
+        &mut self,
+        node: &Reporter<'_>,
+        directory: &Directory<'_>,
+        trace: impl Fn(&NodeView<'_>) -> Vec<Need>,
+    ) {
+        let change = |links: &[Link]| {
+            let (next, planned) = node.planned(links)?;
+            let state = Running {
+                links: &planned.links,
+                bonds: &planned.bonds,
+                bridges: &planned.bridges,
+                ovs: planned.ovs.as_ref(),
+                routes: Some(&planned.routes),
+            };
+            let view = NodeView::new(&state, Some(next));
+            let mut change = change::compare(self, node.name(), &trace(&view))?;
+            change.add_conflicts(node.name(), &view, directory);
+            change.missing_ports.clone_from(&planned.missing_ports);
+            Some(change)
+        };
+        let as_named_now = node.links().and_then(|links| change(links));
+        let changes = match node.renamed_links() {
+            Some(links) => (change(&links), as_named_now),
+            None => (as_named_now, None),
+        };
+        if let Some(part) = self.nodes.get_mut(node.name()) {
+            (part.change, part.change_by_reload) = changes;
+        }
     }
 
     /// Links the needs that belong to the same network, and marks the routers among its members.
@@ -390,6 +438,7 @@ fn have_same_structure(one: &Fact, other: &Fact) -> bool {
     }
     match (one, other) {
         (Fact::Ha(one), Fact::Ha(other)) => both(one, other, |a, b| a.config == b.config),
+        (Fact::Boot(one), Fact::Boot(other)) => both(one, other, |a, b| renames(a).eq(renames(b))),
         (Fact::Ceph(one), Fact::Ceph(other)) => both(one, other, |a, b| {
             (&a.networks, &a.daemons) == (&b.networks, &b.daemons)
         }),

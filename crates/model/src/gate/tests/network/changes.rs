@@ -1,6 +1,8 @@
 //! Changes to the network files of pve-02.
 
 use super::*;
+use crate::rule::boot_problems::testing::healthy_kernels;
+use facts::kernel::{Loader, Naming};
 
 /// Returns the answer for a pending change, and checks that a hand-edited file gets the same one.
 #[track_caller]
@@ -156,6 +158,40 @@ fn storage_that_was_mounted_by_hand_might_use_any_address() {
     let (answer, why) = change(("auto nic2\n", ""));
     expect!["WARN: this applies the pending network changes on pve-02: for storage nas, nic2 changes, and the traffic might use it"].assert_eq(&format!("{answer}: {why}"));
     assert_eq!(change(("auto nic2", "# Storage.\nauto nic2")).0, Answer::Go);
+}
+
+#[test]
+fn pinned_names_need_a_boot() {
+    let layouts = [
+        (separate(), format!("{STOCK}{SEPARATE}")),
+        (trunk(LACP), TRUNK.replace("{mode}", LACP)),
+    ];
+    for (mut fixture, text) in layouts {
+        let text = format!(
+            "iface nic0 inet manual\niface nic1 inet manual\niface nic3 inet manual\n{text}"
+        );
+        fixture.edit("pve-02", |report| {
+            let pinned = configuration(&text.replace("nic", "lan"), 2);
+            value(&mut report.interfaces).pending = Some(pinned);
+        });
+        assert_eq!(reboot(&fixture, "pve-02").answer, Answer::NoGo);
+        let mut kernels = healthy_kernels();
+        kernels.loader = Loader::default();
+        for (number, card) in kernels.cards.iter_mut().enumerate() {
+            card.name = iface(&format!("nic{number}"));
+            card.naming = Naming::LinkFile(format!("lan{number}"));
+        }
+        fixture.edit("pve-02", |report| {
+            value(&mut report.boot).kernels = Some(Box::new(kernels));
+        });
+        let verdict = reboot(&fixture, "pve-02");
+        assert_eq!(verdict.answer, Answer::Go, "{}", verdict.sentence());
+        expect(
+            &judged(&fixture, &["pve-02"], Action::Network),
+            Answer::NoGo,
+            ReasonKind::NetworkWaits,
+        );
+    }
 }
 
 #[test]
