@@ -66,7 +66,7 @@ fn healthy_go_has_only_the_four_lines() {
     expect![[r#"
         Quorum Ok: 2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
         Network Ok: no other node depends on pve-02
-        Guests Ok: 1 running guest on pve-02 stops, unless HA moves it
+        Guests Ok: 1 stops and will not start again by itself (vm:102)
         Return Ok: kernel, network files, corosync files, packages and disk space are in order
         not checked: firmware; whether quorate-collector runs on pve-02; services that guests provide to other guests"#]].assert_eq(&lines(&reboot(&complete(stock(3)), "pve-02")));
 }
@@ -152,7 +152,7 @@ fn reason_without_a_promise_stays_visible() {
     expect![[r#"
         Quorum Ok: 2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
         Network Ok: no other node depends on pve-02
-        Guests Ok: 1 running guest on pve-02 stops, unless HA moves it
+        Guests Ok: 1 stops and will not start again by itself (vm:102)
         Return Ok: kernel, network files, corosync files, packages and disk space are in order
           Blocker None: this collector runs on pve-02
         not checked: firmware; services that guests provide to other guests"#]]
