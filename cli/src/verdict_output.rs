@@ -173,17 +173,83 @@ mod tests {
 
     #[test]
     fn go_has_one_line_for_each_promise() {
-        expect![[r#""#]].assert_eq(&plain(&render(&judged(HEALTHY), None)));
+        expect![[r#"
+            GO - safe to reboot pve-02
+              quorum    2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
+              network   no other node depends on pve-02
+              guests    1 stays down until its node is back (vm:100)
+              return    not checked: too little is known about kernel and corosync files
+              note: the clock of pve-01 is not synchronised
+                What to do: `chronyc sources -v` on pve-01: is a server reachable (UDP 123)? `timedatectl` shows who keeps the clock.
+              note: the clock of pve-02 is not synchronised
+                What to do: `chronyc sources -v` on pve-02: is a server reachable (UDP 123)? `timedatectl` shows who keeps the clock.
+              note: the clock of pve-03 is not synchronised
+                What to do: `chronyc sources -v` on pve-03: is a server reachable (UDP 123)? `timedatectl` shows who keeps the clock.
+              not checked: firmware; whether quorate-collector runs on pve-02; services that guests provide to other guests
+              this answer is valid for 30 s
+        "#]].assert_eq(&plain(&render(&judged(HEALTHY), None)));
     }
 
     #[test]
     fn replay_adds_the_background_notes() {
-        expect![[r#""#]].assert_eq(&plain(&render_replayed(&judged(HEALTHY), None)));
+        expect![[r#"
+            GO - safe to reboot pve-02
+              quorum    2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
+              network   no other node depends on pve-02
+              guests    1 stays down until its node is back (vm:100)
+              return    not checked: too little is known about kernel and corosync files
+              note: the clock of pve-01 is not synchronised
+                seen on pve-01: the kernel's clock state: not synchronised (14 s ago)
+                What to do: `chronyc sources -v` on pve-01: is a server reachable (UDP 123)? `timedatectl` shows who keeps the clock.
+              note: the clock of pve-02 is not synchronised
+                seen on pve-02: the kernel's clock state: not synchronised (13 s ago)
+                What to do: `chronyc sources -v` on pve-02: is a server reachable (UDP 123)? `timedatectl` shows who keeps the clock.
+              note: the clock of pve-03 is not synchronised
+                seen on pve-03: the kernel's clock state: not synchronised (11 s ago)
+                What to do: `chronyc sources -v` on pve-03: is a server reachable (UDP 123)? `timedatectl` shows who keeps the clock.
+              not checked: firmware; whether quorate-collector runs on pve-02; services that guests provide to other guests
+              note: not checked
+                whether quorate-collector runs on pve-02
+                What to do: To have this checked, add to collector.toml: `[[dependency]]`, `service = "collector"`, and `on = "external"` (or `"guest ID"`, or a node's name).
+              note: 1 stays down until its node is back (vm:100)
+                seen on pve-02: vm:100 (12 s ago)
+                What to do: HA does not move them. To keep them running, first run `ha-manager crm-command node-maintenance enable NODE`.
+        "#]].assert_eq(&plain(&render_replayed(&judged(HEALTHY), None)));
     }
 
     #[test]
     fn broken_promise_comes_first() {
-        expect![[r#""#]].assert_eq(&plain(&render(&judged(MIGRATING), Some(80))));
+        expect![[r#"
+            NO-GO - do not reboot pve-02
+              guests    no-go: HA is moving vm:100 from pve-02 to pve-01
+                          wait about a minute; the other nodes contradict pve-02
+                          seen on pve-02: manager_status (0 s ago)
+                          What to do:
+                            1. `ha-manager status` shows when it is done.
+                            2. If this lasts, check the agent and the clock of pve-02. If it
+                               is broken or its key was stolen, run `quorate-collector node
+                               revoke pve-02`.
+                        no-go: HA was just asked to `migrate vm:100 pve-01` and has not
+                          begun
+                          wait 10 s
+                          seen on pve-01: crm_commands: migrate vm:100 pve-01 (1 s ago)
+                          What to do: Watch `ha-manager status`.
+              quorum    ok: 2 of 3 votes remain, 2 needed; if another node fails meanwhile,
+                          quorum is lost
+              network   ok: no other node depends on pve-02
+              return    not checked: too little is known about kernel and corosync files
+              note: the clock of pve-01 is not synchronised
+                What to do: `chronyc sources -v` on pve-01: is a server reachable (UDP 123)?
+                  `timedatectl` shows who keeps the clock.
+              note: the clock of pve-02 is not synchronised
+                What to do: `chronyc sources -v` on pve-02: is a server reachable (UDP 123)?
+                  `timedatectl` shows who keeps the clock.
+              note: the clock of pve-03 is not synchronised
+                What to do: `chronyc sources -v` on pve-03: is a server reachable (UDP 123)?
+                  `timedatectl` shows who keeps the clock.
+              not checked: firmware; whether quorate-collector runs on pve-02; services that
+                guests provide to other guests
+        "#]].assert_eq(&plain(&render(&judged(MIGRATING), Some(80))));
     }
 
     #[test]
