@@ -9,14 +9,14 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use facts::name::NodeName;
-use facts::parse::storage;
+use facts::parse::{mounts, storage};
 use facts::reading::Reading;
-use facts::storage::{Storage, StorageConfig, StorageSeen};
+use facts::storage::{Storage, StorageConfig, StorageKind, StorageSeen};
 use jiff::Timestamp;
 
 use crate::host::Host;
 use crate::source::reading_builder::ReadingBuilder;
-use crate::source::{members, pve_version};
+use crate::source::{boot, members, pve_version};
 
 pub(super) const CONFIG: &str = "etc/pve/storage.cfg";
 const STATISTICS: &str = "etc/pve/.rrd";
@@ -51,9 +51,10 @@ const MIN_PMXCFS_UPTIME_S: i64 = 90;
 /// `/etc/pve` is not mounted.
 pub(crate) fn collect(host: &Host) -> Reading<Storage> {
     let mut builder = ReadingBuilder::default();
-    let configured = builder
+    let mut configured = builder
         .found(CONFIG, host.read(CONFIG))
         .and_then(|text| builder.take(&text, storage::parse(&text.text)));
+    add_mounted_servers(host, configured.as_deref_mut().unwrap_or_default());
     let statistics = builder.found(STATISTICS, host.read(STATISTICS));
     let read_at = statistics.as_ref().map(|text| text.at);
     let seen = statistics.and_then(|text| builder.take(&text, storage::parse_rrd(&text.text)));
@@ -88,6 +89,20 @@ pub(crate) fn collect(host: &Host) -> Reading<Storage> {
         },
     };
     builder.finish(anything.then_some(storage))
+}
+
+/// Sets the server of each directory that is on an NFS or CIFS mount. The boot source reports an
+/// unreadable mount table.
+pub(super) fn add_mounted_servers(host: &Host, storages: &mut [StorageConfig]) {
+    let read = |path: &str| host.read(path).ok().flatten();
+    let Some(table) = read(boot::SYSTEM_MOUNTS).or_else(|| read(boot::MOUNTS)) else {
+        return;
+    };
+    for storage in storages {
+        if let (StorageKind::Directory, Some(path)) = (&storage.kind, &storage.path) {
+            storage.server = mounts::server_of(&table.text, path).map(|it| it.to_string());
+        }
+    }
 }
 
 /// Returns the portals of each target. A session that cannot be read, because it is just starting
@@ -289,5 +304,17 @@ mod tests {
         let due = |config| due_in(read(&[(CONFIG, config)]).known().unwrap());
         assert_eq!(due(STORAGES), Some(REMOTE_INTERVAL));
         assert_eq!(due("dir: local\n\nnfs: off\n\tdisable\n"), None);
+    }
+
+    #[test]
+    fn directory_on_a_network_mount_gets_its_server() {
+        let config = "dir: local\n\tpath /var/lib/vz\n\ndir: mounted\n\tpath /mnt/shared\n";
+        let table = "/dev/a / ext4 rw 0 0\nnas:/x /mnt/shared nfs4 rw,addr=10.0.0.1 0 0\n";
+        let reading = read(&[(CONFIG, config), (boot::MOUNTS, table)]);
+        let storages = reading.known().unwrap().configured.iter().flatten();
+        assert_eq!(
+            Vec::from_iter(storages.map(|it| it.server.as_deref())),
+            [None, Some("10.0.0.1")]
+        );
     }
 }

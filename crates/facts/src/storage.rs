@@ -37,7 +37,8 @@ pub struct StorageConfig {
     pub disabled: bool,
     /// The `shared` option as written in the file. [`Self::is_shared`] gives the effective value.
     pub shared: Option<bool>,
-    /// The server of a remote storage, which can become unreachable.
+    /// The server of a remote storage, which can become unreachable. For a directory, it is the
+    /// NFS or CIFS server that this node has mounted there.
     pub server: Option<String>,
     pub path: Option<String>,
     /// For a volume group: the storage that it is on, such as an iSCSI target.

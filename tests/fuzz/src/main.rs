@@ -198,6 +198,7 @@ const PARSERS: &[(&str, Parser)] = &[
     }),
     ("mounts", |text| {
         let _ = parse::mounts::parse(text, &["/", "/boot/efi"]);
+        let _ = parse::mounts::server_of(text, "/mnt/shared");
     }),
     ("net_class", |text| {
         let _ = parse::net_class::speed(text);

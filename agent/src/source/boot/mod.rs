@@ -20,10 +20,10 @@ use files::Files;
 
 const ETC_NETWORK: &str = "etc/network";
 const PENDING: &str = "interfaces.new";
-const MOUNTS: &str = "proc/mounts";
+pub(super) const MOUNTS: &str = "proc/mounts";
 /// The system's mount table. Under its systemd unit the agent has its own, in which `/` is
 /// read-only.
-const SYSTEM_MOUNTS: &str = "proc/1/mounts";
+pub(super) const SYSTEM_MOUNTS: &str = "proc/1/mounts";
 /// Exists if systemd is the init system.
 const SYSTEMD: &str = "run/systemd/system";
 /// Exists in a container, which does not boot a kernel.

@@ -103,6 +103,8 @@ impl Files {
             .refresh(host, builder, &[members::MEMBERS], parse::members::parse);
         self.storages
             .refresh(host, builder, &[storage::CONFIG], parse::storage::parse);
+        let storages = self.storages.value.as_deref_mut();
+        storage::add_mounted_servers(host, storages.unwrap_or_default());
         let paths = [ha::DATACENTER];
         self.datacenter
             .refresh(host, builder, &paths, parse::ha_config::parse_datacenter);

@@ -1,5 +1,7 @@
 //! Parses `/proc/mounts` (proc(5)). If a mount point has several mounts, the last one is visible.
 
+use core::net::IpAddr;
+
 use crate::boot::FileSystem;
 use crate::text::{Parsed, Unreadable, lines};
 
@@ -35,6 +37,29 @@ pub fn parse(text: &str, mount_points: &[&str]) -> Result<Parsed<Vec<FileSystem>
     } else {
         Err(Unreadable::foreign(text))
     }
+}
+
+/// Returns the address of the NFS or CIFS server that holds `path`. Symbolic links are not followed.
+pub fn server_of(text: &str, path: &str) -> Option<IpAddr> {
+    let mut holder: Option<(usize, &str, &str)> = None;
+    for line in lines(text) {
+        let mut words = line.text.split_ascii_whitespace().skip(1);
+        let (Some(place), Some(kind), Some(options)) = (words.next(), words.next(), words.next())
+        else {
+            continue;
+        };
+        let place = place.replace("\\040", " ");
+        let place = place.trim_end_matches('/');
+        let rest = path.strip_prefix(place);
+        let is_above = rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+        if is_above && holder.is_none_or(|(length, _, _)| place.len() >= length) {
+            holder = Some((place.len(), kind, options));
+        }
+    }
+    let (_, kind, options) = holder?;
+    let address = options.split(',').find_map(|it| it.strip_prefix("addr="));
+    let is_remote = matches!(kind, "nfs" | "nfs4" | "cifs" | "smb3");
+    address.filter(|_| is_remote)?.parse().ok()
 }
 
 #[cfg(test)]
@@ -77,5 +102,19 @@ mod tests {
     fn missing_root_is_an_error() {
         assert!(parse("<html>\n", &["/"]).is_err());
         assert!(parse("", &["/"]).is_err());
+    }
+
+    #[test]
+    fn server_is_that_of_the_innermost_mount() {
+        let text = "/dev/a / ext4 rw 0 0\nsystemd-1 /mnt/a autofs rw 0 0\n\
+                    nas:/x /mnt/a nfs4 rw,clientaddr=10.0.0.2,addr=10.0.0.1 0 0\n\
+                    /dev/b /mnt/a/disk ext4 rw 0 0\n\
+                    //nas/x /mnt/b\\040c cifs rw,addr=fd00:0000:0000:0000:0000:0000:0000:0001 0 0\n";
+        let server = |path| server_of(text, path).map_or(String::new(), |it| it.to_string());
+        assert_eq!(server("/mnt/a"), "10.0.0.1");
+        assert_eq!(server("/mnt/a/images/"), "10.0.0.1");
+        assert_eq!(server("/mnt/b c"), "fd00::1");
+        assert_eq!(server("/mnt/a/disk"), "");
+        assert_eq!(server("/mnt/ab"), "");
     }
 }

@@ -495,6 +495,23 @@ fn storage_that_was_mounted_by_hand_is_named_as_not_checked() {
     );
 }
 
+#[test]
+fn node_that_serves_a_manual_mount_must_stay() {
+    let mut fixture = with_manual_mount();
+    for node in ["pve-02", "pve-03"] {
+        fixture.edit(node, |report| {
+            let storages = value(&mut report.storage).configured.as_mut().unwrap();
+            storages[0].server = Some("10.40.0.1".to_owned());
+        });
+    }
+    expect(
+        &reboot(&fixture, "pve-01"),
+        Answer::NoGo,
+        ReasonKind::NetworkLost,
+    );
+    assert_eq!(reboot(&fixture, "pve-02").answer, Answer::Go);
+}
+
 fn with_manual_mount() -> ClusterFixture {
     let mut fixture = separate();
     fixture.edit_all(|_, report| {
