@@ -20,7 +20,7 @@ impl From<&Purpose> for v1::Purpose {
             }),
             Purpose::Corosync(link) => Kind::CorosyncLink((*link).into()),
             Purpose::Qdevice => Kind::Qdevice(Absent {}),
-            Purpose::Gateway => Kind::Gateway(Absent {}),
+            Purpose::Gateway | Purpose::ZoneExit(_) => Kind::Gateway(Absent {}),
             Purpose::Management => Kind::Management(Absent {}),
             Purpose::Migration => Kind::Migration(Absent {}),
             Purpose::Collector => Kind::Collector(Absent {}),

@@ -112,9 +112,17 @@ pub(crate) fn changed(
 fn wake(counter: &str) -> Option<Wake> {
     match counter {
         "vmlist" => Some(Wake::Guests),
-        "clinfo" | "corosync.conf" | "datacenter.cfg" | "storage.cfg" | "replication.cfg"
-        | "ceph.conf" | "ha/crm_commands" | "ha/resources.cfg" | "ha/groups.cfg"
-        | "ha/rules.cfg" => Some(Wake::Pve),
+        "clinfo"
+        | "corosync.conf"
+        | "datacenter.cfg"
+        | "storage.cfg"
+        | "replication.cfg"
+        | "ceph.conf"
+        | "ha/crm_commands"
+        | "ha/resources.cfg"
+        | "ha/groups.cfg"
+        | "ha/rules.cfg"
+        | "sdn/.running-config" => Some(Wake::Pve),
         _ => None,
     }
 }

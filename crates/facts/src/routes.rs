@@ -7,7 +7,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use crate::hardware_address::HardwareAddress;
-use crate::name::IfaceName;
+use crate::name::{IfaceName, NodeName};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -30,6 +30,18 @@ pub struct Routes {
     /// Whether the kernel skips routes whose interface has no carrier
     /// (`ignore_routes_with_linkdown`). Otherwise a pulled cable does not activate a backup route.
     pub ignores_dead_links: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub zones: Vec<RoutedZone>,
+}
+
+/// An EVPN zone whose guests reach other networks through exit nodes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RoutedZone {
+    pub id: String,
+    /// The bridges of the zone.
+    pub vnets: Vec<IfaceName>,
+    /// Any one of them suffices.
+    pub exit_nodes: Vec<NodeName>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

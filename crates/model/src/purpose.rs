@@ -22,6 +22,8 @@ pub enum Purpose {
         bridge: IfaceName,
         vlan: Option<u16>,
     },
+    /// The exit nodes of an EVPN zone, which are the gateway of its guests.
+    ZoneExit(String),
     Corosync(LinkNumber),
     Qdevice,
     Gateway,
@@ -43,6 +45,7 @@ impl Purpose {
             | Self::Migration => true,
             Self::Storage(_)
             | Self::Guests { .. }
+            | Self::ZoneExit(_)
             | Self::Qdevice
             | Self::Gateway
             | Self::Collector => false,
@@ -61,6 +64,7 @@ impl fmt::Display for Purpose {
                 bridge,
                 vlan: Some(vlan),
             } => write!(f, "guest VLAN {vlan} on {bridge}"),
+            Self::ZoneExit(zone) => write!(f, "the exit of SDN zone {zone}"),
             Self::Corosync(link) => write!(f, "corosync link {link}"),
             Self::Qdevice => f.write_str("the qdevice"),
             Self::Gateway => f.write_str("the gateway"),

@@ -226,6 +226,9 @@ const PARSERS: &[(&str, Parser)] = &[
     ("quorumtool", |text| {
         let _ = parse::quorumtool::parse(text);
     }),
+    ("sdn", |text| {
+        let _ = parse::sdn::parse(text);
+    }),
     ("shutdown", |text| {
         let _ = parse::shutdown::parse(text);
     }),

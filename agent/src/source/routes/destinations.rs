@@ -8,6 +8,7 @@ use facts::corosync_conf::CorosyncConf;
 use facts::ha_config::Datacenter;
 use facts::members::Members;
 use facts::parse;
+use facts::routes::RoutedZone;
 use facts::storage::StorageConfig;
 use facts::text::{Parsed, Unreadable};
 use ipnet::IpNet;
@@ -18,6 +19,7 @@ use crate::netlink::routing::Kernel;
 use crate::source::reading_builder::ReadingBuilder;
 use crate::source::{ceph, corosync_conf, ha, interfaces, members, storage};
 
+const SDN: &str = "etc/pve/sdn/.running-config";
 /// Maximum number of host names that are resolved.
 const MAX_NAMES: usize = 256;
 /// Maximum number of destinations: 32 nodes with 8 links, and as many others.
@@ -31,6 +33,7 @@ pub(super) struct Files {
     storages: LastGood<Vec<StorageConfig>>,
     datacenter: LastGood<Datacenter>,
     ceph: LastGood<CephConf>,
+    zones: LastGood<Vec<RoutedZone>>,
     tunnel_peers: Vec<IpAddr>,
 }
 
@@ -115,11 +118,16 @@ impl Files {
                 networks: [networks.public, networks.cluster].concat(),
             }))
         });
+        self.zones.refresh(host, builder, &[SDN], parse::sdn::parse);
         let reading = interfaces::collect(host);
         if let Some(current) = reading.known().and_then(|it| it.current.as_ref()) {
             let peers = current.interfaces.iter().flat_map(|it| &it.tunnel_peers);
             self.tunnel_peers = peers.copied().collect();
         }
+    }
+
+    pub(super) fn zones(&self) -> Vec<RoutedZone> {
+        self.zones.value.clone().unwrap_or_default()
     }
 
     /// Returns Ceph's networks and the migration network.

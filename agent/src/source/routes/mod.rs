@@ -127,6 +127,7 @@ impl RouteSource {
             let route = links.kernel.lookup(*address, *source)?;
             paths.insert(*address, route.as_ref().and_then(first_hop));
         }
+        let zones = locked(&self.files).zones();
         let mut routes = Routes {
             table: links.routes(&table)?,
             lookups: links.lookups(&paths)?,
@@ -135,6 +136,7 @@ impl RouteSource {
             collector: wanted.collector,
             forwards: None,
             ignores_dead_links: false,
+            zones,
         };
         routes.forwards = forwards(host, &routes);
         routes.ignores_dead_links = ignores_dead_links(host, &routes);

@@ -31,6 +31,7 @@ pub mod own_cost;
 pub mod proc;
 pub mod pve_version;
 pub mod quorumtool;
+pub mod sdn;
 mod section_config;
 pub mod shutdown;
 pub mod storage;

@@ -1,17 +1,17 @@
 //! Lists the needs of one node, and traces their paths.
 
 use core::net::IpAddr;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::directory::{Directory, HaGuest, PeerNetwork, cards, storages};
 use super::graph::Reporter;
 use super::view::{NodeView, RouteChoice, covers};
-use super::{Basis, Defect, Need, Path, Stack};
+use super::{Basis, Defect, Host, Need, Path, Stack};
 use crate::purpose::Purpose;
 use facts::guests::Guest;
 use facts::name::{NodeName, VlanId};
 use facts::report::Facts as _;
-use facts::routes::NextHop;
+use facts::routes::{NextHop, RoutedZone};
 use facts::storage::{StorageConfig, StorageKind};
 
 /// The maximum number of paths of one need.
@@ -49,7 +49,14 @@ impl Tracer<'_, '_> {
             needs.push(Need::new(Purpose::Gateway, gateways));
         }
         self.add_storages(&mut needs);
-        needs.extend(self.guest_networks());
+        let guests = self.guest_networks();
+        let zones = self.view.routes.into_iter().flat_map(|it| &it.zones);
+        needs.extend(
+            zones
+                .take(MAX_NEEDS)
+                .filter_map(|it| self.zone_exit(it, &guests)),
+        );
+        needs.extend(guests);
         needs.sort_by(|one, other| one.purpose.cmp(&other.purpose));
         needs
     }
@@ -351,6 +358,34 @@ impl Tracer<'_, '_> {
                 ..need
             });
         }
+    }
+
+    /// Returns the need for an exit node, if running guests use the zone. Their own networks stand
+    /// for the way there.
+    fn zone_exit(&self, zone: &RoutedZone, networks: &[Need]) -> Option<Need> {
+        let used = networks.iter().filter(|need| {
+            matches!(&need.purpose, Purpose::Guests { bridge, .. } if zone.vnets.contains(bridge))
+        });
+        let guests = BTreeSet::from_iter(used.flat_map(|need| need.guests.iter().copied()));
+        guests.first()?;
+        // A zone can still list a node that has left the cluster.
+        let exits = zone.exit_nodes.iter().filter(|name| {
+            let mut networks = self.directory.networks.iter();
+            networks.any(|it| it.members.contains_key(*name))
+        });
+        let path = |node: &NodeName| Path {
+            hosts: vec![Host {
+                node: node.clone(),
+                guest: None,
+            }],
+            ..Stack::internal().into()
+        };
+        let paths = Vec::from_iter(exits.take(MAX_PATHS).map(path));
+        paths.first()?;
+        Some(Need {
+            guests: Vec::from_iter(guests),
+            ..Need::new(Purpose::ZoneExit(zone.id.clone()), paths)
+        })
     }
 
     fn guest_networks(&self) -> Vec<Need> {

@@ -572,3 +572,24 @@ fn leftover_bridge_on_a_removed_card_does_not_block() {
     let fixture = layout(3, &text, &["10.10.0"], &[]);
     assert_ne!(reboot(&fixture, "pve-01").answer, Answer::NoGo);
 }
+
+#[test]
+fn last_exit_node_of_a_used_zone_must_stay() {
+    let with = |vnet: &str, exits: &[&str]| {
+        let mut fixture = separate();
+        fixture.edit_all(|_, report| {
+            value(&mut report.routes).zones = vec![facts::routes::RoutedZone {
+                id: "out".to_owned(),
+                vnets: vec![iface(vnet)],
+                exit_nodes: exits.iter().map(|it| name(it)).collect(),
+            }];
+        });
+        assert_eq!(alarms(&fixture), "");
+        reboot(&fixture, "pve-01")
+    };
+    expect!["NO-GO - do not reboot pve-01: pve-02, pve-03 would lose the exit of SDN zone out: 2 guests affected; pve-01 provides it"].assert_eq(&with("vmbr1", &["pve-01"]).sentence());
+    assert_eq!(with("vmbr1", &["pve-01", "removed"]).answer, Answer::NoGo);
+    assert_eq!(with("vmbr1", &["pve-01", "pve-02"]).answer, Answer::Go);
+    assert_eq!(with("vmbr1", &["pve-02"]).answer, Answer::Go);
+    assert_eq!(with("unused", &["pve-01"]).answer, Answer::Go);
+}
