@@ -6,7 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Scene;
-use super::membership::{NodePair, counted, link_measures, listed, names, nodelist};
+use super::membership::{NodePair, counted, id_of, link_measures, listed, names, nodelist};
+use super::port_unreachable::is_connected;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
@@ -116,6 +117,26 @@ fn subject(link: LinkNumber, lossy: &[LossyPair<'_>]) -> Thing {
     }
 }
 
+/// Returns whether the pair has a link beside the `lossy` ones that neither end reports as down.
+fn has_other_link(pair: &NodePair, lossy: &BTreeSet<LinkNumber>, nodes: &[FreshNode<'_>]) -> bool {
+    let Some((_, conf)) = nodelist(nodes) else {
+        return false;
+    };
+    let is_down = |from: &NodeName, to: &NodeName, link: LinkNumber| {
+        let ends = nodes
+            .iter()
+            .find(|it| it.name() == from)
+            .zip(id_of(conf, to));
+        ends.is_some_and(|(node, id)| is_connected(node, id, link) == Some(false))
+    };
+    let mut links = conf.nodes.iter().flat_map(|entry| entry.addresses.keys());
+    links.any(|link| {
+        !lossy.contains(link)
+            && !is_down(&pair.one, &pair.other, *link)
+            && !is_down(&pair.other, &pair.one, *link)
+    })
+}
+
 fn finding(subject: Thing, lossy: &[LossyPair<'_>], nodes: &[FreshNode<'_>]) -> Finding {
     let links: BTreeSet<LinkNumber> = lossy.iter().map(|one| one.pair.link).collect();
     let total: u64 = lossy.iter().map(|one| one.permille).sum();
@@ -146,11 +167,8 @@ fn finding(subject: Thing, lossy: &[LossyPair<'_>], nodes: &[FreshNode<'_>]) -> 
             ),
         ),
     };
-    let entries = nodelist(nodes)
-        .into_iter()
-        .flat_map(|(_, conf)| &conf.nodes);
-    let mut configured = entries.flat_map(|entry| entry.addresses.keys());
-    let severity = if permille >= CRITICAL_PERMILLE && configured.all(|link| links.contains(link)) {
+    let has_no_spare = |one: &LossyPair<'_>| !has_other_link(&one.pair, &links, nodes);
+    let severity = if permille >= CRITICAL_PERMILLE && lossy.iter().any(has_no_spare) {
         Severity::Critical
     } else {
         Severity::Warning
@@ -168,7 +186,9 @@ fn finding(subject: Thing, lossy: &[LossyPair<'_>], nodes: &[FreshNode<'_>]) -> 
         .flat_map(|one| &one.reporters)
         .copied()
         .collect();
-    if reporters.len() < 2 || lossy.len() < 2 {
+    // Two nodes have no further pair that could report.
+    let has_more_pairs = nodelist(nodes).is_none_or(|(_, conf)| conf.nodes.len() > 2);
+    if reporters.len() < 2 || (lossy.len() < 2 && has_more_pairs) {
         found = found.settles_in(UNCONFIRMED_SETTLES_MS);
     }
     let words = |found: Finding, node: &NodeName| {
@@ -249,5 +269,30 @@ mod tests {
     #[test]
     fn ignores_a_small_loss() {
         assert!(loses(&[0, 1], |_, _| 9).found(RULE).is_empty());
+    }
+
+    #[test]
+    fn is_critical_while_the_other_link_is_down() {
+        let mut fixture = loses(&[1], of_node_3);
+        crate::cluster::network_testing::disconnect(&mut fixture, 0, |one, other| {
+            one == 3 || other == 3
+        });
+        assert_eq!(fixture.found(RULE), ["critical pve-03/eno3"]);
+    }
+
+    #[test]
+    fn waits_for_other_pairs_only_if_there_are_any() {
+        let waits = |nodes: u32| {
+            let mut fixture = ClusterFixture::with_nodes(nodes);
+            for (node, peer) in [("pve-01", 2), ("pve-02", 1)] {
+                let key = format!("stats.knet.node{peer}.link0.recent_loss_permille");
+                let keys = [(key, CmapValue::U32(50))];
+                fixture.edit(node, |it| it.cmap = known(Cmap::from_iter(keys)));
+            }
+            let found = crate::rule::findings_of(RULE, &fixture.scene());
+            found[0].settles_ms == super::UNCONFIRMED_SETTLES_MS
+        };
+        assert!(waits(3));
+        assert!(!waits(2));
     }
 }

@@ -100,7 +100,7 @@ fn finding(name: &NodeName, node: &GraphNode, peers: &[FreshNode<'_>]) -> Option
     Some(found)
 }
 
-fn is_connected(peer: &FreshNode<'_>, id: u32, link: LinkNumber) -> Option<bool> {
+pub(super) fn is_connected(peer: &FreshNode<'_>, id: u32, link: LinkNumber) -> Option<bool> {
     let mut links = peer.corosync()?.links.iter().flatten();
     let mut peers = links.find(|it| it.link == link)?.peers.iter().flatten();
     peers.find(|it| it.node_id == id)?.connected
