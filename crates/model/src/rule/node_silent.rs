@@ -9,6 +9,7 @@ use crate::fleet::Hearing;
 use crate::purpose::Purpose;
 use crate::rule_spec::*;
 use crate::text::Text;
+use facts::name::{IfaceName, NodeName};
 use facts::report::Family;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -81,7 +82,9 @@ fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Fi
             format!("the agent on {name} stopped reporting"),
             "the node itself runs",
         );
-        (Severity::Warning, text)
+        let doubt = unwatched_card(scene, name)
+            .map(|card| format!("either the agent or its path over {card} has failed"));
+        (Severity::Warning, text.and(&doubt.unwrap_or_default()))
     };
     let found = Finding::new(severity, Thing::Node(name.clone()), text)
         .is_loss_of([Thing::Need(name.clone(), Purpose::Collector)])
@@ -92,6 +95,20 @@ fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Fi
              collector's port 7460 answer?"
         ));
     Some(found)
+}
+
+/// Returns the card over which the agent last reported, if it carries no corosync link. The peers
+/// then have no regular traffic that would show its failure.
+fn unwatched_card(scene: &Scene<'_>, name: &NodeName) -> Option<IfaceName> {
+    let graph = scene.cluster.graph(scene.now);
+    let node = graph.nodes.get(name)?;
+    let agent = node.need(&Purpose::Collector)?.only_stack()?;
+    let mut links = node
+        .needs
+        .iter()
+        .filter(|it| matches!(it.purpose, Purpose::Corosync(_)));
+    let is_watched = links.any(|link| link.stacks().any(|it| it.shares_a_port_with(agent)));
+    agent.card().filter(|_| !is_watched).cloned()
 }
 
 /// Returns whether the peer's corosync state was read at or after `at_ms`.
@@ -144,5 +161,18 @@ mod tests {
             "critical pve-01: pve-01 does not answer: the node, its network or its agent is down"
         ]
         .assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn names_the_card_that_corosync_does_not_watch() {
+        use crate::cluster::network_testing::{SEPARATE, STOCK, layout};
+        let sentences = |ring: &str| {
+            let mut fixture = layout(3, &format!("{STOCK}{SEPARATE}"), &[ring], &[]);
+            fixture.hearing("pve-03", Hearing::Silent).advance_s(60);
+            fixture.sentences(RULE)
+        };
+        expect!["warning pve-03: the agent on pve-03 stopped reporting: the node itself runs; either the agent or its path over nic0 has failed"].assert_eq(&sentences("10.20.0"));
+        expect!["warning pve-03: the agent on pve-03 stopped reporting: the node itself runs"]
+            .assert_eq(&sentences("10.10.0"));
     }
 }
