@@ -25,10 +25,10 @@ pub struct Tasks {
 }
 
 impl Tasks {
-    /// Whether a running task writes to this storage.
-    pub fn use_storage(&self, id: &str) -> bool {
-        let mut tasks = self.running.iter();
-        tasks.any(|it| it.alive != Some(false) && it.storage.as_deref() == Some(id))
+    /// Returns the storages that running tasks write to.
+    pub fn written_storages(&self) -> impl Iterator<Item = &str> {
+        let tasks = self.running.iter().filter(|it| it.alive != Some(false));
+        tasks.filter_map(|it| it.storage.as_deref())
     }
 }
 

@@ -19,7 +19,6 @@ use crate::whatif::{
 };
 use facts::name::{IfaceName, NodeName, enumerated};
 use facts::name_list::listed;
-use facts::report::Facts as _;
 use facts::text::counted;
 
 pub(super) fn evaluate(
@@ -112,20 +111,11 @@ fn untraced(case: &Case<'_>, graph: &Graph) -> Option<Reason> {
     Some(Reason::note(ReasonKind::NotChecked, Thing::Cluster, text))
 }
 
-/// Whether a job on one of the nodes is writing to the lost storage.
-fn has_job(case: &Case<'_>, loss: &NeedLoss) -> bool {
-    let Purpose::Storage(id) = &loss.purpose else {
-        return false;
-    };
-    let mut nodes = loss.nodes.iter().filter_map(|name| case.node(name));
-    nodes.any(|node| node.tasks().is_some_and(|tasks| tasks.use_storage(id)))
-}
-
 fn weight(case: &Case<'_>, loss: &NeedLoss) -> Weight {
     let is_of_nodes = case.request.things.is_empty();
     let guest = loss.host.as_ref().and_then(|host| host.guest.as_ref());
     let is_of_ceph = matches!(loss.purpose, Purpose::CephPublic | Purpose::CephCluster);
-    match (loss.is_vital || has_job(case, loss), loss.is_certain) {
+    match (loss.is_vital || loss.has_job, loss.is_certain) {
         _ if guest.is_some_and(|(id, _)| is_migrated_first(case, *id)) => Weight::Note,
         // A network change takes the node's traffic down only if it goes wrong.
         (true, _) if is_of_nodes && case.request.action == Action::Network => Weight::Warning,
@@ -157,7 +147,7 @@ fn lost(case: &Case<'_>, group: &LossGroup<'_>, outcome: &Outcome) -> Reason {
             counted(group.guests.len() as u64, "guest")
         ));
     }
-    if has_job(case, first) {
+    if first.has_job {
         text = text.and("a running job writes to it");
     }
     let (why, remedy) = match &first.host {

@@ -99,7 +99,7 @@ fn down_ports<'a>(graph: &'a Graph, node: &'a FreshNode<'a>) -> Vec<DownPort<'a>
         // A further port of a bridge can lead to anything, such as a PC that is switched off.
         let is_needed = part
             .needs_on(name)
-            .filter(|need| !is_idle_storage(node, part, need))
+            .filter(|need| !is_idle_storage(part, need))
             .flat_map(|need| need.stacks())
             .any(|stack| {
                 let is_dead = stack.ports.iter().all(|port| port.state == PathState::Down);
@@ -118,16 +118,12 @@ fn down_ports<'a>(graph: &'a Graph, node: &'a FreshNode<'a>) -> Vec<DownPort<'a>
 }
 
 /// Whether nothing uses this storage now. A backup server on its own cable can sleep between jobs.
-fn is_idle_storage(node: &FreshNode<'_>, part: &GraphNode, need: &Need) -> bool {
-    let Purpose::Storage(id) = &need.purpose else {
-        return false;
-    };
-    let has_job = node.tasks().is_some_and(|tasks| tasks.use_storage(id));
+fn is_idle_storage(part: &GraphNode, need: &Need) -> bool {
     // Unread guests can use it, and so can a volume group that does not name its iSCSI target.
     let is_hidden =
         |it: &Need| matches!(it.purpose, Purpose::Storage(_)) && it.is_vital() && !it.is_traced();
     let are_users_known = part.is_complete && !part.needs.iter().any(is_hidden);
-    are_users_known && need.guests.is_empty() && need.arriving_guest.is_none() && !has_job
+    matches!(need.purpose, Purpose::Storage(_)) && are_users_known && !need.is_in_use()
 }
 
 /// Returns the node that a routed mesh of three reaches only through the third, if this idle port and

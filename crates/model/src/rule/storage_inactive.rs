@@ -12,9 +12,7 @@ use crate::finding::{Finding, Severity, Thing};
 use crate::purpose::Purpose;
 use crate::rule_spec::*;
 use crate::text::Text;
-use crate::topology::{Graph, Need, storages};
-use facts::guests::Guest;
-use facts::ha::ServiceState;
+use crate::topology::{Graph, Need};
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 
@@ -108,30 +106,16 @@ fn is_unreachable(node: &FreshNode<'_>, need: &Need) -> bool {
 /// Returns `None` if nothing on the node needs the storage.
 fn loss<'a>(graph: &'a Graph, node: &FreshNode<'a>, id: &str) -> Option<Loss<'a>> {
     let name = node.name();
-    let guests = node.guests().into_iter().flat_map(|guests| &guests.here);
-    let users = Vec::from_iter(guests.filter(|guest| storages(guest).any(|it| it == id)));
-    let is_kept_running = |guest: &&Guest| {
-        let services = node.ha().into_iter().flat_map(|ha| ha.services());
-        let mut wanted = services.filter(|(_, it)| it.state != Some(ServiceState::Stopped));
-        wanted.any(|(it, _)| {
-            it.split_once(':')
-                .is_some_and(|(_, id)| id.parse() == Ok(guest.id))
-        })
-    };
-    let running_guests = users.iter().filter(|it| it.running == Some(true)).count();
-    let own = graph.need(name, &Purpose::Storage(id.to_owned()));
-    let has_job = node.tasks().is_some_and(|tasks| tasks.use_storage(id));
-    let is_needed = running_guests > 0
-        || has_job
-        || users.iter().any(is_kept_running)
-        || own.is_some_and(|need| need.arriving_guest.is_some());
-    let ceph = graph.need(name, &Purpose::CephPublic);
-    let ceph = ceph.filter(|need| users.iter().any(|guest| need.guests.contains(&guest.id)));
-    is_needed.then(|| Loss {
+    let part = graph.nodes.get(name)?;
+    let own = part.storage(id).filter(|need| need.is_in_use())?;
+    let traced = part.need(&own.purpose);
+    let ceph = part.need(&Purpose::CephPublic);
+    let ceph = ceph.filter(|need| own.guests.iter().any(|guest| need.guests.contains(guest)));
+    Some(Loss {
         node: name,
-        need: own.or(ceph),
-        running_guests,
-        is_unreachable: own.is_some_and(|need| is_unreachable(node, need)),
+        need: traced.or(ceph),
+        running_guests: own.guests.len(),
+        is_unreachable: is_unreachable(node, own),
     })
 }
 
@@ -221,5 +205,19 @@ mod tests {
             .assert_eq(&alarms(&fixture));
         fixture.edit_all(|_, report| value(&mut report.guests).here[0].running = Some(false));
         assert!(alarms(&fixture).is_empty());
+    }
+
+    #[test]
+    fn local_storage_counts_for_a_stopped_ha_guest() {
+        let mut fixture = separate();
+        fixture.edit_all(|_, report| {
+            let nas = &mut value(&mut report.storage).configured.as_mut().unwrap()[0];
+            (nas.kind, nas.server) = (facts::storage::StorageKind::Zfs, None);
+            value(&mut report.guests).here[0].running = Some(false);
+        });
+        set_inactive(&mut fixture, "pve-01", "nas");
+        assert!(fixture.found(super::RULE).is_empty());
+        migrate_by_ha(&mut fixture);
+        assert_eq!(fixture.found(super::RULE), ["warning storage nas"]);
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::change::{self, Change};
 use super::directory::{Directory, uses};
 use super::stack::{is_port, is_veth, port_state};
-use super::trace::{Tracer, guest_network};
+use super::trace::{Tracer, guest_network, storage_users};
 use super::view::NodeView;
 use super::{Need, PathState, cables};
 use crate::cluster::{Cluster, Derived, FreshNode, HeldFact, Node, Now, limit_ms};
@@ -27,7 +27,7 @@ const MAX_CARDS: usize = 1_024;
 const MAX_PORTS: usize = 64;
 
 /// The kinds of facts that the graph is built from.
-const INPUTS: [Family; 15] = [
+const INPUTS: [Family; 16] = [
     Family::Links,
     Family::Bonds,
     Family::Bridges,
@@ -43,6 +43,7 @@ const INPUTS: [Family; 15] = [
     Family::Ceph,
     Family::Ha,
     Family::Boot,
+    Family::Tasks,
 ];
 
 /// The needs of all nodes with their paths, as far as the ports. It knows nothing of switches.
@@ -61,6 +62,8 @@ pub struct GraphNode {
     pub is_complete: bool,
     /// The needs, ordered by purpose.
     pub needs: Vec<Need>,
+    /// All storages with their users, but without paths. `needs` lacks the local ones and Ceph's.
+    pub(super) storages: Vec<Need>,
     pub ports: BTreeMap<IfaceName, GraphPort>,
     /// The effect of applying the node's network files. `None` if it cannot be predicted.
     pub change: Option<Change>,
@@ -102,6 +105,12 @@ impl GraphNode {
         self.needs
             .get(first)
             .filter(|need| need.purpose == *purpose)
+    }
+
+    /// Returns the need for a storage. It has no paths unless the storage has a server of its own.
+    pub fn storage(&self, id: &str) -> Option<&Need> {
+        let mut needs = self.needs.iter().chain(&self.storages);
+        needs.find(|need| matches!(&need.purpose, Purpose::Storage(it) if it == id))
     }
 
     /// Returns the needs with a traced path over this port.
@@ -229,7 +238,8 @@ impl Graph {
         }));
         let views = Vec::from_iter(reporters.iter().map(|node| (*node, node.view())));
         let directory = Directory::new(&views);
-        let trace = |node: &Reporter<'_>, view: &NodeView<'_>| {
+        let users = Vec::from_iter(reporters.iter().map(|it| storage_users(it, &directory)));
+        let trace = |node: &Reporter<'_>, view: &NodeView<'_>, storages: &[Need]| {
             let mut ceph = vec![Purpose::CephPublic, Purpose::CephCluster];
             ceph.retain(|purpose| uses(&views, node, purpose));
             let (directory, ceph) = (&directory, &ceph);
@@ -238,13 +248,14 @@ impl Graph {
                 view,
                 directory,
                 ceph,
+                storages,
             }
             .needs()
         };
         let mut graph = Self::default();
-        for (node, view) in &views {
+        for ((node, view), storages) in views.iter().zip(&users) {
             let part = view.as_ref().map(|view| {
-                let needs = trace(node, view);
+                let needs = trace(node, view, storages);
                 GraphNode {
                     is_current: node.fresh.is_some(),
                     is_complete: node.is_complete(),
@@ -253,14 +264,15 @@ impl Graph {
                     ..GraphNode::default()
                 }
             });
-            graph
-                .nodes
-                .insert(node.name().clone(), part.unwrap_or_default());
+            let mut part = part.unwrap_or_default();
+            part.storages.clone_from(storages);
+            graph.nodes.insert(node.name().clone(), part);
         }
         graph.join(&directory, &reporters);
         cables::find(&mut graph, &views);
-        for node in reporters.iter().filter(|node| node.fresh.is_some()) {
-            graph.predict(node, &directory, |view| trace(node, view));
+        let nodes = reporters.iter().zip(&users);
+        for (node, storages) in nodes.filter(|(node, _)| node.fresh.is_some()) {
+            graph.predict(node, &directory, |view| trace(node, view, storages));
         }
         graph
     }
@@ -445,6 +457,9 @@ fn have_same_structure(one: &Fact, other: &Fact) -> bool {
         (Fact::Storage(one), Fact::Storage(other)) => {
             both(one, other, |a, b| a.configured == b.configured)
         }
+        (Fact::Tasks(one), Fact::Tasks(other)) => both(one, other, |a, b| {
+            a.written_storages().eq(b.written_storages())
+        }),
         _ => false,
     }
 }

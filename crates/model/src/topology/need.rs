@@ -21,6 +21,10 @@ pub struct Need {
     pub guests: Vec<u32>,
     /// One of the HA guests that would depend on it if they moved here.
     pub arriving_guest: Option<u32>,
+    /// Whether HA is meant to run a stopped guest of this node from this storage.
+    pub has_waiting_guest: bool,
+    /// Whether a running job writes to this storage.
+    pub has_job: bool,
     /// The largest MTU that a guest's card is set to, and that guest.
     pub guest_mtu: Option<(u32, u32)>,
     /// Whether the node passes this traffic on for other nodes.
@@ -76,6 +80,8 @@ impl Need {
             address: None,
             guests: Vec::new(),
             arriving_guest: None,
+            has_waiting_guest: false,
+            has_job: false,
             guest_mtu: None,
             forwards: false,
         }
@@ -100,6 +106,12 @@ impl Need {
             Purpose::CephPublic | Purpose::CephCluster | Purpose::Gateway
         );
         is_always || !self.guests.is_empty()
+    }
+
+    /// Whether a running guest, an HA guest or a running job depends on it.
+    pub fn is_in_use(&self) -> bool {
+        let has_ha_guest = self.has_waiting_guest || self.arriving_guest.is_some();
+        !self.guests.is_empty() || has_ha_guest || self.has_job
     }
 
     pub fn is_traced(&self) -> bool {

@@ -13,6 +13,7 @@ use facts::name::{NodeName, VlanId};
 use facts::report::Facts as _;
 use facts::routes::{NextHop, RoutedZone};
 use facts::storage::{StorageConfig, StorageKind};
+use facts::tasks::Tasks;
 
 /// The maximum number of paths of one need.
 const MAX_PATHS: usize = 64;
@@ -25,6 +26,8 @@ pub(super) struct Tracer<'t, 'a> {
     pub(super) directory: &'t Directory<'a>,
     /// Those of Ceph's networks that the node takes part in.
     pub(super) ceph: &'t [Purpose],
+    /// The result of [`storage_users`].
+    pub(super) storages: &'t [Need],
 }
 
 impl Tracer<'_, '_> {
@@ -82,11 +85,6 @@ impl Tracer<'_, '_> {
         of_family(true)
             .or_else(|| of_family(false))
             .unwrap_or_default()
-    }
-
-    fn running_guests(&self) -> impl Iterator<Item = &Guest> {
-        let guests = self.node.guests().into_iter().flat_map(|it| &it.here);
-        guests.filter(|guest| guest.running != Some(false))
     }
 
     /// Returns the stopped guests that the next boot starts. HA guests ignore `onboot`.
@@ -320,18 +318,9 @@ impl Tracer<'_, '_> {
     }
 
     fn add_storages(&self, needs: &mut Vec<Need>) {
-        let configured = self.node.storage().and_then(|it| it.configured.as_ref());
-        let own = configured.into_iter().flatten().take(MAX_NEEDS);
-        let own: Vec<&StorageConfig> = own.filter(|it| it.is_for(self.node.name())).collect();
-        let mut users: BTreeMap<&str, Vec<u32>> = BTreeMap::new();
-        for guest in self.running_guests() {
-            for storage in storages(guest) {
-                add_once(users.entry(storage).or_default(), guest.id);
-            }
-        }
-        for storage in &own {
-            let guests = users.remove(storage.id.as_str()).unwrap_or_default();
-            let purpose = Purpose::Storage(storage.id.clone());
+        let own = Vec::from_iter(own_storages(self.node));
+        for (storage, users) in own.iter().zip(self.storages) {
+            let purpose = users.purpose.clone();
             let base = own.iter().find(|it| Some(&it.id) == storage.base.as_ref());
             let remote = Some(storage).filter(|it| it.server.is_some()).or(base);
             let need = match (remote, &storage.kind) {
@@ -341,7 +330,7 @@ impl Tracer<'_, '_> {
                         .iter_mut()
                         .filter(|it| it.purpose == Purpose::CephPublic)
                     {
-                        ceph.guests.extend(&guests);
+                        ceph.guests.extend(&users.guests);
                         ceph.guests.sort_unstable();
                         ceph.guests.dedup();
                     }
@@ -353,9 +342,10 @@ impl Tracer<'_, '_> {
             };
             let arriving_guest = self.arriving(&need.purpose).next().map(|guest| guest.id);
             needs.push(Need {
-                guests,
+                paths: need.paths,
+                basis: need.basis,
                 arriving_guest,
-                ..need
+                ..users.clone()
             });
         }
     }
@@ -391,7 +381,7 @@ impl Tracer<'_, '_> {
     fn guest_networks(&self) -> Vec<Need> {
         let mut needs: BTreeMap<Purpose, Need> = BTreeMap::new();
         let trace = |purpose: &Purpose| guest_network(self.view, purpose);
-        for guest in self.running_guests() {
+        for guest in running_guests(self.node) {
             for (card, purpose) in cards(guest) {
                 if needs.len() < MAX_NEEDS || needs.contains_key(&purpose) {
                     let need = needs.entry(purpose).or_insert_with_key(trace);
@@ -420,6 +410,44 @@ impl Tracer<'_, '_> {
         }
         needs.into_values().collect()
     }
+}
+
+fn running_guests<'r>(node: &'r Reporter<'_>) -> impl Iterator<Item = &'r Guest> {
+    let guests = node.guests().into_iter().flat_map(|it| &it.here);
+    guests.filter(|guest| guest.running != Some(false))
+}
+
+fn own_storages<'r>(node: &'r Reporter<'_>) -> impl Iterator<Item = &'r StorageConfig> {
+    let name: &'r NodeName = node.name();
+    let configured = node.storage().and_then(|it| it.configured.as_ref());
+    let all = configured.into_iter().flatten().take(MAX_NEEDS);
+    all.filter(move |it| it.is_for(name))
+}
+
+/// Returns a need without paths for each storage of the node, with its users on that node.
+pub(super) fn storage_users(node: &Reporter<'_>, directory: &Directory<'_>) -> Vec<Need> {
+    let mut users: BTreeMap<&str, Vec<u32>> = BTreeMap::new();
+    for guest in running_guests(node) {
+        for storage in storages(guest) {
+            add_once(users.entry(storage).or_default(), guest.id);
+        }
+    }
+    let mut needs = Vec::new();
+    for storage in own_storages(node) {
+        let purpose = Purpose::Storage(storage.id.clone());
+        let guests = users.remove(storage.id.as_str()).unwrap_or_default();
+        let mut managed = directory.ha_guests.get(&purpose).into_iter().flatten();
+        let has_waiting_guest =
+            managed.any(|it| it.node == node.name() && !guests.contains(&it.id));
+        let mut written = node.tasks().into_iter().flat_map(Tasks::written_storages);
+        needs.push(Need {
+            has_job: written.any(|id| id == storage.id),
+            has_waiting_guest,
+            guests,
+            ..Need::new(purpose, Vec::new())
+        });
+    }
+    needs
 }
 
 pub(super) fn guest_network(view: &NodeView<'_>, purpose: &Purpose) -> Need {

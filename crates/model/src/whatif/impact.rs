@@ -44,6 +44,8 @@ pub struct NeedLoss {
     pub is_certain: bool,
     /// Whether the loss stops guests, their disks or the nodes' way to the outside.
     pub is_vital: bool,
+    /// Whether a running job on one of the nodes writes to it.
+    pub has_job: bool,
     /// Whether the paths are known as far as the ports.
     pub is_traced: bool,
     /// The running guests that depend on it.
@@ -204,6 +206,7 @@ fn add_loss<'a>(
             nodes: Vec::new(),
             is_certain: state == PathState::Down,
             is_vital,
+            has_job: false,
             is_traced,
             guests: Vec::new(),
             host: hosts
@@ -211,6 +214,7 @@ fn add_loss<'a>(
                 .cloned(),
         }
     });
+    loss.has_job |= need.has_job;
     if loss.nodes.last() != Some(effect.node) {
         loss.nodes.push(effect.node.clone());
         loss.guests.extend(&need.guests);
