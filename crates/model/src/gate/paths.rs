@@ -39,7 +39,6 @@ pub(super) fn evaluate(
         let graph = &what_if.topology().graph;
         let targets = case.request.nodes.iter();
         reasons.extend(targets.filter_map(|name| blocked_migration(case, graph, name)));
-        reasons.extend(untraced(case, graph));
         return;
     }
     reasons.extend(unread);
@@ -93,22 +92,6 @@ fn blocked_migration(case: &Case<'_>, graph: &Graph, target: &NodeName) -> Optio
     let reason = Reason::blocker(ReasonKind::GuestStranded, subject, text)
         .remedy("Repair that network first, or stop the HA guests: `ha-manager set SERVICE --state stopped`.");
     moves_first(case, |_, node| node == Some(target)).then_some(reason)
-}
-
-/// Names the vital needs of the remaining nodes that could depend on a target without a trace of it.
-fn untraced(case: &Case<'_>, graph: &Graph) -> Option<Reason> {
-    let staying = graph.current().filter(|(name, _)| !case.is_target(name));
-    let needs = staying.flat_map(|(_, node)| &node.needs);
-    let needs = needs.filter(|need| !need.guests.is_empty() && !need.is_traced());
-    let purposes = BTreeSet::from_iter(needs.map(|need| &need.purpose));
-    purposes.first()?;
-    let detail = format!(
-        "whether {} provides {}",
-        case.request.names(),
-        purpose::listed(purposes)
-    );
-    let text = Text::new("not checked", detail);
-    Some(Reason::note(ReasonKind::NotChecked, Thing::Cluster, text))
 }
 
 fn weight(case: &Case<'_>, loss: &NeedLoss) -> Weight {

@@ -532,6 +532,7 @@ impl WhatIf {
         if any(|it| matches!(it, Part::Node(_))) {
             lines.push("services that guests provide to other guests".to_owned());
         }
+        lines.extend(self.untraced_services(&parts));
         let nodes = self
             .present
             .names
@@ -553,6 +554,23 @@ impl WhatIf {
             ));
         }
         lines
+    }
+
+    /// Names the needs of guests that could depend on a failed node without a trace of it.
+    fn untraced_services(&self, parts: &[&Part]) -> Option<String> {
+        let failed = Vec::from_iter(parts.iter().filter_map(|part| match part {
+            Part::Node(name) => Some(name),
+            _ => None,
+        }));
+        failed.first()?;
+        let nodes = self.topology.graph.current();
+        let staying = nodes.filter(|(name, _)| !failed.contains(name));
+        let needs = staying.flat_map(|(_, node)| &node.needs);
+        let needs = needs.filter(|need| !need.guests.is_empty() && !need.is_traced());
+        let purposes = BTreeSet::from_iter(needs.map(|need| &need.purpose));
+        purposes.first()?;
+        let (nodes, purposes) = (enumerated(&failed), purpose::listed(purposes));
+        Some(format!("whether {nodes} provides {purposes}"))
     }
 
     fn unknown_switches(&self, counts: impl Fn(&Purpose) -> bool) -> Option<String> {

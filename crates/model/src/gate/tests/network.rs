@@ -488,6 +488,12 @@ fn configured_address_or_gateway_that_is_gone_is_an_incident() {
 
 #[test]
 fn storage_that_was_mounted_by_hand_is_named_as_not_checked() {
+    let outcome = what_if(&with_manual_mount(), [Part::Node(name("pve-02"))]);
+    assert!(
+        outcome
+            .not_checked
+            .contains(&"whether pve-02 provides storage nas".to_owned())
+    );
     expect(
         &reboot(&with_manual_mount(), "pve-02"),
         Answer::Go,
