@@ -74,22 +74,35 @@ fn blocked_migration(case: &Case<'_>, graph: &Graph, target: &NodeName) -> Optio
                 need.is_some_and(|need| graph.state(name, need) == PathState::Down)
             })
     };
-    let others = graph.current().filter(|(name, _)| !case.is_target(name));
-    let others = Vec::from_iter(others.map(|(name, _)| name));
-    let (purpose, nodes) = match broken(target) {
-        Some(purpose) => (purpose, vec![target]),
-        None if others.iter().all(|it| broken(it).is_some()) => (broken(others.first()?)?, others),
+    let names = case.names.iter().map(|(_, name)| name);
+    let (others, silent): (Vec<&NodeName>, Vec<&NodeName>) = names
+        .filter(|name| !case.is_target(name) && !case.is_out(name))
+        .partition(|name| graph.nodes.get(*name).is_some_and(|it| it.is_current));
+    let (purpose, nodes, is_certain) = match broken(target) {
+        Some(purpose) => (purpose, vec![target], true),
+        None if others.iter().all(|it| broken(it).is_some()) => {
+            (broken(others.first()?)?, others, silent.is_empty())
+        }
         None => return None,
     };
-    let text = Text::new(
-        format!("HA cannot migrate the guests of {target}"),
-        format!(
-            "{purpose} is down on {}, so the shutdown would wait forever",
-            listed(&nodes)
+    let (weight, verb, outlook) = match is_certain {
+        true => (
+            Weight::Blocker,
+            "cannot",
+            "so the shutdown would wait forever".to_owned(),
         ),
+        false => (
+            Weight::Missing,
+            "might fail to",
+            format!("and unknown on {}", listed(&silent)),
+        ),
+    };
+    let text = Text::new(
+        format!("HA {verb} migrate the guests of {target}"),
+        format!("{purpose} is down on {}, {outlook}", listed(&nodes)),
     );
     let subject = Thing::Need(target.clone(), purpose);
-    let reason = Reason::blocker(ReasonKind::GuestStranded, subject, text)
+    let reason = Reason::new(weight, ReasonKind::GuestStranded, subject, text)
         .remedy("Repair that network first, or stop the HA guests: `ha-manager set SERVICE --state stopped`.");
     moves_first(case, |_, node| node == Some(target)).then_some(reason)
 }

@@ -468,6 +468,19 @@ fn ha_needs_the_migration_network() {
 }
 
 #[test]
+fn silent_member_might_still_take_the_guests() {
+    let mut fixture = with_migration_network();
+    pull(&mut fixture, "pve-02", "nic1");
+    fixture.hearing("pve-03", Hearing::Silent);
+    let verdict = reboot(&fixture, "pve-01");
+    let subject = Thing::Need(name("pve-01"), crate::purpose::Purpose::Migration);
+    let reason = verdict.reasons.iter().find(|it| it.subject == subject);
+    let reason = reason.unwrap();
+    assert_eq!(reason.weight, Weight::Missing);
+    expect!["HA might fail to migrate the guests of pve-01: the migration network is down on pve-02, and unknown on pve-03"].assert_eq(&reason.text.to_string());
+}
+
+#[test]
 fn configured_address_or_gateway_that_is_gone_is_an_incident() {
     let mut fixture = with_migration_network();
     fixture.edit("pve-02", |it| link(it, "nic1").addresses = Some(Vec::new()));
