@@ -78,7 +78,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Storage> {
     let has_pmxcfs = configured.is_some() || seen.is_some();
     let anything = has_pmxcfs || matches!(jobs, Ok(Some(_)));
     let storage = Storage {
-        iscsi_portals: iscsi_portals(host),
+        iscsi_portals: iscsi_portals(host, configured.as_deref().unwrap_or_default()),
         inactive,
         configured,
         seen,
@@ -107,7 +107,11 @@ pub(super) fn add_mounted_servers(host: &Host, storages: &mut [StorageConfig]) {
 
 /// Returns the portals of each target. A session that cannot be read, because it is just starting
 /// or ending, is left out and so does not count as a path.
-fn iscsi_portals(host: &Host) -> Vec<Vec<IpAddr>> {
+fn iscsi_portals(host: &Host, storages: &[StorageConfig]) -> Vec<Vec<IpAddr>> {
+    let is_iscsi = |it: &StorageConfig| matches!(it.kind, StorageKind::Iscsi) && !it.disabled;
+    if !storages.iter().any(is_iscsi) {
+        return Vec::new();
+    }
     let read = |path: &str| Some(host.read(path).ok()??.text.trim().to_owned());
     let session = |path: &String| {
         // The only connection of `session3` is `connection3:0`.
@@ -223,9 +227,14 @@ mod tests {
             .iter()
             .flatten()
             .map(|(path, text)| (path.as_str(), text.as_str()));
-        let reading = read(&Vec::from_iter(files.chain([(CONFIG, "dir: local\n")])));
-        let portals = &reading.known().unwrap().iscsi_portals;
-        assert_eq!(format!("{portals:?}"), "[[10.1.0.9, 10.2.0.9], [fd00::9]]");
+        let files = Vec::from_iter(files);
+        let portals = |config: &'static str| {
+            let mut files = files.clone();
+            files.push((CONFIG, config));
+            format!("{:?}", read(&files).known().unwrap().iscsi_portals)
+        };
+        assert_eq!(portals("iscsi: san\n"), "[[10.1.0.9, 10.2.0.9], [fd00::9]]");
+        assert_eq!(portals("dir: local\n"), "[]");
     }
 
     #[test]
