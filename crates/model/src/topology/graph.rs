@@ -454,9 +454,9 @@ fn have_same_structure(one: &Fact, other: &Fact) -> bool {
         (Fact::Ceph(one), Fact::Ceph(other)) => both(one, other, |a, b| {
             (&a.networks, &a.daemons) == (&b.networks, &b.daemons)
         }),
-        (Fact::Storage(one), Fact::Storage(other)) => {
-            both(one, other, |a, b| a.configured == b.configured)
-        }
+        (Fact::Storage(one), Fact::Storage(other)) => both(one, other, |a, b| {
+            (&a.configured, &a.iscsi_portals) == (&b.configured, &b.iscsi_portals)
+        }),
         (Fact::Tasks(one), Fact::Tasks(other)) => both(one, other, |a, b| {
             a.written_storages().eq(b.written_storages())
         }),

@@ -380,7 +380,10 @@ fn iscsi_multipath_survives_one_switch_only() {
     fixture.edit_all(|_, report| {
         let storage = value(&mut report.storage);
         storage.configured.as_mut().unwrap()[0].kind = facts::storage::StorageKind::Iscsi;
-        storage.iscsi_portals = vec![vec![ip("10.20.0.200"), ip(NAS)]];
+    });
+    assert_eq!(take_down(&fixture, "sw-s").answer, Answer::NoGo);
+    fixture.edit_all(|_, report| {
+        value(&mut report.storage).iscsi_portals = vec![vec![ip("10.20.0.200"), ip(NAS)]];
     });
     assert_eq!(take_down(&fixture, "sw-s").answer, Answer::Go);
     pull(&mut fixture, "pve-02", "nic2");
