@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 use crate::hardware_address::HardwareAddress;
 use crate::name::{IfaceName, NodeName};
 
+/// The maximum number of routes in [`Routes::table`].
+pub const MAX_ROUTES: usize = 1_024;
+
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Routes {

@@ -22,7 +22,7 @@ use facts::hardware_address::HardwareAddress;
 use facts::name::IfaceName;
 use facts::read_error::ReadError;
 use facts::reading::Reading;
-use facts::routes::{Lookup, NeighbourEntry, NextHop, Route, Routes};
+use facts::routes::{Lookup, MAX_ROUTES, NeighbourEntry, NextHop, Route, Routes};
 use facts::storage::without_port;
 use ipnet::IpNet;
 use jiff::Timestamp;
@@ -32,7 +32,7 @@ use crate::netlink::routing::{Hop, Kernel, KernelLink, KernelRoute};
 use crate::source::reading_builder::ReadingBuilder;
 use destinations::{Destinations, Files};
 use resolver::Resolver;
-use table::{MAX_ROUTES, RouteFilter, TableCache};
+use table::{RouteFilter, TableCache};
 use watch::Watched;
 
 const SOURCE: &str = "rtnetlink";

@@ -5,15 +5,13 @@ use core::net::IpAddr;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use facts::routes::RouteOrigin;
+use facts::routes::{MAX_ROUTES, RouteOrigin};
 use facts::text::error_chain;
 use ipnet::IpNet;
 
 use crate::netlink::NetlinkError;
 use crate::netlink::routing::{self, KernelRoute};
 
-/// Maximum number of routes in the fact.
-pub(super) const MAX_ROUTES: usize = 1024;
 /// A kernel with more routes than this is not asked for them more often than [`LARGE_TABLE_REST`].
 const LARGE_TABLE: usize = 10_000;
 const LARGE_TABLE_REST: Duration = Duration::from_secs(300);

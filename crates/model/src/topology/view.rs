@@ -12,10 +12,7 @@ use facts::link::{Address, Link};
 use facts::name::{IfaceName, is_guest_interface};
 use facts::ovs::Ovs;
 use facts::planned::Running;
-use facts::routes::{NeighbourEntry, NextHop, Route, RouteOrigin, Routes};
-
-/// The maximum number of routes that are searched. An agent sends no more.
-const MAX_ROUTES: usize = 1_024;
+use facts::routes::{MAX_ROUTES, NeighbourEntry, NextHop, Route, RouteOrigin, Routes};
 
 /// A node's network as it runs, or as its files would make it.
 pub(super) struct NodeView<'a> {
