@@ -75,14 +75,8 @@ fn links(node: &Node) -> &[Link] {
 }
 
 fn guest_with(scene: &Scene<'_>, mac: &HardwareAddress) -> Option<u32> {
-    scene.nodes().find_map(|node| {
-        let mut guests = node.guests()?.here.iter();
-        Some(
-            guests
-                .find(|it| it.hardware_addresses().any(|it| it == mac))?
-                .id,
-        )
-    })
+    let graph = scene.cluster.graph(scene.now);
+    graph.guests_by_mac.get(mac).copied()
 }
 
 /// Finds one guest that competes with a machine outside the cluster. A server can answer from
@@ -214,5 +208,20 @@ mod tests {
         assert_eq!(see(GUESTS), "");
         assert_eq!(see([OUTSIDE, "52:54:00:12:34:57"]), "");
         expect!["critical guest 101: guest 101 and another machine both use 10.10.0.254: traffic from pve-03 goes to either of them"].assert_eq(&see([GUESTS[0], OUTSIDE]));
+    }
+
+    #[test]
+    fn stopped_guest_is_not_blamed() {
+        const GUEST: &str = "bc:24:11:00:00:01";
+        let mut fixture = stock(3);
+        fixture.edit("pve-01", |report| {
+            card(report).hardware_address = Some(mac(GUEST));
+            value(&mut report.guests).here[0].running = Some(false);
+            value(&mut report.routes).neighbours = vec![NeighbourEntry {
+                rivals: [GUEST, OUTSIDE].map(mac).into(),
+                ..neighbour(GATEWAY, "vmbr0", OUTSIDE)
+            }];
+        });
+        assert!(fixture.found(super::RULE).is_empty());
     }
 }

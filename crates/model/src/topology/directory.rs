@@ -116,6 +116,13 @@ impl<'a> Directory<'a> {
         }
     }
 
+    pub(super) fn guest_ids(&self) -> BTreeMap<HardwareAddress, u32> {
+        let cards = self.guests_by_mac.iter();
+        cards
+            .filter_map(|(&mac, host)| Some((mac.clone(), host.guest.as_ref()?.0)))
+            .collect()
+    }
+
     pub(super) fn node_with(&self, address: IpAddr) -> Option<&'a NodeName> {
         self.nodes_by_address.get(&address).copied().flatten()
     }

@@ -14,6 +14,7 @@ use crate::fleet::Hearing;
 use crate::purpose::Purpose;
 use facts::boot::Boot;
 use facts::ceph::Ceph;
+use facts::hardware_address::HardwareAddress;
 use facts::interfaces::Configuration;
 use facts::kernel::Naming;
 use facts::link::Link;
@@ -50,6 +51,8 @@ const INPUTS: [Family; 16] = [
 #[derive(Debug, Default)]
 pub struct Graph {
     pub nodes: BTreeMap<NodeName, GraphNode>,
+    /// The running guests, by the hardware addresses of their plugged-in cards.
+    pub guests_by_mac: BTreeMap<HardwareAddress, u32>,
     /// The networks that join nodes.
     pub(super) networks: Vec<Network>,
 }
@@ -252,7 +255,10 @@ impl Graph {
             }
             .needs()
         };
-        let mut graph = Self::default();
+        let mut graph = Self {
+            guests_by_mac: directory.guest_ids(),
+            ..Self::default()
+        };
         for ((node, view), storages) in views.iter().zip(&users) {
             let part = view.as_ref().map(|view| {
                 let needs = trace(node, view, storages);
