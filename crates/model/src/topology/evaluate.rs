@@ -91,9 +91,11 @@ impl Graph {
         };
         let mut effects: BTreeMap<(&NodeName, usize), Effect<'a>> = BTreeMap::new();
         let divided = self.divided_purposes(failures);
-        for (name, node) in self.nodes.iter().filter(|(it, _)| !failures.is_down(it)) {
-            let is_own = failures.interfaces.contains_key(name);
-            if !is_own && !failures.is_everywhere() && !node.depends_on_nodes {
+        for (name, node) in &self.nodes {
+            let is_concerned = failures.is_everywhere()
+                || node.depends_on_nodes
+                || failures.interfaces.contains_key(name);
+            if !is_concerned || failures.is_down(name) {
                 continue;
             }
             let [before, after] = [&present, failures].map(|it| Local::new(self, name, node, it));
@@ -120,13 +122,17 @@ impl Graph {
         }
         for network in &self.networks {
             let mut members = network.members.iter();
-            let is_touched = members.any(|(name, index)| {
-                failures.nodes.contains(name) || effects.contains_key(&(name, *index))
-            });
-            let is_divided = self
-                .members(network)
-                .any(|(_, _, it)| divided.contains(&it.purpose));
-            if (network.is_mesh && is_touched) || is_divided {
+            let is_touched = network.is_mesh
+                && members.any(|(name, index)| {
+                    failures.nodes.contains(name) || effects.contains_key(&(name, *index))
+                });
+            // All members have the same purpose.
+            let is_divided = !divided.is_empty()
+                && self
+                    .members(network)
+                    .next()
+                    .is_some_and(|(_, _, it)| divided.contains(&it.purpose));
+            if is_touched || is_divided {
                 self.evaluate_pairs(network, [&present, failures], &mut effects);
             }
         }
@@ -204,9 +210,11 @@ impl Graph {
     ) {
         let members: Vec<_> = self.members(network).collect();
         let [before, after] = [present, failures].map(|it| self.reachability(&members, it));
+        let staying = members.iter().enumerate();
+        let staying = Vec::from_iter(staying.filter(|(_, (name, ..))| !failures.is_down(name)));
         let peers_of = |own: usize| {
-            let others = members.iter().enumerate();
-            others.filter(move |(other, (name, ..))| *other != own && !failures.is_down(name))
+            let others = staying.iter().copied();
+            others.filter(move |(other, _)| *other != own)
         };
         let best = |states: &Reachability, own: usize| {
             let states = peers_of(own).map(|(other, _)| states.get(own, other));
@@ -257,17 +265,30 @@ impl Graph {
         let locals: Vec<_> = locals
             .zip(members.iter().map(|(_, _, need)| *need))
             .collect();
-        let mut states = Reachability {
-            size: members.len(),
-            states: Vec::new(),
+        let size = members.len();
+        let mut halves = Reachability {
+            size,
+            states: Vec::with_capacity(size * size),
         };
         for (one, need) in &locals {
-            states.states.extend(locals.iter().map(|(other, theirs)| {
-                let both_ways = one
-                    .towards(need, other.name)
-                    .min(other.towards(theirs, one.name));
-                both_ways.min(across_splits((one, need), (other, theirs)))
-            }));
+            halves.states.extend(
+                locals
+                    .iter()
+                    .map(|(other, _)| one.towards(need, other.name)),
+            );
+        }
+        let sides = Vec::from_iter(locals.iter().map(|(local, need)| local.sides(need)));
+        let mut states = Reachability {
+            size,
+            states: Vec::with_capacity(size * size),
+        };
+        for (one, own) in sides.iter().enumerate() {
+            states
+                .states
+                .extend(sides.iter().enumerate().map(|(other, theirs)| {
+                    let both_ways = halves.get(one, other).min(halves.get(other, one));
+                    both_ways.min(across_splits(own, theirs))
+                }));
         }
         for (relay, _) in members
             .iter()
@@ -301,16 +322,10 @@ impl Reachability {
 }
 
 /// Returns whether two nodes are on the same side of all splits.
-fn across_splits(one: (&Local<'_>, &Need), other: (&Local<'_>, &Need)) -> PathState {
+fn across_splits(one: &[[bool; 2]], other: &[[bool; 2]]) -> PathState {
     let mut state = PathState::Up;
-    for sides in &one.0.failures.splits {
-        let sides_of = |(local, need): (&Local<'_>, &Need)| {
-            sides.each_ref().map(|side| {
-                let mut ports = need.paths.iter().flat_map(|it| local.carrying(&it.stack));
-                ports.any(|port| side.contains(&(local.name.clone(), port.name.clone())))
-            })
-        };
-        state = state.min(match (sides_of(one), sides_of(other)) {
+    for (own, theirs) in one.iter().zip(other) {
+        state = state.min(match (*own, *theirs) {
             ([true, false], [false, true]) | ([false, true], [true, false]) => PathState::Down,
             ([true, true], [true, _] | [_, true]) | ([true, _] | [_, true], [true, true]) => {
                 PathState::Unknown
@@ -357,6 +372,18 @@ impl<'a> Local<'a> {
             interfaces: failures.interfaces.get(name),
             failed_stacks: needs.flat_map(Need::stacks).collect(),
         }
+    }
+
+    /// Returns for each split whether the need's traffic enters its first and its second side.
+    fn sides(&self, need: &Need) -> Vec<[bool; 2]> {
+        let is_on = |side: &BTreeSet<PortId>| {
+            let mut ports = need.paths.iter().flat_map(|it| self.carrying(&it.stack));
+            ports.any(|port| side.contains(&(self.name.clone(), port.name.clone())))
+        };
+        let splits = self.failures.splits.iter();
+        splits
+            .map(|[one, other]| [is_on(one), is_on(other)])
+            .collect()
     }
 
     fn failure_of(&self, interface: &IfaceName) -> Option<PortFailure> {

@@ -124,7 +124,7 @@ impl WhatIf {
             trace: Vec::new(),
             unknown: self.unknowns(result),
         };
-        outcome.sentence = self.sentence(result);
+        outcome.sentence = self.sentence(result, &outcome.consequence);
         outcome.trace = self.trace(result, &outcome);
         outcome
     }

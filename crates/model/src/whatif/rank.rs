@@ -64,12 +64,13 @@ impl WhatIf {
             let part = self.catalog.items.get(*id)?.part.clone();
             Some(Failure { part, mode: *mode })
         };
+        let consequence = self.consequence(&result);
         Risk {
             failures: failed.iter().filter_map(failure).collect(),
             rank: result.rank,
             worst: result.worst,
-            sentence: self.sentence(&result),
-            consequence: self.consequence(&result),
+            sentence: self.sentence(&result, &consequence),
+            consequence,
             effect: self.effect(&result),
         }
     }

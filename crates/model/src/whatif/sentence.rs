@@ -21,8 +21,7 @@ const MAX_REASONS: usize = 8;
 impl WhatIf {
     /// Describes the failures and their consequence: `If switch sw-a dies, all eight nodes lose
     /// corosync link 0; quorum is kept: 8 of 8 votes, 5 needed.`
-    pub(crate) fn sentence(&self, result: &PlayResult) -> String {
-        let consequence = self.consequence(result);
+    pub(crate) fn sentence(&self, result: &PlayResult, consequence: &str) -> String {
         match result.failed.is_empty() {
             true => format!("Now {consequence}."),
             false => format!("If {}, {consequence}.", self.premise(result)),
