@@ -1,6 +1,7 @@
 //! Finds nodes whose corosync links all use the same ports or the same switch, and so give no
 //! redundancy.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Scene;
@@ -9,8 +10,8 @@ use crate::finding::{Finding, Severity, Thing};
 use crate::purpose::Purpose;
 use crate::rule_spec::*;
 use crate::text::Text;
-use crate::topology::{Need, SwitchOf, Topology};
-use facts::name::NodeName;
+use crate::topology::{FarEnd, GraphNode, Need, SwitchOf, Topology};
+use facts::name::{IfaceName, NodeName};
 use facts::report::Family;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -33,10 +34,16 @@ enum Common {
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let mut of: BTreeMap<Common, Vec<NodeName>> = BTreeMap::new();
-    let topology = Topology::from_cluster(scene.cluster, scene.now, scene.site);
-    for node in scene.nodes() {
-        if let Some(common) = common(&topology, node.name()) {
-            of.entry(common).or_default().push(node.name().clone());
+    let graph = scene.cluster.graph(scene.now);
+    // Naming all switches is expensive, and most clusters never need it here.
+    let topology = LazyCell::new(|| Topology::from_cluster(scene.cluster, scene.now, scene.site));
+    for (name, node) in graph.current() {
+        let switch = |port: &IfaceName| match topology.switch_of(name, port) {
+            SwitchOf::Known(id) => Some(topology.switches.get(id)?.label.clone()),
+            _ => None,
+        };
+        if let Some(common) = common(scene, (name, node), switch) {
+            of.entry(common).or_default().push(name.clone());
         }
     }
     of.into_iter()
@@ -46,8 +53,13 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 /// Returns the hardware that all corosync links of the node share. `None` if they share nothing, or
 /// if the path of one link is unknown.
-fn common(topology: &Topology, name: &NodeName) -> Option<Common> {
-    let needs = topology.graph.nodes.get(name)?.needs.iter();
+/// `label` returns the name of the switch behind a port.
+fn common(
+    scene: &Scene<'_>,
+    (name, node): (&NodeName, &GraphNode),
+    label: impl Fn(&IfaceName) -> Option<String>,
+) -> Option<Common> {
+    let needs = node.needs.iter();
     let links = Vec::from_iter(needs.filter(|need| matches!(need.purpose, Purpose::Corosync(_))));
     let ports = |need: &Need| -> BTreeSet<_> {
         let ports = need.stacks().flat_map(|stack| &stack.ports);
@@ -63,17 +75,21 @@ fn common(topology: &Topology, name: &NodeName) -> Option<Common> {
     if ports.iter().all(|other| other == first) {
         return Some(Common::Ports);
     }
-    let mut switches = ports
-        .iter()
-        .flatten()
-        .map(|port| topology.switch_of(name, port));
-    let first @ SwitchOf::Known(id) = switches.next()? else {
-        return None;
-    };
-    let label = &topology.switches.get(id)?.label;
-    switches
-        .all(|other| other == first)
-        .then(|| Common::Switch(label.clone()))
+    let mut switches = ports.iter().flatten().map(|port| {
+        match (
+            scene.site.switch_of(name, port),
+            &node.ports.get(port)?.far_end,
+        ) {
+            (Some(declared), _) => Some(&declared.name),
+            (None, FarEnd::Switch(id)) => Some(id),
+            (None, _) => None,
+        }
+    });
+    let id = switches.next()??;
+    let port = first
+        .first()
+        .filter(|_| switches.all(|it| it == Some(id)))?;
+    label(port).map(Common::Switch)
 }
 
 fn finding(common: &Common, nodes: &[NodeName]) -> Finding {

@@ -79,13 +79,13 @@ fn by_lldp(graph: &Graph, views: &Views<'_>) -> Ends {
         let by_name = views
             .iter()
             .find(|(it, _)| Some(it.name().as_str()) == host);
-        let mac = id.and_then(|id| id.parse().ok());
+        // Without a name, only the chassis id can tell.
+        let mac = id.filter(|_| name.is_none()).and_then(|id| id.parse().ok());
         let has_mac = |(_, view): &&(Reporter<'_>, Option<NodeView<'_>>)| {
             let mut links = view.iter().flat_map(|view| view.links);
             mac.is_some() && links.any(|link| link.mac == mac)
         };
-        // Without a name, only the chassis id can tell.
-        let by_mac = || views.iter().filter(|_| name.is_none()).find(has_mac);
+        let by_mac = || views.iter().find(has_mac);
         by_name.or_else(by_mac).map(|(node, _)| node.name())
     };
     let mut ends = Ends::new();

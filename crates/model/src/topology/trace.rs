@@ -271,18 +271,15 @@ impl Tracer<'_, '_> {
     ) {
         let can_forward = self.view.routes.and_then(|it| it.forwards) == Some(true);
         need.forwards |= choice.is_dynamic && can_forward;
-        let homes = || {
-            need.address
-                .into_iter()
-                .flat_map(|own| self.view.homes(own))
-        };
+        let own = need.address;
+        let homes = || own.into_iter().flat_map(|own| self.view.homes(own));
         let is_on_link =
             homes().any(|(link, it)| link.name.as_str() != "lo" && covers(it, address));
-        let homes: Vec<_> = homes().map(|(link, _)| &link.name).collect();
         for (hop, is_backup) in hops(choice) {
             let router = hop.gateway.and_then(|it| self.directory.node_with(it));
             let router = router.filter(|it| network.members.contains_key(*it));
-            let is_elsewhere = router.is_none() && !homes.contains(&&hop.interface);
+            let is_elsewhere =
+                router.is_none() && homes().all(|(link, _)| link.name != hop.interface);
             if let Some(path) = self.path_for(need, &hop, is_backup) {
                 path.next_nodes.insert(router.unwrap_or(peer).clone());
                 path.is_diverted |= is_on_link && is_elsewhere && !is_backup;
