@@ -20,6 +20,7 @@ const CLUSTER: &str = "etc/pve/corosync.conf";
 pub(super) const LOCAL: &str = "etc/corosync/corosync.conf";
 pub(crate) const FILES: &[&str] = &[CLUSTER, LOCAL];
 const DEFAULT_KEY: &str = "/etc/corosync/authkey";
+const PMXCFS: &str = "usr/bin/pmxcfs";
 const PID_FILE: &str = "run/corosync.pid";
 /// The shortest key that corosync accepts.
 const MIN_KEY_BYTES: u64 = 128;
@@ -37,7 +38,7 @@ const DENIALS: [&str; 3] = [
 pub(crate) fn collect(host: &Host) -> Reading<Box<CorosyncConfFiles>> {
     let mut builder = ReadingBuilder::default();
     let cluster = host.read(CLUSTER);
-    let is_proxmox = !matches!(cluster, Ok(None));
+    let is_proxmox = !matches!(cluster, Ok(None)) || host.is_there(PMXCFS);
     let cluster = builder.found(CLUSTER, cluster);
     let local = builder.seen(LOCAL, host.read(LOCAL));
     let is_local_unreadable = local.is_err();
@@ -264,6 +265,8 @@ mod tests {
         assert_eq!(start(&[(LOCAL, CONF), name]).host, None);
         let host = start(&[(CLUSTER, CONF), name]).host.unwrap();
         assert_eq!((host.name.as_str(), host.address), ("localhost", None));
+        let without_cluster_copy = [(LOCAL, CONF), name, (PMXCFS, ""), ("etc/pve/.members", "")];
+        assert!(start(&without_cluster_copy).host.is_some());
     }
 
     #[test]

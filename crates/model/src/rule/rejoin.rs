@@ -32,6 +32,8 @@ pub(super) enum Problem {
     Rejected(ConfCopy, String),
     Quorum(BadQuorumConfig),
     Provider(String),
+    NoProvider,
+    NoClusterCopy,
     Key(String, KeyState),
     NotListed(String),
     Unresolved(String),
@@ -74,6 +76,10 @@ impl fmt::Display for Problem {
             Self::Rejected(copy, why) => write!(f, "corosync rejects {}: {why}", copy.path()),
             Self::Quorum(why) => write!(f, "corosync rejects its quorum settings: {why}"),
             Self::Provider(name) => write!(f, "corosync has no quorum provider {name:?}"),
+            Self::NoProvider => f.write_str("corosync.conf has no quorum provider"),
+            Self::NoClusterCopy => {
+                f.write_str("/etc/pve/corosync.conf is missing, so pmxcfs would start alone")
+            }
             Self::Key(path, KeyState::Missing) => write!(f, "{path} is missing"),
             Self::Key(path, KeyState::TooShort) => write!(f, "{path} is too short"),
             Self::Key(path, _) => write!(f, "{path} was rewritten after corosync had read it"),
@@ -127,6 +133,7 @@ impl Problem {
             Self::Rejected(ConfCopy::Local, _) => {
                 "Correct /etc/corosync/corosync.conf; `corosync -t` tests it. pmxcfs does not overwrite a higher config_version."
             }
+            Self::NoClusterCopy => "Copy /etc/corosync/corosync.conf to /etc/pve/corosync.conf.",
             Self::Key(_, KeyState::Rewritten) => {
                 "Compare the key's `sha256sum` with another node's. If it differs, copy the key from there."
             }
@@ -282,6 +289,10 @@ fn instead<'a, T: PartialEq>(file: &T, reports: &'a [T]) -> Option<&'a T> {
     other.filter(|_| witness::is_fault(reports.len() - confirming, confirming))
 }
 
+fn is_whole(fact: &Fact) -> bool {
+    fact.standing().problems.is_empty()
+}
+
 /// Whether the address is known to be neither on an interface nor in the network configuration. The
 /// rule `node-would-not-return` covers an address that only the configuration lacks.
 fn lacks_address(node: &FreshNode<'_>, address: IpAddr) -> bool {
@@ -293,7 +304,6 @@ fn lacks_address(node: &FreshNode<'_>, address: IpAddr) -> bool {
         let addresses = link.addresses.as_ref();
         addresses.is_some_and(|all| all.iter().all(|it| it.address != address))
     };
-    let is_whole = |fact: &Fact| fact.standing().problems.is_empty();
     node.fact(Family::Links).is_some_and(is_whole)
         && node
             .links()
@@ -315,6 +325,12 @@ fn outlook<'a>(node: &FreshNode<'a>, running: &Running<'_>) -> Option<Outlook<'a
     if let Some(conf) = files.at_boot().filter(|_| !is_rejected) {
         certain.extend(check_settings(node.name(), conf, running));
         let host = files.start.as_ref().and_then(|it| it.host.as_ref());
+        // Corosync starts in both cases, but Proxmox VE does not take part in the cluster.
+        if host.is_some() && node.fact(Family::CorosyncConf).is_some_and(is_whole) {
+            let has_provider = conf.quorum.provider.is_some();
+            certain.extend((!has_provider).then_some(Problem::NoProvider));
+            certain.extend(files.cluster.is_none().then_some(Problem::NoClusterCopy));
+        }
         let name = host.map_or(node.name().as_str(), |host| host.name.as_str());
         match entry(conf, name) {
             Some(own) => {

@@ -246,6 +246,28 @@ fn encryption_was_changed_on_one_node() {
 }
 
 #[test]
+fn quorum_section_was_misspelt() {
+    let fixture = edited(|conf| conf.quorum.provider = None);
+    check_second(&fixture, Answer::NoGo, "no quorum provider");
+}
+
+#[test]
+fn cluster_copy_of_the_file_was_deleted() {
+    let mut fixture = with_second(|report| {
+        value(&mut report.corosync_conf).cluster = None;
+        start(report).copy = ConfCopy::Local;
+    });
+    check_second(&fixture, Answer::NoGo, "pmxcfs would start alone");
+    // An unreadable file is not missing.
+    fixture.edit("pve-02", |report| {
+        if let Reading::Known { problems, .. } = &mut report.corosync_conf {
+            problems.push(Problem::whole("etc/pve/corosync.conf", "not mounted"));
+        }
+    });
+    assert!(fixture.found(corosync_would_not_rejoin::RULE).is_empty());
+}
+
+#[test]
 fn old_backup_of_the_file_was_restored() {
     let older = edited(|conf| conf.totem.config_version = Some(7));
     check_second(&older, Answer::NoGo, "has version 7");
