@@ -24,6 +24,8 @@ use quorum::config::{BadQuorumConfig, QuorumConfig};
 const SETTLES_MS: u64 = 15_000;
 /// The maximum number of problems that one finding names.
 const MAX_NAMED: usize = 4;
+/// The default `knet_transport`.
+const LINK_TRANSPORT: &str = "udp";
 const EDIT: &str = "Copy /etc/pve/corosync.conf to /root/corosync.conf, correct the copy and raise its config_version. \
     Test it with `corosync -t -c /root/corosync.conf`, then copy it back.";
 
@@ -58,6 +60,7 @@ pub(super) enum Problem {
         file: IpAddr,
         running: IpAddr,
     },
+    OtherTransport(LinkNumber, String),
     NoAddress(LinkNumber, IpAddr),
     NoCommonLink,
 }
@@ -116,6 +119,10 @@ impl fmt::Display for Problem {
             } => write!(
                 f,
                 "corosync.conf gives {node} the address {file} on link {link}, and the cluster runs with {running}"
+            ),
+            Self::OtherTransport(link, running) => write!(
+                f,
+                "corosync.conf changes the knet_transport of link {link}, which runs with {running}"
             ),
             Self::NoAddress(link, address) => {
                 write!(f, "no interface has {address}, the address of link {link}")
@@ -210,6 +217,8 @@ struct Running<'a> {
     links: BTreeSet<LinkNumber>,
     /// The address of a node id on a link, according to each witness.
     addresses: BTreeMap<(u32, LinkNumber), Vec<IpAddr>>,
+    /// The `knet_transport` of a link, according to each witness.
+    transports: BTreeMap<LinkNumber, Vec<String>>,
     versions: Vec<(u64, &'a NodeName)>,
     protocols: Vec<Protocol>,
 }
@@ -270,7 +279,25 @@ impl<'a> Running<'a> {
                 self.listed.insert(id);
             }
             self.links.insert(link.link);
+            if let Some(cmap) = node.cmap().filter(|it| it.get("totem.version").is_some()) {
+                let key = format!("totem.interface.{}.knet_transport", link.link);
+                let transport = cmap.text(&key).unwrap_or(LINK_TRANSPORT).to_owned();
+                self.transports
+                    .entry(link.link)
+                    .or_default()
+                    .push(transport);
+            }
         }
+    }
+
+    /// Corosync refuses to reload another transport for a link, but would start with it.
+    fn other_transport(&self, conf: &CorosyncConf, link: LinkNumber) -> Option<Problem> {
+        let sections = conf.totem.interfaces.iter();
+        let mut own = sections.filter(|it| it.link.unwrap_or(0) == link);
+        let file = own.find_map(|it| it.knet_transport.clone());
+        let file = file.unwrap_or_else(|| LINK_TRANSPORT.to_owned());
+        let running = instead(&file, self.transports.get(&link)?)?;
+        Some(Problem::OtherTransport(link, running.clone()))
     }
 
     /// Returns the highest version among the other nodes if it makes a joining corosync exit.
@@ -469,6 +496,8 @@ fn check_links(
                         .then_some(Problem::NoAddress(*link, file)),
                 }
             });
+            let conf = files.at_boot().filter(|_| entry == own);
+            let problem = problem.or_else(|| running.other_transport(conf?, *link));
             if problem.is_none() && (running.links.is_empty() || running.links.contains(link)) {
                 usable.insert(*link);
             }

@@ -4,7 +4,9 @@ use super::*;
 use crate::cluster::network_testing::{SEPARATE, STOCK, configuration, separate};
 use crate::rule::{corosync_node_left, corosync_would_not_rejoin, pmxcfs_silent};
 use facts::cmap::CmapValue;
-use facts::corosync_conf::{ConfCopy, CorosyncConf, HostName, KeyFile, KeyState, NextStart};
+use facts::corosync_conf::{
+    ConfCopy, CorosyncConf, HostName, KeyFile, KeyState, NextStart, TotemInterface,
+};
 use facts::journal::{Journal, JournalEvent};
 use facts::read_error::{ReadError, ReadErrorKind};
 use facts::report::NodeReport;
@@ -265,6 +267,37 @@ fn cluster_copy_of_the_file_was_deleted() {
         }
     });
     assert!(fixture.found(corosync_would_not_rejoin::RULE).is_empty());
+}
+
+#[test]
+fn links_were_switched_to_sctp_and_the_reload_failed() {
+    let with_sctp = |in_file: u8, running: u8| {
+        let section = |link| TotemInterface {
+            link: Some(link),
+            knet_transport: Some("sctp".to_owned()),
+            ..TotemInterface::default()
+        };
+        let mut fixture =
+            edited(|conf| conf.totem.interfaces = (0..in_file).map(section).collect());
+        fixture.edit_all(|_, report| {
+            let keys = (0..running).map(|link| format!("totem.interface.{link}.knet_transport"));
+            let keys = keys.map(|key| (key, CmapValue::Str("sctp".to_owned().into())));
+            let version = ("totem.version".to_owned(), CmapValue::U64(2));
+            report.cmap = known(keys.chain([version]).collect());
+        });
+        fixture
+    };
+    check_second(
+        &with_sctp(2, 0),
+        Answer::NoGo,
+        "link 0, which runs with udp",
+    );
+    check_second(
+        &with_sctp(1, 0),
+        Answer::Warn,
+        "link 0, which runs with udp",
+    );
+    assert_eq!(answers(&with_sctp(2, 2)), [Answer::Go; 3]);
 }
 
 #[test]
