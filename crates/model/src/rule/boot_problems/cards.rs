@@ -5,6 +5,7 @@ use super::{Problem, next_network};
 use crate::cluster::FreshNode;
 use crate::purpose::Purpose;
 use crate::topology::{GraphNode, Need};
+use facts::interfaces::Configuration;
 use facts::kernel::{Card, Kernels, Naming, NextDriver, is_same_series};
 use facts::name::IfaceName;
 use facts::name_list::listed;
@@ -112,8 +113,20 @@ fn new_name<'a>(node: &FreshNode<'_>, card: &'a Card) -> Option<&'a str> {
     let (Naming::LinkFile(new), Some(network)) = (&card.naming, next_network(node)) else {
         return None;
     };
-    let is_ignored = new != card.name.as_str() && network.interface(new).is_none();
+    let is_ignored = mentions(network, card.name.as_str()) && !mentions(network, new);
     is_ignored.then_some(new.as_str())
+}
+
+/// Whether the files use this card. A port or the parent of a VLAN needs no stanza of its own.
+fn mentions(network: &Configuration, card: &str) -> bool {
+    network.interfaces.iter().any(|interface| {
+        let slaves = interface.bond.iter().flat_map(|it| &it.slaves);
+        let ports = interface.bridge.iter().flat_map(|it| &it.ports);
+        let details = interface.details.iter();
+        let others = details.flat_map(|it| it.ovs.members.iter().chain(&it.vlan_raw_device));
+        let mut names = slaves.chain(ports).chain(others).chain([&interface.name]);
+        names.any(|name| name == card || name.split('.').next() == Some(card))
+    })
 }
 
 fn unstable_names(kernels: &Kernels, cards: &[&Card]) -> Vec<Problem> {

@@ -90,6 +90,21 @@ fn link_file_renamed_cards_that_the_configuration_still_named() {
 }
 
 #[test]
+fn renamed_port_needs_no_stanza() {
+    let fixture = updated(|report| {
+        kernels(report).cards[0].naming = Naming::LinkFile("nic0".to_owned());
+        let network = value(&mut report.interfaces).current.as_mut().unwrap();
+        let bond = network
+            .interfaces
+            .iter_mut()
+            .find_map(|it| it.bond.as_mut());
+        bond.unwrap().slaves[0] = "nic0".to_owned();
+    });
+    assert!(fixture.found(crate::rule::boot_would_fail::RULE).is_empty());
+    assert!(fixture.found(crate::rule::boot_at_risk::RULE).is_empty());
+}
+
+#[test]
 fn kernel_update_dropped_the_cards_driver() {
     let gone = &NextDriver::Missing;
     let words = "no driver for eno1";
