@@ -138,7 +138,7 @@ fn unstable_names(kernels: &Kernels, cards: &[&Card]) -> Vec<Problem> {
         Some(listed(meant.map(|card| &card.name))).filter(|it| !it.is_empty())
     };
     let is_from_udev = |name: &str| {
-        let starts = ["en", "eth", "ib", "usb", "wl", "ww"];
+        let starts = ["en", "eth", "ib", "idrac", "thunderbolt", "usb", "wl", "ww"];
         starts.iter().any(|start| name.starts_with(start))
     };
     // Proxmox VE names a virtual function after its card: nic0v1.
@@ -160,7 +160,9 @@ fn unstable_names(kernels: &Kernels, cards: &[&Card]) -> Vec<Problem> {
         // Newer versions of udev cannot swap the kernel's names, as 70-persistent-net.rules does.
         Naming::UdevRule => name.starts_with("eth"),
         Naming::Automatic => {
-            let is_fixed = name.starts_with("enx") || (name == "eth0" && kernels.cards.len() == 1);
+            let is_fixed = name.starts_with("enx")
+                || name == "idrac"
+                || (name == "eth0" && kernels.cards.len() == 1);
             is_from_udev(name) && !is_fixed
         }
     });

@@ -3,7 +3,7 @@
 
 use jiff::Timestamp;
 
-use crate::cluster::testing::value;
+use crate::cluster::testing::{iface, value};
 use crate::gate::tests::{judged, reboot};
 use crate::gate::{Action, Answer, Weight};
 use crate::rule::boot_problems::testing::*;
@@ -102,6 +102,19 @@ fn renamed_port_needs_no_stanza() {
     });
     assert!(fixture.found(crate::rule::boot_would_fail::RULE).is_empty());
     assert!(fixture.found(crate::rule::boot_at_risk::RULE).is_empty());
+}
+
+#[test]
+fn only_a_chosen_name_needs_a_link_file() {
+    for (name, findings) in [("thunderbolt0", 0), ("idrac", 0), ("lan0", 1)] {
+        let fixture = updated(|report| {
+            kernels(report).cards[0].name = iface(name);
+            let mut links = value(&mut report.links).iter_mut();
+            links.find(|it| it.name.as_str() == "eno1").unwrap().name = iface(name);
+        });
+        let found = fixture.found(crate::rule::boot_at_risk::RULE);
+        assert_eq!(found.len(), findings, "{name}");
+    }
 }
 
 #[test]
