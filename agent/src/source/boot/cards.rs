@@ -51,10 +51,13 @@ pub(super) fn read(files: &mut Files<'_>, next: Option<Modules<'_>>) -> Result<V
         let module = modules::normal_name(link.as_deref().map_or(driver.as_str(), file_name));
         let taint = files.line(&format!("sys/module/{module}/taint"))?;
         let own = files.line(&format!("{dir}/bonding_slave/perm_hwaddr"))?;
+        // Type 3 is an address that a program has set, as `hwaddress` does.
+        let is_set = own.is_none()
+            && files.line(&format!("{dir}/addr_assign_type"))?.as_deref() == Some("3");
         let mac = own.or(files.line(&format!("{dir}/address"))?);
         let mac: Option<HardwareAddress> = mac.and_then(|it| it.parse().ok());
         let mut card = Card {
-            naming: naming(&name, mac.as_ref(), &links, &rules),
+            naming: naming(&name, mac.as_ref(), is_set, &links, &rules),
             name,
             mac,
             module,
@@ -71,6 +74,7 @@ pub(super) fn read(files: &mut Files<'_>, next: Option<Modules<'_>>) -> Result<V
 fn naming(
     name: &IfaceName,
     mac: Option<&HardwareAddress>,
+    is_mac_set: bool,
     links: &[LinkFile],
     rules: &str,
 ) -> Naming {
@@ -78,10 +82,14 @@ fn naming(
     let by_address =
         |link: &&LinkFile| !link.has_other_match && mac.is_some_and(|it| link.macs.contains(it));
     // A file that matches in another way is taken to mean the card that has its name.
-    let by_name = |link: &&LinkFile| link.name.as_deref() == Some(name);
+    let by_name = |link: &&LinkFile| {
+        let own = mac.filter(|_| !is_mac_set && !link.macs.is_empty());
+        link.name.as_deref() == Some(name) && own.is_none_or(|it| link.macs.contains(it))
+    };
     let link = links.iter().find(by_address).or(links.iter().find(by_name));
     let assignment = format!("NAME=\"{name}\"");
-    let is_rule = |line: &str| !line.starts_with('#') && line.contains(&assignment);
+    let is_rule =
+        |line: &str| !line.starts_with('#') && line.replace([' ', ':'], "").contains(&assignment);
     match link.and_then(|link| link.name.clone()) {
         _ if link.is_none_or(|it| !by_name(&it)) && rules.lines().any(is_rule) => Naming::UdevRule,
         Some(name) => Naming::LinkFile(name),

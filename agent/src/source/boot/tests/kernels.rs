@@ -178,6 +178,21 @@ fn link_files_name_a_card_by_its_own_address() {
 }
 
 #[test]
+fn link_file_with_another_address_pins_nothing() {
+    let tree = Tree::with(&[RUNNING]);
+    let naming = || tree.read().cards.remove(0).naming;
+    let link = "[Match]\nMACAddress=02:00:00:00:00:02\n[Link]\nName=eno1\n";
+    tree.card("ixgbe", INTEL)
+        .put("etc/systemd/network/10-eno1.link", link);
+    assert_eq!(naming(), Naming::Automatic);
+    tree.put("etc/udev/rules.d/70-net.rules", "NAME:=\"eno1\"\n");
+    assert_eq!(naming(), Naming::UdevRule);
+    // The card's own address is hidden, so the file may well have it.
+    tree.put("sys/class/net/eno1/addr_assign_type", "3\n");
+    assert_eq!(naming(), Naming::LinkFile("eno1".to_owned()));
+}
+
+#[test]
 fn finds_stale_and_empty_loaders_on_a_mounted_esp() {
     let tree = Tree::with_grub();
     let variable = |name: &str, value: &[u8]| {
