@@ -15,6 +15,7 @@ pub const WATCHED: &[&str] = &[
     "NetworkManager.service",
     "openvswitch-switch.service",
     "frr.service",
+    "bird.service",
     "corosync.service",
     "corosync-qdevice.service",
     "pve-cluster.service",

@@ -44,7 +44,11 @@ pub(crate) fn healthy_kernels() -> Kernels {
 /// Returns a cluster whose [`TARGET`] has had an ordinary kernel update, and then `change`.
 pub(crate) fn updated(change: impl FnOnce(&mut NodeReport)) -> ClusterFixture {
     let kernels = healthy_kernels();
-    let others = ["systemd-networkd.service", "NetworkManager.service"];
+    let others = [
+        "systemd-networkd.service",
+        "NetworkManager.service",
+        "bird.service",
+    ];
     let enabled = WATCHED.iter().filter(|name| !others.contains(name));
     let units = Units {
         at_boot: (enabled.map(|name| ((*name).to_owned(), UnitStart::Starts))).collect(),

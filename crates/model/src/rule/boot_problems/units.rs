@@ -97,6 +97,8 @@ fn without(node: &FreshNode<'_>, units: &Units, name: &str) -> Option<Outlook> {
         "pve-ha-crm" | "watchdog-mux" => ha.is_some(),
         "corosync-qdevice" => corosync?.quorum.device.is_some(),
         "openvswitch-switch" => interfaces.any(|it| it.is_ovs),
+        // Proxmox VE 9 comes with a disabled FRR.
+        "frr" if starts("bird.service") => false,
         "frr" => (node.routes()?.table.iter()).any(|it| it.origin == RouteOrigin::Daemon),
         "pve-guests" => (node.guests()?.here.iter()).any(|it| it.running != Some(false)),
         "pvedaemon" | "pveproxy" | "pvestatd" | "quorate-agent" => true,

@@ -10,6 +10,7 @@ use crate::rule::boot_problems::testing::*;
 use facts::boot::FileSystem;
 use facts::kernel::{Esp, LoaderKind, Naming, NextDriver};
 use facts::report::NodeReport;
+use facts::routes::{Route, RouteOrigin};
 use facts::units::UnitStart;
 
 /// Checks the answer, and that a reason of more weight than a note has these words.
@@ -249,6 +250,24 @@ fn cluster_units_stayed_masked_after_a_repair() {
     // This cluster uses none of these.
     for unit in ["pve-ha-lrm", "corosync-qdevice", "frr", "ceph-mon@pve-03"] {
         harmless(|report| set_unit(report, unit, UnitStart::Masked));
+    }
+}
+
+#[test]
+fn disabled_frr_is_harmless_if_bird_sets_the_routes() {
+    for (bird, findings) in [(UnitStart::NotInstalled, 1), (UnitStart::Starts, 0)] {
+        let fixture = updated(|report| {
+            set_unit(report, "frr", UnitStart::NotEnabled);
+            set_unit(report, "bird", bird);
+            value(&mut report.routes).table.push(Route {
+                destination: "192.0.2.0/24".parse().unwrap(),
+                metric: 32,
+                origin: RouteOrigin::Daemon,
+                next_hops: Vec::new(),
+            });
+        });
+        let found = fixture.found(crate::rule::boot_at_risk::RULE);
+        assert_eq!(found.len(), findings);
     }
 }
 
