@@ -18,6 +18,8 @@ use crate::source::Wake;
 
 /// The administrator's units. Its directories, which hold drop-ins and enable units, are watched too.
 const UNITS: &str = "/etc/systemd/system";
+/// Each kernel has a directory here, in which DKMS and depmod change the index of drivers.
+const MODULES: &str = "/usr/lib/modules";
 const WATCHED: &[(&str, Wake)] = &[
     ("/etc/network", Wake::Boot),
     ("/etc/network/interfaces.d", Wake::Boot),
@@ -100,7 +102,8 @@ fn watch_all(inotify: &Inotify, watched: &mut Vec<(WatchDescriptor, Wake)>) {
         | WatchMask::MOVE
         | WatchMask::DELETE
         | WatchMask::ONLYDIR;
-    let entries = std::fs::read_dir(UNITS).into_iter().flatten().flatten();
+    let dirs = [UNITS, MODULES].map(std::fs::read_dir);
+    let entries = dirs.into_iter().flatten().flatten().flatten();
     let below = entries.filter(|entry| entry.file_type().is_ok_and(|it| it.is_dir()));
     let fixed = WATCHED
         .iter()
