@@ -1,7 +1,7 @@
 //! Nodes whose corosync or pmxcfs did not start or rejoin.
 
 use super::*;
-use crate::cluster::network_testing::{SEPARATE, STOCK, configuration, separate};
+use crate::cluster::network_testing::{SEPARATE, STOCK, configuration, separate, stock};
 use crate::rule::{corosync_node_left, corosync_would_not_rejoin, pmxcfs_silent};
 use facts::cmap::CmapValue;
 use facts::corosync_conf::{
@@ -155,6 +155,17 @@ fn nodes_moved_to_a_new_vlan_and_lost_their_ring_addresses() {
     });
     let found = fixture.found(corosync_would_not_rejoin::RULE);
     assert_eq!(found, ["warning pve-01", "warning pve-03"]);
+}
+
+#[test]
+fn move_to_a_new_subnet_was_staged_on_all_nodes() {
+    let mut fixture = stock(3);
+    fixture.edit_all(|_, report| {
+        let id = value(&mut report.corosync).node_id.unwrap();
+        let moved = STOCK.replace("10.10.0.", "10.50.0.");
+        value(&mut report.interfaces).pending = Some(configuration(&moved, id));
+    });
+    assert_eq!(answers(&fixture), [Answer::NoGo; 3]);
 }
 
 #[test]

@@ -273,6 +273,11 @@ fn one_of_two_nodes_was_away_and_the_other_lost_quorum() {
 }
 
 #[test]
+fn guests_waited_at_boot_for_the_only_other_node() {
+    assert_eq!(stock(2).found(rule::corosync_margin::RULE).len(), 1);
+}
+
+#[test]
 fn short_outages_of_the_only_ring_reset_the_ha_nodes() {
     check(&stock(3), Answer::Go, rule::corosync_single_link::RULE);
     assert!(
@@ -289,6 +294,16 @@ fn switch_lost_bursts_of_corosync_while_ping_was_clean() {
     check_healthy(fixture.advance_s(60));
     report_statistic(&mut fixture, "pve-02", "srp.mcast_retx", 9_000);
     check(&fixture, Answer::Warn, rule::corosync_retransmits::RULE);
+}
+
+#[test]
+fn e1000e_card_took_one_node_off_the_network_for_hours() {
+    for (tso, findings) in [(true, 1), (false, 0)] {
+        let mut fixture = stock(3);
+        e1000e(&mut fixture, "pve-02", "nic0", Some(tso));
+        let found = fixture.found(rule::link_offload_risky::RULE);
+        assert_eq!(found.len(), findings);
+    }
 }
 
 #[test]
