@@ -14,6 +14,6 @@ use super::*;
 
 mod boot;
 mod ceph;
-mod conf;
 mod guests;
-mod well;
+mod rejoin;
+mod remaining_nodes;
