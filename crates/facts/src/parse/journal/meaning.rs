@@ -74,6 +74,8 @@ const HA: &[Row] = &[
     ("node needs to be fenced", Meaning::FencesItself),
     ("Try to fence node", Meaning::Fencing),
     ("loop took too long", Meaning::HaLoopSlow),
+    // The spelling until March 2026, and so in all of Proxmox VE 8.
+    ("loop take too long", Meaning::HaLoopSlow),
 ];
 const KERNEL: &[Row] = &[
     ("Linux version ", Meaning::Started),

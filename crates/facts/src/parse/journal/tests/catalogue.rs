@@ -198,6 +198,7 @@ fn classifies_signs_of_distress() {
         ("  [MAIN  ] Completed service synchronization, ready to provide service.", "membership_complete"),
     ]);
     check("pve-ha-lrm[1700]", &[("loop took too long (47 seconds)", "ha_loop_slow")]);
+    check("pve-ha-crm[1690]", &[("loop take too long (47 seconds)", "ha_loop_slow")]);
     check("systemd[1]", &[
         ("corosync.service: Main process exited, code=killed, status=11/SEGV", "daemon_crashed"),
         ("pve-cluster.service: Main process exited, code=dumped, status=6/ABRT", "daemon_crashed"),
