@@ -9,6 +9,7 @@ use crate::text::Text;
 use crate::topology::{ServicePlace, SharedService, place};
 use facts::corosync::Corosync;
 use facts::name::NodeName;
+use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -41,7 +42,8 @@ enum State {
 }
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    // systemd stops corosync-qdevice when a shutdown begins, and corosync only after the guests.
+    let nodes = Vec::from_iter(scene.nodes().filter(|node| !is_shutting_down(node)));
     let conf = nodelist(&nodes).map(|(_, conf)| conf);
     let device = conf.and_then(|conf| conf.quorum.device.as_ref());
     let silent = Vec::from_iter(nodes.iter().filter_map(|node| {
@@ -116,6 +118,11 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     }]
 }
 
+fn is_shutting_down(node: &FreshNode<'_>) -> bool {
+    node.power()
+        .is_some_and(|power| power.state == PowerState::ShuttingDown)
+}
+
 /// Returns why the node lacks the qdevice's vote, and corosync's flags: `A` alive, `V` voting, `NA`
 /// not alive, `NV` not voting, `NR` not registered.
 fn state(corosync: &Corosync, is_configured: bool) -> Option<(State, &str)> {
@@ -140,9 +147,10 @@ fn state(corosync: &Corosync, is_configured: bool) -> Option<(State, &str)> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{ClusterFixture, value};
+    use crate::cluster::testing::{ClusterFixture, known, value};
     use expect_test::expect;
     use facts::corosync::Qdevice;
+    use facts::power::{Power, PowerState};
 
     fn device(fixture: &mut ClusterFixture, votes: u32, flags: &str) {
         fixture.edit_all(|_, report| {
@@ -170,6 +178,23 @@ mod tests {
             });
         });
         expect!["warning qdevice: the qdevice casts no vote for pve-02: qnetd is unreachable from there, or prefers other nodes"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn daemon_that_stops_with_its_node_is_no_fault() {
+        let mut fixture = ClusterFixture::with_nodes(2);
+        device(&mut fixture, 1, "A,V,NMW");
+        for (state, count) in [(PowerState::Running, 1), (PowerState::ShuttingDown, 0)] {
+            fixture.edit("pve-02", |report| {
+                let device = value(&mut report.corosync).qdevice.as_mut().unwrap();
+                (device.votes, device.flags) = (Some(0), Some("NA,NV,NMW".to_owned()));
+                report.power = known(Power {
+                    state,
+                    ..Power::default()
+                });
+            });
+            assert_eq!(fixture.found(RULE).len(), count);
+        }
     }
 
     #[test]
