@@ -71,16 +71,25 @@ impl Placement<'_> {
     pub(super) fn obstacle_at_boot(&self, node: &FreshNode<'_>, guest: &Guest) -> Option<Obstacle> {
         let disks = guest.config.iter().flat_map(|config| &config.disks);
         let found = disks.filter(|disk| disk.is_attached()).filter_map(|disk| {
-            let storage = self.storage_config(node, disk.storage.as_ref()?)?;
-            let purpose = Purpose::Storage(storage.id.clone());
-            if !storage.is_for(node.name()) {
+            let id = disk.storage.as_ref()?;
+            let purpose = Purpose::Storage(id.clone());
+            if self.lacks_storage(node, id, node.name()) {
                 return Some(Cause::Absent(purpose).on(node.name(), NoStart));
             }
             let is_iso = disk.cdrom && disk.origin.is_none();
-            let is_gone = is_iso && node.storage()?.inactive.as_ref()?.contains(&storage.id);
+            let is_gone = is_iso && node.storage()?.inactive.as_ref()?.contains(id);
             is_gone.then(|| Cause::Broken(purpose).on(node.name(), Possible))
         });
         found.max_by_key(|obstacle| obstacle.impact)
+    }
+
+    /// Whether a storage of a guest of `from` is removed, disabled, or not meant for `node`.
+    fn lacks_storage(&self, from: &FreshNode<'_>, id: &str, node: &NodeName) -> bool {
+        match self.storage_config(from, id) {
+            Some(storage) => !storage.is_for(node),
+            // Proxmox VE adds `local` if the file does not have it.
+            None => self.storages.is_some() && id != "local",
+        }
     }
 
     fn storage_config<'s>(
@@ -197,6 +206,17 @@ impl Fit<'_> {
         if self.transfer == Transfer::Recovery || is_generated {
             return None;
         }
+        let is_machine = self.guest.kind == GuestKind::Machine;
+        let cause = Cause::LocalSnapshot(disk.slot.clone());
+        if disk.origin == Some(DiskOrigin::Host) {
+            return (is_machine && !disk.shared).then_some((cause, Refused));
+        }
+        let id = disk.storage.as_ref()?;
+        // For a container's snapshot, a shared storage must only exist where it comes from.
+        let is_needed_there = is_machine || self.local_storage(disk).is_some();
+        if is_needed_there && self.placement.lacks_storage(self.from, id, self.to) {
+            return Some((Cause::Absent(Purpose::Storage(id.clone())), Refused));
+        }
         let sends_snapshots = matches!(
             self.local_storage(disk)?.kind,
             StorageKind::Zfs | StorageKind::Btrfs
@@ -206,24 +226,24 @@ impl Fit<'_> {
             Transfer::Live if self.replication(disk).is_some() => return None,
             Transfer::Offline if sends_snapshots => return None,
             // A qcow2 file carries its snapshots, and the format is unknown.
-            Transfer::Offline if self.guest.kind == GuestKind::Machine => Possible,
+            Transfer::Offline if is_machine => Possible,
             _ => Refused,
         };
-        Some((Cause::LocalSnapshot(disk.slot.clone()), impact))
+        Some((cause, impact))
     }
 
     /// Checks that the disk's storage works on the destination.
     fn storage(&self, disk: &GuestDisk) -> Found {
         let is_needed = disk.is_attached() || self.transfer != Transfer::Recovery;
         let id = disk.storage.as_ref().filter(|_| is_needed)?;
+        let purpose = Purpose::Storage(id.clone());
+        if self.placement.lacks_storage(self.from, id, self.to) {
+            return Some((Cause::Absent(purpose), Refused));
+        }
         let unknown = Some((Cause::Unknown(Family::Storage), Possible));
         let Some(storage) = self.placement.storage_config(self.from, id) else {
             return unknown;
         };
-        let purpose = Purpose::Storage(id.clone());
-        if !storage.is_for(self.to) {
-            return Some((Cause::Absent(purpose), Refused));
-        }
         let is_local = storage.is_shared() == Some(false);
         if !is_local && !disk.is_attached() {
             return None;

@@ -487,6 +487,24 @@ fn guest_does_not_start_again_with_an_image_on_a_disabled_storage() {
 }
 
 #[test]
+fn drive_on_a_removed_storage_blocks_a_start_and_a_migration() {
+    let answer = |id: &str, text: &str| {
+        let mut fixture = migrating(stock(3));
+        plain_guest(&mut fixture, "pve-01", id, text);
+        reboot(&fixture, "pve-01").answer
+    };
+    let drive = "onboot: 1\nide2: gone:iso/a.iso,media=cdrom";
+    assert_eq!(answer("vm:110", drive), Answer::NoGo);
+    assert_eq!(answer("vm:101", drive), Answer::NoGo);
+    // Only a migration looks at snapshots.
+    for image in ["gone:iso/a.iso", "off:iso/a.iso", "cdrom"] {
+        let text = format!("onboot: 1\n[before]\nide2: {image},media=cdrom");
+        assert_eq!(answer("vm:110", &text), Answer::Go, "{image}");
+        assert_eq!(answer("vm:101", &text), Answer::NoGo, "{image}");
+    }
+}
+
+#[test]
 fn lost_node_finding_says_where_to_free_memory() {
     let mut fixture = ordinary(3);
     with_service(
