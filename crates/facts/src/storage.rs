@@ -58,6 +58,8 @@ impl StorageConfig {
     /// `shared` option.
     pub fn is_shared(&self) -> Option<bool> {
         match &self.kind {
+            // LINSTOR's plugin is not part of Proxmox VE, which still treats it as shared.
+            StorageKind::Other(kind) if kind == "drbd" => Some(true),
             StorageKind::Other(_) => self.shared,
             kind if kind.is_remote() => Some(true),
             _ => Some(self.shared == Some(true)),

@@ -254,6 +254,13 @@ mod tests {
     }
 
     #[test]
+    fn linstor_is_shared_without_the_option() {
+        let storages = whole(parse("drbd: linstor\n\nvendor: array\n"));
+        let shared = Vec::from_iter(storages.iter().map(StorageConfig::is_shared));
+        assert_eq!(shared, [Some(true), None]);
+    }
+
+    #[test]
     fn replication_without_a_finished_run_has_no_result() {
         let text = r#"{"100":{"local/a":{"last_sync":17,"fail_count":0},
             "local/b":{"last_sync":17,"fail_count":3,"error":"out of space"},
