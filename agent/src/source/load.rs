@@ -21,6 +21,7 @@ pub(crate) fn collect(host: &Host) -> Reading<HostLoad> {
     match read_host_load() {
         Ok(load) => Reading::Known {
             value: HostLoad {
+                memory: load.memory.map(|memory| with_arc(host, &memory)),
                 pressure: pressure(host),
                 cpu_threads,
                 cpu_generation,
@@ -52,6 +53,19 @@ fn read_host_load() -> Result<HostLoad, sysinfo::Error> {
         memory: Some(memory).filter(|memory| memory.total_bytes > 0),
         ..HostLoad::default()
     })
+}
+
+/// Counts ZFS's cache as available. The kernel does not, although ZFS gives it back on demand.
+fn with_arc(host: &Host, memory: &Memory) -> Memory {
+    let statistics = host.read("proc/spl/kstat/zfs/arcstats").ok().flatten();
+    let arc_bytes = statistics.and_then(|it| facts::parse::proc::reclaimable_arc_bytes(&it.text));
+    let available_bytes = memory
+        .available_bytes
+        .saturating_add(arc_bytes.unwrap_or(0));
+    Memory {
+        total_bytes: memory.total_bytes,
+        available_bytes: available_bytes.min(memory.total_bytes),
+    }
 }
 
 fn pressure(host: &Host) -> Option<Pressure> {
@@ -86,6 +100,20 @@ mod tests {
         assert!(memory.total_bytes >= memory.available_bytes && memory.available_bytes > 0);
         assert!(value.cpu_threads.is_some());
         assert!(value.uptime_s > 0 && value.load.over_1_min.is_finite());
+    }
+
+    #[test]
+    fn cache_of_zfs_is_available() {
+        let dir = tempfile::tempdir().unwrap();
+        let zfs = dir.path().join("proc/spl/kstat/zfs");
+        std::fs::create_dir_all(&zfs).unwrap();
+        std::fs::write(zfs.join("arcstats"), "c_min 4 2\nsize 4 32\n").unwrap();
+        let memory = Memory {
+            total_bytes: 64,
+            available_bytes: 4,
+        };
+        let host = Host::captured(dir.path()).unwrap();
+        assert_eq!(with_arc(&host, &memory).available_bytes, 34);
     }
 
     #[test]

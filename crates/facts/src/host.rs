@@ -27,7 +27,8 @@ pub struct LoadAverage {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Memory {
     pub total_bytes: u64,
-    /// The kernel's estimate of the memory available without swapping.
+    /// The kernel's estimate of the memory available without swapping, plus what ZFS's cache can
+    /// give back.
     pub available_bytes: u64,
 }
 

@@ -217,6 +217,7 @@ const PARSERS: &[(&str, Parser)] = &[
     ("proc", |text| {
         let _ = parse::proc::uptime(text);
         let _ = parse::proc::processor(text);
+        let _ = parse::proc::reclaimable_arc_bytes(text);
     }),
     ("pve_version", |text| {
         if let Ok(parsed) = parse::pve_version::parse(text) {

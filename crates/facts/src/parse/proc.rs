@@ -1,4 +1,4 @@
-//! Parses a node's uptime and processor (proc(5)).
+//! Parses a node's uptime and processor (proc(5)), and the size of ZFS's cache.
 
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 
@@ -35,6 +35,16 @@ pub fn processor(text: &str) -> (Option<u32>, Option<String>) {
     (threads.filter(|it| *it > 0), parts.map(|it| it.join(" ")))
 }
 
+/// Parses `/proc/spl/kstat/zfs/arcstats`, and returns the bytes that ZFS's cache can give back.
+pub fn reclaimable_arc_bytes(text: &str) -> Option<u64> {
+    let value = |key: &str| {
+        let mut rows = text.lines().map(str::split_whitespace);
+        let mut rest = rows.find_map(|mut row| (row.next() == Some(key)).then_some(row))?;
+        rest.nth(1)?.parse::<u64>().ok()
+    };
+    Some(value("size")?.saturating_sub(value("c_min")?))
+}
+
 fn first_line(text: &str) -> Result<Line<'_>, Unreadable> {
     let first = lines(text).find(|line| !line.is_blank());
     first.ok_or(Unreadable::Empty)
@@ -69,6 +79,14 @@ mod tests {
         let generation = Some("GenuineIntel 6 85".to_owned());
         assert_eq!(processor(&thread.repeat(2)), (Some(2), generation));
         assert_eq!(processor(""), (None, None));
+    }
+
+    #[test]
+    fn arc_can_shrink_to_its_minimum() {
+        let text = "name    type data\nc_min   4    1000\nsize    4    9000\nhdr_size 4   7\n";
+        assert_eq!(reclaimable_arc_bytes(text), Some(8000));
+        assert_eq!(reclaimable_arc_bytes(&text.replace("9000", "5")), Some(0));
+        assert_eq!(reclaimable_arc_bytes(""), None);
     }
 
     #[test]
