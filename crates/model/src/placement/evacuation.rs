@@ -261,6 +261,8 @@ struct Scheduler<'p, 'a> {
     /// The number of active guests on each node, with and without HA.
     load: BTreeMap<&'a NodeName, usize>,
     free_mib: BTreeMap<&'a NodeName, u64>,
+    /// The memory that the guests of one node have taken on another.
+    moved_mib: BTreeMap<(&'a NodeName, &'a NodeName), u64>,
 }
 
 impl<'p, 'a> Scheduler<'p, 'a> {
@@ -296,6 +298,7 @@ impl<'p, 'a> Scheduler<'p, 'a> {
             placed,
             load,
             free_mib,
+            moved_mib: BTreeMap::new(),
         }
     }
 
@@ -395,13 +398,23 @@ impl<'p, 'a> Scheduler<'p, 'a> {
     }
 
     /// Memory can be overcommitted, so a lack of it is never a certain failure.
-    fn take_memory(&mut self, one: Leaving<'a>, to: &NodeName) -> Option<Obstacle> {
-        let wanted_mib = one
+    fn take_memory(&mut self, one: Leaving<'a>, to: &'a NodeName) -> Option<Obstacle> {
+        let mut wanted_mib = one
             .guest?
             .config
             .as_ref()?
             .memory_mib
             .unwrap_or(DEFAULT_MEMORY_MIB);
+        // Balloons and the limits of containers make the configuration overstate the use. These
+        // guests cannot bring more than their node uses. A VM that restarts can take all it has.
+        let keeps_size = one.transfer == Transfer::Live || one.id.starts_with("ct:");
+        let memory = one.from.host().and_then(|it| it.memory.as_ref());
+        let used_bytes = memory.and_then(|it| it.total_bytes.checked_sub(it.available_bytes));
+        if let Some(used_bytes) = used_bytes.filter(|_| keeps_size) {
+            let moved = self.moved_mib.entry((one.from.name(), to)).or_default();
+            wanted_mib = wanted_mib.min((used_bytes >> 20).saturating_sub(*moved));
+            *moved += wanted_mib;
+        }
         let free = self.free_mib.get_mut(to)?;
         let free_mib = *free;
         *free = free_mib.saturating_sub(wanted_mib);

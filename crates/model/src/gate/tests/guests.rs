@@ -409,6 +409,27 @@ fn basic_scheduler_ignores_memory() {
 }
 
 #[test]
+fn guests_bring_no_more_memory_than_their_node_uses() {
+    let answer = |used_gib: u64, policy: &str| {
+        let mut fixture = migrating(stock(3));
+        datacenter(&mut fixture, &format!("ha: shutdown_policy={policy}"));
+        for id in ["vm:101", "vm:105", "vm:106"] {
+            ha_guest(&mut fixture, "pve-01", id, "memory: 24576");
+        }
+        fixture.edit_all(|_, report| {
+            value(&mut report.host).memory = Some(Memory {
+                total_bytes: (32 + used_gib) << 30,
+                available_bytes: 32 << 30,
+            });
+        });
+        reboot(&fixture, "pve-01").answer
+    };
+    assert_eq!(answer(30, "migrate"), Answer::Go);
+    assert_eq!(answer(40, "migrate"), Answer::Warn);
+    assert_eq!(answer(30, "failover"), Answer::Warn);
+}
+
+#[test]
 fn guests_of_all_targets_compete_for_memory() {
     let mut fixture = migrating(stock(5));
     ha_guest(&mut fixture, "pve-01", "vm:101", "memory: 20480");
