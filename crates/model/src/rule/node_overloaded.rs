@@ -28,7 +28,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 /// The load per CPU thread from which processes queue for the whole node's CPUs.
 const LOAD_PER_THREAD: f64 = 2.0;
-/// Processes that wait for a disk count as load. This many are a queue on a node of any size.
+/// Processes that wait for a disk count as load. This many are a queue, unless a large node has
+/// that load with half of its CPUs idle.
 const IO_QUEUE: f64 = 8.0;
 /// Memory is short if less than one part in this many is available.
 const MEMORY_PARTS: u64 = 10;
@@ -81,7 +82,7 @@ fn shortage(scene: &Scene<'_>, node: &FreshNode<'_>, is_backup_time: bool) -> Op
     let cpu = waits("a CPU", pressure.cpu_percent, tuned.cpu_pressure_percent());
     let io = waits("I/O", pressure.io_percent, tuned.io_pressure_percent());
     let cpu = cpu.filter(|_| load >= threads * LOAD_PER_THREAD);
-    let io = io.filter(|_| load >= IO_QUEUE && !is_backup_time);
+    let io = io.filter(|_| load >= IO_QUEUE.max(threads / 2.0) && !is_backup_time);
     Some(format!(
         "{}, at load {load:.0} on {threads} threads",
         cpu.or(io)?
@@ -91,7 +92,7 @@ fn shortage(scene: &Scene<'_>, node: &FreshNode<'_>, is_backup_time: bool) -> Op
 #[cfg(test)]
 pub(crate) mod tests {
     use super::RULE;
-    use crate::cluster::testing::{ClusterFixture, known};
+    use crate::cluster::testing::{ClusterFixture, known, value};
     use expect_test::expect;
     use facts::host::{HostLoad, LoadAverage, Memory, Pressure};
 
@@ -135,6 +136,16 @@ pub(crate) mod tests {
         expect!["warning pve-02: pve-02 is overloaded: processes wait for I/O 90 % of the time, at load 20 on 16 threads"].assert_eq(&found(20.0, 30, [5.0, 90.0, 0.0]));
         expect!["warning pve-02: pve-02 is overloaded: processes wait for memory 25 % of the time"]
             .assert_eq(&found(4.0, 1, [5.0, 30.0, 25.0]));
+    }
+
+    #[test]
+    fn ordinary_load_of_a_large_node_is_no_queue() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        strain(&mut fixture, 20.0, 30, [5.0, 90.0, 0.0]);
+        fixture.edit("pve-02", |report| {
+            value(&mut report.host).cpu_threads = Some(96)
+        });
+        assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]
