@@ -31,7 +31,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 /// How long the copies must differ before that is reported. A changed file reaches the nodes one
 /// after another, and corosync reloads it only then.
-const SETTLES_MS: u64 = 60_000;
+const SETTLES_MS: u64 = 30_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
