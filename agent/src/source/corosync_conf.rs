@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use facts::corosync_conf::{
     ConfCopy, CorosyncConf, CorosyncConfFiles, HostName, KeyFile, KeyState, NextStart, encryption,
-    setting,
+    link_endpoint, setting,
 };
-use facts::parse::{corosync_conf, corosync_test};
+use facts::parse::{corosync_conf, corosync_test, proc};
 use facts::reading::Reading;
 use facts::text::error_chain;
 
@@ -24,6 +24,8 @@ const PMXCFS: &str = "usr/bin/pmxcfs";
 const PID_FILE: &str = "run/corosync.pid";
 /// The shortest key that corosync accepts.
 const MIN_KEY_BYTES: u64 = 128;
+/// Lower ports on a ring address belong to other services, such as NTP.
+const MIN_PORT: u16 = 1024;
 /// Maximum number of ring names that are resolved.
 const MAX_NAMES: usize = 256;
 /// The delay before a failed check or lookup is tried again.
@@ -93,6 +95,7 @@ fn check(
     if let Some(conf) = conf {
         results.push(key(host, conf).map(|key| start.key = key));
         results.push(resolve_rings(host, conf, start));
+        results.push(find_ports(host, conf, start));
     }
     if is_proxmox {
         results.push(host_name(host).map(|name| start.host = name));
@@ -158,6 +161,29 @@ fn resolve_rings(host: &Host, conf: &CorosyncConf, start: &mut NextStart) -> Res
         let answers = host.resolve(names.clone())?;
         let chosen = answers.iter().map(|it| choose(it, Some(ip_version(conf))));
         start.ring_names = names.into_iter().zip(chosen).collect();
+    }
+    Ok(())
+}
+
+/// Finds the port of each link among the sockets on its address. The agent may not see their owners.
+fn find_ports(host: &Host, conf: &CorosyncConf, start: &mut NextStart) -> Result<(), HostError> {
+    let mut sockets = Vec::new();
+    for path in ["proc/net/udp", "proc/net/udp6"] {
+        let text = host.read(path)?.map(|it| it.text).unwrap_or_default();
+        sockets.extend(proc::udp_listeners(&text));
+    }
+    for (link, text) in conf.nodes.iter().flat_map(|node| &node.addresses) {
+        let named = start.ring_names.get(text).copied().flatten();
+        let address = text.parse::<IpAddr>().ok().or(named);
+        let (transport, wanted) = link_endpoint(conf, *link);
+        let own = sockets.iter().filter(|it| Some(it.ip()) == address);
+        let ports = own
+            .map(|it| it.port())
+            .filter(|it| *it == wanted || *it >= MIN_PORT);
+        let port = ports.min_by_key(|it| (*it != wanted, *it));
+        if let Some(port) = port.filter(|_| transport == "udp") {
+            start.running_ports.insert(*link, port);
+        }
     }
     Ok(())
 }
@@ -240,6 +266,8 @@ mod tests {
         assert!(rejection(CONF, &typo.replace(": 3", ": 4")).is_some());
         let brace = CONF.replace("nodelist {", "nodelist");
         assert!(rejection(&brace, CONF).unwrap().starts_with("line 7: "));
+        let family = CONF.replace("secauth: on", "ip_version: ipv6");
+        assert!(rejection(&family, CONF).is_some());
         let log = CONF.replace("/nowhere/", "/var/log/quorate-missing/");
         assert!(rejection(&log, CONF).unwrap().contains("logfile"));
     }
@@ -257,6 +285,20 @@ mod tests {
         assert_eq!(state(&[conf]), Some(KeyState::Missing));
         let plain = CONF.replace("secauth: on", "secauth: off");
         assert_eq!(state(&[(LOCAL, &plain)]), None);
+    }
+
+    #[test]
+    fn running_port_comes_from_the_sockets() {
+        let port = |conf: &str, open: &[u16]| {
+            let line = |port: &u16| format!("1: 0100007F:{port:04X} 00000000:0000 07\n");
+            let table = String::from_iter(open.iter().map(line));
+            let start = start(&[(LOCAL, conf), ("proc/net/udp", table.as_str())]);
+            start.running_ports.get(&0).copied()
+        };
+        let moved = CONF.replace("secauth: on", "interface {\n mcastport: 6000\n }");
+        assert_eq!(port(&moved, &[123, 5405]), Some(5405));
+        assert_eq!(port(&moved, &[4789, 6000]), Some(6000));
+        assert_eq!(port(CONF, &[123]), None);
     }
 
     #[test]

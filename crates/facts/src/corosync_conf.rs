@@ -9,7 +9,10 @@ pub use quorum::conf::{
     ConfNode, CorosyncConf, DeviceSection, QuorumSection, Totem, TotemInterface,
 };
 
-use crate::name::NodeName;
+use crate::name::{LinkNumber, NodeName};
+
+/// The default port of link 0. Each further link has the next one.
+const FIRST_PORT: u16 = 5405;
 
 /// The two copies of corosync.conf on a Proxmox VE node. pmxcfs writes the local copy from the
 /// cluster-wide one while the cluster is quorate.
@@ -45,6 +48,10 @@ pub struct NextStart {
     pub key: Option<KeyFile>,
     /// The address of each host name among the ring addresses. `None` if it does not resolve.
     pub ring_names: BTreeMap<String, Option<IpAddr>>,
+    /// The UDP port that this node has open for each link. After a reload, corosync's map shows the
+    /// file's port although the old one stays in use.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub running_ports: BTreeMap<LinkNumber, u16>,
     /// `None` without Proxmox VE, because only pmxcfs depends on the host name.
     pub host: Option<HostName>,
     /// The reasons why some of this could not be checked.
@@ -107,11 +114,26 @@ pub fn encryption<'a>(setting: impl Fn(&str) -> Option<&'a str>) -> (&'a str, &'
     )
 }
 
-/// Looks up `totem.secauth`, `totem.transport` or a setting in [`CorosyncConf::other`].
+/// Returns the `knet_transport` and the `mcastport` that the file gives a link.
+pub fn link_endpoint(conf: &CorosyncConf, link: LinkNumber) -> (&str, u16) {
+    let sections = conf.totem.interfaces.iter().rev();
+    let mut own = sections.filter(|it| it.link.unwrap_or(0) == link);
+    let transport = own.clone().find_map(|it| it.knet_transport.as_deref());
+    let port = own.find_map(|it| it.other.get("mcastport")?.parse::<u16>().ok());
+    let default = FIRST_PORT + u16::from(link);
+    (
+        transport.unwrap_or("udp"),
+        port.filter(|it| *it != 0).unwrap_or(default),
+    )
+}
+
+/// Looks up one of the keys below, or a setting in [`CorosyncConf::other`].
 pub fn setting<'a>(conf: &'a CorosyncConf, key: &str) -> Option<&'a str> {
     match key {
         "totem.secauth" => conf.totem.secauth.as_deref(),
         "totem.transport" => conf.totem.transport.as_deref(),
+        "totem.cluster_name" => conf.totem.cluster_name.as_deref(),
+        "quorum.provider" => conf.quorum.provider.as_deref(),
         _ => conf.other.get(key)?.last().map(String::as_str),
     }
 }

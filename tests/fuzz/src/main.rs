@@ -218,6 +218,7 @@ const PARSERS: &[(&str, Parser)] = &[
         let _ = parse::proc::uptime(text);
         let _ = parse::proc::processor(text);
         let _ = parse::proc::reclaimable_arc_bytes(text);
+        let _ = parse::proc::udp_listeners(text);
     }),
     ("pve_version", |text| {
         if let Ok(parsed) = parse::pve_version::parse(text) {

@@ -1,4 +1,6 @@
-//! Parses a node's uptime and processor (proc(5)), and the size of ZFS's cache.
+//! Parses a node's uptime, processor and sockets (proc(5)), and the size of ZFS's cache.
+
+use core::net::{IpAddr, SocketAddr};
 
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 
@@ -21,6 +23,30 @@ pub fn started_s(text: &str) -> Result<Parsed<f64>, Unreadable> {
     let ticks = after_name.and_then(|rest| rest.split_ascii_whitespace().nth(19));
     let ticks = share(line, ticks.unwrap_or_default(), "the time of its start")?;
     Ok(BadLines::default().with(ticks / TICKS))
+}
+
+/// Returns the local addresses of the unconnected sockets in `/proc/net/udp` or `udp6`.
+pub fn udp_listeners(text: &str) -> Vec<SocketAddr> {
+    let socket = |line: &str| {
+        let mut words = line.split_ascii_whitespace().skip(1);
+        let (address, port) = words.next()?.split_once(':')?;
+        words.next().filter(|remote| remote.ends_with(":0000"))?;
+        // The kernel prints each four bytes as a number in the machine's byte order.
+        let mut bytes = Vec::new();
+        for at in (0..address.len()).step_by(8) {
+            let number = u32::from_str_radix(address.get(at..at + 8)?, 16).ok()?;
+            bytes.extend(number.to_ne_bytes());
+        }
+        let address = match <[u8; 4]>::try_from(bytes.as_slice()) {
+            Ok(v4) => IpAddr::from(v4),
+            Err(_) => IpAddr::from(<[u8; 16]>::try_from(bytes.as_slice()).ok()?),
+        };
+        Some(SocketAddr::new(
+            address,
+            u16::from_str_radix(port, 16).ok()?,
+        ))
+    };
+    text.lines().filter_map(socket).collect()
 }
 
 /// Parses `/proc/cpuinfo`, and returns the number of threads and the processor's generation.
@@ -63,6 +89,17 @@ fn share(line: Line<'_>, word: &str, what: &str) -> Result<f64, BadLine> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn connected_sockets_are_no_listeners() {
+        let text = "   sl  local_address rem_address   st\n\
+            12260: 0100007F:AFBC 0100007F:3C2D 01\n\
+            15445: 0100007F:3C2D 00000000:0000 07\n\
+            15446: 00000000000000000000000001000000:3C2E 00000000000000000000000000000000:0000 07\n";
+        let expected: [SocketAddr; 2] =
+            ["127.0.0.1:15405", "[::1]:15406"].map(|it| it.parse().unwrap());
+        assert_eq!(udp_listeners(text), expected);
+    }
 
     #[test]
     fn parses_uptime_and_rejects_invalid_numbers() {

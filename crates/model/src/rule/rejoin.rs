@@ -14,7 +14,8 @@ use crate::finding::{Finding, Severity, Thing};
 use crate::fleet::Hearing;
 use crate::text::Text;
 use facts::corosync_conf::{
-    ConfCopy, ConfNode, CorosyncConf, CorosyncConfFiles, KeyState, NextStart, encryption, setting,
+    ConfCopy, ConfNode, CorosyncConf, CorosyncConfFiles, KeyState, NextStart, encryption,
+    link_endpoint, setting,
 };
 use facts::name::{LinkNumber, NodeName};
 use facts::report::{Fact, Facts as _, Family};
@@ -26,6 +27,10 @@ const SETTLES_MS: u64 = 15_000;
 const MAX_NAMED: usize = 4;
 /// The default `knet_transport`.
 const LINK_TRANSPORT: &str = "udp";
+/// Settings that a reload does not apply. A node joins with other values, but can then lose its
+/// QDevice, its votes or large messages.
+const FIXED: [&str; 3] = [CLUSTER_NAME, "totem.netmtu", "quorum.provider"];
+const CLUSTER_NAME: &str = "totem.cluster_name";
 const EDIT: &str = "Copy /etc/pve/corosync.conf to /root/corosync.conf, correct the copy and raise its config_version. \
     Test it with `corosync -t -c /root/corosync.conf`, then copy it back.";
 
@@ -60,7 +65,10 @@ pub(super) enum Problem {
         file: IpAddr,
         running: IpAddr,
     },
-    OtherTransport(LinkNumber, String),
+    /// A link, the name of its setting, and the running value.
+    OtherLinkSetting(LinkNumber, &'static str, String),
+    /// One of [`FIXED`], and the running value.
+    OtherSetting(&'static str, Option<String>),
     NoAddress(LinkNumber, IpAddr),
     NoCommonLink,
 }
@@ -120,10 +128,14 @@ impl fmt::Display for Problem {
                 f,
                 "corosync.conf gives {node} the address {file} on link {link}, and the cluster runs with {running}"
             ),
-            Self::OtherTransport(link, running) => write!(
+            Self::OtherLinkSetting(link, key, running) => write!(
                 f,
-                "corosync.conf changes the knet_transport of link {link}, which runs with {running}"
+                "corosync.conf changes the {key} of link {link}, which runs with {running}"
             ),
+            Self::OtherSetting(key, running) => {
+                let running = running.as_deref().unwrap_or("the default");
+                write!(f, "corosync.conf changes {key}, which runs with {running}")
+            }
             Self::NoAddress(link, address) => {
                 write!(f, "no interface has {address}, the address of link {link}")
             }
@@ -219,6 +231,9 @@ struct Running<'a> {
     addresses: BTreeMap<(u32, LinkNumber), Vec<IpAddr>>,
     /// The `knet_transport` of a link, according to each witness.
     transports: BTreeMap<LinkNumber, Vec<String>>,
+    ports: BTreeMap<LinkNumber, Vec<u16>>,
+    /// The value of each of [`FIXED`], according to each witness.
+    fixed: BTreeMap<&'static str, Vec<Option<String>>>,
     versions: Vec<(u64, &'a NodeName)>,
     protocols: Vec<Protocol>,
 }
@@ -237,6 +252,14 @@ impl<'a> Running<'a> {
             running
                 .protocols
                 .extend(cmap.map(|cmap| protocol(|key| cmap.text(key))));
+            // Every cluster has a name, so a map without one is incomplete.
+            if let Some(cmap) = cmap.filter(|it| it.get(CLUSTER_NAME).is_some()) {
+                for key in FIXED {
+                    let number = cmap.count(key).map(|it| it.to_string());
+                    let value = cmap.text(key).map(str::to_owned).or(number);
+                    running.fixed.entry(key).or_default().push(value);
+                }
+            }
             running.add_links(node, nodes);
         }
         running
@@ -279,6 +302,9 @@ impl<'a> Running<'a> {
                 self.listed.insert(id);
             }
             self.links.insert(link.link);
+            let start = node.corosync_conf().and_then(|it| it.start.as_ref());
+            let port = start.and_then(|it| it.running_ports.get(&link.link).copied());
+            self.ports.entry(link.link).or_default().extend(port);
             if let Some(cmap) = node.cmap().filter(|it| it.get("totem.version").is_some()) {
                 let key = format!("totem.interface.{}.knet_transport", link.link);
                 let transport = cmap.text(&key).unwrap_or(LINK_TRANSPORT).to_owned();
@@ -290,14 +316,29 @@ impl<'a> Running<'a> {
         }
     }
 
-    /// Corosync refuses to reload another transport for a link, but would start with it.
-    fn other_transport(&self, conf: &CorosyncConf, link: LinkNumber) -> Option<Problem> {
-        let sections = conf.totem.interfaces.iter();
-        let mut own = sections.filter(|it| it.link.unwrap_or(0) == link);
-        let file = own.find_map(|it| it.knet_transport.clone());
-        let file = file.unwrap_or_else(|| LINK_TRANSPORT.to_owned());
-        let running = instead(&file, self.transports.get(&link)?)?;
-        Some(Problem::OtherTransport(link, running.clone()))
+    /// A reload changes neither the transport nor the port of a link, but a start does.
+    fn other_endpoint(&self, conf: &CorosyncConf, link: LinkNumber) -> Option<Problem> {
+        let (transport, port) = link_endpoint(conf, link);
+        let transports = self.transports.get(&link);
+        if let Some(running) = transports.and_then(|all| instead(&transport.to_owned(), all)) {
+            return Some(Problem::OtherLinkSetting(
+                link,
+                "knet_transport",
+                running.clone(),
+            ));
+        }
+        let running = instead(&port, self.ports.get(&link)?)?;
+        Some(Problem::OtherLinkSetting(
+            link,
+            "mcastport",
+            running.to_string(),
+        ))
+    }
+
+    fn other_setting(&self, conf: &CorosyncConf, key: &'static str) -> Option<Problem> {
+        let file = setting(conf, key).map(str::to_owned);
+        let running = instead(&file, self.fixed.get(key)?)?;
+        Some(Problem::OtherSetting(key, running.clone()))
     }
 
     /// Returns the highest version among the other nodes if it makes a joining corosync exit.
@@ -351,6 +392,11 @@ fn outlook<'a>(node: &FreshNode<'a>, running: &Running<'_>) -> Option<Outlook<'a
         .is_some_and(|it| it.rejection.is_some());
     if let Some(conf) = files.at_boot().filter(|_| !is_rejected) {
         certain.extend(check_settings(node.name(), conf, running));
+        risks.extend(
+            FIXED
+                .into_iter()
+                .filter_map(|key| running.other_setting(conf, key)),
+        );
         let host = files.start.as_ref().and_then(|it| it.host.as_ref());
         // Corosync starts in both cases, but Proxmox VE does not take part in the cluster.
         if host.is_some() && node.fact(Family::CorosyncConf).is_some_and(is_whole) {
@@ -452,6 +498,11 @@ fn check_settings(node: &NodeName, conf: &CorosyncConf, running: &Running<'_>) -
     if let Some(running) = instead(&file, &running.protocols).cloned() {
         problems.push(Problem::OtherProtocol { file, running });
     }
+    // Multicast derives its group from the cluster's name.
+    let has_group = (conf.totem.interfaces.iter()).any(|it| it.other.contains_key("mcastaddr"));
+    if setting(conf, "totem.transport") == Some("udp") && !has_group {
+        problems.extend(running.other_setting(conf, CLUSTER_NAME));
+    }
     // Without explicit ids, corosync derives them from the addresses.
     let ids: Option<BTreeSet<u32>> = conf.nodes.iter().map(|it| it.node_id).collect();
     if let Some(ids) = ids.filter(|ids| !ids.is_empty()) {
@@ -497,7 +548,7 @@ fn check_links(
                 }
             });
             let conf = files.at_boot().filter(|_| entry == own);
-            let problem = problem.or_else(|| running.other_transport(conf?, *link));
+            let problem = problem.or_else(|| running.other_endpoint(conf?, *link));
             if problem.is_none() && (running.links.is_empty() || running.links.contains(link)) {
                 usable.insert(*link);
             }

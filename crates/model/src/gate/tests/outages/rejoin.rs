@@ -312,6 +312,56 @@ fn links_were_switched_to_sctp_and_the_reload_failed() {
 }
 
 #[test]
+fn ports_were_changed_and_the_reload_kept_the_old_ones() {
+    let with_ports = |in_file: &[u16], running: [u16; 2]| {
+        let section = |(link, port): (u8, &u16)| TotemInterface {
+            link: Some(link),
+            other: [("mcastport".to_owned(), port.to_string())].into(),
+            ..TotemInterface::default()
+        };
+        let mut fixture =
+            edited(|conf| conf.totem.interfaces = (0..).zip(in_file).map(section).collect());
+        fixture.edit_all(|_, report| start(report).running_ports = (0..).zip(running).collect());
+        fixture
+    };
+    let (stock, own) = ([5405, 5406], [6000, 6001]);
+    let words = "mcastport of link 0, which runs with";
+    check_second(&with_ports(&own, stock), Answer::NoGo, words);
+    check_second(&with_ports(&[], own), Answer::NoGo, words);
+    check_second(&with_ports(&[6000], stock), Answer::Warn, words);
+    assert_eq!(answers(&with_ports(&stock, stock)), [Answer::Go; 3]);
+    assert_eq!(answers(&with_ports(&[], stock)), [Answer::Go; 3]);
+    assert_eq!(answers(&with_ports(&own, own)), [Answer::Go; 3]);
+}
+
+#[test]
+fn settings_were_changed_that_a_reload_ignores() {
+    let with_file = |transport: &str, name: &str, mtu: &str| {
+        let mut fixture = edited(|conf| {
+            conf.totem.transport = Some(transport.to_owned());
+            conf.totem.cluster_name = Some(name.to_owned());
+            conf.other
+                .insert("totem.netmtu".to_owned(), vec![mtu.to_owned()]);
+        });
+        let text = |text: &str| CmapValue::Str(text.to_owned().into());
+        let keys = [
+            ("totem.version", CmapValue::U32(2)),
+            ("totem.netmtu", CmapValue::U32(1400)),
+            ("totem.transport", text(transport)),
+            ("totem.cluster_name", text("lab")),
+            ("quorum.provider", text("corosync_votequorum")),
+        ];
+        fixture.edit_all(|_, report| report.cmap = known(keys.iter().cloned().collect()));
+        fixture
+    };
+    let renamed = "cluster_name, which runs with lab";
+    check_second(&with_file("knet", "new", "1400"), Answer::Warn, renamed);
+    check_second(&with_file("udp", "new", "1400"), Answer::NoGo, renamed);
+    check_second(&with_file("knet", "lab", "9000"), Answer::Warn, "netmtu");
+    assert_eq!(answers(&with_file("knet", "lab", "1400")), [Answer::Go; 3]);
+}
+
+#[test]
 fn old_backup_of_the_file_was_restored() {
     let older = edited(|conf| conf.totem.config_version = Some(7));
     check_second(&older, Answer::NoGo, "has version 7");
