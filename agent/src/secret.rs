@@ -1,6 +1,6 @@
 //! Keeps secrets out of captures and reports.
 //!
-//! Files that hold secrets are never opened, and the values of secret options are redacted. Logs
+//! Files that hold secrets are never copied, and the values of secret options are redacted. Logs
 //! are reduced to the lines of the programs that affect quorum.
 
 use std::borrow::Cow;

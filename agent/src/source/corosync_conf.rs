@@ -3,6 +3,9 @@
 
 use core::net::IpAddr;
 use std::collections::BTreeSet;
+use std::io::Read as _;
+use std::os::unix::fs::MetadataExt as _;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use facts::corosync_conf::{
@@ -12,6 +15,8 @@ use facts::corosync_conf::{
 use facts::parse::{corosync_conf, corosync_test, proc};
 use facts::reading::Reading;
 use facts::text::error_chain;
+use jiff::Timestamp;
+use ring::digest::{SHA256, digest};
 
 use crate::host::{Host, HostError};
 use crate::source::reading_builder::ReadingBuilder;
@@ -24,6 +29,8 @@ const PMXCFS: &str = "usr/bin/pmxcfs";
 const PID_FILE: &str = "run/corosync.pid";
 /// The shortest key that corosync accepts.
 const MIN_KEY_BYTES: u64 = 128;
+/// Corosync ignores the rest of a longer key.
+const MAX_KEY_BYTES: u64 = 4096;
 /// Lower ports on a ring address belong to other services, such as NTP.
 const MIN_PORT: u16 = 1024;
 /// Maximum number of ring names that are resolved.
@@ -36,6 +43,31 @@ const DENIALS: [&str; 3] = [
     "Operation not permitted",
     "Read-only file system",
 ];
+
+/// The time at which corosync read its key, and that key's digest. It never leaves this process.
+struct KeyInUse(Option<(Timestamp, Vec<u8>)>);
+
+static KEY_IN_USE: Mutex<KeyInUse> = Mutex::new(KeyInUse(None));
+
+impl KeyInUse {
+    /// Judges a file with this `digest`, which was last changed at `changed_at`.
+    fn judge(
+        &mut self,
+        read_at: Timestamp,
+        changed_at: Timestamp,
+        digest: Option<Vec<u8>>,
+    ) -> KeyState {
+        let is_same = match (&self.0, &digest) {
+            (Some((at, known)), Some(digest)) if *at == read_at => known == digest,
+            _ => changed_at <= read_at,
+        };
+        if !is_same {
+            return KeyState::Rewritten;
+        }
+        self.0 = digest.map(|digest| (read_at, digest));
+        KeyState::Present
+    }
+}
 
 pub(crate) fn collect(host: &Host) -> Reading<Box<CorosyncConfFiles>> {
     let mut builder = ReadingBuilder::default();
@@ -133,6 +165,8 @@ fn key(host: &Host, conf: &CorosyncConf) -> Result<Option<KeyFile>, HostError> {
     // Corosync reads the key at its start, and at the reload that follows a new corosync.conf.
     let started = host.written_at(PID_FILE);
     let read_at = started.map(|started| host.written_at(LOCAL).unwrap_or(started).max(started));
+    // The digest comes first, so that the file's time covers a change in between.
+    let digest = (path == DEFAULT_KEY).then(|| key_digest(host)).flatten();
     let state = match host.stat(path.trim_start_matches('/'))? {
         None if path.starts_with("/etc/") => KeyState::Missing,
         None => {
@@ -142,15 +176,25 @@ fn key(host: &Host, conf: &CorosyncConf) -> Result<Option<KeyFile>, HostError> {
         }
         Some(file) if file.len() < MIN_KEY_BYTES => KeyState::TooShort,
         Some(file) => {
-            let written: Option<jiff::Timestamp> =
-                file.modified().ok().and_then(|at| at.try_into().ok());
-            match read_at {
-                Some(read_at) if written > Some(read_at) => KeyState::Rewritten,
-                _ => KeyState::Present,
-            }
+            // Unlike the modification time, `cp -p` and `mv` cannot carry this one over.
+            let nanoseconds = i32::try_from(file.ctime_nsec()).unwrap_or_default();
+            let changed_at = Timestamp::new(file.ctime(), nanoseconds).unwrap_or(Timestamp::MAX);
+            let mut in_use = KEY_IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
+            read_at.map_or(KeyState::Present, |at| in_use.judge(at, changed_at, digest))
         }
     };
     Ok(Some(KeyFile { path, state }))
+}
+
+/// Reads only the default key, so that corosync.conf cannot make the agent open another file.
+fn key_digest(host: &Host) -> Option<Vec<u8>> {
+    let file = host.open(DEFAULT_KEY.trim_start_matches('/')).ok()??;
+    let mut bytes = Vec::new();
+    file.lines
+        .take(MAX_KEY_BYTES)
+        .read_to_end(&mut bytes)
+        .ok()?;
+    Some(digest(&SHA256, &bytes).as_ref().to_vec())
 }
 
 fn resolve_rings(host: &Host, conf: &CorosyncConf, start: &mut NextStart) -> Result<(), HostError> {
@@ -237,15 +281,20 @@ mod tests {
         logging {\n to_stderr: no\n to_logfile: yes\n logfile: /nowhere/corosync.log\n}\n";
     const KEY: &str = "etc/corosync/authkey";
 
-    /// Checks a node with these files, each one a second newer than the one before.
+    /// Checks a node with these files. The key has an old modification time, as after `cp -p`. The
+    /// files before it are old too, and those after it are newer than its real change.
     fn start(files: &[(&str, &str)]) -> NextStart {
         let root = tempfile::tempdir().unwrap();
-        for (second, (path, text)) in (1..).zip(files) {
+        let mut time = SystemTime::UNIX_EPOCH + Duration::from_secs(1);
+        for (path, text) in files {
+            let is_key = *path == KEY;
             let path = root.path().join(path);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(&path, text).unwrap();
-            let time = SystemTime::UNIX_EPOCH + Duration::from_secs(second);
             File::open(path).unwrap().set_modified(time).unwrap();
+            if is_key {
+                time = SystemTime::now() + Duration::from_secs(86_400);
+            }
         }
         let host = Host::live_below(root.path(), &Timeouts::new(Duration::from_secs(600)));
         collect(&host).known().unwrap().start.clone().unwrap()
@@ -285,6 +334,21 @@ mod tests {
         assert_eq!(state(&[conf]), Some(KeyState::Missing));
         let plain = CONF.replace("secauth: on", "secauth: off");
         assert_eq!(state(&[(LOCAL, &plain)]), None);
+    }
+
+    #[test]
+    fn key_that_was_seen_in_use_is_judged_by_its_content() {
+        let mut in_use = KeyInUse(None);
+        let mut is_same = |read_s: i64, changed_s: i64, content: u8| {
+            let at = |second| Timestamp::from_second(second).unwrap();
+            in_use.judge(at(read_s), at(changed_s), Some(vec![content])) == KeyState::Present
+        };
+        assert!(!is_same(10, 20, 1), "the agent started after the change");
+        assert!(is_same(30, 20, 1), "corosync restarted");
+        assert!(!is_same(30, 40, 2), "replaced");
+        assert!(!is_same(30, 5, 2), "replaced by a link to an old file");
+        assert!(is_same(30, 50, 1), "restored");
+        assert!(is_same(70, 60, 2), "replaced and reloaded");
     }
 
     #[test]

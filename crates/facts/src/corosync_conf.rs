@@ -75,7 +75,7 @@ impl ConfCopy {
     }
 }
 
-/// Corosync's key file. Only its size and time are read.
+/// Corosync's key file. Neither the key nor its digest is reported.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyFile {
     pub path: String,
@@ -88,7 +88,7 @@ pub enum KeyState {
     Present,
     Missing,
     TooShort,
-    /// The file was written after the running corosync had read it.
+    /// The file changed after the running corosync had read it, and is not known to be the same.
     Rewritten,
 }
 
