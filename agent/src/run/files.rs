@@ -34,6 +34,7 @@ const WATCHED: &[(&str, Wake)] = &[
     ("/etc/udev/rules.d", Wake::Boot),
     (UNITS, Wake::Boot),
     ("/run/systemd/generator", Wake::Boot),
+    ("/run/udev/links", Wake::Boot),
     ("/var/lib/dpkg", Wake::Boot),
     ("/etc/corosync", Wake::Pve),
     ("/etc", Wake::Etc),
@@ -43,7 +44,7 @@ const WATCHED: &[(&str, Wake)] = &[
 ];
 /// Interval in milliseconds between attempts to watch directories that did not exist.
 const AGAIN_MS: u16 = 60_000;
-/// Size of the buffer for inotify events. It can be small, because only their directory matters.
+/// Size of the buffer for inotify events. It can be small, because they are handled one by one.
 const ROOM_BYTES: usize = 2048;
 const STACK_BYTES: usize = 64 << 10;
 
@@ -81,6 +82,10 @@ fn forward_events(mut inotify: Inotify, wakes: &Wakes, limits: &Limits) -> io::R
             let of_this = watched.iter().filter(|(watch, _)| *watch == event.wd);
             for (_, wake) in of_this {
                 wakes.wake(*wake, noticed);
+            }
+            // Other files in /etc change too often to read the boot files each time.
+            if event.name.is_some_and(|name| name == "fstab") {
+                wakes.wake(Wake::Boot, noticed);
             }
             if event.mask.contains(EventMask::Q_OVERFLOW) {
                 limits.hit("changes of files lost, and all looked at instead", 1);

@@ -20,6 +20,17 @@ pub struct Boot {
     /// `None` without systemd, or if something is unreadable (reported as a problem).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub units: Option<Units>,
+    /// The mounts that the boot waits for, and whose device does not exist now.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub deviceless_mounts: Vec<RequiredMount>,
+}
+
+/// An entry of `/etc/fstab` that the boot cannot do without.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RequiredMount {
+    /// The path below `/dev`, such as `sdb1` or `disk/by-label/data`.
+    pub device: String,
+    pub mount_point: String,
 }
 
 /// A file system that the node needs to boot or to log.

@@ -199,6 +199,7 @@ const PARSERS: &[(&str, Parser)] = &[
     ("mounts", |text| {
         let _ = parse::mounts::parse(text, &["/", "/boot/efi"]);
         let _ = parse::mounts::server_of(text, "/mnt/shared");
+        let _ = parse::mounts::required(text);
     }),
     ("net_class", |text| {
         let _ = parse::net_class::speed(text);

@@ -6,6 +6,9 @@ use std::collections::BTreeMap;
 use crate::host::Host;
 use crate::source::reading_builder::{NotRead, ReadingBuilder};
 
+/// udev's record of the links in `/dev`. Each is a directory with the devices that claim it.
+const DEVICE_LINKS: &str = "run/udev/links";
+
 pub(super) struct Files<'a> {
     pub(super) host: &'a Host,
     pub(super) builder: &'a mut ReadingBuilder,
@@ -35,6 +38,23 @@ impl Files<'_> {
 
     pub(super) fn link_target(&mut self, path: &str) -> Result<Option<String>, NotRead> {
         self.builder.seen(path, self.host.link_target(path))
+    }
+
+    /// Returns whether a block device has this path below `/dev`, which the agent's unit hides.
+    /// Returns `None` if udev lists no file systems.
+    pub(super) fn has_device(&mut self, path: &str) -> Result<Option<bool>, NotRead> {
+        let escaped = |path: &str| path.replace('\\', r"\x5c").replace('/', r"\x2f");
+        let (links, by_uuid) = (self.names(DEVICE_LINKS)?, escaped("disk/by-uuid/"));
+        if !links.iter().any(|it| it.starts_with(&by_uuid)) {
+            return Ok(None);
+        }
+        // The directory can outlive its last device, and hold a lock file.
+        let claims = self.names(&format!("{DEVICE_LINKS}/{}", escaped(path)))?;
+        let is_link = claims.iter().any(|it| !it.starts_with('.'));
+        let own_name = path.replace('/', "!");
+        Ok(Some(
+            is_link || self.names("sys/class/block")?.contains(&own_name),
+        ))
     }
 
     /// Returns the paths in `dirs` by file name. An earlier directory hides the later ones.

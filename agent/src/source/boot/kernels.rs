@@ -16,9 +16,6 @@ const MODULES: &str = "usr/lib/modules";
 const GRUB_MENU: &str = "boot/grub/grub.cfg";
 /// Exists if proxmox-boot-tool manages the boot.
 const ESP_LIST: &str = "etc/kernel/proxmox-boot-uuids";
-/// udev's record of the links in `/dev`, which the agent's unit hides.
-const DEVICE_LINKS: &str = "run/udev/links";
-const BY_UUID: &str = r"disk\x2fby-uuid\x2f";
 /// The vendor id of the firmware's own variables.
 const EFI_GLOBAL: &str = "8be4df61-93ca-11d2-aa0d-00e098032b8c";
 const MAX_VARIABLE_BYTES: u64 = 4 << 10;
@@ -152,14 +149,11 @@ fn loader(files: &mut Files<'_>, has_esp: bool) -> Result<Loader, NotRead> {
         ..Loader::default()
     };
     if let Some(uuids) = files.text(ESP_LIST)? {
-        let links = files.names(DEVICE_LINKS)?;
-        let known = Vec::from_iter(links.iter().filter_map(|it| it.strip_prefix(BY_UUID)));
-        let esp = |uuid: &str| Esp {
-            uuid: uuid.to_owned(),
-            exists: (!known.is_empty()).then(|| known.contains(&uuid)),
-        };
         loader.kind = LoaderKind::BootTool;
-        loader.esps = uuids.split_whitespace().map(esp).collect();
+        for uuid in uuids.split_whitespace().map(str::to_owned) {
+            let exists = files.has_device(&format!("disk/by-uuid/{uuid}"))?;
+            loader.esps.push(Esp { uuid, exists });
+        }
     } else if booted_by_grub {
         loader.kind = LoaderKind::Grub;
         if loader.is_uefi && has_esp {

@@ -8,14 +8,14 @@ mod units;
 
 use std::time::Duration;
 
-use facts::boot::{Boot, FileSystem};
+use facts::boot::{Boot, FileSystem, RequiredMount};
 use facts::parse::mounts;
 use facts::reading::Reading;
 use facts::text::Parsed;
 use jiff::Timestamp;
 
 use crate::host::{Host, RawText};
-use crate::source::reading_builder::ReadingBuilder;
+use crate::source::reading_builder::{NotRead, ReadingBuilder};
 use files::Files;
 
 const ETC_NETWORK: &str = "etc/network";
@@ -60,6 +60,9 @@ pub(crate) fn collect(host: &Host) -> Reading<Boot> {
             let kernels = kernels::read(files, has_esp || host.is_captured());
             boot.kernels = kernels.ok().flatten().map(Box::new);
         }
+        if !host.is_there(CONTAINER) {
+            boot.deviceless_mounts = deviceless_mounts(files).unwrap_or_default();
+        }
         boot.units = units::read(files).ok().flatten();
     }
     if boot.kernels.is_some() || boot.units.is_some() {
@@ -73,6 +76,18 @@ pub(crate) fn collect(host: &Host) -> Reading<Boot> {
 pub(crate) fn due_in(reading: &Reading<Boot>) -> Option<Duration> {
     let is_partial = matches!(reading, Reading::Known { problems, .. } if !problems.is_empty());
     is_partial.then_some(Duration::from_secs(30))
+}
+
+/// Reads `/etc/fstab` itself, because the generated units are as old as the last `daemon-reload`.
+fn deviceless_mounts(files: &mut Files<'_>) -> Result<Vec<RequiredMount>, NotRead> {
+    let mut found = Vec::new();
+    for mount in mounts::required(&files.text("etc/fstab")?.unwrap_or_default()) {
+        // `/dev/root` stands for whatever the kernel has mounted.
+        if mount.device != "root" && files.has_device(&mount.device)? == Some(false) {
+            found.push(mount);
+        }
+    }
+    Ok(found)
 }
 
 fn network_pending(host: &Host, builder: &mut ReadingBuilder) -> Option<bool> {
@@ -140,6 +155,32 @@ mod tests {
         let file_systems = boot.file_systems.as_ref().unwrap();
         let root = file_systems.iter().find(|one| one.mount_point == "/");
         assert!(root.unwrap().used_percent.is_some());
+    }
+
+    #[test]
+    fn finds_required_mounts_without_a_device() {
+        let fstab = "/dev/pve/root / ext4 errors=remount-ro 0 1\n\
+            UUID=\"AAAA-0001\" /boot/efi vfat defaults 0 1\n\
+            LABEL=my\\040disk /label ext4 defaults\n/dev/sdb1 /name xfs\n\
+            proc /proc proc defaults 0 0\n#UUID=gone /comment ext4 defaults\n\
+            /dev/pve/swap none swap sw 0 0\n/dev/shm /bind none bind\n\
+            UUID=gone /a ext4 rw,nofail\nUUID=gone /b ext4 noauto\nUUID=gone /c ext4 _netdev\n\
+            UUID=gone /uuid ext4 defaults 0 2\nPARTUUID=gone /part ext4\n/dev/sdc1 /sdc xfs\n";
+        let files = [
+            ("proc/mounts", "/dev/vda / ext4 rw 0 0\n"),
+            ("etc/fstab", fstab),
+            ("sys/class/block/sdb1/dev", "8:17"),
+            (r"run/udev/links/pve\x2froot/b252:1", ""),
+            (r"run/udev/links/disk\x2fby-uuid\x2fAAAA-0001/b8:2", ""),
+            (r"run/udev/links/disk\x2fby-uuid\x2fgone/.lock", ""),
+            (r"run/udev/links/disk\x2fby-label\x2fmy\x5cx20disk/b8:3", ""),
+        ];
+        let places = |files: &[(&str, &str)]| {
+            let mounts = captured(files).deviceless_mounts;
+            Vec::from_iter(mounts.into_iter().map(|it| it.mount_point))
+        };
+        assert_eq!(places(&files), ["/uuid", "/part", "/sdc"]);
+        assert!(places(&files[..3]).is_empty(), "udev's record is hidden");
     }
 
     #[test]

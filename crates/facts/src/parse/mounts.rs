@@ -1,9 +1,59 @@
 //! Parses `/proc/mounts` (proc(5)). If a mount point has several mounts, the last one is visible.
+//! Also parses fstab(5), which has the same columns.
 
 use core::net::IpAddr;
 
-use crate::boot::FileSystem;
+use crate::boot::{FileSystem, RequiredMount};
 use crate::text::{Parsed, Unreadable, lines};
+
+/// Returns the entries of `/etc/fstab` whose block device `local-fs.target` requires.
+pub fn required(fstab: &str) -> Vec<RequiredMount> {
+    let optional = [
+        "nofail",
+        "noauto",
+        "_netdev",
+        "x-systemd.automount",
+        "bind",
+        "rbind",
+    ];
+    let entry = |line: &str| {
+        let mut words = line.split_ascii_whitespace();
+        let (source, place) = (words.next()?, words.next()?);
+        // The boot goes on without swap, after a delay.
+        let is_swap = words.next() == Some("swap");
+        let mut options = words.next().unwrap_or_default().split(',');
+        let is_optional = options.any(|it| {
+            // These two replace the dependency of local-fs.target.
+            let is_of_unit =
+                it.starts_with("x-systemd.wanted-by=") || it.starts_with("x-systemd.required-by=");
+            is_of_unit || optional.contains(&it)
+        });
+        let mount = RequiredMount {
+            device: device_path(&source.replace(r"\040", " "))?,
+            mount_point: place.replace(r"\040", " "),
+        };
+        (place.starts_with('/') && !is_swap && !is_optional).then_some(mount)
+    };
+    fstab.lines().filter_map(entry).collect()
+}
+
+/// Returns the path below `/dev` that systemd waits for. A comment has none.
+fn device_path(source: &str) -> Option<String> {
+    if let Some(path) = source.strip_prefix("/dev/") {
+        let parts = path.split('/').filter(|part| !part.is_empty());
+        return Some(Vec::from_iter(parts).join("/"));
+    }
+    let (tag, value) = source.split_once('=')?;
+    let mut path = format!("disk/by-{}/", tag.to_ascii_lowercase());
+    for sign in value.trim_matches(['"', '\'']).chars() {
+        if sign.is_ascii_alphanumeric() || !sign.is_ascii() || "#+-.:=@_".contains(sign) {
+            path.push(sign);
+        } else {
+            path.push_str(&format!(r"\x{:02x}", u32::from(sign)));
+        }
+    }
+    matches!(tag, "UUID" | "LABEL" | "PARTUUID" | "PARTLABEL").then_some(path)
+}
 
 /// Returns the file systems at `mount_points`, in that order. Fails if nothing is mounted at `/`.
 pub fn parse(text: &str, mount_points: &[&str]) -> Result<Parsed<Vec<FileSystem>>, Unreadable> {

@@ -61,6 +61,14 @@ pub(super) fn finding(node: &FreshNode<'_>, outlook: Outlook, news: &str) -> Opt
         problems.extend(cards::problems(node, kernels));
     }
     problems.extend(boot.units.iter().flat_map(|it| units::problems(node, it)));
+    problems.extend(boot.deviceless_mounts.iter().map(|mount| {
+        let (place, device) = (&mount.mount_point, &mount.device);
+        // The kernel's command line names the root device, but `/` can stay read-only.
+        Outlook::fails_if(place != "/").because(
+            format!("/etc/fstab needs /dev/{device} for {place}, and there is no such device"),
+            "Correct or remove the line in /etc/fstab, or add `nofail`. `findmnt --verify` checks the file.",
+        )
+    }));
     problems.retain(|problem| problem.outlook == outlook);
     if problems.is_empty() {
         return None;

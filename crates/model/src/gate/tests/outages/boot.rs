@@ -7,7 +7,7 @@ use crate::cluster::testing::{iface, value};
 use crate::gate::tests::{judged, reboot};
 use crate::gate::{Action, Answer, Weight};
 use crate::rule::boot_problems::testing::*;
-use facts::boot::FileSystem;
+use facts::boot::{FileSystem, RequiredMount};
 use facts::kernel::{Esp, LoaderKind, Naming, NextDriver};
 use facts::report::NodeReport;
 use facts::routes::{Route, RouteOrigin};
@@ -216,6 +216,18 @@ fn replaced_disks_never_got_a_boot_partition() {
             };
             loader.kind = LoaderKind::BootTool;
             loader.esps = vec![esp(false), esp(second_exists)];
+        });
+    }
+}
+
+#[test]
+fn removed_disk_stayed_in_fstab() {
+    for (place, answer) in [("/mnt/backup", Answer::NoGo), ("/", Answer::Warn)] {
+        check(answer, "/etc/fstab needs /dev/sdc1", |report| {
+            value(&mut report.boot).deviceless_mounts = vec![RequiredMount {
+                device: "sdc1".to_owned(),
+                mount_point: place.to_owned(),
+            }];
         });
     }
 }
