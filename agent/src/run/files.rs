@@ -27,6 +27,7 @@ const WATCHED: &[(&str, Wake)] = &[
     ("/usr/local/lib/systemd/network", Wake::Boot),
     ("/run/systemd/network", Wake::Boot),
     ("/etc/default", Wake::Boot),
+    ("/etc/default/grub.d", Wake::Boot),
     ("/etc/kernel", Wake::Boot),
     ("/boot", Wake::Boot),
     ("/boot/grub", Wake::Boot),

@@ -114,6 +114,12 @@ pub enum NextDriver {
     Unlisted,
     /// The module exists, but modprobe is told not to load it.
     Blacklisted,
+    /// `module_blacklist=` makes the kernel refuse the module.
+    Refused,
+    /// The module has no signature, and the kernel is locked down, as under Secure Boot.
+    Unsigned,
+    /// Since the last boot, vfio-pci or pci-stub was told to take cards with these ids.
+    Claimed,
     Missing,
 }
 

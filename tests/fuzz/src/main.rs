@@ -142,6 +142,7 @@ const PARSERS: &[(&str, Parser)] = &[
     ("grub", |text| {
         let _ = parse::grub::default_entry(text, text);
         let _ = parse::grub::updates_fallback(text);
+        let _ = parse::grub::default_arguments(text);
     }),
     ("guests", |text| {
         let _ = parse::guests::config::parse(&GuestKind::Machine, text);
@@ -194,7 +195,10 @@ const PARSERS: &[(&str, Parser)] = &[
             alias: text,
         };
         let device = "pci:v00008086d0000125Csv00008086sd00000000bc02sc00i00";
-        let _ = modules.driver(&card, Some(device), &parse::modules::blacklist(text));
+        let mut policy = parse::modules::Policy::default();
+        policy.add_file(text, true);
+        policy.add_command_line(text, "");
+        let _ = modules.driver(&card, Some(device), &policy);
     }),
     ("mounts", |text| {
         let _ = parse::mounts::parse(text, &["/", "/boot/efi"]);

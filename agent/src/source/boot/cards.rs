@@ -1,11 +1,12 @@
 //! Reads each network card's driver and the origin of its name, now and at the next boot.
 
 use facts::hardware_address::HardwareAddress;
-use facts::kernel::{Card, Naming};
+use facts::kernel::{Card, Naming, NextDriver};
 use facts::name::{IfaceName, is_guest_interface};
-use facts::parse::modules::{self, Modules};
+use facts::parse::modules::{self, Modules, Policy};
 use facts::parse::net_class;
 use facts::parse::unit_file::{self, LinkFile};
+use jiff::Timestamp;
 
 use super::files::{Files, file_name};
 use crate::source::reading_builder::NotRead;
@@ -17,15 +18,26 @@ const LINK_DIRS: &[&str] = &[
     "usr/local/lib/systemd/network",
     "usr/lib/systemd/network",
 ];
-const MODPROBE_DIRS: &[&str] = &["etc/modprobe.d", "usr/lib/modprobe.d"];
+const MODPROBE_DIRS: &[&str] = &[
+    "etc/modprobe.d",
+    "usr/local/lib/modprobe.d",
+    "usr/lib/modprobe.d",
+];
+/// The end of a signed module.
+const SIGNATURE: &str = "~Module signature appended~\n";
 const MAX_CARDS: usize = 256;
 
-/// Reads the cards. `next` is the module index of the next kernel.
-pub(super) fn read(files: &mut Files<'_>, next: Option<Modules<'_>>) -> Result<Vec<Card>, NotRead> {
+/// Reads the cards. `next` is the module index of the next kernel with its directory, and
+/// `arguments` is its command line.
+pub(super) fn read(
+    files: &mut Files<'_>,
+    next: Option<(Modules<'_>, &str)>,
+    arguments: &str,
+) -> Result<Vec<Card>, NotRead> {
     let links = files.texts(LINK_DIRS, ".link")?;
     let links = Vec::from_iter(links.iter().map(|text| unit_file::link(text)));
     let rules = files.texts(&["etc/udev/rules.d"], ".rules")?.join("\n");
-    let blacklist = modules::blacklist(&files.texts(MODPROBE_DIRS, ".conf")?.join("\n"));
+    let policy = policy(files, arguments)?;
     let mut names = files.names(SYSFS)?;
     names.retain(|name| !is_guest_interface(name));
     let mut cards = Vec::new();
@@ -65,10 +77,49 @@ pub(super) fn read(files: &mut Files<'_>, next: Option<Modules<'_>>) -> Result<V
             next_driver: None,
         };
         let device = uevent.lines().find_map(|it| it.strip_prefix("MODALIAS="));
-        card.next_driver = next.map(|next| next.driver(&card, device, &blacklist));
+        if let Some((next, dir)) = next {
+            let mut driver = next.driver(&card, device, &policy);
+            if driver == NextDriver::Same
+                && let Some(path) = next.path(&card.module)
+                && !path.starts_with("kernel/")
+                && lacks_signature(files, &format!("{dir}/{path}"))?
+            {
+                driver = NextDriver::Unsigned;
+            }
+            card.next_driver = Some(driver);
+        }
         cards.push(card);
     }
     Ok(cards)
+}
+
+fn policy(files: &mut Files<'_>, arguments: &str) -> Result<Policy, NotRead> {
+    let stat = files.text("proc/stat")?.unwrap_or_default();
+    let second = stat.lines().find_map(|it| it.strip_prefix("btime "));
+    let booted_at = second.and_then(|it| Timestamp::from_second(it.parse().ok()?).ok());
+    let mut policy = Policy::default();
+    for path in files.merged(MODPROBE_DIRS)?.values() {
+        if path.ends_with(".conf") {
+            let is_new = files.host.written_at(path) > booted_at;
+            policy.add_file(&files.text(path)?.unwrap_or_default(), is_new);
+        }
+    }
+    policy.add_command_line(arguments, &files.text("proc/cmdline")?.unwrap_or_default());
+    Ok(policy)
+}
+
+/// Whether the kernel demands a signature that this module lacks. Compression hides a signature.
+fn lacks_signature(files: &mut Files<'_>, path: &str) -> Result<bool, NotRead> {
+    if !path.ends_with(".ko") {
+        return Ok(false);
+    }
+    let lockdown = files.line("sys/kernel/security/lockdown")?;
+    if lockdown.is_none_or(|modes| modes.contains("[none]")) {
+        return Ok(false);
+    }
+    let end = files.host.read_end(path, SIGNATURE.len() as u64);
+    let end = files.builder.seen(path, end)?;
+    Ok(end.is_some_and(|(text, _)| text != SIGNATURE))
 }
 
 fn naming(

@@ -40,9 +40,12 @@ pub(super) fn read(files: &mut Files<'_>, has_esp: bool) -> Result<Option<Kernel
         loader,
         ..Kernels::default()
     };
-    let mut next = match kernels.loader.kind {
+    let (mut next, arguments) = match kernels.loader.kind {
         LoaderKind::Grub => in_grub_menu(files, &mut kernels.loader)?,
-        LoaderKind::BootTool | LoaderKind::Other => pinned_or_newest(files, &kernels)?,
+        LoaderKind::BootTool | LoaderKind::Other => (
+            pinned_or_newest(files, &kernels)?,
+            configured_arguments(files, &kernels.loader)?,
+        ),
     };
     let mut index = None;
     if let Some(next) = &next {
@@ -57,7 +60,8 @@ pub(super) fn read(files: &mut Files<'_>, has_esp: bool) -> Result<Option<Kernel
         next.has_modules = true;
         next.has_zfs = modules.path("zfs").is_some() || modules.is_builtin("zfs");
     }
-    kernels.cards = cards::read(files, modules)?;
+    let dir = next.as_ref().map(|it| format!("{MODULES}/{}", it.version));
+    kernels.cards = cards::read(files, modules.zip(dir.as_deref()), &arguments)?;
     kernels.next = next;
     Ok(Some(kernels))
 }
@@ -90,16 +94,30 @@ fn next_kernel(
     }))
 }
 
-/// Reads GRUB's menu. A pin has an effect only through it.
-fn in_grub_menu(files: &mut Files<'_>, loader: &mut Loader) -> Result<Option<NextKernel>, NotRead> {
+/// Returns the kernel and its command line from GRUB's menu. A pin has an effect only through it.
+fn in_grub_menu(
+    files: &mut Files<'_>,
+    loader: &mut Loader,
+) -> Result<(Option<NextKernel>, String), NotRead> {
     let menu = files.text(GRUB_MENU)?;
     loader.is_menu_empty = menu.as_ref().is_some_and(|it| it.trim().is_empty());
     let environment = files.text("boot/grub/grubenv")?.unwrap_or_default();
     let entry = grub::default_entry(&menu.unwrap_or_default(), &environment).unwrap_or_default();
-    match (entry.linux.as_ref()).and_then(|name| name.strip_prefix("vmlinuz-")) {
-        Some(version) => next_kernel(files, version, entry.initrd.as_deref()),
-        None => Ok(None),
+    let next = match (entry.linux.as_ref()).and_then(|name| name.strip_prefix("vmlinuz-")) {
+        Some(version) => next_kernel(files, version, entry.initrd.as_deref())?,
+        None => None,
+    };
+    Ok((next, entry.arguments))
+}
+
+/// Returns the command line that proxmox-boot-tool writes into its menus.
+fn configured_arguments(files: &mut Files<'_>, loader: &Loader) -> Result<String, NotRead> {
+    if !loader.booted_by_grub {
+        return Ok(files.line("etc/kernel/cmdline")?.unwrap_or_default());
     }
+    let mut texts = Vec::from_iter(files.text("etc/default/grub")?);
+    texts.extend(files.texts(&["etc/default/grub.d"], ".cfg")?);
+    Ok(grub::default_arguments(&texts.join("\n")))
 }
 
 fn pinned_or_newest(

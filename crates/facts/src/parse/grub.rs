@@ -7,6 +7,8 @@ use super::assignments::assignments;
 pub struct Entry {
     pub linux: Option<String>,
     pub initrd: Option<String>,
+    /// The kernel's command line.
+    pub arguments: String,
 }
 
 /// A block in braces: the whole file, a submenu, an entry or a function.
@@ -52,7 +54,10 @@ fn entry(config: &str, choice: &str) -> Option<Entry> {
         let command = words.next().unwrap_or_default();
         let file = |path: &str| path.rsplit('/').next().map(str::to_owned);
         match (command, &mut found) {
-            ("linux" | "linuxefi", Some(entry)) => entry.linux = words.next().and_then(file),
+            ("linux" | "linuxefi", Some(entry)) => {
+                entry.linux = words.next().and_then(file);
+                entry.arguments = Vec::from_iter(words).join(" ");
+            }
             // Microcode comes before the real initrd.
             ("initrd" | "initrdefi", Some(entry)) => entry.initrd = words.last().and_then(file),
             ("}", Some(_)) => break,
@@ -80,6 +85,25 @@ fn entry(config: &str, choice: &str) -> Option<Entry> {
         }
     }
     found
+}
+
+/// Returns the kernel's command line that `/etc/default/grub` and its drop-ins set.
+pub fn default_arguments(settings: &str) -> String {
+    let value_of = |key: &str| {
+        let mut value = String::new();
+        for line in settings.lines() {
+            let assignment = line.trim().split_once('=');
+            if let Some((_, new)) = assignment.filter(|(name, _)| *name == key) {
+                let new = new.split(" #").next().unwrap_or_default();
+                let new = new.replace(['"', '\'', '{', '}'], "");
+                value = new.replacen(&format!("${key}"), &value, 1);
+            }
+        }
+        value
+    };
+    ["GRUB_CMDLINE_LINUX", "GRUB_CMDLINE_LINUX_DEFAULT"]
+        .map(value_of)
+        .join(" ")
 }
 
 /// Returns whether debconf's `config.dat` tells GRUB to update the loader at the fallback path.

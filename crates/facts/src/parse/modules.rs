@@ -1,4 +1,5 @@
-//! Looks up kernel modules in the indexes that depmod(8) writes, and reads modprobe.d(5).
+//! Looks up kernel modules in the indexes that depmod(8) writes, and reads modprobe.d(5) and the
+//! kernel's command line.
 
 use crate::kernel::{Card, NextDriver};
 
@@ -50,15 +51,21 @@ impl<'a> Modules<'a> {
     }
 
     /// Returns the driver that this kernel has for a card with the `MODALIAS` `device`.
-    pub fn driver(&self, card: &Card, device: Option<&str>, blacklist: &[String]) -> NextDriver {
+    pub fn driver(&self, card: &Card, device: Option<&str>, policy: &Policy) -> NextDriver {
         let module = card.module.as_str();
         if self.is_builtin(module) {
             return NextDriver::Same;
         }
-        let is_blacklisted = |module: &str| blacklist.iter().any(|it| it == module);
+        if device.is_some_and(|device| policy.claims.iter().any(|it| it.matches(device))) {
+            return NextDriver::Claimed;
+        }
+        let is_refused = |module: &str| policy.refused.iter().any(|it| it == module);
+        let is_blacklisted =
+            |module: &str| is_refused(module) || policy.blacklist.iter().any(|it| it == module);
         let listed = device.map_or_else(|| vec![module], |device| self.for_device(device));
         let other = (listed.iter()).find(|it| **it != module && !is_blacklisted(it));
         match (self.path(module), other) {
+            (Some(_), None) if is_refused(module) => NextDriver::Refused,
             (Some(_), _) if is_blacklisted(module) => NextDriver::Blacklisted,
             (Some(path), _) if listed.contains(&module) => {
                 match card.is_out_of_tree && path.starts_with("kernel/") {
@@ -73,16 +80,75 @@ impl<'a> Modules<'a> {
     }
 }
 
-/// Returns the modules that a file of `modprobe.d` keeps udev from loading.
-pub fn blacklist(text: &str) -> Vec<String> {
-    let module = |line: &str| {
-        let mut words = line.split_whitespace();
-        let (verb, module) = (words.next()?, words.next()?);
-        let program = words.next().and_then(|it| it.rsplit('/').next());
-        let is_disabled = verb == "install" && matches!(program, Some("true" | "false"));
-        (verb == "blacklist" || is_disabled).then(|| normal_name(module))
-    };
-    text.lines().filter_map(module).collect()
+/// The settings that keep drivers from their cards.
+#[derive(Debug, Default)]
+pub struct Policy {
+    /// The modules that udev does not load.
+    blacklist: Vec<String>,
+    /// The modules that the kernel does not load.
+    refused: Vec<String>,
+    /// The aliases of the devices that are reserved for guests.
+    claims: Vec<glob::Pattern>,
+}
+
+impl Policy {
+    /// Adds a file of `modprobe.d`. Its claims count only if it `is_new`: a card that has its own
+    /// driver has escaped those of the last boot.
+    pub fn add_file(&mut self, text: &str, is_new: bool) {
+        for line in text.replace("\\\n", " ").lines() {
+            let words = Vec::from_iter(line.split_whitespace());
+            let is_noop =
+                |program: &str| matches!(program.rsplit('/').next(), Some("true" | "false"));
+            match words.as_slice() {
+                ["blacklist", module, ..] => self.blacklist.push(normal_name(module)),
+                ["install", module, program, ..] if is_noop(program) => {
+                    self.blacklist.push(normal_name(module));
+                }
+                ["options", module, options @ ..] if is_new => {
+                    for option in options {
+                        self.add_argument(&format!("{module}.{option}"), true);
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Adds the kernel's `next` command line. Its claims count unless the `running` one has them.
+    pub fn add_command_line(&mut self, next: &str, running: &str) {
+        for word in next.split_whitespace() {
+            self.add_argument(word, running.split_whitespace().all(|it| it != word));
+        }
+    }
+
+    fn add_argument(&mut self, word: &str, is_new: bool) {
+        let word = normal_name(word).replace('"', "");
+        let (key, list) = word.split_once('=').unwrap_or_default();
+        let items = list.split(',').map(str::to_owned);
+        match key {
+            "modprobe.blacklist" => self.blacklist.extend(items),
+            "module_blacklist" => self.refused.extend(items),
+            "vfio_pci.ids" | "pci_stub.ids" if is_new => {
+                self.claims.extend(list.split(',').filter_map(pci_alias));
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Turns `vendor:device[:subvendor[:subdevice[:class:mask]]]` into a pattern for `MODALIAS`. The class
+/// is ignored.
+fn pci_alias(id: &str) -> Option<glob::Pattern> {
+    let mut parts = id
+        .split(':')
+        .map(|it| u32::from_str_radix(it.trim_start_matches("0x"), 16).ok());
+    let (vendor, device) = (parts.next()??, parts.next()??);
+    let mut rest = || parts.next().flatten().unwrap_or(u32::MAX);
+    let [v, d, sv, sd] = [vendor, device, rest(), rest()].map(|number| match number {
+        u32::MAX => "*".to_owned(),
+        _ => format!("{number:08X}"),
+    });
+    glob::Pattern::new(&format!("pci:v{v}d{d}sv{sv}sd{sd}bc*")).ok()
 }
 
 #[cfg(test)]
@@ -93,6 +159,8 @@ mod tests {
     fn blacklist_has_only_disabled_modules() {
         let text = "# blacklist a\nblacklist b-c\ninstall d /bin/false\noptions e x=1\n\
                     install f /sbin/modprobe --ignore-install f\n";
-        assert_eq!(blacklist(text), ["b_c", "d"]);
+        let mut policy = Policy::default();
+        policy.add_file(text, true);
+        assert_eq!(policy.blacklist, ["b_c", "d"]);
     }
 }

@@ -159,6 +159,58 @@ fn follows_dkms_modules_and_blacklists() {
     let alias = "alias pci:v000010ECd00008125sv*sd*bc*sc*i* r8125\n";
     tree.put(&format!("{index}.alias"), alias);
     assert_eq!(tree.driver(), NextDriver::Same);
+
+    let module = format!("usr/lib/modules/{UPDATE}/updates/dkms/r8125.ko");
+    let lockdown = "sys/kernel/security/lockdown";
+    tree.put(&module, "code").put(lockdown, "[none] integrity");
+    assert_eq!(tree.driver(), NextDriver::Same);
+    tree.put(lockdown, "none [integrity]");
+    assert_eq!(tree.driver(), NextDriver::Unsigned);
+    tree.put(&module, "code~Module signature appended~\n");
+    assert_eq!(tree.driver(), NextDriver::Same);
+}
+
+#[test]
+fn follows_the_next_command_line_of_each_loader() {
+    let menu = Path::new(FIXTURES).join("grub/grub-2.06-three-kernels.cfg");
+    let menu = fs::read_to_string(menu).unwrap();
+    for (word, expected) in [
+        ("modprobe.blacklist=nouveau,ixgbe", NextDriver::Blacklisted),
+        ("module_blacklist=ixgbe", NextDriver::Refused),
+        ("vfio-pci.ids=10de:1b80,8086:10fb", NextDriver::Claimed),
+        ("modprobe.blacklist=ixgbevf", NextDriver::Same),
+        ("vfio-pci.ids=8086:10ed,8086:10fb:1028", NextDriver::Same),
+    ] {
+        let tree = Tree::with_grub();
+        tree.card("ixgbe", INTEL);
+        tree.put(
+            "boot/grub/grub.cfg",
+            menu.replace(" root=", &format!(" {word} root=")),
+        );
+        assert_eq!(tree.driver(), expected, "GRUB: {word}");
+        let drop_in = "GRUB_CMDLINE_LINUX=\"$GRUB_CMDLINE_LINUX quiet\"";
+        tree.put("etc/kernel/proxmox-boot-uuids", "AAAA-0001")
+            .put("etc/default/grub", format!("GRUB_CMDLINE_LINUX=\"{word}\""))
+            .put("etc/default/grub.d/a.cfg", drop_in);
+        assert_eq!(tree.driver(), expected, "the tool with GRUB: {word}");
+        tree.put("proc/cmdline", "quiet");
+        assert_eq!(tree.driver(), NextDriver::Same);
+        tree.put("etc/kernel/cmdline", word);
+        assert_eq!(tree.driver(), expected, "systemd-boot: {word}");
+    }
+}
+
+#[test]
+fn claim_of_the_last_boot_did_not_take_the_card() {
+    let tree = Tree::with(&[RUNNING]);
+    tree.card("ixgbe", INTEL)
+        .put("etc/modprobe.d/vfio.conf", "options vfio-pci ids=8086:10fb")
+        .put("proc/stat", "btime 1\n");
+    assert_eq!(tree.driver(), NextDriver::Claimed);
+    tree.put("proc/stat", "btime 99999999999\n")
+        .put("proc/cmdline", "vfio-pci.ids=8086:10fb")
+        .put("etc/kernel/cmdline", "vfio-pci.ids=8086:10fb");
+    assert_eq!(tree.driver(), NextDriver::Same);
 }
 
 #[test]

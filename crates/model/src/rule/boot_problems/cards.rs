@@ -64,7 +64,7 @@ fn is_cut_off(node: &GraphNode, lost: &[&IfaceName]) -> bool {
 
 fn is_driverless(card: &Card) -> bool {
     match card.next_driver {
-        Some(NextDriver::Missing) => true,
+        Some(NextDriver::Missing | NextDriver::Refused | NextDriver::Unsigned) => true,
         // Only the out-of-tree version knows this card.
         Some(NextDriver::Unlisted) => card.is_out_of_tree,
         _ => false,
@@ -74,7 +74,35 @@ fn is_driverless(card: &Card) -> bool {
 fn driver(kernels: &Kernels, card: &Card, if_lost: Outlook) -> Option<Problem> {
     let (name, module) = (&card.name, &card.module);
     let version = &kernels.next.as_ref()?.version;
+    let undo = |what: &str| {
+        format!(
+            "Remove {what} from /etc/modprobe.d and the kernel's command line. Then run `update-initramfs -u -k all` and `update-grub`."
+        )
+    };
     let (outlook, text) = match card.next_driver.as_ref()? {
+        blocked @ (NextDriver::Blacklisted | NextDriver::Refused) => {
+            // Something other than udev can still load a module that is only blacklisted.
+            let outlook = if *blocked == NextDriver::Refused {
+                if_lost
+            } else {
+                MightFail
+            };
+            let text = format!("{module}, the driver of {name}, is blacklisted");
+            return Some(outlook.because(text, undo(module)));
+        }
+        // The driver that loads first gets the card.
+        NextDriver::Claimed => {
+            let text = format!("vfio-pci or pci-stub is set to take {name} from {module}");
+            return Some(MightFail.because(text, undo("the card's id")));
+        }
+        NextDriver::Unsigned => {
+            return Some(if_lost.because(
+                format!(
+                    "Secure Boot refuses the unsigned {module} of {version}, the driver of {name}"
+                ),
+                "Let DKMS sign the module with a key that `mokutil --list-enrolled` shows.",
+            ));
+        }
         _ if is_driverless(card) => (if_lost, format!("has no driver for {name} ({module})")),
         NextDriver::InTree => (
             MightFail,
@@ -88,12 +116,6 @@ fn driver(kernels: &Kernels, card: &Card, if_lost: Outlook) -> Option<Problem> {
             MightFail,
             format!("does not list {name} among the cards of {module}"),
         ),
-        NextDriver::Blacklisted => {
-            return Some(MightFail.because(
-                format!("{module}, the driver of {name}, is blacklisted"),
-                format!("Remove {module} from /etc/modprobe.d, and run `update-initramfs -u`."),
-            ));
-        }
         NextDriver::Same | NextDriver::Unlisted | NextDriver::Missing => return None,
     };
     let remedy = match card.is_out_of_tree {

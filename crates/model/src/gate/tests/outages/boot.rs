@@ -136,6 +136,7 @@ fn dkms_did_not_build_the_driver_for_the_new_kernel() {
         (NextDriver::Other("r8169".into()), Answer::Warn, "r8169"),
         (NextDriver::Blacklisted, Answer::Warn, "blacklisted"),
         (NextDriver::Unlisted, Answer::NoGo, "no driver"),
+        (NextDriver::Unsigned, Answer::NoGo, "Secure Boot"),
     ] {
         check(answer, words, |report| {
             set_drivers(report, 0..3, &driver);
@@ -143,6 +144,17 @@ fn dkms_did_not_build_the_driver_for_the_new_kernel() {
                 card.is_out_of_tree = true;
             }
         });
+    }
+}
+
+#[test]
+fn passthrough_took_the_hosts_own_cards() {
+    for (driver, answer, words) in [
+        (NextDriver::Claimed, Answer::Warn, "vfio-pci"),
+        (NextDriver::Refused, Answer::NoGo, "blacklisted"),
+    ] {
+        check(answer, words, |report| set_drivers(report, 0..3, &driver));
+        harmless(|report| set_drivers(report, 3..4, &driver));
     }
 }
 
