@@ -6,7 +6,7 @@ use crate::cluster::FreshNode;
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
 use crate::text::Text;
-use facts::guests::Guest;
+use facts::guests::{Guest, GuestLock};
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 use facts::tasks::RunningTask;
@@ -76,7 +76,9 @@ fn running(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
 fn held(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
     let lock = |guest: &Guest| {
         let lock = guest.config.as_ref()?.lock.clone()?;
-        Some((guest.id, lock))
+        // A shutdown skips a hibernated VM, and a start resumes it despite the lock.
+        let is_hibernated = lock == GuestLock::Suspended && guest.running == Some(false);
+        (!is_hibernated).then_some((guest.id, lock))
     };
     let name = node.name();
     let guests = node.guests().into_iter().flat_map(|guests| &guests.here);

@@ -549,3 +549,19 @@ fn lost_node_finding_says_where_to_free_memory() {
         pve-03 runs, but is cut off from the others: no other node has memory for 1 HA guest (vm:100); 3 of 3 votes left, can lose 1 more
         Free 32 GiB on pve-02. Check the cables and switch ports of pve-03's corosync networks; `corosync-cfgtool -s` there shows which are down."#]].assert_eq(&format!("{}\n{}", left.text, left.remedy.concat()));
 }
+
+#[test]
+fn hibernated_guest_does_not_block_a_reboot() {
+    let answer = |lock: &str, running: Option<bool>| {
+        let mut fixture = migrating(stock(3));
+        plain_guest(&mut fixture, "pve-01", "vm:110", &format!("lock: {lock}"));
+        fixture.edit("pve-01", |report| {
+            value(&mut report.guests).here.last_mut().unwrap().running = running;
+        });
+        reboot(&fixture, "pve-01").answer
+    };
+    assert_eq!(answer("suspended", Some(false)), Answer::Go);
+    assert_eq!(answer("suspended", Some(true)), Answer::NoGo);
+    assert_eq!(answer("suspended", None), Answer::NoGo);
+    assert_eq!(answer("suspending", Some(false)), Answer::NoGo);
+}
