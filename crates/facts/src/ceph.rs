@@ -63,9 +63,10 @@ impl Ceph {
     }
 
     /// Returns the number of placement groups that lack the OSDs to serve I/O. Those that are only
-    /// peering, or unknown to a new manager, do not count.
+    /// peering, or unknown to a new manager, do not count. A group whose OSDs are all down has none
+    /// to report it, and keeps its last state: `stale+active+clean`.
     pub fn blocked_pgs(&self) -> Option<u64> {
-        let is_blocked = |word: &str| matches!(word, "peered" | "down" | "incomplete");
+        let is_blocked = |word: &str| matches!(word, "peered" | "down" | "incomplete" | "stale");
         let groups = self.pgmap.as_ref()?.pgs_by_state.iter();
         let blocked = groups.filter(|group| group.state_name.split('+').any(is_blocked));
         Some(blocked.fold(0_u64, |sum, group| sum.saturating_add(group.count)))

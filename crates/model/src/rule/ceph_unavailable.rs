@@ -181,6 +181,13 @@ mod tests {
     }
 
     #[test]
+    fn stale_groups_are_blocked_whatever_their_last_state() {
+        let found = |state: &str| with_groups(state, &[2, 4]).found(RULE);
+        assert_eq!(found("stale+active+clean"), ["critical the cluster"]);
+        assert!(found("active+clean").is_empty());
+    }
+
+    #[test]
     fn maintenance_does_not_hide_blocked_groups() {
         let mut fixture = with_groups("undersized+peered", &[4, 5]);
         take(&mut fixture, "pve-03");
