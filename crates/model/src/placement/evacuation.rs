@@ -258,6 +258,10 @@ struct Scheduler<'p, 'a> {
     is_basic: bool,
     /// The node of each active service, or the destination of a leaving one.
     placed: BTreeMap<&'a str, &'a NodeName>,
+    /// Like `placed`, but without the moves of `guessed`.
+    certain: BTreeMap<&'a str, &'a NodeName>,
+    /// The services for which a scheduler that is not simulated has several nodes.
+    guessed: Vec<&'a str>,
     /// The number of active guests on each node, with and without HA.
     load: BTreeMap<&'a NodeName, usize>,
     free_mib: BTreeMap<&'a NodeName, u64>,
@@ -295,6 +299,8 @@ impl<'p, 'a> Scheduler<'p, 'a> {
             rules: Rules::new(ha),
             online,
             is_basic: matches!(mode, None | Some("basic")),
+            certain: placed.clone(),
+            guessed: Vec::new(),
             placed,
             load,
             free_mib,
@@ -328,7 +334,7 @@ impl<'p, 'a> Scheduler<'p, 'a> {
 
     fn place(&mut self, one: Leaving<'a>) -> GuestOutcome {
         let is_recovery = one.transfer == Transfer::Recovery;
-        let choices = self.choices(one);
+        let choices = self.choices(one, &self.placed);
         let Some((to, obstacle)) = choices.as_ref().ok().and_then(|all| all.first()).cloned()
         else {
             let cause = choices.err().unwrap_or(Cause::NoNodeOnline);
@@ -350,21 +356,57 @@ impl<'p, 'a> Scheduler<'p, 'a> {
             }
             (Some(_), transfer) => return one.outcome(Fate::Fails(Some(transfer)), obstacle),
         };
-        let memory = self.take_memory(one, to);
-        // The loads can change before the shutdown, and HA's choice with them.
-        let risks = choices
-            .into_iter()
-            .flatten()
-            .filter_map(|(_, obstacle)| obstacle);
-        let risk = memory
-            .into_iter()
-            .chain(risks)
-            .min_by_key(|it| Reverse(it.impact));
+        let risks = if self.is_basic {
+            let memory = self.take_memory(one, to, 1);
+            // The loads can change before the shutdown, and HA's choice with them.
+            let others = choices.into_iter().flatten().filter_map(|(_, it)| it);
+            Vec::from_iter(memory.into_iter().chain(others))
+        } else {
+            self.risks_of_any_choice(one, to)
+        };
+        let risk = risks.into_iter().min_by_key(|it| Reverse(it.impact));
         one.outcome(fate, risk.map(|it| it.cause.on(&it.node, Impact::Possible)))
     }
 
+    /// Returns the obstacles on all nodes that HA can choose, wherever the earlier services go.
+    fn risks_of_any_choice(&mut self, one: Leaving<'a>, to: &'a NodeName) -> Vec<Obstacle> {
+        let choices = self.choices(one, &self.certain).unwrap_or_default();
+        let shut_out = self.left_at_worst(one.id).err();
+        let mut risks = Vec::from_iter(shut_out.map(|cause| cause.on(to, Impact::Possible)));
+        let count = choices.len() as u64;
+        for (node, obstacle) in choices {
+            risks.extend(self.take_memory(one, node, count));
+            risks.extend(obstacle);
+        }
+        if count > 1 {
+            self.guessed.push(one.id);
+        } else {
+            self.certain.insert(one.id, to);
+        }
+        risks
+    }
+
+    /// Returns the nodes that remain for a service if the earlier ones prefer the same nodes.
+    fn left_at_worst(&self, id: &'a str) -> Result<Vec<&'a NodeName>, Cause> {
+        let mut placed = self.certain.clone();
+        for &other in &self.guessed {
+            let left = self.rules.candidates(id, &self.online, &placed)?;
+            let nodes = self.rules.candidates(other, &self.online, &placed);
+            let worst = nodes
+                .into_iter()
+                .flatten()
+                .max_by_key(|it| left.contains(it));
+            placed.extend(worst.map(|node| (other, node)));
+        }
+        self.rules.candidates(id, &self.online, &placed)
+    }
+
     /// Returns the nodes that HA can choose, each with its obstacle. The expected one comes first.
-    fn choices(&self, one: Leaving<'a>) -> Result<Vec<(&'a NodeName, Option<Obstacle>)>, Cause> {
+    fn choices(
+        &self,
+        one: Leaving<'a>,
+        placed: &BTreeMap<&'a str, &'a NodeName>,
+    ) -> Result<Vec<(&'a NodeName, Option<Obstacle>)>, Cause> {
         let obstacle = |to: &NodeName| match one.guest {
             None => Some(Cause::Unknown(Family::Guests).on(to, Impact::Possible)),
             Some(guest) => self
@@ -375,7 +417,7 @@ impl<'p, 'a> Scheduler<'p, 'a> {
                     is_unknown.then(|| Cause::Unknown(Family::Host).on(to, Impact::Possible))
                 }),
         };
-        let nodes = self.rules.candidates(one.id, &self.online, &self.placed)?;
+        let nodes = self.rules.candidates(one.id, &self.online, placed)?;
         let mut choices = Vec::from_iter(nodes.into_iter().map(|to| (to, obstacle(to))));
         let fails =
             |it: &Option<Obstacle>| it.as_ref().is_some_and(|it| it.impact > Impact::Possible);
@@ -397,8 +439,9 @@ impl<'p, 'a> Scheduler<'p, 'a> {
         Ok(choices)
     }
 
-    /// Memory can be overcommitted, so a lack of it is never a certain failure.
-    fn take_memory(&mut self, one: Leaving<'a>, to: &'a NodeName) -> Option<Obstacle> {
+    /// Memory can be overcommitted, so a lack of it is never a certain failure. A guest that can
+    /// go to `among` nodes must fit on each, and takes an equal share from each.
+    fn take_memory(&mut self, one: Leaving<'a>, to: &'a NodeName, among: u64) -> Option<Obstacle> {
         let mut wanted_mib = one
             .guest?
             .config
@@ -413,11 +456,11 @@ impl<'p, 'a> Scheduler<'p, 'a> {
         if let Some(used_bytes) = used_bytes.filter(|_| keeps_size) {
             let moved = self.moved_mib.entry((one.from.name(), to)).or_default();
             wanted_mib = wanted_mib.min((used_bytes >> 20).saturating_sub(*moved));
-            *moved += wanted_mib;
+            *moved += wanted_mib.div_ceil(among);
         }
         let free = self.free_mib.get_mut(to)?;
         let free_mib = *free;
-        *free = free_mib.saturating_sub(wanted_mib);
+        *free = free_mib.saturating_sub(wanted_mib.div_ceil(among));
         let cause = Cause::Memory {
             wanted_mib,
             free_mib,

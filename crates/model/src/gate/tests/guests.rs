@@ -403,6 +403,13 @@ fn basic_scheduler_ignores_memory() {
     ha_guest(&mut fixture, "pve-01", "vm:105", "memory: 8192");
     expect!["WARN vm:105 might not work on pve-03: it needs 8.0 GiB, and pve-03 would have 1.0 GiB free; a failed migration holds up the shutdown | 1 moves by HA"].assert_eq(&told(&fixture, Action::Reboot));
     datacenter(&mut fixture, "ha: shutdown_policy=migrate\ncrs: ha=static");
+    // This scheduler does not see free memory either, so it can choose pve-03.
+    expect(
+        &reboot(&fixture, "pve-01"),
+        Answer::Warn,
+        ReasonKind::FitsNowhere,
+    );
+    fixture.edit("pve-03", |report| report.host = known(free_memory(24)));
     assert_eq!(told(&fixture, Action::Reboot), "GO 2 move by HA");
     fixture.edit("pve-03", |report| report.host = Reading::NeverHeard);
     expect!["WARN vm:101 might not work on pve-03: pve-03 does not report its memory or processor; a failed migration holds up the shutdown; likewise vm:105"].assert_eq(&told(&fixture, Action::Reboot));
@@ -564,4 +571,25 @@ fn hibernated_guest_does_not_block_a_reboot() {
     assert_eq!(answer("suspended", Some(true)), Answer::NoGo);
     assert_eq!(answer("suspended", None), Answer::NoGo);
     assert_eq!(answer("suspending", Some(false)), Answer::NoGo);
+}
+
+#[test]
+fn go_does_not_depend_on_the_choice_of_another_scheduler() {
+    let answer = |affinity: &str, more: &str, text: &str| {
+        let mut fixture = migrating(stock(3));
+        datacenter(&mut fixture, "ha: shutdown_policy=migrate\ncrs: ha=dynamic");
+        ha_guest(&mut fixture, "pve-01", "vm:105", text);
+        // vm:101 is expected on pve-02, but can go to pve-03.
+        fixture.edit("pve-03", |report| report.host = known(free_memory(24)));
+        let rule = format!(
+            "resource-affinity: a\n\taffinity {affinity}\n\tresources vm:101,vm:105\n\n{more}"
+        );
+        rules(&mut fixture, &rule);
+        reboot(&fixture, "pve-01").answer
+    };
+    assert_eq!(answer("positive", "", VM), Answer::Go);
+    assert_eq!(answer("positive", "", "memory: 28672"), Answer::Warn);
+    let pinned = "node-affinity: n\n\tresources vm:105\n\tnodes pve-01,pve-03\n\tstrict 1\n";
+    assert_eq!(answer("negative", "", VM), Answer::Go);
+    assert_eq!(answer("negative", pinned, VM), Answer::Warn);
 }
