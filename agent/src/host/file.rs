@@ -94,6 +94,18 @@ pub(super) fn stat(path: &Path) -> Result<Option<fs::Metadata>, HostError> {
     }
 }
 
+/// Returns whether `path` does not exist, or `None` if the agent cannot see that.
+pub(super) fn is_missing(root: &Path, path: &Path) -> Option<bool> {
+    /// The directories that the service's sandbox replaces.
+    const HIDDEN: &[&str] = &["dev", "home", "root", "run/user", "tmp", "var/tmp"];
+    let is_absent = |it: &Path| fs::symlink_metadata(it).is_err_and(|error| is_absence(&error));
+    let nearest = path.ancestors().find(|it| !is_absent(it))?;
+    // This fails without permission, and for a link whose target is gone or hidden.
+    let real = fs::canonicalize(nearest).ok()?;
+    let is_hidden = HIDDEN.iter().any(|dir| real.starts_with(root.join(dir)));
+    (!is_hidden).then_some(nearest != path)
+}
+
 /// Creates a file that has no name and exists only in memory.
 pub(super) fn in_memory(text: &str) -> io::Result<File> {
     let mut file = File::from(memfd_create("input", MFdFlags::MFD_CLOEXEC)?);

@@ -88,6 +88,10 @@ pub(crate) enum HostService {
     Corosync,
     Ceph,
     Dns,
+    /// The guests' storages on this node's own disks.
+    LocalStorage,
+    /// Any other place of the guests' files. A dead server must not hide the local ones.
+    OtherStorage,
 }
 
 impl HostService {
@@ -97,6 +101,8 @@ impl HostService {
             Self::Corosync => "corosync",
             Self::Ceph => "ceph",
             Self::Dns => "DNS",
+            Self::LocalStorage => "local storage",
+            Self::OtherStorage => "storage",
         }
     }
 
@@ -371,6 +377,19 @@ impl Host {
     /// exist.
     pub(crate) fn stat(&self, path: &str) -> Result<Option<fs::Metadata>, HostError> {
         self.find(path, &self.locate(path)?, file::stat)
+    }
+
+    /// Returns whether a path on a guest's storage is missing, or `None` if that cannot be told.
+    pub(crate) fn is_missing(&self, path: &str, storage: HostService) -> Option<bool> {
+        if self.is_captured() {
+            return None;
+        }
+        let (root, full) = (
+            self.root.clone(),
+            self.root.join(path.trim_start_matches('/')),
+        );
+        let work = move || Ok(file::is_missing(&root, &full));
+        self.in_lane(storage, Path::new(path), work).ok().flatten()
     }
 
     /// Runs a query through corosync's libraries, which can hang just like its tools.

@@ -21,6 +21,7 @@ use crate::source::reading_builder::{NotRead, ReadingBuilder};
 
 mod qnetd;
 mod running;
+mod start_files;
 
 use running::{RunningGuests, VerifiedPids};
 
@@ -80,7 +81,7 @@ fn collect_with(host: &Host, remembered: &mut GuestCache) -> Reading<Guests> {
     };
     let anything = list.is_some() || !files.is_empty();
     let running = RunningGuests::read(host, &files, &mut remembered.pids, &mut builder);
-    let here = read(
+    let mut here = read(
         host,
         files,
         list.as_ref(),
@@ -88,6 +89,7 @@ fn collect_with(host: &Host, remembered: &mut GuestCache) -> Reading<Guests> {
         &running,
         &mut builder,
     );
+    start_files::mark_missing(host, &mut here);
     let guests = Guests {
         here,
         left_out,

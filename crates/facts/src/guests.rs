@@ -75,6 +75,38 @@ pub struct GuestConfig {
     /// The disks that snapshots refer to, without duplicates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub snapshot_disks: Vec<GuestDisk>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<StartFile>,
+}
+
+/// An ISO image, snippet or host path without which a guest does not start. It can be deleted while
+/// the guest runs.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StartFile {
+    /// The key in the configuration, such as `ide2`, `mp0`, `hookscript` or `cicustom`.
+    pub slot: String,
+    /// A volume, such as `local:iso/debian.iso`, or an absolute path.
+    pub name: String,
+    /// Whether a pending change replaces or removes it at the next start.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_replaced: bool,
+    /// Whether the agent saw that it does not exist. `false` if it could not look.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_missing: bool,
+}
+
+impl StartFile {
+    /// Returns the storage and the name in it, or `None` for a path.
+    pub fn volume(&self) -> Option<(&str, &str)> {
+        self.name
+            .split_once(':')
+            .filter(|_| !self.name.starts_with('/'))
+    }
+
+    /// Whether only the generator of the cloud-init image reads it.
+    pub fn is_for_cloud_init(&self) -> bool {
+        self.slot == "cicustom"
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

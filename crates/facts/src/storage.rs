@@ -44,6 +44,9 @@ pub struct StorageConfig {
     /// For a volume group: the storage that it is on, such as an iSCSI target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base: Option<String>,
+    /// The content types that are not in their default directory, each with its own below `path`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub content_dirs: Vec<(String, String)>,
 }
 
 impl StorageConfig {

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use crate::name::NodeName;
 use crate::parse::json::{Fields, object_of};
-use crate::parse::section_config::sections;
+use crate::parse::section_config::{properties, sections};
 use crate::storage::{ReplicationJob, StorageConfig, StorageKind, StorageSeen};
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 
@@ -18,7 +18,15 @@ const MAX_ENTRIES: usize = 4096;
 
 /// The options of `storage.cfg` that are read. Others can hold credentials.
 pub const READ_OPTIONS: &[&str] = &[
-    "nodes", "disable", "shared", "server", "monhost", "portal", "path", "base",
+    "nodes",
+    "disable",
+    "shared",
+    "server",
+    "monhost",
+    "portal",
+    "path",
+    "base",
+    "content-dirs",
 ];
 
 /// Reads `storage.cfg`.
@@ -40,6 +48,9 @@ pub fn parse(text: &str) -> Result<Parsed<Vec<StorageConfig>>, Unreadable> {
             shared: section.flag("shared", &mut bad_lines),
             server,
             path: section.text("path"),
+            content_dirs: properties(&section.text("content-dirs").unwrap_or_default())
+                .map(|(content, dir)| (content.to_owned(), dir.to_owned()))
+                .collect(),
             base: section
                 .text("base")
                 .and_then(|volume| Some(volume.split_once(':')?.0.to_owned())),

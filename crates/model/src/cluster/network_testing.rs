@@ -233,6 +233,7 @@ fn set_rings(report: &mut NodeReport, number: u32, rings: &[&str]) {
 fn storage(nodes: u32) -> Storage {
     let remote = |id: &str, kind, server: &str| StorageConfig {
         base: None,
+        content_dirs: Vec::new(),
         id: id.to_owned(),
         kind,
         nodes: None,

@@ -154,6 +154,7 @@ mod tests {
     fn give_storage(fixture: &mut ClusterFixture, server: &str) {
         let storage = StorageConfig {
             base: None,
+            content_dirs: Vec::new(),
             id: "nas1".to_owned(),
             kind: StorageKind::Nfs,
             nodes: None,

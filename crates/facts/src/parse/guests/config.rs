@@ -6,7 +6,7 @@
 //! keys or private notes.
 
 use crate::guests::{
-    DiskOrigin, GuestConfig, GuestDisk, GuestKind, GuestLock, GuestNet, Passthrough,
+    DiskOrigin, GuestConfig, GuestDisk, GuestKind, GuestLock, GuestNet, Passthrough, StartFile,
 };
 use crate::name::VlanId;
 use crate::parse::section_config::{flag, properties, property};
@@ -17,7 +17,18 @@ const MAX_DEVICES: usize = 300;
 
 /// The keys with simple values.
 const PLAIN: &[&str] = &[
-    "name", "hostname", "memory", "lock", "template", "onboot", "cores", "sockets", "cpu",
+    "name",
+    "hostname",
+    "memory",
+    "lock",
+    "template",
+    "onboot",
+    "cores",
+    "sockets",
+    "cpu",
+    "hookscript",
+    "cicustom",
+    "delete",
 ];
 /// The host devices whose keys have no number.
 const SINGLE_DEVICES: &[&str] = &["ivshmem", "amd-sev", "intel-tdx"];
@@ -55,9 +66,21 @@ pub fn parse(kind: &GuestKind, text: &str) -> Parsed<GuestConfig> {
             continue;
         };
         match section {
-            None => take(&mut config, kind, line, (key, value), &mut bad_lines),
-            // `[PENDING]`, `[pve:pending]` and `[special:cloudinit]` are not snapshots.
-            Some(name) if name.contains(':') || name.eq_ignore_ascii_case("pending") => {}
+            None => {
+                take(&mut config, kind, line, (key, value), &mut bad_lines);
+                for file in start_files(key, value) {
+                    keep(&mut config.files, file, line, &mut bad_lines);
+                }
+            }
+            Some(name) if name == "pve:pending" || name.eq_ignore_ascii_case("pending") => {
+                let slots = if key == "delete" { value } else { key };
+                for file in &mut config.files {
+                    let mut slots = slots.split([',', ';', ' ', '!']);
+                    file.is_replaced |= slots.any(|slot| slot == file.slot);
+                }
+            }
+            // `[special:cloudinit]` is not a snapshot.
+            Some(name) if name.contains(':') => {}
             Some(_) if key == "rootfs" || numbered(key).is_some_and(|it| DISKS.contains(&it)) => {
                 let disk = disk(key, value, kind);
                 if !config.snapshot_disks.contains(&disk) {
@@ -67,7 +90,38 @@ pub fn parse(kind: &GuestKind, text: &str) -> Parsed<GuestConfig> {
             Some(_) => {}
         }
     }
+    let has_cloud_init = config
+        .disks
+        .iter()
+        .any(|it| it.origin == Some(DiskOrigin::CloudInit));
+    config
+        .files
+        .retain(|it| has_cloud_init || !it.is_for_cloud_init());
     bad_lines.with(config)
+}
+
+fn start_files(key: &str, value: &str) -> Vec<StartFile> {
+    let is_file =
+        |it: &&str| it.contains(":iso/") || (it.starts_with('/') && !it.starts_with("/dev/"));
+    let names = match (key, numbered(key)) {
+        ("hookscript" | "cicustom", _) => Vec::from_iter(properties(value).map(|(_, name)| name)),
+        (_, Some(word)) if word != "unused" && DISKS.contains(&word) => {
+            Vec::from_iter(Some(place(value)).filter(is_file))
+        }
+        _ => Vec::new(),
+    };
+    let file = |name: &str| StartFile {
+        slot: key.to_owned(),
+        name: name.to_owned(),
+        ..StartFile::default()
+    };
+    names.into_iter().map(file).collect()
+}
+
+/// Returns the volume or path of a disk.
+fn place(value: &str) -> &str {
+    let named = property(value, "file").or(property(value, "volume"));
+    named.or(property(value, "")).unwrap_or_default()
 }
 
 fn take(
@@ -145,8 +199,7 @@ fn set(value: &str, key: &str) -> Option<bool> {
 /// Parses a disk, such as `local-zfs:vm-100-disk-0,size=32G`, `none,media=cdrom` or
 /// `/dev/disk/by-id/x,backup=0`.
 fn disk(slot: &str, value: &str, kind: &GuestKind) -> GuestDisk {
-    let named = property(value, "file").or(property(value, "volume"));
-    let place = named.or(property(value, "")).unwrap_or_default();
+    let place = place(value);
     let of_node = place.starts_with('/') || place == "cdrom";
     let name = place.rsplit([':', '/']).next().unwrap_or_default();
     let origin = if of_node {

@@ -264,3 +264,26 @@ fn identifies_vm_by_command_line() {
     assert!(!is_machine(&cmdline.replace("kvm", "sleep"), 100));
     assert!(!is_machine("", 100));
 }
+
+#[test]
+fn lists_the_files_that_a_start_needs() {
+    let slots = |text: &str| {
+        let files = machine(text).files.into_iter().filter(|it| !it.is_replaced);
+        Vec::from_iter(files.map(|it| it.slot)).join(" ")
+    };
+    assert_eq!(slots(MACHINE), "hookscript ide3");
+    assert_eq!(slots(CONTAINER), "mp0");
+    let custom = "cicustom: user=a:snippets/u,meta=a:snippets/m\n";
+    assert_eq!(slots(custom), "");
+    assert_eq!(
+        slots(&format!("{custom}ide2: a:vm-1-cloudinit")),
+        "cicustom cicustom"
+    );
+    let drives = "ide0: a:iso/a.iso\nide1: a:iso/b.iso\nide2: a:iso/c.iso\n";
+    assert_eq!(
+        slots(&format!(
+            "{drives}[PENDING]\ndelete: net0,!ide0\nide1: none"
+        )),
+        "ide2"
+    );
+}

@@ -125,6 +125,7 @@ fn storage(kind: StorageKind) -> Reading<Storage> {
     known(Storage {
         configured: Some(vec![StorageConfig {
             base: None,
+            content_dirs: Vec::new(),
             id: "store".to_owned(),
             kind,
             nodes: None,
