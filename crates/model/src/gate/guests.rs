@@ -250,6 +250,9 @@ fn problem(case: &Case<'_>, outcome: &GuestOutcome, obstacle: &Obstacle) -> Reas
     if to == node && purpose.is_some() {
         return reason.remedy("Enable or repair the storage, or remove the drive from the guest.");
     }
+    if matches!(obstacle.cause, Cause::MissingFile { .. }) {
+        return reason.remedy(remedy(id, obstacle));
+    }
     let stop = format!("Or stop the guest meanwhile: `ha-manager set {id} --state stopped`.");
     reason
         .remedy_in_steps([remedy(id, obstacle), stop])
@@ -261,6 +264,7 @@ fn remedy(id: &str, Obstacle { node, cause, .. }: &Obstacle) -> String {
     match cause {
         Cause::HostDevice(slot) | Cause::HostPath(slot) => format!("Remove {slot} from the guest."),
         Cause::LocalIso(slot) => format!("Eject the image from {slot}."),
+        Cause::MissingFile { slot, name } => format!("Restore {name}, or remove it from {slot}."),
         Cause::LocalSnapshot(_) => "Delete the snapshot.".to_owned(),
         Cause::LinkedClone(slot) => format!("Move {slot} to shared storage."),
         Cause::LocalDisk(slot) => {

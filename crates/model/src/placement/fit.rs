@@ -10,6 +10,7 @@ use crate::purpose::Purpose;
 use crate::topology::{Defect, Need, PathState, Stack, guest_need, network_of};
 use facts::guests::{
     DeviceKind, DiskOrigin, Guest, GuestConfig, GuestDisk, GuestKind, GuestNet, Passthrough,
+    StartFile,
 };
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
@@ -53,11 +54,13 @@ impl Placement<'_> {
             .iter()
             .flat_map(|it| [fit.volume(it), fit.storage(it)]);
         let snapshots = config.snapshot_disks.iter().map(|it| fit.snapshot(it));
+        let files = config.files.iter().map(|it| fit.file(it));
         let cards = config.nets.iter().map(|it| fit.card(it));
         let others = [fit.processor(config), fit.migration_network()];
         let all = devices
             .chain(disks)
             .chain(snapshots)
+            .chain(files)
             .chain(cards)
             .chain(others);
         let worst = all
@@ -80,7 +83,12 @@ impl Placement<'_> {
             let is_gone = is_iso && node.storage()?.inactive.as_ref()?.contains(id);
             is_gone.then(|| Cause::Broken(purpose).on(node.name(), Possible))
         });
-        found.max_by_key(|obstacle| obstacle.impact)
+        let files = guest.config.iter().flat_map(|config| &config.files);
+        let files = files
+            .filter(|it| !it.is_replaced)
+            .filter_map(|it| missing(node, it));
+        let files = files.map(|(cause, impact)| cause.on(node.name(), impact));
+        found.chain(files).max_by_key(|obstacle| obstacle.impact)
     }
 
     /// Whether a storage of a guest of `from` is removed, disabled, or not meant for `node`.
@@ -104,6 +112,21 @@ impl Placement<'_> {
         };
         all.iter().find(|storage| storage.id == id)
     }
+}
+
+/// Checks a file on the guest's own node. A boot can mount a host path or an inactive storage.
+fn missing(node: &FreshNode<'_>, file: &StartFile) -> Found {
+    if !file.is_missing {
+        return None;
+    }
+    let inactive = node.storage().and_then(|it| it.inactive.as_ref());
+    let is_inactive = |id: &str| inactive.is_some_and(|all| all.iter().any(|it| it == id));
+    let can_return = file.volume().is_none_or(|(id, _)| is_inactive(id));
+    let cause = Cause::MissingFile {
+        slot: file.slot.clone(),
+        name: file.name.clone(),
+    };
+    Some((cause, if can_return { Possible } else { NoStart }))
 }
 
 /// One guest on its way to one node.
@@ -199,6 +222,21 @@ impl Fit<'_> {
             }
             (_, None) => Some((Cause::LocalDisk(slot), Refused)),
         }
+    }
+
+    fn file(&self, file: &StartFile) -> Found {
+        // A live migration applies no pending change, and reuses the cloud-init image.
+        let is_unused = match self.transfer {
+            Transfer::Live => file.is_for_cloud_init(),
+            Transfer::Offline | Transfer::Recovery => file.is_replaced,
+        };
+        let (cause, impact) = missing(self.from, file).filter(|_| !is_unused)?;
+        // On other storage, the destination can have its own copy.
+        let storage = file
+            .volume()
+            .and_then(|(id, _)| self.placement.storage_config(self.from, id));
+        let is_shared = storage.is_some_and(|it| it.is_shared() == Some(true));
+        Some((cause, if is_shared { impact } else { Possible }))
     }
 
     fn snapshot(&self, disk: &GuestDisk) -> Found {

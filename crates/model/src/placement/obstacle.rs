@@ -34,6 +34,10 @@ pub enum Cause {
     Unmapped(String),
     HostPath(String),
     LocalIso(String),
+    MissingFile {
+        slot: String,
+        name: String,
+    },
     LocalSnapshot(String),
     LinkedClone(String),
     LocalDisk(String),
@@ -96,6 +100,9 @@ impl fmt::Display for Obstacle {
             Cause::HostPath(slot) => write!(f, "its {slot} is a device or directory of the host"),
             Cause::LocalIso(slot) => {
                 write!(f, "its drive {slot} holds an image from local storage")
+            }
+            Cause::MissingFile { slot, name } => {
+                write!(f, "its {slot} needs {name}, which is missing")
             }
             Cause::LocalSnapshot(slot) => write!(f, "a snapshot has its {slot} on local storage"),
             Cause::LinkedClone(slot) => {

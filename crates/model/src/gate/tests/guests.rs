@@ -593,3 +593,38 @@ fn go_does_not_depend_on_the_choice_of_another_scheduler() {
     assert_eq!(answer("negative", "", VM), Answer::Go);
     assert_eq!(answer("negative", pinned, VM), Answer::Warn);
 }
+
+#[test]
+fn deleted_file_blocks_a_start_and_a_migration() {
+    use Answer::{Go, NoGo, Warn};
+    let answer = |id: &str, text: &str, is_missing: bool| {
+        let mut fixture = migrating(stock(3));
+        plain_guest(&mut fixture, "pve-01", id, &format!("onboot: 1\n{text}"));
+        fixture.edit("pve-01", |report| {
+            let guest = value(&mut report.guests).here.last_mut().unwrap();
+            guest.config.as_mut().unwrap().files[0].is_missing = is_missing;
+        });
+        reboot(&fixture, "pve-01").answer
+    };
+    for (text, at_boot, by_ha) in [
+        ("ide2: nas:iso/a.iso,media=cdrom", NoGo, NoGo),
+        (
+            "ide2: nas:iso/a.iso,media=cdrom\n[PENDING]\ndelete: ide2",
+            Go,
+            NoGo,
+        ),
+        ("hookscript: nas:snippets/a.pl", NoGo, NoGo),
+        ("hookscript: local:snippets/a.pl", NoGo, Warn),
+        (
+            "cicustom: user=nas:snippets/a\nide2: nas:vm-1-cloudinit,media=cdrom",
+            NoGo,
+            Go,
+        ),
+        ("scsi1: /srv/a.raw,shared=1", Warn, Warn),
+    ] {
+        for (id, expected) in [("vm:110", at_boot), ("vm:101", by_ha)] {
+            assert_eq!(answer(id, text, true), expected, "{id} {text}");
+            assert_eq!(answer(id, text, false), Go, "{id} {text}");
+        }
+    }
+}
