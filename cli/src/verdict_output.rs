@@ -142,7 +142,10 @@ fn evidence(reason: &v1::Reason, width: Option<usize>) -> String {
     for seen in group_by_words(&reason.evidence, |seen| (&seen.node, &seen.text)) {
         let oldest_ms = seen.lines.iter().filter_map(|line| line.age_ms).max();
         let age = terminal::age(oldest_ms.unwrap_or_default());
-        let line = format!("    seen on {}: {} ({age} ago)", seen.nodes, seen.words);
+        let line = match seen.words == reason.detail {
+            true => format!("    seen on {} ({age} ago)", seen.nodes),
+            false => format!("    seen on {}: {} ({age} ago)", seen.nodes, seen.words),
+        };
         text.push_str(&terminal::wrap(&terminal::foreign(&line), 6, width));
     }
     text
@@ -249,7 +252,8 @@ mod tests {
                   `timedatectl` shows who keeps the clock.
               not checked: firmware; whether quorate-collector runs on pve-02; services that
                 guests provide to other guests
-        "#]].assert_eq(&plain(&render(&judged(MIGRATING), Some(80))));
+        "#]]
+        .assert_eq(&plain(&render(&judged(MIGRATING), Some(80))));
     }
 
     #[test]
