@@ -142,6 +142,9 @@ fn is_cut_off(case: &Case<'_>, id: u32, name: &NodeName) -> bool {
             denying += 1;
         } else if its_links().next().is_none() {
             continue;
+        } else if node.name() == name && !has_fellow_member(node) {
+            // The last member has nobody to reach.
+            continue;
         } else if node.name() == name || peers().any(|peer| peer.connected == Some(true)) {
             reporting += 1;
         } else {
@@ -150,6 +153,10 @@ fn is_cut_off(case: &Case<'_>, id: u32, name: &NodeName) -> bool {
     }
     // A witness that reaches nobody may be cut off itself, so it counts only if nobody denies.
     witness::is_fault(reporting, denying) || (isolated > 0 && denying == 0)
+}
+
+fn has_fellow_member(node: &FreshNode<'_>) -> bool {
+    witness::member_ids(node).is_none_or(|members| members.len() > 1)
 }
 
 fn unreachable(case: &Case<'_>, name: &NodeName) -> Reason {

@@ -98,7 +98,10 @@ fn peers_that_miss<'a>(
             _ => {}
         }
     }
-    witness::is_fault(missing.len(), having).then_some(missing)
+    // Of two nodes that miss each other, the one without quorum has left.
+    let has_stayed =
+        !is_any_quorate && missing.len() == 1 && quorate.iter().any(|it| it.name() == name);
+    (!has_stayed && witness::is_fault(missing.len(), having)).then_some(missing)
 }
 
 fn left(
@@ -205,6 +208,23 @@ mod tests {
         fixture.hearing("pve-03", Hearing::Silent);
         expect!["critical pve-03: pve-03 is down or cut off: 3 of 3 votes left, can lose 1 more"]
             .assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn blames_the_one_of_two_nodes_that_lost_quorum() {
+        let mut fixture = ClusterFixture::with_nodes(2);
+        for (name, id) in [("pve-01", 1), ("pve-02", 2)] {
+            fixture.edit(name, |report| {
+                let corosync = value(&mut report.corosync);
+                corosync.quorate = Some(id == 2);
+                corosync
+                    .members
+                    .as_mut()
+                    .unwrap()
+                    .retain(|it| it.node_id == id);
+            });
+        }
+        expect![""].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
