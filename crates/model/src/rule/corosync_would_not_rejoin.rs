@@ -30,6 +30,16 @@ mod tests {
     use expect_test::expect;
 
     #[test]
+    fn reports_a_file_once_if_the_nodes_give_different_reasons() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.edit_all(|name, report| {
+            let start = value(&mut report.corosync_conf).start.as_mut().unwrap();
+            start.rejection = Some(format!("no link for {name}"));
+        });
+        assert_eq!(fixture.found(RULE).len(), 1);
+    }
+
+    #[test]
     fn reports_a_file_that_all_nodes_share_once() {
         let mut fixture = ClusterFixture::with_nodes(3);
         assert!(fixture.found(RULE).is_empty());

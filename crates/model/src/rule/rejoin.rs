@@ -176,6 +176,14 @@ impl Problem {
         }
     }
 
+    /// Corosync can reject one file for a different reason on each node.
+    fn has_same_cause(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Rejected(one, _), Self::Rejected(other, _)) => one == other,
+            _ => self == other,
+        }
+    }
+
     /// Whether the cause is usually in the cluster's file, so that all nodes have the problem.
     fn is_of_cluster(&self) -> bool {
         !matches!(
@@ -581,8 +589,10 @@ pub(super) fn findings(scene: &Scene<'_>, is_certain: bool, headline: &str) -> V
     let is_shared = |one: &&Outlook<'_>| {
         let mut own = one.problems.iter().filter(|it| it.is_of_cluster());
         own.any(|it| {
-            all.iter()
-                .any(|other| other.node != one.node && other.problems.contains(it))
+            let others = all.iter().filter(|other| other.node != one.node);
+            others
+                .flat_map(|other| &other.problems)
+                .any(|other| it.has_same_cause(other))
         })
     };
     let (shared, single): (Vec<_>, Vec<_>) = all.iter().partition(is_shared);
