@@ -157,10 +157,14 @@ fn next_boot(case: &Case<'_>) -> Claim {
         false => &[NETWORK_FILES],
     };
     let is_unread = |(_, is_read): &&BootPart| !case.targets().all(|node| is_read(case, node));
-    let unread = Vec::from_iter(parts.iter().filter(is_unread).map(|(name, _)| name));
-    if !unread.is_empty() {
-        return Claim::Unchecked(format!("too little is known about {}", enumerated(unread)));
+    let (unread, read): (Vec<_>, Vec<_>) = parts.iter().partition(is_unread);
+    let names = |parts: &[&BootPart]| enumerated(parts.iter().map(|(name, _)| name));
+    if unread.is_empty() {
+        return Claim::Checked(Some(format!("{} are in order", names(&read))));
     }
-    let all = enumerated(parts.iter().map(|(name, _)| name));
-    Claim::Checked(Some(format!("{all} are in order")))
+    let mut text = format!("too little is known about the {}", names(&unread));
+    if !read.is_empty() {
+        text += &format!("; nothing is wrong with the {}", names(&read));
+    }
+    Claim::Unchecked(text)
 }
