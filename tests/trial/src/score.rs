@@ -288,18 +288,10 @@ pub(crate) fn is_about(subject: &Subject, event: &Event, site: &Site, truth: &Tr
             && !site.nodes().any(|other| truth.connects(node, other))
     };
     let is_lost_cluster = subject.cluster.is_some() && site.nodes().all(is_unreachable);
-    let is_on = |node: Node| {
-        subject
-            .interface
-            .as_ref()
-            .is_some_and(|it| it.node == node.to_string())
-    };
-    let is_vlan_on = |node: Node| {
-        subject
-            .vlan
-            .as_ref()
-            .is_some_and(|it| it.node == node.to_string())
-    };
+    let interface_node = subject.interface.as_ref().map(|it| &it.node);
+    let is_on = |node: Node| interface_node == Some(&node.to_string());
+    let vlan_node = subject.vlan.as_ref().map(|it| &it.node);
+    let is_vlan_on = |node: Node| vlan_node == Some(&node.to_string());
     match event {
         Event::Port(fault, port) => {
             use PortFault::{Delay, OneWay, PacketLoss, PortMute};

@@ -127,7 +127,7 @@ fn verdict_counts_the_guests_by_their_fate() {
 }
 
 #[test]
-fn live_migration_is_refused_for_what_proxmox_refuses() {
+fn live_migration_is_refused_for_the_drives_that_proxmox_refuses() {
     let lines = [
         "ide2: local:iso/debian.iso,media=cdrom",
         "ide2: nas:iso/debian.iso,media=cdrom",
@@ -143,18 +143,6 @@ fn live_migration_is_refused_for_what_proxmox_refuses() {
         "unused0: own:vm-101-disk-0",
         "scsi1: /dev/sdb",
         "scsi1: /dev/mapper/lun,shared=1",
-        "hostpci0: 0000:01:00",
-        "hostpci0: mapping=gpu",
-        "hostpci0: mapping=vgpu",
-        "hostpci0: mapping=rare",
-        "usb0: mapping=zigbee",
-        "usb0: host=10c4:ea60",
-        "usb0: spice / serial0: socket",
-        "virtiofs0: media",
-        "cores: 8 / sockets: 2 / cpu: host",
-        "cores: 9 / sockets: 2",
-        "net0: virtio,bridge=vmbr7,link_down=1",
-        "net0: virtio,bridge=vmbr0,mtu=9000",
     ];
     let fixture = with_mappings(migrating(stock(3)));
     expect![[r#"
@@ -186,6 +174,27 @@ fn live_migration_is_refused_for_what_proxmox_refuses() {
           NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: its scsi1 is a device or directory of the host
         scsi1: /dev/mapper/lun,shared=1
           GO 1 moves by HA
+    "#]].assert_eq(&table(&fixture, "vm:101", Action::Reboot, &lines));
+}
+
+#[test]
+fn live_migration_needs_devices_cores_and_networks_on_the_target() {
+    let lines = [
+        "hostpci0: 0000:01:00",
+        "hostpci0: mapping=gpu",
+        "hostpci0: mapping=vgpu",
+        "hostpci0: mapping=rare",
+        "usb0: mapping=zigbee",
+        "usb0: host=10c4:ea60",
+        "usb0: spice / serial0: socket",
+        "virtiofs0: media",
+        "cores: 8 / sockets: 2 / cpu: host",
+        "cores: 9 / sockets: 2",
+        "net0: virtio,bridge=vmbr7,link_down=1",
+        "net0: virtio,bridge=vmbr0,mtu=9000",
+    ];
+    let fixture = with_mappings(migrating(stock(3)));
+    expect![[r#"
         hostpci0: 0000:01:00
           NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: it uses hostpci0 of the host
         hostpci0: mapping=gpu
