@@ -161,3 +161,29 @@ fn node_cannot_claim_a_vote_that_its_peer_denies() {
     });
     assert_eq!(reboot(&fixture, "pve-01").answer, Answer::NoGo);
 }
+
+#[test]
+fn survivor_is_not_blamed_when_corosync_is_dead_on_the_target() {
+    use facts::read_error::{ReadError, ReadErrorKind};
+
+    let mut fixture = on_link(2);
+    fixture.leave(1).edit("pve-01", |report| {
+        report.corosync = Reading::Failed(ReadError::new(ReadErrorKind::Stopped, "not running"));
+    });
+    fixture.edit("pve-02", |report| {
+        let corosync = value(&mut report.corosync);
+        corosync.total_votes = Some(2);
+        let links = corosync.links.iter_mut().flatten();
+        let peers = links.flat_map(|link| link.peers.iter_mut().flatten());
+        for peer in peers.filter(|peer| peer.node_id == 1) {
+            peer.connected = Some(false);
+        }
+    });
+    let verdict = reboot(&fixture, "pve-01");
+    let blames = |it: &Reason| matches!(it.kind, ReasonKind::NodeGoing | ReasonKind::NodeDown);
+    assert!(
+        !verdict.reasons.iter().any(blames),
+        "{:#?}",
+        verdict.reasons
+    );
+}
