@@ -29,6 +29,10 @@ pub fn track_distress<T: Borrow<JournalEvent>>(kept: &mut Vec<T>, event: T) {
             kept.push(event);
         }
         Meaning::PmxcfsRetries
+            if kept
+                .iter()
+                .any(|it| is_forming_at(it.borrow(), event.borrow())) => {}
+        Meaning::PmxcfsRetries
         | Meaning::PmxcfsWriteLost
         | Meaning::LoopbackFailed
         | Meaning::CorosyncPaused
@@ -47,6 +51,18 @@ pub fn track_distress<T: Borrow<JournalEvent>>(kept: &mut Vec<T>, event: T) {
         }
         _ => {}
     }
+}
+
+/// Whether `line` began a membership change so shortly before `event` that pmxcfs still has to wait.
+/// If the change takes longer, the later retries count.
+fn is_forming_at(line: &JournalEvent, event: &JournalEvent) -> bool {
+    /// With a QDevice, a clean leave takes about 2 s.
+    const ORDINARY_MS: u64 = 5_000;
+    let times = line.time.zip(event.time);
+    line.meaning == Some(Meaning::MembershipForming)
+        && times.is_some_and(|(began, at)| {
+            at.as_millisecond().abs_diff(began.as_millisecond()) < ORDINARY_MS
+        })
 }
 
 impl Journal {

@@ -75,6 +75,26 @@ fn lines_of_an_ordinary_reboot_do_not_delay_the_next() {
 }
 
 #[test]
+fn retries_count_only_if_a_membership_change_is_slow() {
+    let change = |fixture: &mut ClusterFixture, seconds: u32| {
+        fixture.log("pve-02", "corosync", FORMED);
+        for second in 1..=seconds {
+            let line = format!("[dcdb] notice: cpg_send_message retry {second}0");
+            fixture.advance_s(1).log("pve-02", "pmxcfs", &line);
+        }
+        let done = "[MAIN  ] Completed service synchronization";
+        fixture.log("pve-02", "corosync", done).advance_s(60);
+    };
+    let mut fixture = stock(3);
+    for _ in 0..3 {
+        change(&mut fixture, 2);
+        check_healthy(&fixture);
+    }
+    change(&mut fixture, 8);
+    check(&fixture, Answer::Warn, rule::services_unstable::RULE);
+}
+
+#[test]
 fn one_burst_of_retries_warns_only_briefly() {
     let mut fixture = stock(3);
     for _ in 0..30 {
