@@ -127,6 +127,10 @@ fn is_shutting_down(node: &FreshNode<'_>) -> bool {
 /// not alive, `NV` not voting, `NR` not registered.
 fn state(corosync: &Corosync, is_configured: bool) -> Option<(State, &str)> {
     let device = corosync.qdevice.as_ref();
+    // Corosync lists a removed device, with no votes to cast, until it restarts.
+    if !is_configured && device.is_some_and(|it| it.votes_if_cast == Some(0)) {
+        return None;
+    }
     let members = corosync.members.iter().flatten();
     let local = members
         .filter(|member| member.local == Some(true))
@@ -204,5 +208,18 @@ mod tests {
         assert!(fixture.found(RULE).is_empty());
         fixture.edit_all(|_, report| value(&mut report.corosync).qdevice = None);
         expect!["warning qdevice: corosync-qdevice does not run on pve-01, pve-02: the qdevice's vote is missing there"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn removed_qdevice_is_no_fault() {
+        let mut fixture = ClusterFixture::with_nodes(2);
+        device(&mut fixture, 0, "NA,NV,NMW");
+        for (votes, count) in [(1, 1), (0, 0)] {
+            fixture.edit_all(|_, report| {
+                let device = value(&mut report.corosync).qdevice.as_mut().unwrap();
+                device.votes_if_cast = Some(votes);
+            });
+            assert_eq!(fixture.found(RULE).len(), count);
+        }
     }
 }
