@@ -5,6 +5,7 @@
 
 use std::str::FromStr;
 
+use crate::cmap::Cmap;
 use crate::corosync_conf::{
     ConfNode, CorosyncConf, DeviceSection, QuorumSection, Totem, TotemInterface,
 };
@@ -62,6 +63,37 @@ pub fn parse(text: &str) -> Result<Parsed<CorosyncConf>, Unreadable> {
         ));
     }
     Ok(bad_lines.with(reader.conf))
+}
+
+/// Returns the nodelist and the quorum section that corosync runs with. `None` if the map lacks them.
+pub fn running(cmap: &Cmap) -> Option<CorosyncConf> {
+    let mut reader = ConfParser {
+        conf: CorosyncConf::default(),
+        path: Vec::new(),
+        too_deep: 0,
+        has_section: true,
+    };
+    let mut last_node = None;
+    for (key, value) in cmap.entries() {
+        let Some((mut section, name)) = key.rsplit_once('.') else {
+            continue;
+        };
+        if section.starts_with("nodelist.node.") {
+            if last_node.replace(section) != Some(section) {
+                reader.conf.nodes.push(ConfNode::default());
+            }
+            section = "nodelist.node";
+        } else if !key.starts_with("quorum.") {
+            continue;
+        }
+        let number = value.as_count().map(|it| it.to_string());
+        if let Some(text) = cmap.text(key).or(number.as_deref()) {
+            reader.path = vec![section.to_owned()];
+            reader.setting(Line { number: 1, text }, name, text).ok()?;
+        }
+    }
+    let conf = reader.conf;
+    (conf.quorum.provider.is_some() && !conf.nodes.is_empty()).then_some(conf)
 }
 
 struct ConfParser {

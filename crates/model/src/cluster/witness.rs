@@ -10,6 +10,7 @@
 //! - Everything else uses the value that most witnesses report (`accounts`, `nodelist`).
 //! - A `Dispute` that lasts is an incident.
 
+use std::borrow::Cow;
 use std::cmp::Reverse;
 
 use super::{FreshNode, Node};
@@ -121,6 +122,29 @@ pub(crate) fn nodelist<'a>(nodes: &'a [FreshNode<'_>]) -> Option<(&'a NodeName, 
     }
     let agreed = copies.first()?;
     Some((agreed.witnesses.first()?.name(), agreed.value))
+}
+
+/// Returns the nodes and the quorum settings that corosync runs with.
+///
+/// These are in the file of [`nodelist`], unless corosync rejects that file or has not loaded it.
+/// Then they come from corosync's map, if all nodes agree. A rejected file is never used.
+pub(crate) fn running_conf<'a>(nodes: &'a [FreshNode<'_>]) -> Option<Cow<'a, CorosyncConf>> {
+    let (_, file) = nodelist(nodes)?;
+    let holders = || nodes.iter().filter(|node| local_conf(node) == Some(file));
+    let mut starts = holders().filter_map(|node| node.corosync_conf()?.start.as_ref());
+    let is_rejected = starts.any(|start| start.rejection.is_some());
+    let mut versions = holders().filter_map(|node| node.corosync()?.config_version);
+    if !is_rejected && versions.all(|it| Some(it) == file.totem.config_version) {
+        return Some(Cow::Borrowed(file));
+    }
+    let maps = nodes.iter().filter_map(|node| node.cmap());
+    let mut all = maps.filter_map(facts::parse::corosync_conf::running);
+    let agreed = all.next().filter(|first| {
+        let rules = quorum::config::QuorumConfig::new(first);
+        all.all(|other| quorum::config::QuorumConfig::new(&other) == rules)
+    });
+    let fallback = (!is_rejected).then_some(Cow::Borrowed(file));
+    agreed.map(Cow::Owned).or(fallback)
 }
 
 pub(crate) fn is_among(node: &FreshNode<'_>, witnesses: &[&FreshNode<'_>]) -> bool {

@@ -29,6 +29,8 @@ pub(crate) const MAX_LINKS: usize = 8;
 pub enum NotKnown {
     #[error("the nodes and their votes are unknown: no node reports its corosync.conf")]
     NoConfiguration,
+    #[error("corosync rejects corosync.conf, and the settings that it runs with are unknown")]
+    Rejected,
     #[error("corosync.conf does not say what the quorum rules are: {0}")]
     Refused(BadQuorumConfig),
     #[error("the current state is unknown: no node reports corosync's membership")]
@@ -77,8 +79,9 @@ pub(crate) struct Present {
 impl Present {
     pub(crate) fn from_cluster(cluster: &Cluster, now: Now) -> Result<Self, NotKnown> {
         let fresh_nodes: Vec<FreshNode<'_>> = cluster.fresh(now).collect();
-        let (_, conf) = witness::nodelist(&fresh_nodes).ok_or(NotKnown::NoConfiguration)?;
-        let config = QuorumConfig::new(conf).map_err(NotKnown::Refused)?;
+        witness::nodelist(&fresh_nodes).ok_or(NotKnown::NoConfiguration)?;
+        let conf = witness::running_conf(&fresh_nodes).ok_or(NotKnown::Rejected)?;
+        let config = QuorumConfig::new(&conf).map_err(NotKnown::Refused)?;
         let ids: Vec<NodeId> = config.votes.keys().copied().collect();
         let named = |id: &NodeId| {
             let name = config.names.get(id);

@@ -187,3 +187,40 @@ fn survivor_is_not_blamed_when_corosync_is_dead_on_the_target() {
         verdict.reasons
     );
 }
+
+#[test]
+fn votes_follow_the_running_corosync_if_its_file_is_broken() {
+    use facts::cmap::CmapValue;
+
+    let mut fixture = on_link(2);
+    fixture.edit_all(|_, report| {
+        let files = value(&mut report.corosync_conf);
+        files.local.as_mut().unwrap().quorum = facts::corosync_conf::QuorumSection::default();
+        files.cluster.clone_from(&files.local);
+        files.start.as_mut().unwrap().rejection = Some("Missing opening brace".to_owned());
+    });
+    let has = |fixture: &ClusterFixture, kind: ReasonKind| {
+        let verdict = reboot(fixture, "pve-02");
+        verdict.reasons.iter().any(|it| it.kind == kind)
+    };
+    let is_predicted = |fixture: &ClusterFixture| {
+        let scene = fixture.scene();
+        crate::whatif::WhatIf::new(scene.cluster, scene.now, scene.site, 60_000).is_ok()
+    };
+    assert!(!is_predicted(&fixture) && !has(&fixture, ReasonKind::VotesShort));
+    let text = |text: &str| CmapValue::Str(text.to_owned().into());
+    let keys = [
+        ("nodelist.node.0.name", text("pve-01")),
+        ("nodelist.node.0.nodeid", CmapValue::U32(1)),
+        ("nodelist.node.1.name", text("pve-02")),
+        ("nodelist.node.1.nodeid", CmapValue::U32(2)),
+        ("quorum.provider", text("corosync_votequorum")),
+        ("quorum.device.model", text("net")),
+        ("quorum.device.votes", CmapValue::U32(1)),
+        ("quorum.device.net.algorithm", text("ffsplit")),
+        ("quorum.device.net.host", text("10.10.0.250")),
+    ];
+    fixture.edit_all(|_, report| report.cmap = known(keys.iter().cloned().collect()));
+    assert!(is_predicted(&fixture) && !has(&fixture, ReasonKind::VotesShort));
+    assert!(has(&fixture, ReasonKind::WouldNotRejoin));
+}
