@@ -44,6 +44,8 @@ pub enum Sign {
     },
     /// The node had a working path for this purpose.
     Need(Purpose),
+    /// The node had the qdevice's vote.
+    QdeviceVote,
     LrmActive,
     ClockSynchronised,
     /// HA managed this service on the node, and the service was not in the error state.

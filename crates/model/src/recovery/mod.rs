@@ -68,6 +68,10 @@ fn signs(scene: &Scene<'_>, node: &FreshNode<'_>) -> BTreeSet<Sign> {
         }));
     }
     signs.extend(knet(scene, node));
+    let qdevice_votes = node.corosync().and_then(|it| it.qdevice.as_ref()?.votes);
+    if qdevice_votes.is_some_and(|votes| votes > 0) {
+        signs.insert(Sign::QdeviceVote);
+    }
     signs.extend(guests::signs(scene, node));
     signs.extend(needs(scene, node.name(), PathState::Up).map(Sign::Need));
     let lrm = |ha: &Ha| ha.lrm.get(node.name())?.mode.clone();
@@ -394,6 +398,11 @@ impl Sign {
                     .is_some_and(|peer| peer.corosync().is_some());
                 is_there(peer) && is_reporting
             }
+            // The qdevice can have been removed meanwhile.
+            Self::QdeviceVote => {
+                let nodes = Vec::from_iter(scene.nodes());
+                witness::running_conf(&nodes).is_none_or(|conf| conf.quorum.device.is_some())
+            }
             // A guest can have left, and its network with it. The gateway is always needed.
             Self::Need(Purpose::Gateway) => true,
             Self::Need(purpose) => needs(scene, node, PathState::Down).any(|it| it == *purpose),
@@ -426,6 +435,7 @@ impl Sign {
             | Self::Storage(_)
             | Self::To { .. }
             | Self::From { .. }
+            | Self::QdeviceVote
             | Self::CephMonitor(_)
             | Self::CephOsds(_)
             | Self::CephUnclean(_) => true,
@@ -472,6 +482,7 @@ impl Sign {
             Self::From { link, peer } => {
                 format!("{peer} does not report corosync link {link} to {node} as connected yet")
             }
+            Self::QdeviceVote => format!("{node} does not have the qdevice's vote yet"),
             Self::LrmActive => {
                 format!("pve-ha-lrm on {node} is not reported active yet")
             }
@@ -622,5 +633,19 @@ mod tests {
         });
         assert!(!sentences(&fixture, &lease).is_empty());
         assert!(fixture.cluster.nodes.contains_key(&name("pve-02")));
+    }
+
+    #[test]
+    fn vote_of_the_qdevice_must_return() {
+        let mut fixture = fixture();
+        crate::whatif::tests::with_qdevice(&mut fixture);
+        let lease = held(&fixture, "pve-02");
+        fixture.reboot("pve-02");
+        assert_eq!(sentences(&fixture, &lease), [""; 0]);
+        fixture.edit("pve-02", |report| {
+            crate::cluster::testing::value(&mut report.corosync).qdevice = None;
+        });
+        expect!["pve-02 does not have the qdevice's vote yet"]
+            .assert_eq(&sentences(&fixture, &lease).join("\n"));
     }
 }
