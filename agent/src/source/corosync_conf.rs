@@ -9,8 +9,8 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use facts::corosync_conf::{
-    ConfCopy, CorosyncConf, CorosyncConfFiles, HostName, KeyFile, KeyState, NextStart, encryption,
-    link_endpoint, setting,
+    ConfCopy, CorosyncConf, CorosyncConfFiles, HostName, KeyFile, KeyState, NextStart,
+    QDEVICE_DATABASE, encryption, link_endpoint, setting,
 };
 use facts::parse::{corosync_conf, corosync_test, proc};
 use facts::reading::Reading;
@@ -126,6 +126,7 @@ fn check(
     let mut results = vec![test(host, text, start)];
     if let Some(conf) = conf {
         results.push(key(host, conf).map(|key| start.key = key));
+        start.lacks_qdevice_database = lacks_qdevice_database(host, conf);
         results.push(resolve_rings(host, conf, start));
         results.push(find_ports(host, conf, start));
     }
@@ -184,6 +185,18 @@ fn key(host: &Host, conf: &CorosyncConf) -> Result<Option<KeyFile>, HostError> {
         }
     };
     Ok(Some(KeyFile { path, state }))
+}
+
+fn lacks_qdevice_database(host: &Host, conf: &CorosyncConf) -> bool {
+    let uses_tls = conf.quorum.device.as_ref().is_some_and(|device| {
+        let tls = device.other.get("net.tls").map(String::as_str);
+        device.model.as_deref() == Some("net") && !matches!(tls, Some("off" | "no" | "0"))
+    });
+    uses_tls
+        && matches!(
+            host.stat(QDEVICE_DATABASE.trim_start_matches('/')),
+            Ok(None)
+        )
 }
 
 /// Reads only the default key, so that corosync.conf cannot make the agent open another file.
@@ -319,6 +332,18 @@ mod tests {
         assert!(rejection(&family, CONF).is_some());
         let log = CONF.replace("/nowhere/", "/var/log/quorate-missing/");
         assert!(rejection(&log, CONF).unwrap().contains("logfile"));
+    }
+
+    #[test]
+    fn qdevice_needs_its_database_only_with_tls() {
+        let on =
+            format!("{CONF}quorum {{\n device {{\n model: net\n net {{\n tls: on\n }}\n }}\n}}\n");
+        let off = on.replace("tls: on", "tls: off");
+        let lacks = |files: &[(&str, &str)]| start(files).lacks_qdevice_database;
+        let database = ("etc/corosync/qdevice/net/nssdb/cert9.db", "");
+        assert!(lacks(&[(LOCAL, &on)]));
+        assert!(!lacks(&[(LOCAL, &on), database]));
+        assert!(!lacks(&[(LOCAL, &off)]));
     }
 
     #[test]

@@ -14,6 +14,9 @@ use crate::name::{LinkNumber, NodeName};
 /// The default port of link 0. Each further link has the next one.
 const FIRST_PORT: u16 = 5405;
 
+/// The certificates that corosync-qdevice needs for TLS.
+pub const QDEVICE_DATABASE: &str = "/etc/corosync/qdevice/net/nssdb";
+
 /// The two copies of corosync.conf on a Proxmox VE node. pmxcfs writes the local copy from the
 /// cluster-wide one while the cluster is quorate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,6 +49,9 @@ pub struct NextStart {
     pub rejection: Option<String>,
     /// `None` if the file needs no key file.
     pub key: Option<KeyFile>,
+    /// Whether the qdevice uses TLS, and [`QDEVICE_DATABASE`] is missing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_qdevice_database: bool,
     /// The address of each host name among the ring addresses. `None` if it does not resolve.
     pub ring_names: BTreeMap<String, Option<IpAddr>>,
     /// The UDP port that this node has open for each link. After a reload, corosync's map shows the

@@ -14,8 +14,8 @@ use crate::finding::{Finding, Severity, Thing};
 use crate::fleet::Hearing;
 use crate::text::Text;
 use facts::corosync_conf::{
-    ConfCopy, ConfNode, CorosyncConf, CorosyncConfFiles, KeyState, NextStart, encryption,
-    link_endpoint, setting,
+    ConfCopy, ConfNode, CorosyncConf, CorosyncConfFiles, KeyState, NextStart, QDEVICE_DATABASE,
+    encryption, link_endpoint, setting,
 };
 use facts::name::{LinkNumber, NodeName};
 use facts::report::{Fact, Facts as _, Family};
@@ -42,6 +42,7 @@ pub(super) enum Problem {
     NoProvider,
     NoClusterCopy,
     Key(String, KeyState),
+    NoQdeviceDatabase,
     NotListed(String),
     Unresolved(String),
     ForeignAddress(String, IpAddr),
@@ -94,6 +95,7 @@ impl fmt::Display for Problem {
             Self::Key(path, KeyState::Missing) => write!(f, "{path} is missing"),
             Self::Key(path, KeyState::TooShort) => write!(f, "{path} is too short"),
             Self::Key(path, _) => write!(f, "{path} was rewritten after corosync had read it"),
+            Self::NoQdeviceDatabase => write!(f, "{QDEVICE_DATABASE} is missing"),
             Self::NotListed(name) => write!(f, "the host name {name} is not in corosync.conf"),
             Self::Unresolved(name) => write!(
                 f,
@@ -159,6 +161,9 @@ impl Problem {
             Self::Key(..) => {
                 "Copy the key from another node with `scp -p`. Do not generate a new one."
             }
+            Self::NoQdeviceDatabase => {
+                "Corosync-qdevice does not start without it. Copy the directory from another node with `scp -rp`."
+            }
             Self::NotListed(_) => "Put the node's name from corosync.conf back into /etc/hostname.",
             Self::Unresolved(_) | Self::ForeignAddress(..) => {
                 "Give the host name the node's own address in /etc/hosts; `getent ahosts NAME` shows the result."
@@ -189,6 +194,7 @@ impl Problem {
         !matches!(
             self,
             Self::Key(..)
+                | Self::NoQdeviceDatabase
                 | Self::NotListed(_)
                 | Self::Unresolved(_)
                 | Self::ForeignAddress(..)
@@ -469,6 +475,11 @@ fn check_start(
             .rejection
             .clone()
             .map(|why| Problem::Rejected(start.copy, why)),
+    );
+    risks.extend(
+        start
+            .lacks_qdevice_database
+            .then_some(Problem::NoQdeviceDatabase),
     );
     if let Some(key) = &start.key {
         let problem = Problem::Key(key.path.clone(), key.state);

@@ -436,3 +436,9 @@ fn reason_for_an_exit_is_quoted() {
     assert!(found[0].text.detail.contains("Unable to resolve"));
     assert!(found[0].remedy[0].contains("/etc/hosts"));
 }
+
+#[test]
+fn certificates_of_the_qdevice_were_lost() {
+    let fixture = with_second(|report| start(report).lacks_qdevice_database = true);
+    check_second(&fixture, Answer::Warn, "nssdb is missing");
+}
