@@ -484,6 +484,7 @@ fn is_known(open: &Incident, scene: &Scene<'_>) -> bool {
         .iter()
         .filter(|(node, _)| !scene.cluster.gone.contains(node) && !is_revoked(node));
     !rests_on.iter().all(|(node, _)| is_revoked(node))
+        && !rule::may_persist(open.rule, &open.subject, &open.said.nodes, scene)
         && if open.said.is_over_by_any {
             others.any(is_read)
         } else {

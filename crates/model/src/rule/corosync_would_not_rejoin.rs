@@ -16,7 +16,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
         elsewhere: Weigh::Note,
     },
     acceptable: false,
-    recovery: "the files that corosync needs are in order again",
+    recovery: "corosync's files no longer prevent a rejoin",
 });
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {

@@ -166,6 +166,19 @@ pub fn findings_of(rule: RuleId, scene: &Scene<'_>) -> Vec<Finding> {
     function.map_or_else(Vec::new, |(_, function)| evaluate(rule, *function, scene))
 }
 
+/// Whether a fault may still be there although the rule no longer finds it in fresh facts, because
+/// the rule lacks something to compare them with or reports the fault in another way.
+pub(crate) fn may_persist(
+    rule: RuleId,
+    subject: &Thing,
+    nodes: &std::collections::BTreeSet<facts::name::NodeName>,
+    scene: &Scene<'_>,
+) -> bool {
+    let is_certain = rule == corosync_would_not_rejoin::RULE;
+    (is_certain || rule == corosync_rejoin_risk::RULE)
+        && rejoin::may_persist(scene, is_certain, subject, nodes)
+}
+
 fn evaluate(rule: RuleId, function: RuleFn, scene: &Scene<'_>) -> Vec<Finding> {
     let found = match function {
         RuleFn::Node(evaluate) => {

@@ -181,14 +181,6 @@ impl Problem {
         }
     }
 
-    /// Corosync can reject one file for a different reason on each node.
-    fn has_same_cause(&self, other: &Self) -> bool {
-        match (self, other) {
-            (Self::Rejected(one, _), Self::Rejected(other, _)) => one == other,
-            _ => self == other,
-        }
-    }
-
     /// Whether the cause is usually in the cluster's file, so that all nodes have the problem.
     fn is_of_cluster(&self) -> bool {
         !matches!(
@@ -438,11 +430,16 @@ fn outlook<'a>(node: &FreshNode<'a>, running: &Running<'_>) -> Option<Outlook<'a
     })
 }
 
-fn outlook_while_down<'a>(node: &'a Node, running: &Running<'a>) -> Option<Outlook<'a>> {
+fn last_files(node: &Node) -> Option<&CorosyncConfFiles> {
     let Fact::CorosyncConf(files) = &*node.held(Family::CorosyncConf)?.fact else {
         return None;
     };
-    let conf = files.known()?.at_boot()?;
+    let files: &CorosyncConfFiles = files.known()?;
+    Some(files)
+}
+
+fn outlook_while_down<'a>(node: &'a Node, running: &Running<'a>) -> Option<Outlook<'a>> {
+    let conf = last_files(node)?.at_boot()?;
     let id = entry(conf, node.name.as_str())?.node_id?;
     let is_down = running.listed.contains(&id) && !running.members.contains(&id);
     let (file, running, peer) = running.newer(&node.name, conf)?;
@@ -593,18 +590,61 @@ fn check_links(
     (is_cut_off, problems)
 }
 
-/// Returns one finding for the nodes that share a problem, and one for each other node.
+/// Whether the node would boot with the cluster's file. The last reports of silent nodes count, so
+/// that the answer stays the same while nodes go down and return.
+fn has_cluster_file(scene: &Scene<'_>, name: &NodeName) -> bool {
+    let nodes = &scene.cluster.nodes;
+    let Some(own) = nodes.get(name).and_then(|node| last_files(node)) else {
+        return false;
+    };
+    let others = nodes.values().filter(|node| node.name != *name);
+    let mut others = others.filter_map(|node| last_files(node)?.at_boot());
+    own.start
+        .as_ref()
+        .is_some_and(|it| it.copy == ConfCopy::Cluster)
+        || others.any(|conf| Some(conf) == own.at_boot())
+}
+
+/// Whether a fault that was found on `nodes` may still be there, although its finding is gone.
+pub(super) fn may_persist(
+    scene: &Scene<'_>,
+    is_certain: bool,
+    subject: &Thing,
+    nodes: &BTreeSet<NodeName>,
+) -> bool {
+    let fresh = Vec::from_iter(scene.nodes());
+    let running = Running::new(&fresh);
+    let is_unchecked = |node: &FreshNode<'_>| {
+        node.corosync_conf().is_some_and(|files| {
+            let entries = files.at_boot().into_iter().flat_map(|conf| &conf.nodes);
+            let ids: Option<BTreeSet<u32>> = entries.map(|it| it.node_id).collect();
+            // A node that the file lacks is noticed only while it is a member.
+            ids.is_some_and(|ids| !running.listed.is_subset(&ids))
+                || files.start.as_ref().is_some_and(|it| !it.errors.is_empty())
+        })
+    };
+    let is_reported_otherwise = |one: Outlook<'_>| {
+        if one.is_certain == is_certain {
+            *subject != Thing::Cluster || one.problems.iter().any(Problem::is_of_cluster)
+        } else {
+            // A certain problem hides the risks.
+            one.is_certain
+        }
+    };
+    let mut affected = fresh.iter().filter(|node| nodes.contains(node.name()));
+    // Without quorum there is nothing to compare the files with.
+    running.members.is_empty()
+        || affected.any(|node| {
+            is_unchecked(node) || outlook(node, &running).is_some_and(is_reported_otherwise)
+        })
+}
+
+/// Returns one finding for the problems in the cluster's file, and one for each other node.
 pub(super) fn findings(scene: &Scene<'_>, is_certain: bool, headline: &str) -> Vec<Finding> {
     let mut all = outlooks(scene);
     all.retain(|outlook| outlook.is_certain == is_certain);
     let is_shared = |one: &&Outlook<'_>| {
-        let mut own = one.problems.iter().filter(|it| it.is_of_cluster());
-        own.any(|it| {
-            let others = all.iter().filter(|other| other.node != one.node);
-            others
-                .flat_map(|other| &other.problems)
-                .any(|other| it.has_same_cause(other))
-        })
+        one.problems.iter().any(Problem::is_of_cluster) && has_cluster_file(scene, one.node)
     };
     let (shared, single): (Vec<_>, Vec<_>) = all.iter().partition(is_shared);
     let of_nodes = single

@@ -442,3 +442,43 @@ fn certificates_of_the_qdevice_were_lost() {
     let fixture = with_second(|report| start(report).lacks_qdevice_database = true);
     check_second(&fixture, Answer::Warn, "nssdb is missing");
 }
+
+#[test]
+fn fault_in_the_cluster_file_keeps_its_subject() {
+    let mut fixture = cluster();
+    let subjects = |fixture: &ClusterFixture| fixture.found(corosync_would_not_rejoin::RULE);
+    for node in ["pve-01", "pve-02", "pve-03"] {
+        fixture.edit(node, |it| {
+            start(it).rejection = Some(format!("bad on {node}"))
+        });
+        assert_eq!(subjects(&fixture), ["warning the cluster"]);
+    }
+    fixture
+        .hearing("pve-01", Hearing::Silent)
+        .hearing("pve-02", Hearing::Silent);
+    // Without pmxcfs, only the local copy can be read.
+    fixture.edit("pve-03", |it| start(it).copy = ConfCopy::Local);
+    assert_eq!(subjects(&fixture), ["warning the cluster"]);
+}
+
+#[test]
+fn fault_is_not_over_for_lack_of_evidence() {
+    let (certain, risk) = (
+        corosync_would_not_rejoin::RULE,
+        rule::corosync_rejoin_risk::RULE,
+    );
+    let persists = |fixture: &ClusterFixture, id| {
+        let nodes = BTreeSet::from([name("pve-02")]);
+        rule::may_persist(id, &Thing::Cluster, &nodes, &fixture.scene())
+    };
+    let mut fixture = cluster();
+    assert!(!persists(&fixture, certain) && !persists(&fixture, risk));
+    fixture.edit_all(|_, report| value(&mut report.corosync).quorate = Some(false));
+    assert!(persists(&fixture, certain));
+    let untested = with_second(|report| start(report).errors.push("timeout".to_owned()));
+    assert!(persists(&untested, certain));
+    let worse = with_second(|report| set_key(report, KeyState::Missing));
+    assert!(persists(&worse, risk) && !persists(&worse, certain));
+    let mut smaller = edited(|conf| drop(conf.nodes.pop()));
+    assert!(persists(smaller.leave(3), certain));
+}
