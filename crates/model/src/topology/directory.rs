@@ -72,7 +72,8 @@ impl<'a> Directory<'a> {
         }
         let fresh: Vec<FreshNode<'_>> = nodes.iter().filter_map(|(node, _)| node.fresh).collect();
         let conf = witness::nodelist(&fresh).map(|(_, conf)| conf);
-        let device = conf.and_then(|conf| conf.quorum.device.as_ref());
+        let running = witness::running_conf(&fresh);
+        let device = running.as_ref().and_then(|it| it.quorum.device.as_ref());
         directory.qdevice = device.map(|device| device.host.clone());
         directory.networks = corosync_networks(nodes, conf);
         directory.networks.extend(management_network(nodes));

@@ -11,7 +11,7 @@ use core::net::IpAddr;
 
 use super::directory::cards;
 use super::{CollectorMachine, GraphNode, Need, Path, ServicePlace, SharedService, Site, Stack};
-use crate::cluster::witness::nodelist;
+use crate::cluster::witness::{nodelist, running_conf};
 use crate::cluster::{Cluster, FreshNode, Now};
 use crate::purpose::Purpose;
 use facts::guests::Guest;
@@ -80,7 +80,8 @@ fn hosts_of(cluster: &Cluster, now: Now, machine: &CollectorMachine) -> Vec<Node
 /// Returns the nodes whose address, name or guest matches the qnetd host in corosync.conf.
 fn hosts_of_qnetd(cluster: &Cluster, now: Now) -> Vec<NodeName> {
     let nodes: Vec<FreshNode<'_>> = cluster.fresh(now).collect();
-    let device = nodelist(&nodes).and_then(|(_, conf)| conf.quorum.device.as_ref());
+    let conf = running_conf(&nodes);
+    let device = conf.as_ref().and_then(|conf| conf.quorum.device.as_ref());
     let Some(host) = device.and_then(|device| device.host.as_ref()) else {
         return Vec::new();
     };
