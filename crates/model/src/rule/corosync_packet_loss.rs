@@ -14,7 +14,7 @@ use crate::rule_spec::*;
 use crate::text::Text;
 use facts::cmap::RECENT_LOSS;
 use facts::name::{LinkNumber, NodeName};
-use facts::report::Family;
+use facts::report::{Facts as _, Family};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-packet-loss",
@@ -87,6 +87,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 /// Returns whether `name` has just lost or regained a node outside `pair` on the same link. It then
 /// counts unanswered pings to healthy peers too, which says nothing about the network between them.
+///
+/// Loss itself takes links down briefly. So a link with a sustained loss of its own is no sign of a
+/// lost node: the agent reports none for a peer that left or stopped answering.
 fn is_regrouping(nodes: &[FreshNode<'_>], name: &NodeName, pair: &NodePair) -> bool {
     let node = nodes.iter().find(|node| node.name() == name);
     node.zip(nodelist(nodes)).is_some_and(|(node, (_, conf))| {
@@ -94,7 +97,10 @@ fn is_regrouping(nodes: &[FreshNode<'_>], name: &NodeName, pair: &NodePair) -> b
             .filter(|(_, peer)| !pair.has(peer))
             .filter_map(|(id, _)| {
                 let key = format!("stats.knet.node{id}.link{}", pair.link);
-                node.node.past.knet.get(&key)
+                let loss = node
+                    .cmap()
+                    .and_then(|cmap| cmap.get(&format!("{key}.{RECENT_LOSS}")));
+                node.node.past.knet.get(&key).filter(|_| loss.is_none())
             })
             .any(|changes| changes.within(REGROUPING_MS, node.now) > 0)
     })
@@ -264,6 +270,28 @@ mod tests {
         };
         assert_eq!(report(1), 1);
         assert_eq!(report(0), 0);
+    }
+
+    #[test]
+    fn counts_loss_that_makes_the_links_flap() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        for connected in [1, 0, 1] {
+            let keys = [1, 2].into_iter().flat_map(|peer| {
+                let key = |field: &str| format!("stats.knet.node{peer}.link0.{field}");
+                [
+                    (key("recent_loss_permille"), CmapValue::U32(50)),
+                    (key("connected"), CmapValue::U8(connected)),
+                ]
+            });
+            let keys: Vec<_> = keys.collect();
+            fixture.edit("pve-03", |it| it.cmap = known(Cmap::from_iter(keys)));
+        }
+        let found = crate::rule::findings_of(RULE, &fixture.scene());
+        assert_eq!(found.len(), 1);
+        assert!(matches!(
+            found[0].subject,
+            super::Thing::Node(_) | super::Thing::Iface(..)
+        ));
     }
 
     #[test]
