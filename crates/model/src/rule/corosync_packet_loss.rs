@@ -36,8 +36,10 @@ const CRITICAL_PERMILLE: u64 = 20;
 /// The share of a network's loss that one node must have to be blamed. If a whole network of three
 /// nodes is bad, each has two thirds.
 const BLAMED_PERCENT: u64 = 80;
-/// How long a finding waits for more reports, unless several nodes agree on a node or a network.
+/// How long the loss of one pair waits for other pairs, which would show the node at fault.
 const UNCONFIRMED_SETTLES_MS: u64 = 30_000;
+/// How long other loss waits for a second node to report. The alert's delay adds at least as much.
+const ONE_REPORTER_SETTLES_MS: u64 = 15_000;
 
 /// How long the pings that were lost during a change of membership stay in the recent loss.
 const REGROUPING_MS: u64 = 300_000;
@@ -194,8 +196,10 @@ fn finding(subject: Thing, lossy: &[LossyPair<'_>], nodes: &[FreshNode<'_>]) -> 
         .collect();
     // Two nodes have no further pair that could report.
     let has_more_pairs = nodelist(nodes).is_none_or(|(_, conf)| conf.nodes.len() > 2);
-    if reporters.len() < 2 || (lossy.len() < 2 && has_more_pairs) {
+    if lossy.len() < 2 && has_more_pairs {
         found = found.settles_in(UNCONFIRMED_SETTLES_MS);
+    } else if reporters.len() < 2 {
+        found = found.settles_in(ONE_REPORTER_SETTLES_MS);
     }
     let words = |found: Finding, node: &NodeName| {
         found.seen_in(node, Family::Cmap, "unanswered pings on its links")
@@ -306,6 +310,13 @@ mod tests {
             one == 3 || other == 3
         });
         assert_eq!(fixture.found(RULE), ["critical pve-03/eno3"]);
+    }
+
+    #[test]
+    fn waits_less_if_one_node_reports_several_peers() {
+        let fixture = loses(&[1], |from, _| if from == 3 { 50 } else { 0 });
+        let found = crate::rule::findings_of(RULE, &fixture.scene());
+        assert_eq!(found[0].settles_ms, super::ONE_REPORTER_SETTLES_MS);
     }
 
     #[test]
