@@ -181,7 +181,7 @@ mod tests {
               quorum    2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
               network   no other node depends on pve-02
               guests    1 stays down until its node is back (vm:100)
-              return    not checked: too little is known about kernel and corosync files
+              return    not checked: too little is known about the kernel and corosync files; nothing is wrong with the network files, packages and disk space
               note: the clock of pve-01 is not synchronised
                 What to do: `chronyc sources -v` on pve-01: is a server reachable (UDP 123)? `timedatectl` shows who keeps the clock.
               note: the clock of pve-02 is not synchronised
@@ -200,7 +200,7 @@ mod tests {
               quorum    2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
               network   no other node depends on pve-02
               guests    1 stays down until its node is back (vm:100)
-              return    not checked: too little is known about kernel and corosync files
+              return    not checked: too little is known about the kernel and corosync files; nothing is wrong with the network files, packages and disk space
               note: the clock of pve-01 is not synchronised
                 seen on pve-01: the kernel's clock state: not synchronised (14 s ago)
                 What to do: `chronyc sources -v` on pve-01: is a server reachable (UDP 123)? `timedatectl` shows who keeps the clock.
@@ -240,7 +240,9 @@ mod tests {
               quorum    ok: 2 of 3 votes remain, 2 needed; if another node fails meanwhile,
                           quorum is lost
               network   ok: no other node depends on pve-02
-              return    not checked: too little is known about kernel and corosync files
+              return    not checked: too little is known about the kernel and corosync
+                          files; nothing is wrong with the network files, packages and disk
+                          space
               note: the clock of pve-01 is not synchronised
                 What to do: `chronyc sources -v` on pve-01: is a server reachable (UDP 123)?
                   `timedatectl` shows who keeps the clock.

@@ -224,7 +224,7 @@ mod tests {
                     .retain(|it| it.node_id == id);
             });
         }
-        expect![""].assert_eq(&fixture.sentences(RULE));
+        expect!["critical pve-01: pve-01 runs, but is cut off from the others: 2 of 2 votes left, cannot lose another one"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]

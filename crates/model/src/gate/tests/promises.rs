@@ -114,7 +114,7 @@ fn return_line_claims_only_what_was_tested() {
         assert_eq!(verdict.answer, Answer::Go);
         verdict.promises[3].to_string()
     };
-    expect!["Return NotChecked: too little is known about kernel and corosync files"]
+    expect!["Return NotChecked: too little is known about the kernel and corosync files; nothing is wrong with the network files, packages and disk space"]
         .assert_eq(&line(Action::Reboot));
     expect!["Return Ok: network files are in order"].assert_eq(&line(Action::Network));
 }
