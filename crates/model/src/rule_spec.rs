@@ -81,6 +81,10 @@ impl Rule {
 pub enum RuleInput {
     /// The nodes' current reports.
     Facts,
+    /// Like `Facts`, but the rule finds nothing in the report of a node without quorum.
+    Quorate,
+    /// Like `Facts`, but the rule also needs the guests' configurations in `/etc/pve`.
+    Guests,
     /// The cluster's maintenance leases.
     Leases,
     /// The state of the nodes' certificates, which is always known.

@@ -1,9 +1,13 @@
 use super::*;
-use crate::cluster::testing::{ClusterFixture, iface, name, value};
+use crate::cluster::network_testing::set_inactive;
+use crate::cluster::testing::{ClusterFixture, finding_of, iface, known, name, value};
 use crate::finding::Finding;
 use crate::fleet::Hearing;
-use crate::rule;
+use crate::rule::{self, RuleInput, ceph_testing, ha_testing};
 use facts::bond::MiiStatus;
+use facts::ha::{Disarm, FencingState, ServiceState};
+use facts::read_error::ReadError;
+use facts::reading::Reading;
 
 /// A test cluster together with the incidents that its findings produce.
 struct Watched {
@@ -163,9 +167,7 @@ fn unreadable_fact_keeps_the_incident_open() {
     watched.port(MiiStatus::Down);
     watched.look();
     watched.fixture.edit("pve-03", |report| {
-        report.bonds = facts::reading::Reading::Failed(facts::read_error::ReadError::other(
-            "permission denied",
-        ));
+        report.bonds = Reading::Failed(ReadError::other("permission denied"));
     });
     watched.wait_s(600);
     assert_eq!(watched.open().len(), 1);
@@ -509,4 +511,74 @@ fn disagreement_is_an_incident_after_five_minutes() {
     assert!(watched.open().is_empty());
     watched.found_for_s(1, &found);
     assert_eq!(watched.open(), [(1, "nodes-disagree".to_owned())]);
+}
+
+#[test]
+fn every_rule_that_needs_a_witness_waits_for_one() {
+    for &id in rule::ALL {
+        let needs_quorum = id.input == RuleInput::Quorate;
+        if !needs_quorum && id.input != RuleInput::Guests {
+            continue;
+        }
+        let mut watched = Watched::of(ClusterFixture::with_nodes(3));
+        let found = finding_of(id, Severity::Warning, Thing::Cluster, "it is wrong");
+        watched.found_for_s(10, &[found]);
+        watched.fixture.edit_all(|_, report| {
+            if needs_quorum {
+                value(&mut report.corosync).quorate = Some(false);
+            } else {
+                report.members = Reading::Failed(ReadError::timeout("late"));
+            }
+        });
+        watched.found_for_s(60, &[]);
+        assert_eq!(watched.open().len(), 1, "{id}");
+        // The cluster is dissolved.
+        watched.fixture.edit_all(|_, report| {
+            report.members = known(facts::members::Members::default());
+            report.corosync_conf = Reading::Absent;
+        });
+        watched.found_for_s(60, &[]);
+        assert!(watched.open().is_empty(), "{id}");
+    }
+}
+
+#[test]
+fn ha_ceph_and_storage_faults_stay_open_until_somebody_can_tell() {
+    let open_later = |watched: &mut Watched| {
+        let families = [Family::Ha, Family::Ceph, Family::Storage];
+        for _ in 0..30 {
+            let mut found = rule::findings(&watched.fixture.advance_s(10).scene());
+            found.retain(|it| it.evidence.iter().any(|it| families.contains(&it.family)));
+            watched.look_at(&found);
+        }
+        watched.open()
+    };
+    let mut fixture = ceph_testing::with_ceph(false);
+    ha_testing::with_ha(&mut fixture);
+    ceph_testing::stop(&mut fixture, &[], &[4]);
+    set_inactive(&mut fixture, "pve-01", "nas");
+    fixture.edit_all(|_, report| {
+        let manager = value(&mut report.ha).manager.as_mut().unwrap();
+        manager.disarm = Some(Disarm {
+            mode: None,
+            state: Some(FencingState::Disarmed),
+        });
+        let services = manager.service_status.as_mut().unwrap();
+        services.get_mut("vm:101").unwrap().state = Some(ServiceState::Error);
+    });
+    let mut watched = Watched::of(fixture);
+    let open = open_later(&mut watched);
+    assert!(open.len() >= 4, "{open:?}");
+    watched.fixture.edit_all(|_, report| {
+        value(&mut report.corosync).quorate = Some(false);
+        value(&mut report.ceph).osds_down = None;
+        value(&mut report.storage).inactive = None;
+    });
+    assert_eq!(open_later(&mut watched), open);
+    watched.fixture.all_are_members().edit_all(|_, report| {
+        report.ha = Reading::Absent;
+        report.ceph = Reading::Absent;
+        value(&mut report.storage).inactive = Some(Vec::new());
+    });
+    assert!(open_later(&mut watched).is_empty());
 }

@@ -11,12 +11,13 @@ use super::{
     CloseReason, Impact, Incident, IncidentDetails, IncidentStep, IncidentTransition, Incidents,
     Number, RETURN_MS,
 };
+use crate::cluster::{FreshNode, witness};
 use crate::finding::{Finding, SETTLES_MS, Severity, Thing};
 use crate::fleet::Hearing;
 use crate::rule::{self, InMaintenance, RuleId, RuleInput, Urgency};
 use crate::scene::Scene;
 use crate::text::Text;
-use facts::report::Facts as _;
+use facts::report::{Facts as _, Family};
 
 /// The time for which a finding must be absent before its incident closes.
 const CALM_MS: u64 = 30_000;
@@ -467,12 +468,13 @@ fn is_known(open: &Incident, scene: &Scene<'_>) -> bool {
     match open.rule.input {
         RuleInput::Leases => return scene.leases.is_some(),
         RuleInput::Identities => return true,
-        RuleInput::Facts | RuleInput::LateEvents => {}
+        RuleInput::Facts | RuleInput::Quorate | RuleInput::Guests | RuleInput::LateEvents => {}
     }
     let is_read = |(node, family): &(_, _)| {
         let fresh = scene.node(node);
-        let standing = fresh.as_ref().and_then(|node| node.fact(*family));
-        standing.is_some_and(|fact| fact.standing().failed.is_none())
+        fresh.is_some_and(|node| {
+            has_answer(&node, *family) && is_witness(&node, open.rule.input, scene)
+        })
     };
     let rests_on = &open.said.rests_on;
     // A revoked node reports no more, so the other witnesses decide.
@@ -490,6 +492,57 @@ fn is_known(open: &Incident, scene: &Scene<'_>) -> bool {
         } else {
             others.all(is_read)
         }
+}
+
+/// Whether the fact has the parts in which rules look for faults. An absent fact counts, because
+/// what is not installed has no fault.
+fn has_answer(node: &FreshNode<'_>, family: Family) -> bool {
+    let Some(standing) = node.fact(family).map(|fact| fact.standing()) else {
+        return false;
+    };
+    let is_whole = standing.problems.is_empty();
+    let has_parts = match family {
+        Family::Ha => node.ha().is_none_or(|ha| ha.manager.is_some() || is_whole),
+        Family::Storage => node.storage().is_none_or(|storage| {
+            storage.inactive.is_some() || (storage.configured.is_none() && is_whole)
+        }),
+        Family::Ceph => node.ceph().is_none_or(|ceph| {
+            ceph.monitors_down().is_some()
+                && ceph.daemons.is_some()
+                && ceph.osds_down.is_some()
+                && ceph.pgmap.is_some()
+                && ceph.slow_heartbeats.is_some()
+        }),
+        _ => true,
+    };
+    // Without pmxcfs, what is configured in /etc/pve can look uninstalled.
+    let needs_pmxcfs = matches!(family, Family::Ha | Family::Storage | Family::Ceph);
+    standing.failed.is_none() && has_parts && !(needs_pmxcfs && has_failed(node, Family::Members))
+}
+
+/// Whether a rule with this input would find its fault in the node's report.
+fn is_witness(node: &FreshNode<'_>, input: RuleInput, scene: &Scene<'_>) -> bool {
+    match input {
+        RuleInput::Quorate => {
+            let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+            // A node that is no longer part of a cluster never gets quorum again.
+            let conf = node.fact(Family::CorosyncConf);
+            let is_standalone = conf.is_some_and(|it| *it == Family::CorosyncConf.absent());
+            let is_quorate = witness::is_among(node, &witness::quorate(&nodes));
+            (is_quorate || is_standalone) && !has_failed(node, Family::Members)
+        }
+        RuleInput::Guests => {
+            !has_failed(node, Family::Members) && !has_failed(node, Family::Guests)
+        }
+        RuleInput::Facts | RuleInput::Leases | RuleInput::Identities | RuleInput::LateEvents => {
+            true
+        }
+    }
+}
+
+fn has_failed(node: &FreshNode<'_>, family: Family) -> bool {
+    node.fact(family)
+        .is_some_and(|fact| fact.standing().failed.is_some())
 }
 
 fn returns(over: &Incident, scene: &Scene<'_>) -> bool {

@@ -11,7 +11,7 @@ use facts::report::{Facts as _, Family};
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-margin",
     page: include_str!("../../../../docs/rules/corosync-margin.md"),
-    input: RuleInput::Facts,
+    input: RuleInput::Quorate,
     urgency: Urgency::WeakPoint,
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Note(ReasonKind::WeakPoint),

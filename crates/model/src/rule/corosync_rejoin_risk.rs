@@ -8,7 +8,7 @@ use crate::rule_spec::*;
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-rejoin-risk",
     page: include_str!("../../../../docs/rules/corosync-rejoin-risk.md"),
-    input: RuleInput::Facts,
+    input: RuleInput::Quorate,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::NeverExpected,
     gate: GateEffect::Counts {

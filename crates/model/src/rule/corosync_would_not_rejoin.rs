@@ -7,7 +7,7 @@ use crate::rule_spec::*;
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-would-not-rejoin",
     page: include_str!("../../../../docs/rules/corosync-would-not-rejoin.md"),
-    input: RuleInput::Facts,
+    input: RuleInput::Quorate,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::NeverExpected,
     gate: GateEffect::Counts {

@@ -13,7 +13,7 @@ use facts::report::{Facts as _, Family};
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ha-lrm-lost-lock",
     page: include_str!("../../../../docs/rules/ha-lrm-lost-lock.md"),
-    input: RuleInput::Facts,
+    input: RuleInput::Quorate,
     urgency: Urgency::AtOnce,
     maintenance: InMaintenance::NeverExpected,
     gate: GateEffect::Counts {

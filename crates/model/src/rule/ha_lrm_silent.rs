@@ -15,7 +15,7 @@ use facts::report::{Facts as _, Family};
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ha-lrm-silent",
     page: include_str!("../../../../docs/rules/ha-lrm-silent.md"),
-    input: RuleInput::Facts,
+    input: RuleInput::Quorate,
     urgency: Urgency::AtOnce,
     maintenance: InMaintenance::ExpectedOnTarget,
     gate: GateEffect::Counts {

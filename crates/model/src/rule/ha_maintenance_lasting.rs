@@ -12,7 +12,7 @@ use facts::report::Family;
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ha-maintenance-lasting",
     page: include_str!("../../../../docs/rules/ha-maintenance-lasting.md"),
-    input: RuleInput::Facts,
+    input: RuleInput::Quorate,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::Expected,
     // The pre-maintenance safety check (the gate) reads HA's state itself.

@@ -16,7 +16,7 @@ use facts::report::Family;
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ha-service-error",
     page: include_str!("../../../../docs/rules/ha-service-error.md"),
-    input: RuleInput::Facts,
+    input: RuleInput::Quorate,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::NeverExpected,
     // The pre-maintenance safety check (the gate) reads HA's state itself.

@@ -14,7 +14,7 @@ use facts::report::{Facts as _, Family};
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ha-watchdog-expiring",
     page: include_str!("../../../../docs/rules/ha-watchdog-expiring.md"),
-    input: RuleInput::Facts,
+    input: RuleInput::Quorate,
     urgency: Urgency::AtOnce,
     maintenance: InMaintenance::NeverExpected,
     gate: GateEffect::Counts {

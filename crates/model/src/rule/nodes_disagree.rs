@@ -13,7 +13,7 @@ use facts::name::enumerated;
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "nodes-disagree",
     page: include_str!("../../../../docs/rules/nodes-disagree.md"),
-    input: RuleInput::Facts,
+    input: RuleInput::Quorate,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::NeverExpected,
     // The gate checks the report of every witness itself.

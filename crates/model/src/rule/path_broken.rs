@@ -16,7 +16,7 @@ use facts::report::{Facts as _, Family};
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "path-broken",
     page: include_str!("../../../../docs/rules/path-broken.md"),
-    input: RuleInput::Facts,
+    input: RuleInput::Guests,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {

@@ -632,11 +632,9 @@ pub(super) fn may_persist(
         }
     };
     let mut affected = fresh.iter().filter(|node| nodes.contains(node.name()));
-    // Without quorum there is nothing to compare the files with.
-    running.members.is_empty()
-        || affected.any(|node| {
-            is_unchecked(node) || outlook(node, &running).is_some_and(is_reported_otherwise)
-        })
+    affected.any(|node| {
+        is_unchecked(node) || outlook(node, &running).is_some_and(is_reported_otherwise)
+    })
 }
 
 /// Returns one finding for the problems in the cluster's file, and one for each other node.

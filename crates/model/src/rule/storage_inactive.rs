@@ -19,7 +19,7 @@ use facts::report::{Facts as _, Family};
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "storage-inactive",
     page: include_str!("../../../../docs/rules/storage-inactive.md"),
-    input: RuleInput::Facts,
+    input: RuleInput::Guests,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::ExpectedOnTarget,
     gate: GateEffect::Counts {

@@ -15,7 +15,7 @@ use facts::report::{Facts as _, Family};
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "vlan-missing-on-bridge",
     page: include_str!("../../../../docs/rules/vlan-missing-on-bridge.md"),
-    input: RuleInput::Facts,
+    input: RuleInput::Guests,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {

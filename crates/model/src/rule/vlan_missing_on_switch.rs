@@ -17,7 +17,7 @@ use facts::report::{Facts as _, Family};
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "vlan-missing-on-switch",
     page: include_str!("../../../../docs/rules/vlan-missing-on-switch.md"),
-    input: RuleInput::Facts,
+    input: RuleInput::Guests,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {

@@ -19,7 +19,7 @@ use facts::report::{Facts as _, Family};
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "vlan-not-seen",
     page: include_str!("../../../../docs/rules/vlan-not-seen.md"),
-    input: RuleInput::Facts,
+    input: RuleInput::Guests,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {

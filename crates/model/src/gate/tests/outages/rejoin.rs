@@ -471,10 +471,8 @@ fn fault_is_not_over_for_lack_of_evidence() {
         let nodes = BTreeSet::from([name("pve-02")]);
         rule::may_persist(id, &Thing::Cluster, &nodes, &fixture.scene())
     };
-    let mut fixture = cluster();
+    let fixture = cluster();
     assert!(!persists(&fixture, certain) && !persists(&fixture, risk));
-    fixture.edit_all(|_, report| value(&mut report.corosync).quorate = Some(false));
-    assert!(persists(&fixture, certain));
     let untested = with_second(|report| start(report).errors.push("timeout".to_owned()));
     assert!(persists(&untested, certain));
     let worse = with_second(|report| set_key(report, KeyState::Missing));
