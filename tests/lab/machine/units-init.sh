@@ -105,7 +105,6 @@ has_bonds() { ! systemd-detect-virt --quiet --container; }
 
 # Builds a single-node cluster.
 build_single() {
-  hostname pve-01
   ip link set lo up
   cat > /etc/corosync/corosync.conf <<'CONF'
 totem {
@@ -137,6 +136,7 @@ status_matches() { systemctl show -P StatusText "$1" | grep -q "$2"; }
 prepare_boot() {
   rm -f /run/systemd/container
   mkdir -p /etc/kernel '/run/udev/links/disk\x2fby-uuid\x2fAAAA-0001'
+  touch '/run/udev/links/disk\x2fby-uuid\x2fAAAA-0001/b8:2'
   echo AAAA-0001 > /etc/kernel/proxmox-boot-uuids
 }
 
@@ -146,6 +146,8 @@ add_cycle() {
   printf '[Unit]\nBefore=basic.target\n' > /etc/systemd/system/lab.service.d/cycle.conf
 }
 
+# The sandbox keeps the host name that it starts with.
+hostname pve-01
 install_all
 prepare_boot
 mkdir -p /etc/pve
