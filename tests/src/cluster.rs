@@ -222,10 +222,9 @@ impl TestCluster {
     }
 }
 
-/// A collector.toml section with thresholds so high that a slow test machine raises no latency,
-/// load or clock skew warnings. More keys of `[thresholds]` can be appended.
+/// A collector.toml section with thresholds so high that a slow test machine raises no latency
+/// or clock skew warnings. More keys of `[thresholds]` can be appended.
 pub const RELAXED_THRESHOLDS: &str = "[thresholds]\nlatency_warning_us = 60000000\nlatency_critical_us = 60000000\n\
-                           cpu_pressure_percent = 101\nio_pressure_percent = 101\nmemory_pressure_percent = 101\n\
                            clock_skew_ms = 60000\nretransmits = 1000000\n";
 
 /// Returns the collector.toml sections that declare the plan's switches.

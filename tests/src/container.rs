@@ -51,6 +51,8 @@ mount -t tmpfs "$source" /dev/shm
 mount -t tmpfs "$source" /run
 mount -t sysfs sysfs /sys
 mount -t proc proc /proc
+# All nodes share this machine, whose load must not decide a verdict.
+[ ! -d /proc/pressure ] || mount -t tmpfs "$source" /proc/pressure
 ip link set lo up
 # A card answers for its own address alone. Linux lets each answer for all, and after half a minute a node whose cables are
 # swapped is reached over the wrong network.

@@ -140,6 +140,9 @@ latency_critical_us = 60000000
 clock_skew_ms = 60000
 retransmits = 1000000
 flaps = 100
+cpu_pressure_percent = 101
+io_pressure_percent = 101
+memory_pressure_percent = 101
 
 [[switch]]
 name = "sw-a"
