@@ -6,7 +6,7 @@
 use super::case::Case;
 use super::ceph::ceph_asking;
 use super::promises::Promise;
-use super::verdict::Reason;
+use super::verdict::{Reason, Weight};
 use crate::cluster::FreshNode;
 use crate::kind::ReasonKind;
 use crate::scene::{CephDaemons, CephQuestion};
@@ -103,6 +103,10 @@ fn network(case: &Case<'_>, reasons: &[Reason]) -> Claim {
 
 fn guests(case: &Case<'_>, reasons: &[Reason]) -> Claim {
     let request = case.request;
+    let is_lost = |it: &Reason| it.kind == ReasonKind::NetworkLost && it.weight == Weight::Blocker;
+    if reasons.iter().any(is_lost) {
+        return Claim::Unchecked("guests may depend on what the nodes would lose".to_owned());
+    }
     if request.nodes.is_empty() || !request.action.stops_guests() {
         return Claim::Checked(Some("no guest is stopped or moved".to_owned()));
     }

@@ -227,3 +227,10 @@ fn dead_port_leads_when_it_explains_a_silent_agent() {
     expect!["pve-03/nic0 is unreachable, and 2 agents are silent: pve-02, pve-03"]
         .assert_eq(&silent.unwrap().text.to_string());
 }
+
+#[test]
+fn guests_are_not_fine_without_their_storage() {
+    let verdict = without_these(&separate(), &[Part::Switch("sw-s".to_owned())]);
+    assert_eq!(verdict.promises[1].state, PromiseState::NoGo);
+    assert_ne!(verdict.promises[2].state, PromiseState::Ok);
+}
