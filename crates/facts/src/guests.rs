@@ -75,6 +75,9 @@ pub struct GuestConfig {
     /// The disks that snapshots refer to, without duplicates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub snapshot_disks: Vec<GuestDisk>,
+    /// The CD-ROM drives among the pending changes. A migration checks them like the present ones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pending_drives: Vec<GuestDisk>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<StartFile>,
 }

@@ -54,12 +54,15 @@ impl Placement<'_> {
             .iter()
             .flat_map(|it| [fit.volume(it), fit.storage(it)]);
         let snapshots = config.snapshot_disks.iter().map(|it| fit.snapshot(it));
+        let pending = config.pending_drives.iter();
+        let pending = pending.filter(|_| transfer != Transfer::Recovery);
         let files = config.files.iter().map(|it| fit.file(it));
         let cards = config.nets.iter().map(|it| fit.card(it));
         let others = [fit.processor(config), fit.migration_network()];
         let all = devices
             .chain(disks)
             .chain(snapshots)
+            .chain(pending.map(|it| fit.volume(it)))
             .chain(files)
             .chain(cards)
             .chain(others);

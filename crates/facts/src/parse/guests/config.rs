@@ -78,6 +78,10 @@ pub fn parse(kind: &GuestKind, text: &str) -> Parsed<GuestConfig> {
                     let mut slots = slots.split([',', ';', ' ', '!']);
                     file.is_replaced |= slots.any(|slot| slot == file.slot);
                 }
+                let drive = disk(key, value, kind);
+                if drive.cdrom && numbered(key).is_some_and(|it| DISKS.contains(&it)) {
+                    keep(&mut config.pending_drives, drive, line, &mut bad_lines);
+                }
             }
             // `[special:cloudinit]` is not a snapshot.
             Some(name) if name.contains(':') => {}

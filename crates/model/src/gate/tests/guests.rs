@@ -637,3 +637,13 @@ fn deleted_file_blocks_a_start_and_a_migration() {
         }
     }
 }
+
+#[test]
+fn pending_local_iso_blocks_a_migration() {
+    for (storage, answer) in [("local", Answer::NoGo), ("nas", Answer::Go)] {
+        let mut fixture = migrating(stock(3));
+        let text = format!("onboot: 1\n[PENDING]\nide2: {storage}:iso/a.iso,media=cdrom");
+        plain_guest(&mut fixture, "pve-01", "vm:101", &text);
+        assert_eq!(reboot(&fixture, "pve-01").answer, answer, "{storage}");
+    }
+}
