@@ -175,6 +175,7 @@ async fn etc_pve(
         for (kind, family) in [
             (Wake::Pve, Family::Ha),
             (Wake::Pve, Family::CorosyncConf),
+            (Wake::Pve, Family::Storage),
             (Wake::Guests, Family::Guests),
         ] {
             let changed_ms = check.changed_ms.get(&kind).copied().unwrap_or_default();

@@ -3,7 +3,9 @@
 //! Ceph's client is installed on every Proxmox VE node, and waits five minutes for monitors that do
 //! not answer. So Ceph is asked only if there is a `ceph.conf`.
 
-use facts::ceph::Ceph;
+use std::collections::BTreeMap;
+
+use facts::ceph::{Ceph, DaemonKind, LocalCeph};
 use facts::parse::ceph;
 use facts::read_error::ReadError;
 use facts::reading::Reading;
@@ -90,6 +92,48 @@ pub(crate) fn is_set_up(host: &Host) -> bool {
     configuration(host, &mut ReadingBuilder::default()).is_some()
 }
 
+/// Reads the state of this node's own daemons, except for their networks. It never touches
+/// `/etc/pve`.
+///
+/// The agent may not enter Ceph's directories, so it looks at systemd's cgroups: a unit has one
+/// while it runs, and the slice of its template stays.
+pub(super) fn local_daemons(host: &Host) -> Option<LocalCeph> {
+    const SLICES: &str = "sys/fs/cgroup/system.slice";
+    const PREFIX: &str = r"system-ceph\x2d";
+    let list = |dir: &str| host.list(dir).ok().flatten();
+    let of_kind = |kind: DaemonKind| {
+        let unit = format!("ceph-{kind}@");
+        let names = list(&format!("{SLICES}/{PREFIX}{kind}.slice"))?;
+        let ids = names
+            .iter()
+            .filter_map(|it| it.strip_prefix(unit.as_str())?.strip_suffix(".service"));
+        let ids = Vec::from_iter(ids.map(str::to_owned));
+        Some((kind, ids))
+    };
+    let kinds = [DaemonKind::Mon, DaemonKind::Osd].into_iter();
+    let running: BTreeMap<_, _> = kinds.filter_map(of_kind).collect();
+    // cephadm names its slice after the cluster's UUID. The daemons that it adopts move there.
+    let is_cephadm = |name: &String| name.starts_with(PREFIX) && name.matches(r"\x2d").count() > 4;
+    if running.is_empty() || list(SLICES)?.iter().any(is_cephadm) {
+        return None;
+    }
+    let files = host.list("etc/ceph").map(Option::unwrap_or_default);
+    Some(LocalCeph {
+        running,
+        lacks_conf: files.is_ok_and(|names| !names.iter().any(|it| it == "ceph.conf")),
+        ..LocalCeph::default()
+    })
+}
+
+/// Returns [`local_daemons`] with their networks. [`collect`] reports an unreadable ceph.conf.
+pub(super) fn local(host: &Host) -> Option<Box<LocalCeph>> {
+    let mut local = local_daemons(host)?;
+    if let Some(text) = configuration(host, &mut ReadingBuilder::default()) {
+        local.networks = ceph::conf::parse(&text.text).value;
+    }
+    Some(Box::new(local))
+}
+
 fn configuration(host: &Host, builder: &mut ReadingBuilder) -> Option<RawText> {
     // Check the node's own ceph.conf first. Unlike the cluster-wide file, its existence can be
     // checked even when `/etc/pve` is down.
@@ -174,6 +218,28 @@ mod tests {
             panic!("it has not failed");
         };
         assert!(error.detail.contains("RADOS timed out"), "{error}");
+    }
+
+    #[test]
+    fn own_daemons_are_read_from_their_cgroups() {
+        let root = tempfile::tempdir().unwrap();
+        let add = |name: &str| {
+            let path = format!(r"sys/fs/cgroup/system.slice/system-ceph\x2d{name}");
+            std::fs::create_dir_all(root.path().join(path)).unwrap();
+        };
+        let read = || local(&Host::captured(root.path()).unwrap());
+        assert_eq!(read(), None, "without systemd");
+        add("mon.slice");
+        add("osd.slice/ceph-osd@2.service");
+        let found = read().unwrap();
+        assert!(found.lacks_conf && found.running[&DaemonKind::Mon].is_empty());
+        assert_eq!(found.running[&DaemonKind::Osd], ["2"]);
+        std::fs::create_dir_all(root.path().join("etc/ceph")).unwrap();
+        std::fs::write(root.path().join(OWN), "public_network = 10.0.0.0/24\n").unwrap();
+        let found = read().unwrap();
+        assert!(!found.lacks_conf && found.networks.public.len() == 1);
+        add(r"83f47701\x2dffb3\x2d4d14\x2da4c2\x2d03221d0eb9db.slice");
+        assert_eq!(read(), None, "adopted by cephadm");
     }
 
     #[test]

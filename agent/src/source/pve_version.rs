@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use facts::ceph::LocalCeph;
 use facts::parse::pve_version;
 use facts::pve_version::PveVersion;
 use facts::read_error::ReadError;
@@ -12,7 +13,7 @@ use tokio::sync::{Notify, watch};
 
 use crate::clock::boottime_ms;
 use crate::host::{Host, HostError};
-use crate::source::{Wake, ha};
+use crate::source::{Wake, ceph, ha};
 
 const VERSION: &str = "etc/pve/.version";
 
@@ -65,18 +66,20 @@ pub(crate) fn read(host: &Host) -> Result<Option<PveVersion>, HostError> {
     Ok(text.and_then(|text| Some(pve_version::parse(&text.text).ok()?.value)))
 }
 
-/// The values read in one poll: the pmxcfs version counters and the start time of the HA manager.
+/// The values read in one poll: the pmxcfs version counters, the start time of the HA manager, and
+/// the node's Ceph daemons.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CounterValues {
     pub(crate) counters: Option<PveVersion>,
     crm_runs_since: Option<Timestamp>,
+    ceph: Option<LocalCeph>,
 }
 
 /// Reads the version counters and returns the kinds of change since `before`, which it updates.
 ///
 /// If pmxcfs has appeared or disappeared, all its data counts as changed. An error means that it is
-/// still unavailable. A start or stop of this node's HA manager also counts as a change, because
-/// the manager does not write that to pmxcfs.
+/// still unavailable. A start or stop of this node's HA manager or of a Ceph daemon also counts as
+/// a change, because they do not write that to pmxcfs.
 pub(crate) fn changed(
     host: &Host,
     before: &mut CounterValues,
@@ -86,6 +89,7 @@ pub(crate) fn changed(
         now => now.unwrap_or_default(),
     };
     let crm_runs_since = ha::crm_runs_since(host);
+    let ceph = ceph::local_daemons(host);
     let mut wakes = match (&before.counters, &now) {
         (Some(before), Some(now)) => now
             .changed_since(before)
@@ -97,12 +101,14 @@ pub(crate) fn changed(
         // up here, which is harmless.
         (Some(_), None) | (None, Some(_)) => BTreeSet::from([Wake::Pve, Wake::Guests]),
     };
-    if before.counters.is_some() && before.crm_runs_since != crm_runs_since {
+    if before.counters.is_some() && (before.crm_runs_since != crm_runs_since || before.ceph != ceph)
+    {
         wakes.insert(Wake::Pve);
     }
     *before = CounterValues {
         counters: now,
         crm_runs_since,
+        ceph,
     };
     Ok(wakes)
 }

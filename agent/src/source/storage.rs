@@ -16,7 +16,7 @@ use jiff::Timestamp;
 
 use crate::host::Host;
 use crate::source::reading_builder::ReadingBuilder;
-use crate::source::{boot, members, pve_version};
+use crate::source::{boot, ceph, members, pve_version};
 
 pub(super) const CONFIG: &str = "etc/pve/storage.cfg";
 const STATISTICS: &str = "etc/pve/.rrd";
@@ -79,6 +79,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Storage> {
     let anything = has_pmxcfs || matches!(jobs, Ok(Some(_)));
     let storage = Storage {
         iscsi_portals: iscsi_portals(host, configured.as_deref().unwrap_or_default()),
+        local_ceph: ceph::local(host),
         inactive,
         configured,
         seen,

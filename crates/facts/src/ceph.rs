@@ -1,7 +1,7 @@
 //! Ceph's status: health, monitors, OSDs, placement groups, and whether daemons are safe to stop.
 //!
-//! These facts describe the Ceph cluster, not the node that queried it. A part is `None` if no
-//! response contains it.
+//! Except for [`LocalCeph`], these facts describe the Ceph cluster, not the node that queried it. A
+//! part is `None` if no response contains it.
 
 use std::collections::BTreeMap;
 
@@ -218,6 +218,30 @@ pub struct CephNetworks {
     /// `cluster_network`: used between OSDs. If empty, they use the public network or one that only
     /// the monitors know.
     pub cluster: Vec<IpNet>,
+}
+
+/// What a node knows about its own monitor and OSDs without asking Ceph, which notices a stopped
+/// daemon only seconds later.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LocalCeph {
+    /// The ids of the daemons that systemd runs. A kind is left out if that cannot be told.
+    pub running: BTreeMap<DaemonKind, Vec<String>>,
+    /// Whether `/etc/ceph/ceph.conf` is known to be missing.
+    pub lacks_conf: bool,
+    /// The networks that an OSD looks for when it starts.
+    pub networks: CephNetworks,
+}
+
+impl LocalCeph {
+    /// Whether this daemon of the node is known not to run.
+    pub fn is_stopped(&self, daemon: &Daemon) -> bool {
+        let running = self.running.get(&daemon.kind);
+        running.is_some_and(|ids| !ids.contains(&daemon.id))
+    }
+
+    pub fn runs(&self, kind: &DaemonKind) -> bool {
+        self.running.get(kind).is_some_and(|ids| !ids.is_empty())
+    }
 }
 
 /// Ceph's answer to `ok-to-stop`, valid at the time of the query.

@@ -6,6 +6,7 @@ use core::net::IpAddr;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::ceph::LocalCeph;
 use crate::name::NodeName;
 use crate::word::words;
 
@@ -26,6 +27,9 @@ pub struct Storage {
     /// For each iSCSI target, the portals at which this node has a session. Multipath uses several.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub iscsi_portals: Vec<Vec<IpAddr>>,
+    /// `None` unless systemd has started a Ceph monitor or OSD on this node since its boot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub local_ceph: Option<Box<LocalCeph>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-/// The units that a node may need in order to return. The agent adds the node's Ceph monitor.
+/// The units that a node may need in order to return. The agent adds those of Ceph.
 pub const WATCHED: &[&str] = &[
     "networking.service",
     "systemd-networkd.service",

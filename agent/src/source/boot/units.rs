@@ -35,6 +35,12 @@ pub(super) fn read(files: &mut Files<'_>) -> Result<Option<Units>, NotRead> {
     let node = host_name.as_ref().and_then(|name| name.split('.').next());
     let mut names = Vec::from_iter(WATCHED.iter().map(|name| (*name).to_owned()));
     names.extend(node.map(|node| format!("ceph-mon@{node}.service")));
+    // OSDs are enabled at run time, so only a mask leaves a trace here.
+    let is_for_osds = |name: &&String| {
+        matches!(name.as_str(), "ceph.target" | "ceph-osd.target")
+            || (name.starts_with("ceph-osd@") && name.ends_with(".service"))
+    };
+    names.extend(index.entries.keys().filter(is_for_osds).cloned());
     let watched = Vec::from_iter(names.iter().map(|name| index.resolve(name)));
     let target = index.resolve(DEFAULT_TARGET);
     let mut ahead = [watched.as_slice(), std::slice::from_ref(&target)].concat();

@@ -256,6 +256,7 @@ fn storage(nodes: u32) -> Storage {
         inactive: Some(Vec::new()),
         replication: Some(Vec::new()),
         iscsi_portals: Vec::new(),
+        local_ceph: None,
     }
 }
 

@@ -93,3 +93,11 @@ fn unreadable_unit_is_not_reported_as_missing() {
     let reading = collect(&Host::captured(watched.path()).unwrap());
     assert!(matches!(reading, super::Reading::Failed(_)), "{reading:?}");
 }
+
+#[test]
+fn masks_of_osds_are_reported() {
+    for name in ["ceph-osd@2.service", "ceph-osd.target", "ceph.target"] {
+        let root = edited(&format!("ln -s /dev/null {name}"));
+        assert_eq!(units(root.path()).at_boot[name], UnitStart::Masked);
+    }
+}

@@ -117,7 +117,7 @@ impl<'a> DaemonList<'a> {
         managers.peek().is_some() && !managers.any(stays)
     }
 
-    fn of_kind(&self, kind: DaemonKind) -> impl Iterator<Item = &'a Daemon> {
+    pub(super) fn of_kind(&self, kind: DaemonKind) -> impl Iterator<Item = &'a Daemon> {
         let daemons = self.daemons.iter().copied();
         daemons.filter(move |daemon| daemon.kind == kind)
     }

@@ -8,6 +8,7 @@
 mod answers;
 mod daemons;
 mod health;
+mod stopped;
 
 use std::collections::BTreeSet;
 
@@ -50,6 +51,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<May
 
     against.extend(all.flat_map(|question| judged(case, question)));
     against.extend(unnoticed(case, &listing, &questions));
+    against.extend(stopped::evaluate(case, &listing, &questions));
     let is_enough = against.iter().all(|it| it.weight < Weight::Missing);
     // The questions cover the daemons of all lists, so one wrong list can leave them unanswered.
     let dispute = || Topic::CephDaemons.dispute(&case.fresh_nodes);
@@ -339,7 +341,7 @@ fn way_out(what: CephDaemons) -> (&'static str, &'static str) {
             "Check `ceph -s`. Start the OSDs that are down, and wait until all placement groups are active+clean. \
              `noout` does not help. A pool whose size equals its min_size cannot lose any OSD (`ceph osd pool ls \
              detail`).",
-            "Nothing to undo.",
+            "",
         ),
         CephDaemons::Mds => (
             "Start a standby on another node, or create one: `pveceph mds create`.",

@@ -2,6 +2,7 @@
 //! One rule reports the problems of each [`Outlook`].
 
 mod cards;
+mod ceph;
 mod kernel;
 mod loader;
 #[cfg(test)]
@@ -61,6 +62,7 @@ pub(super) fn finding(node: &FreshNode<'_>, outlook: Outlook, news: &str) -> Opt
         problems.extend(cards::problems(node, kernels));
     }
     problems.extend(boot.units.iter().flat_map(|it| units::problems(node, it)));
+    problems.extend(ceph::problems(node));
     problems.extend(boot.deviceless_mounts.iter().map(|mount| {
         let (place, device) = (&mount.mount_point, &mount.device);
         // The kernel's command line names the root device, but `/` can stay read-only.

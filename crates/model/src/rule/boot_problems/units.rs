@@ -23,7 +23,7 @@ pub(super) fn problems(node: &FreshNode<'_>, units: &Units) -> Vec<Problem> {
         let outlook = harmful.map_or(WeakPoint, |_| MightFail);
         problems.push(outlook.because(
             format!("{} wait for each other, so systemd skips one of them", enumerated(cycle)),
-            "Remove one `After=` or `Before=` of the ordering cycle. `systemd-analyze verify default.target` checks the result.",
+            "Remove one `After=` or `Before=` of the ordering cycle. `systemd-analyze verify --generators=yes --man=no default.target` checks the result.",
         ));
     }
     problems.extend(units.unread.iter().map(|unit| {
@@ -102,6 +102,14 @@ fn without(node: &FreshNode<'_>, units: &Units, name: &str) -> Option<Outlook> {
         "frr" => (node.routes()?.table.iter()).any(|it| it.origin == RouteOrigin::Daemon),
         "pve-guests" => (node.guests()?.here.iter()).any(|it| it.running != Some(false)),
         "pvedaemon" | "pveproxy" | "pvestatd" | "quorate-agent" => true,
+        other if other.starts_with("ceph") && !other.starts_with("ceph-mon@") => {
+            // OSDs are enabled at run time, so only a mask counts. `ceph-osd@` masks all of them.
+            let id = other.strip_prefix("ceph-osd@").filter(|id| !id.is_empty());
+            let daemons = node.ceph()?.daemons.iter().flatten();
+            let mut own = daemons.filter(|it| it.kind == DaemonKind::Osd && it.is_on(node.name()));
+            units.at_boot.get(name) == Some(&UnitStart::Masked)
+                && own.any(|it| id.is_none_or(|id| it.id == id))
+        }
         other => {
             let id = other.strip_prefix("ceph-mon@")?;
             let mut daemons = node.ceph()?.daemons.iter().flatten();

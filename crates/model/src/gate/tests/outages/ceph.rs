@@ -1,12 +1,13 @@
 //! Outages of Ceph and its network.
 
-use crate::cluster::network_testing::{ClusterFixture, alarms, pull};
+use crate::cluster::network_testing::{ClusterFixture, alarms, pull, value};
 use crate::cluster::testing::name;
 use crate::gate::tests::{expect, reboot, request};
 use crate::gate::{Action, Answer, CephAnswer, ReasonKind, Verdict, ceph_asking};
-use crate::rule::ceph_daemons_down;
 use crate::rule::ceph_testing::{stop, with_ceph};
-use facts::ceph::OkToStop;
+use crate::rule::{boot_at_risk, ceph_daemons_down};
+use facts::ceph::{DaemonKind, LocalCeph, OkToStop};
+use facts::units::{UnitStart, Units};
 
 /// Judges the reboot of pve-01 after Ceph has said yes to everything.
 fn after_yes(fixture: &mut ClusterFixture) -> Verdict {
@@ -61,4 +62,77 @@ fn routed_mesh_fails_after_an_upgrade_while_all_links_are_up() {
     assert!(alarms(&fixture).is_empty());
     stop(&mut fixture, &[], &[4, 5]);
     assert_eq!(fixture.found(ceph_daemons_down::RULE), ["warning pve-03"]);
+}
+
+/// Returns a cluster in which pve-03 knows its own daemons, which all run, and then has `change`.
+fn with_local(change: impl FnOnce(&mut LocalCeph)) -> ClusterFixture {
+    let mut local = LocalCeph::default();
+    let osds = vec!["4".to_owned(), "5".to_owned()];
+    local.running = [
+        (DaemonKind::Mon, vec!["pve-03".to_owned()]),
+        (DaemonKind::Osd, osds),
+    ]
+    .into();
+    local.networks.public.push("10.40.0.0/24".parse().unwrap());
+    change(&mut local);
+    let mut fixture = with_ceph(true);
+    fixture.edit("pve-03", |report| {
+        value(&mut report.storage).local_ceph = Some(Box::new(local));
+    });
+    fixture
+}
+
+#[test]
+fn ceph_says_yes_just_after_a_daemon_of_another_node_stopped() {
+    expect(
+        &after_yes(&mut with_local(|_| {})),
+        Answer::Go,
+        ReasonKind::CephOk,
+    );
+    let without = |kind: DaemonKind| with_local(|it| it.running.get_mut(&kind).unwrap().clear());
+    let verdict = after_yes(&mut without(DaemonKind::Mon));
+    expect(&verdict, Answer::NoGo, ReasonKind::CephNotOk);
+    let mut fixture = without(DaemonKind::Osd);
+    expect(
+        &after_yes(&mut fixture),
+        Answer::Unknown,
+        ReasonKind::CephNoAnswer,
+    );
+    stop(&mut fixture, &[], &[4, 5]);
+    assert_ne!(after_yes(&mut fixture).answer, Answer::Unknown);
+}
+
+#[test]
+fn ceph_does_not_answer_while_a_monitor_is_down() {
+    let mut fixture = with_ceph(true);
+    stop(&mut fixture, &["pve-03"], &[]);
+    expect(
+        &reboot(&fixture, "pve-01"),
+        Answer::NoGo,
+        ReasonKind::CephNotOk,
+    );
+    assert_eq!(reboot(&fixture, "pve-03").answer, Answer::Unknown);
+}
+
+#[test]
+fn osds_would_not_start_again() {
+    let risks = |fixture: &ClusterFixture| fixture.found(boot_at_risk::RULE).len();
+    assert_eq!(risks(&with_local(|_| {})), 0);
+    assert_eq!(risks(&with_local(|it| it.lacks_conf = true)), 1);
+    let elsewhere = with_local(|it| it.networks.cluster.push("192.0.2.0/24".parse().unwrap()));
+    assert_eq!(risks(&elsewhere), 1);
+    for (unit, start, expected) in [
+        ("ceph-osd@4.service", UnitStart::Masked, 1),
+        ("ceph.target", UnitStart::Masked, 1),
+        ("ceph-osd@0.service", UnitStart::Masked, 0),
+        ("ceph-osd@.service", UnitStart::NotEnabled, 0),
+    ] {
+        let mut fixture = with_ceph(true);
+        let mut units = Units::default();
+        units.at_boot.insert(unit.to_owned(), start);
+        fixture.edit("pve-03", |report| {
+            value(&mut report.boot).units = Some(units)
+        });
+        assert_eq!(risks(&fixture), expected, "{unit}");
+    }
 }

@@ -1,0 +1,112 @@
+//! Judges the daemons that are already down, where Ceph's answer is late or missing.
+
+use std::collections::BTreeSet;
+
+use super::answers::{AnswerState, latest_answers, state};
+use super::daemons::DaemonList;
+use super::subject;
+use crate::cluster::witness;
+use crate::gate::case::Case;
+use crate::gate::verdict::Reason;
+use crate::kind::ReasonKind;
+use crate::scene::{CephDaemons, CephQuestion};
+use crate::text::Text;
+use facts::ceph::{Ceph, Daemon};
+use facts::name::enumerated;
+use facts::report::Facts as _;
+
+pub(super) fn evaluate(
+    case: &Case<'_>,
+    listing: &DaemonList<'_>,
+    questions: &[CephQuestion],
+) -> Vec<Reason> {
+    let witnesses = witness::of_ceph(&case.fresh_nodes, |_| true);
+    let reports: Vec<&Ceph> = witnesses.iter().filter_map(|node| node.ceph()).collect();
+    let is_stopped = |daemon: &&Daemon| {
+        case.fresh_nodes.iter().any(|node| {
+            let local = node.storage().and_then(|it| it.local_ceph.as_ref());
+            daemon.is_on(node.name()) && local.is_some_and(|it| it.is_stopped(daemon))
+        })
+    };
+    let mut reasons = Vec::new();
+    for question in questions {
+        let of_kind = listing.of_kind(question.what.kind()).filter(is_stopped);
+        let stopped: BTreeSet<String> = of_kind.map(|it| it.id.clone()).collect();
+        let lost = lost_quorum(case, &reports, question, &stopped);
+        reasons.extend(lost.or_else(|| unnoticed(case, &reports, question, &stopped)));
+    }
+    reasons
+}
+
+/// Returns a blocker if too few monitors would remain. With one down, Ceph often answers too late.
+fn lost_quorum(
+    case: &Case<'_>,
+    reports: &[&Ceph],
+    question: &CephQuestion,
+    stopped: &BTreeSet<String>,
+) -> Option<Reason> {
+    let answers = latest_answers(case.scene, question);
+    let states = Vec::from_iter(answers.iter().map(|it| state(case.scene, it)));
+    let is_refused = states.iter().any(|it| matches!(it, AnswerState::No(_)));
+    if question.what != CephDaemons::Mon || is_refused {
+        return None;
+    }
+    // A yes is newer than the reports: the monitor may be back.
+    let has_yes = states.contains(&AnswerState::Yes);
+    let is_down = |id: &String| {
+        let is_out = |ceph: &&Ceph| ceph.monitors_down().is_some_and(|down| down.contains(id));
+        stopped.contains(id) || (!has_yes && reports.iter().all(is_out))
+    };
+    let mut maps = reports.iter().filter_map(|ceph| ceph.monmap.as_ref());
+    let all = maps.find_map(|map| map.mons.as_ref())?;
+    let names = all.iter().map(|mon| mon.name.clone());
+    let others = names.filter(|id| !question.ids.contains(id));
+    let (down, left): (Vec<String>, Vec<String>) = others.partition(is_down);
+    if down.is_empty() || left.len() * 2 > all.len() {
+        return None;
+    }
+    let text = Text::new(
+        format!("Ceph would lose its quorum without {question}"),
+        format!(
+            "{} of {} monitors would remain; already down: {}",
+            left.len(),
+            all.len(),
+            enumerated(&down)
+        ),
+    );
+    let reason = Reason::blocker(ReasonKind::CephNotOk, subject(case), text);
+    Some(reason.remedy(
+        "Start the monitors that are down: `systemctl start ceph-mon.target` on their nodes.",
+    ))
+}
+
+/// Returns a reason if Ceph still counts on a stopped daemon of a remaining node.
+fn unnoticed(
+    case: &Case<'_>,
+    reports: &[&Ceph],
+    question: &CephQuestion,
+    stopped: &BTreeSet<String>,
+) -> Option<Reason> {
+    let is_counted = |ceph: &&Ceph| match question.what {
+        CephDaemons::Mon => (ceph.quorum_names.iter().flatten()).any(|id| stopped.contains(id)),
+        // An OSD that was taken out is in no list of those that are down, so compare the numbers.
+        _ => ceph.osdmap.as_ref().is_some_and(|map| {
+            let counts = map.num_osds.zip(map.num_up_osds);
+            let stopped = u64::try_from(stopped.len()).unwrap_or(u64::MAX);
+            counts.is_some_and(|(all, up)| all.saturating_sub(up) < stopped)
+        }),
+    };
+    let others = CephQuestion {
+        what: question.what,
+        ids: stopped.difference(&question.ids).cloned().collect(),
+    };
+    if others.ids.is_empty() || !reports.iter().any(is_counted) {
+        return None;
+    }
+    let text = Text::new(
+        format!("{others} stopped a moment ago"),
+        "Ceph may not have noticed that yet",
+    );
+    let reason = Reason::missing(ReasonKind::CephNoAnswer, subject(case), text);
+    Some(reason.remedy("Check `ceph -s`, and try again in a minute."))
+}
