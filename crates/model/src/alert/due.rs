@@ -1,5 +1,6 @@
 //! Decides when an alert about an incident is sent: at once, after a delay, or never.
 
+use std::mem::discriminant;
 use std::sync::Arc;
 
 use super::{AlertStep, Alerts, GIVEN_UP_AFTER_MS, Owed};
@@ -14,14 +15,32 @@ const CRITICAL_LASTS_MS: i64 = 15_000;
 const WARNING_LASTS_MS: i64 = 60_000;
 
 /// Whether the incident has been open long enough for an alert to be sent.
-pub(super) fn lasts(open: &Incident, now: i64) -> bool {
+pub(super) fn lasts(open: &Incident, incidents: &Incidents, now: i64) -> bool {
     let waits_ms = match (open.rule.urgency, open.said.severity) {
         (Urgency::AtOnce, _) => 0,
         (Urgency::IfItLasts, Severity::Critical) => CRITICAL_LASTS_MS,
         (Urgency::IfItLasts, _) => WARNING_LASTS_MS,
         (Urgency::WeakPoint, _) => return false,
     };
-    !is_recent(open.since_unix_ms(), waits_ms, now)
+    let has_waited = |one: &Incident| !is_recent(one.since_unix_ms(), waits_ms, now);
+    let mut all = incidents.open().chain(incidents.closed());
+    has_waited(open) || all.any(|earlier| continues(open, earlier) && has_waited(earlier))
+}
+
+/// Whether `open` describes the fault of `earlier` with a wider or narrower subject. A flapping link
+/// first shows between two nodes, then at one port, then in the whole network. If each of these
+/// started the delay anew, the alert might never be sent.
+fn continues(open: &Incident, earlier: &Incident) -> bool {
+    let is_related = || {
+        let (nodes, before) = (open.subject.nodes(), earlier.subject.nodes());
+        nodes.is_empty() || before.is_empty() || nodes.iter().any(|it| before.contains(it))
+    };
+    let is_ongoing = |closed| closed > open.since_unix_ms();
+    (earlier.rule == open.rule || earlier.under == Some(open.number))
+        && earlier.rule.urgency > Urgency::WeakPoint
+        && discriminant(&earlier.subject) != discriminant(&open.subject)
+        && earlier.closed_unix_ms.is_none_or(is_ongoing)
+        && is_related()
 }
 
 /// Returns a step that gives up each message that has been pending for too long, even if its

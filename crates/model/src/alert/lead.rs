@@ -10,7 +10,7 @@ use super::Silence;
 use super::due::lasts;
 use super::policy::Route;
 use crate::finding::Finding;
-use crate::incident::{Incident, IncidentGroup, Number};
+use crate::incident::{Incident, IncidentGroup, Incidents, Number};
 use crate::rule::{RuleInput, Urgency};
 
 /// The incident that a receiver's message about one incident group is mainly about.
@@ -40,6 +40,7 @@ pub(super) struct LeadSelector<'a> {
     pub(super) silences: Vec<&'a Silence>,
     /// The incidents that the receiver was alerted about, in message threads that are still open.
     pub(super) in_threads: BTreeSet<Number>,
+    pub(super) incidents: &'a Incidents,
     pub(super) findings: &'a [Finding],
     /// The name and the id of the cluster.
     pub(super) cluster: [&'a str; 2],
@@ -82,7 +83,8 @@ impl<'a> LeadSelector<'a> {
             .filter(|one| !self.is_silenced(one, cause))
             .collect();
         let is_due = |one: &Incident| {
-            self.in_threads.contains(&one.number) || (lasts(one, self.unix_ms) && is_there(one))
+            self.in_threads.contains(&one.number)
+                || (is_there(one) && lasts(one, self.incidents, self.unix_ms))
         };
         let routed = || {
             audible

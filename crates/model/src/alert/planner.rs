@@ -80,6 +80,7 @@ pub(super) fn updates(
             .flat_map(|thread| &thread.members)
             .copied()
             .collect(),
+        incidents: input.incidents,
         findings: input.findings,
         cluster: [input.cluster_name, input.cluster_id],
         unix_ms: input.unix_ms,
