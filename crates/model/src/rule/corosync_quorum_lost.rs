@@ -92,7 +92,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         }
     }
     let rest = match elsewhere(&nodes, &partitions) {
-        _ if partitions.is_empty() => return Vec::new(),
+        _ if partitions.is_empty() => return Vec::from_iter(without_corosync(scene, &nodes)),
         OtherNodes::Nobody => return vec![of_all(scene, &nodes, &partitions)],
         OtherNodes::Quorate => "the others keep running".to_owned(),
         OtherNodes::Unknown(names) => format!(
@@ -126,6 +126,36 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         Some(because_of(found, &links).takes(links).takes(silent))
     };
     partitions.into_iter().filter_map(part).collect()
+}
+
+/// Returns a finding if corosync has ended on the last nodes that could report the loss of quorum.
+fn without_corosync(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Finding> {
+    let stopped = Vec::from_iter(nodes.iter().filter(|node| lacks_corosync(node)));
+    if stopped.is_empty() || nodes.iter().any(|node| node.corosync().is_some()) {
+        return None;
+    }
+    let (_, conf) = nodelist(nodes)?;
+    let names = || stopped.iter().map(|node| node.name());
+    let text = if stopped.len() >= conf.nodes.len() {
+        Text::new("no quorum", "corosync runs on no node")
+    } else {
+        let detail = "corosync does not run there, and no other node reports quorum";
+        Text::new(format!("no quorum on {}", listed(names())), detail)
+    };
+    // After a boot, the agent can start long before corosync.
+    let settles_ms = match stopped
+        .iter()
+        .any(|it| it.node.past.lost_quorum_ms.is_some())
+    {
+        true => settles_ms(nodes).max(REJOINS_MS),
+        false => BOOT_JOINS_MS,
+    };
+    let found = lost(Thing::Cluster, with_resets(scene, text, nodes), &[], nodes)
+        .settles_in(settles_ms)
+        .is_loss_of(names().cloned().map(Thing::Node));
+    let words =
+        |found: Finding, name| found.seen_in(name, Family::Corosync, "corosync does not run");
+    Some(names().fold(found, words))
 }
 
 fn of_all(scene: &Scene<'_>, nodes: &[FreshNode<'_>], partitions: &Partitions<'_>) -> Finding {
@@ -380,6 +410,25 @@ mod tests {
         assert!(fixture.found(RULE).is_empty());
         without_quorum(&mut fixture, &[7, 8]);
         expect!["critical pve-07: pve-07, pve-08 have no quorum: 2 votes, 5 needed; the others keep running"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn reports_that_the_last_corosync_has_ended() {
+        use facts::read_error::{ReadError, ReadErrorKind};
+        let mut fixture = ClusterFixture::with_nodes(2);
+        let ends = |fixture: &mut ClusterFixture, name: &str, kind| {
+            let error = ReadError::new(kind, "no answer");
+            fixture.edit(name, |report| {
+                report.corosync = facts::reading::Reading::Failed(error)
+            });
+        };
+        ends(&mut fixture, "pve-01", ReadErrorKind::Crashed);
+        assert!(fixture.found(RULE).is_empty());
+        ends(&mut fixture, "pve-02", ReadErrorKind::Timeout);
+        expect!["critical the cluster: no quorum on pve-01: corosync does not run there, and no other node reports quorum"].assert_eq(&fixture.sentences(RULE));
+        ends(&mut fixture, "pve-02", ReadErrorKind::Crashed);
+        expect!["critical the cluster: no quorum: corosync runs on no node"]
+            .assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
