@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::{AlertStep, Alerts, GIVEN_UP_AFTER_MS, Owed};
 use crate::finding::Severity;
 use crate::incident::{Incident, Incidents, is_recent};
-use crate::rule::Urgency;
+use crate::rule::{InMaintenance, Urgency};
 
 /// How long a critical incident must last before an alert is sent. The delay filters out short
 /// faults.
@@ -36,7 +36,10 @@ fn continues(open: &Incident, earlier: &Incident) -> bool {
         nodes.is_empty() || before.is_empty() || nodes.iter().any(|it| before.contains(it))
     };
     let is_ongoing = |closed| closed > open.since_unix_ms();
-    (earlier.rule == open.rule || earlier.under == Some(open.number))
+    // The effects of planned work are no earlier sign of its faults.
+    let is_effect =
+        earlier.under == Some(open.number) && open.rule.maintenance != InMaintenance::Plan;
+    (earlier.rule == open.rule || is_effect)
         && earlier.rule.urgency > Urgency::WeakPoint
         && discriminant(&earlier.subject) != discriminant(&open.subject)
         && earlier.closed_unix_ms.is_none_or(is_ongoing)
