@@ -150,7 +150,11 @@ fn without_corosync(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Findin
         true => settles_ms(nodes).max(REJOINS_MS),
         false => BOOT_JOINS_MS,
     };
-    let found = lost(Thing::Cluster, with_resets(scene, text, nodes), &[], nodes)
+    let subject = match stopped.as_slice() {
+        [only] => Thing::Node(only.name().clone()),
+        _ => Thing::Cluster,
+    };
+    let found = lost(subject, with_resets(scene, text, nodes), &[], nodes)
         .settles_in(settles_ms)
         .is_loss_of(names().cloned().map(Thing::Node));
     let words =
@@ -425,7 +429,7 @@ mod tests {
         ends(&mut fixture, "pve-01", ReadErrorKind::Crashed);
         assert!(fixture.found(RULE).is_empty());
         ends(&mut fixture, "pve-02", ReadErrorKind::Timeout);
-        expect!["critical the cluster: no quorum on pve-01: corosync does not run there, and no other node reports quorum"].assert_eq(&fixture.sentences(RULE));
+        expect!["critical pve-01: no quorum on pve-01: corosync does not run there, and no other node reports quorum"].assert_eq(&fixture.sentences(RULE));
         ends(&mut fixture, "pve-02", ReadErrorKind::Crashed);
         expect!["critical the cluster: no quorum: corosync runs on no node"]
             .assert_eq(&fixture.sentences(RULE));
