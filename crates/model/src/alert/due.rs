@@ -1,6 +1,5 @@
 //! Decides when an alert about an incident is sent: at once, after a delay, or never.
 
-use std::mem::discriminant;
 use std::sync::Arc;
 
 use super::{AlertStep, Alerts, GIVEN_UP_AFTER_MS, Owed};
@@ -27,13 +26,14 @@ pub(super) fn lasts(open: &Incident, incidents: &Incidents, now: i64) -> bool {
     has_waited(open) || all.any(|earlier| continues(open, earlier) && has_waited(earlier))
 }
 
-/// Whether `open` describes the fault of `earlier` with a wider or narrower subject. A flapping link
+/// Whether `open` describes the fault of `earlier` with a wider subject. A flapping link
 /// first shows between two nodes, then at one port, then in the whole network. If each of these
 /// started the delay anew, the alert might never be sent.
 fn continues(open: &Incident, earlier: &Incident) -> bool {
-    let is_related = || {
-        let (nodes, before) = (open.subject.nodes(), earlier.subject.nodes());
-        nodes.is_empty() || before.is_empty() || nodes.iter().any(|it| before.contains(it))
+    let is_wider = || match (&open.subject.nodes()[..], &earlier.subject.nodes()[..]) {
+        ([], [_, ..]) => true,
+        ([node], pair @ [_, _]) => pair.contains(node),
+        _ => false,
     };
     let is_ongoing = |closed| closed > open.since_unix_ms();
     // The effects of planned work are no earlier sign of its faults.
@@ -41,9 +41,8 @@ fn continues(open: &Incident, earlier: &Incident) -> bool {
         earlier.under == Some(open.number) && open.rule.maintenance != InMaintenance::Plan;
     (earlier.rule == open.rule || is_effect)
         && earlier.rule.urgency > Urgency::WeakPoint
-        && discriminant(&earlier.subject) != discriminant(&open.subject)
         && earlier.closed_unix_ms.is_none_or(is_ongoing)
-        && is_related()
+        && is_wider()
 }
 
 /// Returns a step that gives up each message that has been pending for too long, even if its
