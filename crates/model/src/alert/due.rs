@@ -28,7 +28,7 @@ pub(super) fn lasts(open: &Incident, incidents: &Incidents, now: i64) -> bool {
 
 /// Whether `open` describes the fault of `earlier` with a wider subject. A flapping link
 /// first shows between two nodes, then at one port, then in the whole network. If each of these
-/// started the delay anew, the alert might never be sent.
+/// restarted the delay, the alert might never be sent.
 fn continues(open: &Incident, earlier: &Incident) -> bool {
     let is_wider = || match (&open.subject.nodes()[..], &earlier.subject.nodes()[..]) {
         ([], [_, ..]) => true,

@@ -2,6 +2,7 @@
 
 use super::Scene;
 use super::membership::{listed, nodelist, reforming_ms};
+use super::outage::is_shutting_down;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
@@ -9,7 +10,6 @@ use crate::text::Text;
 use crate::topology::{ServicePlace, SharedService, place};
 use facts::corosync::Corosync;
 use facts::name::NodeName;
-use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -116,11 +116,6 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         Some(host) => found.is_loss_of([Thing::Node(host)]),
         None => found,
     }]
-}
-
-fn is_shutting_down(node: &FreshNode<'_>) -> bool {
-    node.power()
-        .is_some_and(|power| power.state == PowerState::ShuttingDown)
 }
 
 /// Returns why the node lacks the qdevice's vote, and corosync's flags: `A` alive, `V` voting, `NA`

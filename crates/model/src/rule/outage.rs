@@ -56,7 +56,7 @@ pub(super) fn is_within(at_ms: Option<u64>, window_ms: u64, node: &FreshNode<'_>
     at_ms.is_some_and(|at_ms| node.now.mono_ms < at_ms.saturating_add(window_ms))
 }
 
-fn is_shutting_down(node: &FreshNode<'_>) -> bool {
+pub(super) fn is_shutting_down(node: &FreshNode<'_>) -> bool {
     node.power()
         .is_some_and(|power| power.state == PowerState::ShuttingDown)
 }
