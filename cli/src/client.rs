@@ -290,6 +290,20 @@ impl Client {
         self.answered(&async |line| query(line).list_risks(request.clone()).await)
     }
 
+    pub(crate) fn network(
+        &self,
+        request: &v1::GetNetworkRequest,
+    ) -> Result<v1::GetNetworkResponse, ClientError> {
+        self.answered(&async |line| query(line).get_network(request.clone()).await)
+    }
+
+    pub(crate) fn path(
+        &self,
+        request: &v1::GetPathRequest,
+    ) -> Result<v1::GetPathResponse, ClientError> {
+        self.answered(&async |line| query(line).get_path(request.clone()).await)
+    }
+
     /// Creates a link that logs the caller into the web page.
     pub(crate) fn login(&self) -> Result<v1::LoginLink, ClientError> {
         let request = v1::CreateLoginRequest {};

@@ -74,6 +74,20 @@ impl Query for Collector {
         Err(Status::unimplemented("not asked here"))
     }
 
+    async fn get_network(
+        &self,
+        _: Request<v1::GetNetworkRequest>,
+    ) -> Result<Response<v1::GetNetworkResponse>, Status> {
+        Err(Status::unimplemented("not asked here"))
+    }
+
+    async fn get_path(
+        &self,
+        _: Request<v1::GetPathRequest>,
+    ) -> Result<Response<v1::GetPathResponse>, Status> {
+        Err(Status::unimplemented("not asked here"))
+    }
+
     async fn what_if(
         &self,
         request: Request<v1::WhatIfRequest>,

@@ -14,6 +14,8 @@ mod history;
 pub mod json;
 pub mod link_matrix;
 pub mod machine;
+mod network;
+pub mod network_layout;
 pub mod redirect;
 pub mod role;
 mod subject;

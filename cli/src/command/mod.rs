@@ -7,10 +7,14 @@ mod check;
 mod check_local;
 mod events;
 mod explain;
+mod grid;
 mod guard;
 mod incidents;
 mod login;
 mod maintenance;
+mod network;
+mod network_table;
+mod path;
 mod rank;
 mod replay;
 mod risks;
@@ -46,6 +50,8 @@ enum Command {
     Check(check::Args),
     Incidents(incidents::Args),
     Why(why::Args),
+    Network(network::Args),
+    Path(path::Args),
     Maintenance(maintenance::Args),
     Guard(guard::Args),
     Risks(risks::Args),
@@ -74,6 +80,8 @@ impl Cli {
             Command::Incidents(args) => incidents::run(&args),
             Command::Events(args) => events::run(&args),
             Command::Why(args) => why::run(&args),
+            Command::Network(args) => network::run(&args),
+            Command::Path(args) => path::run(&args),
             Command::Risks(args) => risks::run(&args),
             Command::WhatIf(args) => what_if::run(&args),
             Command::Explain(args) => explain::run(&args),

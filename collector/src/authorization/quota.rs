@@ -23,6 +23,8 @@ pub const QUOTAS: &[Row] = &[
     ("quorate.v1.Gate/End", 8, 60),
     ("quorate.v1.Gate/AddNote", 8, 60),
     ("quorate.v1.Query/WhatIf", 8, 600),
+    ("quorate.v1.Query/GetNetwork", 4, 300),
+    ("quorate.v1.Query/GetPath", 4, 300),
     ("quorate.v1.Query/ListRisks", 2, 30),
     ("quorate.v1.Query/GetVerdict", 2, 120),
     ("quorate.v1.Query/ListVerdicts", 2, 120),

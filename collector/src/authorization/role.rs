@@ -109,6 +109,14 @@ pub const MATRIX: &[Row] = &[
         [No, OwnCluster, OwnCluster, OwnCluster],
     ),
     (
+        "quorate.v1.Query/GetNetwork",
+        [No, OwnCluster, OwnCluster, OwnCluster],
+    ),
+    (
+        "quorate.v1.Query/GetPath",
+        [No, OwnCluster, OwnCluster, OwnCluster],
+    ),
+    (
         "quorate.v1.Query/ListEvents",
         [No, OwnCluster, OwnCluster, OwnCluster],
     ),

@@ -14,6 +14,7 @@ pub(crate) mod incidents;
 pub(crate) mod judged_verdict;
 pub(crate) mod lease;
 mod lookup;
+pub(crate) mod network;
 pub(crate) mod node_questions;
 pub mod query;
 pub mod receivers;

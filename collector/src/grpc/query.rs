@@ -25,6 +25,7 @@ use crate::clusters::keepers::Keepers;
 use crate::grpc::glance::{bonds, glance, link_matrix, subsystems, votes};
 use crate::grpc::history;
 use crate::grpc::incidents::incidents;
+use crate::grpc::network::{network, path};
 use crate::grpc::receivers::{self, ReceiverHealth, Receivers};
 use crate::grpc::what_if::{risks, what_if};
 use crate::keeper::Now;
@@ -122,6 +123,36 @@ impl Query for QueryService {
         });
         let facts = facts.collect();
         Ok(Response::new(v1::GetReportResponse { facts }))
+    }
+
+    async fn get_network(
+        &self,
+        request: Request<v1::GetNetworkRequest>,
+    ) -> Result<Response<v1::GetNetworkResponse>, Status> {
+        let (asker, turn) = (asker(&request)?, turn(&request));
+        let wanted = request.into_inner();
+        let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
+        let declared = self.keepers.declared().clone();
+        let trace = move || {
+            let _turn = turn;
+            network(&keeper.view(), &declared, &wanted.node, keeper.now())
+        };
+        run_blocking(trace).await.map(Response::new)
+    }
+
+    async fn get_path(
+        &self,
+        request: Request<v1::GetPathRequest>,
+    ) -> Result<Response<v1::GetPathResponse>, Status> {
+        let (asker, turn) = (asker(&request)?, turn(&request));
+        let wanted = request.into_inner();
+        let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
+        let declared = self.keepers.declared().clone();
+        let trace = move || {
+            let _turn = turn;
+            path(&keeper.view(), &declared, &wanted, keeper.now())
+        };
+        run_blocking(trace).await.map(Response::new)
     }
 
     async fn what_if(

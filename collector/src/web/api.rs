@@ -109,6 +109,11 @@ async fn object(
                 ..status.into_inner()
             })
         }
+        "network" => {
+            let node = values(query, "node").pop().unwrap_or_default();
+            let request = v1::GetNetworkRequest { cluster, node };
+            json::to_line(maker.services.query().get_network(request).await?.get_ref())
+        }
         "risks" => json::to_line(maker.risks()?),
         "what-if" => {
             let failures = web_ui::failure::from_words(&values(query, "down"));

@@ -56,6 +56,12 @@ const ALL: &[ApiRow] = &[
         SchemaGenerator::subschema_for::<v1::GetStatusResponse>,
     ),
     row(
+        "network",
+        "As `quorate network --json`",
+        &[("node", NODE)],
+        SchemaGenerator::subschema_for::<v1::GetNetworkResponse>,
+    ),
+    row(
         "risks",
         "As `quorate risks --json`",
         &[],

@@ -30,6 +30,7 @@ use crate::clusters::keepers::Keepers;
 use crate::declarations::Declarations;
 use crate::grpc::gate::GateService;
 use crate::grpc::judged_verdict::basis;
+use crate::grpc::network::network;
 use crate::grpc::node_questions;
 use crate::grpc::query::run_blocking;
 use crate::grpc::what_if::risks;
@@ -66,6 +67,7 @@ pub(super) struct VerdictOutlook {
     /// The simulated effect of each single failure, or the reason why the simulation is not
     /// possible.
     pub(super) risks: Result<v1::ListRisksResponse, Status>,
+    pub(super) network: v1::GetNetworkResponse,
     pub(super) cabling: Cabling,
     pub(super) settings: Vec<NodeSetting>,
 }
@@ -230,6 +232,7 @@ impl Judging {
                 judged,
                 take_downs: nodes.chain(switches).collect(),
                 risks: risks(&view, &declared, false, now),
+                network: network(&view, &declared, "", now)?,
                 cabling,
                 settings: NodeSetting::of(&view.seen, now),
             })
@@ -245,6 +248,7 @@ impl VerdictOutlook {
             judged: Instant::now(),
             take_downs: Vec::new(),
             risks: Err(why),
+            network: v1::GetNetworkResponse::default(),
             cabling: Cabling::default(),
             settings: Vec::new(),
         }

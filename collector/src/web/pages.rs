@@ -14,6 +14,7 @@ use web_ui::incidents::IncidentsPage;
 use web_ui::links::Links;
 use web_ui::maintenance::{BeginForm, MaintenancePage};
 use web_ui::map::MapPage;
+use web_ui::network::NetworkPage;
 use web_ui::notice::ErrorPage;
 use web_ui::now::{NowPage, TakeDown, TakeDownAnswer, TakeDownTarget};
 use web_ui::region::{Page, PageContext};
@@ -161,6 +162,10 @@ impl PageMaker {
                     rule: Some(rule),
                 }))
             }
+            PagePlace::Network => Ok(rendered(&NetworkPage {
+                context: self.context(),
+                network: &self.outlook()?.network,
+            })),
             PagePlace::Links => Ok(rendered(&CorosyncPage {
                 context: self.context(),
                 status: &self.status().await?,

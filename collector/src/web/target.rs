@@ -15,6 +15,7 @@ pub(super) struct Target {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum PagePlace {
     Now,
+    Network,
     Links,
     Map,
     /// The simulation page, with the failures to simulate as they are written in the URL.
@@ -51,6 +52,7 @@ impl Target {
         let value = |key: &str| values(query, key).pop().unwrap_or_default();
         let place = match words.as_slice() {
             [""] => PagePlace::Now,
+            ["network"] => PagePlace::Network,
             ["links"] => PagePlace::Links,
             ["map"] => PagePlace::Map,
             ["what-if"] => PagePlace::WhatIf(values(query, "down")),

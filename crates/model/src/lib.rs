@@ -42,5 +42,6 @@ pub mod recovery;
 // Views for display.
 pub mod glance;
 pub mod history;
+pub mod network;
 pub mod risks;
 pub mod why;

@@ -70,6 +70,7 @@ impl Around<'_> {
         let links = self.links;
         let tabs = [
             (Tab::Now, "Now", links.now()),
+            (Tab::Network, "Network", links.network()),
             (Tab::Links, "Links", links.matrix()),
             (Tab::Map, "Map", links.map()),
             (Tab::WhatIf, "What if", links.what_if(&[])),

@@ -28,6 +28,7 @@ pub mod incident;
 pub mod incidents;
 pub mod maintenance;
 pub mod map;
+pub mod network;
 pub mod now;
 pub mod risks;
 pub mod what_if;

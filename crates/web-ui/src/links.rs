@@ -42,6 +42,10 @@ impl Links {
         self.address("/links", &[])
     }
 
+    pub fn network(&self) -> String {
+        self.address("/network", &[])
+    }
+
     pub fn map(&self) -> String {
         self.address("/map", &[])
     }

@@ -38,6 +38,7 @@ impl Region {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tab {
     Now,
+    Network,
     Links,
     Map,
     WhatIf,

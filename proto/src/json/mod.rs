@@ -1,9 +1,9 @@
 //! The JSON form of answers, for `--json` and the HTTP API.
 //!
 //! The protobuf message is the one type of an answer. `cargo xtask gen` derives `Serialize` and
-//! `JsonSchema` for every message in query.proto, gate.proto, alerts.proto and subject.proto whose
-//! name does not end in `Request`, and for the types that these contain. Comments in the .proto
-//! files become the descriptions in the schema.
+//! `JsonSchema` for every message in query.proto, network.proto, gate.proto, alerts.proto and
+//! subject.proto whose name does not end in `Request`, and for the types that these contain.
+//! Comments in the .proto files become the descriptions in the schema.
 //!
 //! | in the .proto file | in JSON |
 //! | --- | --- |

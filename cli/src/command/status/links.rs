@@ -5,7 +5,7 @@ use facts::name_list::listed;
 use proto::link_matrix::LinkMark;
 use proto::v1::{LinkMatrix, LinkRows};
 
-use super::grid::{Cell, GridColumn};
+use crate::command::grid::{Cell, GridColumn};
 use crate::terminal::{self, BAD, DOUBTFUL, PLAIN};
 
 /// The most disconnected node pairs listed by name for one link. More are summarised.

@@ -1,6 +1,5 @@
 //! `quorate status`: the cluster at a glance: votes, what is wrong, links, bonds, nodes.
 
-mod grid;
 mod links;
 mod nodes;
 mod receivers;

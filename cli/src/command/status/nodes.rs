@@ -8,8 +8,8 @@ use facts::report::Family;
 use model::cluster::limit_ms;
 use proto::v1;
 
-use super::grid::{self, Cell, GridColumn, INDENT};
 use super::links::MatrixView;
+use crate::command::grid::{self, Cell, GridColumn, INDENT};
 use crate::terminal::{self, BAD, DOUBTFUL, GOOD, PLAIN};
 
 /// The maximum age of a usable corosync reading.

@@ -10,9 +10,9 @@ use jiff::Timestamp;
 use model::rule::{self, Urgency};
 use proto::v1;
 
-use super::grid::INDENT;
 use super::nodes::render_nodes;
 use super::receivers;
+use crate::command::grid::INDENT;
 use crate::command::severity;
 use crate::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, PLAIN};
 

@@ -10,7 +10,7 @@ use facts::bond::{Bond, BondMode, BondPort, Churn, Duplex, is_timed_out};
 use facts::hardware_address::HardwareAddress;
 use facts::name::NodeName;
 
-pub(super) fn is_lacp(bond: &Bond) -> bool {
+pub(crate) fn is_lacp(bond: &Bond) -> bool {
     bond.mode == Some(BondMode::Ieee8023ad)
 }
 
@@ -20,7 +20,7 @@ pub(super) fn up(bond: &Bond) -> impl Iterator<Item = &BondPort> {
 
 /// Returns whether the port or its partner receives no LACP frames. Without the port states, that is
 /// known only after a minute, when LACP has given up looking for a partner.
-pub(super) fn is_unanswered(port: &BondPort) -> bool {
+pub(crate) fn is_unanswered(port: &BondPort) -> bool {
     let mut states = [port.actor_port_state, port.partner_port_state]
         .into_iter()
         .flatten();
@@ -42,7 +42,7 @@ pub(super) fn partners(bond: &Bond) -> BTreeMap<&HardwareAddress, Vec<&BondPort>
 
 /// Returns the ports that are up but outside the active aggregator. Ports without a partner are
 /// left out: each is expected to have its own aggregator.
-pub(super) fn outside(bond: &Bond) -> Vec<&BondPort> {
+pub(crate) fn outside(bond: &Bond) -> Vec<&BondPort> {
     let answered =
         || up(bond).filter(|port| !port.partner_mac.as_ref().is_some_and(|mac| mac.is_zero()));
     let mut sizes: BTreeMap<u32, usize> = BTreeMap::new();

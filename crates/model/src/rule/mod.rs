@@ -12,7 +12,7 @@ mod configured;
 #[cfg(test)]
 pub(crate) mod ha_testing;
 pub(crate) mod ha_view;
-mod lacp;
+pub(crate) mod lacp;
 mod lowered_votes;
 pub(crate) mod membership;
 mod outage;

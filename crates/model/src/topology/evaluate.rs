@@ -141,10 +141,36 @@ impl Graph {
 
     /// Returns the present state of one of a node's needs, as far as the node's own part goes.
     pub fn state(&self, name: &NodeName, need: &Need) -> PathState {
-        let failures = Failures::default();
+        self.state_after(name, need, &Failures::default())
+    }
+
+    /// Like [`Self::state`], after some failures.
+    pub(crate) fn state_after(
+        &self,
+        name: &NodeName,
+        need: &Need,
+        failures: &Failures,
+    ) -> PathState {
         let node = self.nodes.get(name);
         node.map_or(PathState::Unknown, |it| {
-            Local::new(self, name, it, &failures).need(need)
+            Local::new(self, name, it, failures).need(need)
+        })
+    }
+
+    /// Returns whether two nodes reach each other by these needs of this graph, after some failures.
+    /// `None` if the needs belong to different networks.
+    pub(crate) fn state_between(&self, ends: [&Need; 2], failures: &Failures) -> Option<PathState> {
+        if ends.iter().any(|need| !need.is_traced()) {
+            return Some(PathState::Unknown);
+        }
+        self.networks.iter().find_map(|network| {
+            let members: Vec<_> = self.members(network).collect();
+            let [one, other] = ends.map(|need| {
+                let mut needs = members.iter().map(|(_, _, it)| *it);
+                needs.position(|it| std::ptr::eq(it, need))
+            });
+            let (one, other) = one.zip(other)?;
+            Some(self.reachability(&members, failures).get(one, other))
         })
     }
 

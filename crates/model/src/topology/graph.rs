@@ -134,14 +134,28 @@ impl FarEnd {
 
 /// A node's fresh facts while it reports, and its last known ones while it is silent.
 #[derive(Clone, Copy)]
-pub(super) struct Reporter<'a> {
+pub(crate) struct Reporter<'a> {
     pub(super) node: &'a Node,
     pub(super) fresh: Option<FreshNode<'a>>,
 }
 
 impl<'a> Reporter<'a> {
-    pub(super) fn name(&self) -> &'a NodeName {
+    pub(crate) fn new(cluster: &'a Cluster, node: &'a Node, now: Now) -> Self {
+        let is_speaking = node.is_speaking(now);
+        let fresh = is_speaking.then_some(FreshNode { cluster, node, now });
+        Self { node, fresh }
+    }
+
+    pub(crate) fn name(&self) -> &'a NodeName {
         &self.node.name
+    }
+
+    /// Traces guest networks that the node may not need yet. Empty if its interfaces are unknown.
+    pub(crate) fn guest_needs(&self, purposes: &[Purpose]) -> Vec<Need> {
+        let Some(view) = self.view() else {
+            return Vec::new();
+        };
+        purposes.iter().map(|it| guest_network(&view, it)).collect()
     }
 
     fn is_complete(&self) -> bool {
@@ -231,14 +245,7 @@ impl Graph {
     fn build(cluster: &Cluster, now: Now) -> Self {
         let nodes = cluster.nodes.values();
         let nodes = nodes.filter(|node| node.seen.hearing != Hearing::Revoked);
-        let reporters = Vec::from_iter(nodes.map(|node| {
-            Reporter {
-                node,
-                fresh: node
-                    .is_speaking(now)
-                    .then_some(FreshNode { cluster, node, now }),
-            }
-        }));
+        let reporters = Vec::from_iter(nodes.map(|node| Reporter::new(cluster, node, now)));
         let views = Vec::from_iter(reporters.iter().map(|node| (*node, node.view())));
         let directory = Directory::new(&views);
         let users = Vec::from_iter(reporters.iter().map(|it| storage_users(it, &directory)));

@@ -93,6 +93,12 @@ pub(super) fn fits(columns: &[GridColumn], width: usize) -> bool {
     INDENT + before + last <= width
 }
 
+/// Whether the table fits into `width` without wrapping its last column.
+pub(super) fn fits_unwrapped(columns: &[GridColumn], width: usize) -> bool {
+    let widths = columns.iter().map(|column| column.width() + BETWEEN);
+    INDENT + widths.sum::<usize>().saturating_sub(BETWEEN) <= width
+}
+
 pub(super) fn set(columns: &[GridColumn], width: usize) -> String {
     let Some((last, before)) = columns.split_last() else {
         return String::new();

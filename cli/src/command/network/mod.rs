@@ -1,0 +1,85 @@
+//! `quorate network`: each network, and how each node is attached to it.
+
+use std::process::ExitCode;
+
+use proto::network_layout::{self, Line, Tone};
+use proto::v1;
+
+use crate::client::{Client, ClientArgs, ClientError};
+use crate::command::network_table::{line, table};
+use crate::{answer, terminal};
+
+/// Show each network with its ports, bonds, speeds, MTUs and VLANs
+///
+/// Nodes that are set up alike share one row, and `*` marks a value that differs from the other nodes. The last
+/// table shows on which nodes each guest VLAN works. The exit code says only if the collector answered.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  quorate network
+  quorate network pve-03
+  quorate network --json | jq '.networks[] | {name, state}'
+
+Exit codes:
+   0  the collector answered
+   3  no answer: no operator's file, no collector that answers, an unknown
+      cluster or node
+  64  wrong usage")]
+pub(crate) struct Args {
+    /// Only this node, with its addresses and unused ports
+    node: Option<String>,
+    /// The cluster, by name or id, if the collector has several
+    #[arg(
+        long,
+        value_name = "CLUSTER",
+        default_value = "",
+        hide_default_value = true
+    )]
+    cluster: String,
+    #[command(flatten)]
+    client_args: ClientArgs,
+    /// Print one JSON object, with every node by itself
+    #[arg(long)]
+    json: bool,
+}
+
+pub(crate) fn run(args: &Args) -> ExitCode {
+    answer::give(ask(args), args.json)
+}
+
+fn ask(args: &Args) -> Result<String, ClientError> {
+    let request = v1::GetNetworkRequest {
+        cluster: args.cluster.clone(),
+        node: args.node.clone().unwrap_or_default(),
+    };
+    let network = Client::new(&args.client_args)?.network(&request)?;
+    Ok(if args.json {
+        answer::to_line(&network)
+    } else {
+        render(&network, terminal::width())
+    })
+}
+
+fn render(network: &v1::GetNetworkResponse, width: Option<usize>) -> String {
+    let mut text = line(&network_layout::summary(network), "", width);
+    for node in network.nodes.iter().filter(|node| !node.is_current) {
+        let shown = node.last_read_unix_ms.map_or_else(String::new, |at| {
+            format!("; its rows are from {}", terminal::moment(at))
+        });
+        let words = format!("{} does not report its network{shown}", node.node);
+        text += &line(&Line::new(words, Tone::Unknown), "", width);
+    }
+    let tables = network_layout::networks(network);
+    for one in tables.iter().chain(&network_layout::guest_vlans(network)) {
+        text += &table(one, width);
+    }
+    if let [node] = network.nodes.as_slice()
+        && let Some(unused) = network_layout::unused_ports(node)
+    {
+        text += &table(&unused, width);
+    }
+    if tables.iter().any(network_layout::Table::has_differences) {
+        text += "\n* differs from the other nodes\n";
+    }
+    text
+}

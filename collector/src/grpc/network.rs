@@ -1,0 +1,38 @@
+//! Answers the `network` and `path` queries from the current view of a cluster.
+
+use model::network::{Overview, Trace};
+use proto::v1;
+use tonic::Status;
+
+use crate::declarations::Declarations;
+use crate::keeper::Now;
+use crate::keeper::view::ClusterView;
+
+/// Describes the networks of one node, or of all if `node` is empty.
+pub(crate) fn network(
+    view: &ClusterView,
+    declared: &Declarations,
+    node: &str,
+    now: Now,
+) -> Result<v1::GetNetworkResponse, Status> {
+    let scene = declared.scene(&view.seen, now);
+    let overview = match node {
+        "" => Ok(Overview::new(&scene, &view.found)),
+        name => Overview::of_node(&scene, &view.found, name),
+    };
+    let overview = overview.map_err(|unknown| Status::not_found(unknown.to_string()))?;
+    Ok((&overview).into())
+}
+
+pub(crate) fn path(
+    view: &ClusterView,
+    declared: &Declarations,
+    wanted: &v1::GetPathRequest,
+    now: Now,
+) -> Result<v1::GetPathResponse, Status> {
+    let scene = declared.scene(&view.seen, now);
+    let to = Some(wanted.destination.as_str()).filter(|name| !name.is_empty());
+    let trace = Trace::new(&scene, &view.found, &wanted.source, to);
+    let trace = trace.map_err(|unknown| Status::not_found(unknown.to_string()))?;
+    Ok((&trace).into())
+}

@@ -1,0 +1,13 @@
+//! Lays out networks and paths as tables, which the terminal and the web page only have to draw.
+
+mod grid;
+mod hops;
+mod networks;
+mod table;
+#[cfg(test)]
+mod tests;
+
+pub use grid::guest_vlans;
+pub use hops::path;
+pub use networks::{networks, summary, unused_ports};
+pub use table::{Line, Row, Table, Tone};
