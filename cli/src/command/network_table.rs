@@ -15,18 +15,17 @@ pub(super) fn table(table: &Table, width: Option<usize>) -> String {
     }
     let mut text = format!("\n{}", terminal::wrap(&heading, 2, width));
     let room = width.unwrap_or(usize::MAX);
-    let mut columns = Vec::new();
+    let mut shown: Vec<usize> = Vec::new();
     for index in 0..table.heads.len() {
-        columns.push(column(table, index));
-        if columns.len() > 2 && !grid::fits_unwrapped(&columns, room) {
-            let next = columns.pop();
-            text += &grid::set(&columns, room);
-            columns.truncate(1);
-            columns.extend(next);
+        let wider = Vec::from_iter(shown.iter().copied().chain([index]));
+        if shown.len() > 1 && !grid::fits_unwrapped(&columns(table, &wider), room) {
+            text += &grid::set(&columns(table, &shown), room);
+            shown.truncate(1);
         }
+        shown.push(index);
     }
     if !table.rows.is_empty() {
-        text += &grid::set(&columns, room);
+        text += &grid::set(&columns(table, &shown), room);
     }
     for note in &table.notes {
         text += &line(note, "  - ", width);
@@ -40,16 +39,20 @@ pub(super) fn line(line: &Line, prefix: &str, width: Option<usize>) -> String {
     terminal::wrap(&text, prefix.len().max(2), width)
 }
 
-/// Builds one column. Each row takes as many lines as its tallest cell.
-fn column(table: &Table, index: usize) -> GridColumn {
-    let mut cells = Vec::new();
-    for row in &table.rows {
-        let height = row.cells.iter().map(Vec::len).max().unwrap_or_default();
-        let line = |number: usize| row.cells.get(index)?.get(number);
-        cells.extend((0..height).map(|number| line(number).map(cell).unwrap_or_default()));
-    }
-    let head = table.heads.get(index).map_or("", String::as_str);
-    GridColumn::new(&terminal::foreign(head), cells)
+/// Builds these columns. Each row takes as many lines as its tallest cell among them.
+fn columns(table: &Table, shown: &[usize]) -> Vec<GridColumn> {
+    let column = |index: &usize| {
+        let mut cells: Vec<Cell> = Vec::new();
+        for row in &table.rows {
+            let heights = shown.iter().filter_map(|it| row.cells.get(*it));
+            let end = cells.len() + heights.map(Vec::len).max().unwrap_or_default();
+            cells.extend(row.cells.get(*index).into_iter().flatten().map(cell));
+            cells.resize(end, Cell::default());
+        }
+        let head = table.heads.get(*index).map_or("", String::as_str);
+        GridColumn::new(&terminal::foreign(head), cells)
+    };
+    shown.iter().map(column).collect()
 }
 
 fn cell(line: &Line) -> Cell {

@@ -70,6 +70,12 @@ impl NetworkPage<'_> {
         }
     }
 
+    /// Renders a list of names so that a line does not end at a hyphen inside one.
+    fn unbroken(names: &str) -> Html {
+        let word = |word: &str| format!("<span>{}</span>", text::escape(word));
+        Safe(Vec::from_iter(names.split(' ').map(word)).join(" "))
+    }
+
     /// Renders a value or a state. The page's script withdraws good news when live updates stop.
     fn line(line: &Line) -> Html {
         let words = text::escape(&line.text);

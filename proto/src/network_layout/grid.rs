@@ -7,6 +7,8 @@ use crate::v1::{GetNetworkResponse, GuestVlan, NeedState};
 
 /// With more VLANs than this, those of one bridge that work on the same nodes share a row.
 const MAX_SEPARATE_ROWS: usize = 16;
+/// The maximum number of VLANs on one line of a shared row.
+const VLANS_PER_LINE: usize = 10;
 
 /// Lays out where a guest in each VLAN has its network. `None` if there are no guests.
 pub fn guest_vlans(response: &GetNetworkResponse) -> Option<Table> {
@@ -25,15 +27,14 @@ pub fn guest_vlans(response: &GetNetworkResponse) -> Option<Table> {
         (vlan.bridge.clone(), Vec::from_iter(states.copied()), own)
     });
     let rows = rows.into_iter().map(|((bridge, states, _), group)| {
-        let ids = listed(group.iter().map(|(_, vlan)| id(vlan)));
+        let ids = Vec::from_iter(group.iter().map(|(_, vlan)| id(vlan)));
+        let ids = ids.chunks(VLANS_PER_LINE).map(listed).map(Line::plain);
         let nodes = group.iter().flat_map(|(_, vlan)| &vlan.nodes);
         let guests: u64 = nodes.map(|it| u64::from(it.guests)).sum();
-        let mut cells = Vec::from([bridge, ids, guests.to_string()].map(Line::plain));
-        cells.extend(states.into_iter().map(answer));
-        Row {
-            node: None,
-            cells: cells.into_iter().map(|line| vec![line]).collect(),
-        }
+        let guests = Line::plain(guests.to_string());
+        let mut cells = vec![vec![Line::plain(bridge)], ids.collect(), vec![guests]];
+        cells.extend(states.into_iter().map(|state| vec![answer(state)]));
+        Row { node: None, cells }
     });
     let mut notes = Notes::default();
     for it in vlans.iter().flat_map(|vlan| &vlan.nodes) {

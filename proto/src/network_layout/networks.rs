@@ -104,10 +104,12 @@ fn network(network: &Network, is_one_node: bool) -> Table {
     let all = &network.attachments;
     let values = |it: &Attachment| COLUMNS.map(|column| (column.cell)(it));
     let usual = COLUMNS.map(|column| usual(&column, all));
+    let has_states = all.iter().any(|it| it.state != network.state);
     let mut rows = Vec::new();
     for ((values, state), group) in grouped(all, |it| (values(it), it.state())) {
         let mut cells = Vec::from(values);
-        for (cell, usual) in cells.iter_mut().zip(&usual) {
+        let has_ports = group.iter().all(|it| !it.ports.is_empty());
+        for (cell, usual) in cells.iter_mut().zip(&usual).filter(|_| has_ports) {
             if let Some(usual) = usual {
                 mark(cell, usual);
             }
@@ -117,12 +119,12 @@ fn network(network: &Network, is_one_node: bool) -> Table {
         }
         let mut nodes = vec![Line::plain(listed(group.iter().map(|it| &it.node)))];
         let only = group.first().filter(|_| group.len() == 1);
-        cells.push(vec![table::state(state)]);
         if is_one_node {
             let address = only.and_then(|it| it.address.as_ref());
             nodes.extend(address.map(Line::plain));
         }
         cells.insert(0, nodes);
+        cells.extend(has_states.then(|| vec![table::state(state)]));
         let node = only.filter(|_| !is_one_node).map(|it| it.node.clone());
         rows.push(Row { node, cells });
     }
@@ -134,7 +136,10 @@ fn network(network: &Network, is_one_node: bool) -> Table {
     Table {
         title: capitalized(&network.name),
         state: Some(table::state(network.state())),
-        heads: heads.chain(["State"]).map(str::to_owned).collect(),
+        heads: heads
+            .chain(has_states.then_some("State"))
+            .map(str::to_owned)
+            .collect(),
         rows,
         notes: notes.lines(),
     }
@@ -156,7 +161,11 @@ fn usual(column: &Column, all: &[Attachment]) -> Option<Vec<Line>> {
     }
 }
 
-fn mark(cell: &mut [Line], usual: &[Line]) {
+fn mark(cell: &mut Vec<Line>, usual: &[Line]) {
+    // A missing port or bond needs a line that can be marked.
+    if cell.len() < usual.len() {
+        cell.push(Line::plain("-"));
+    }
     for (index, line) in cell.iter_mut().enumerate() {
         let differs = usual.get(index).is_none_or(|it| it.text != line.text);
         if differs && line.tone == Tone::Plain && !line.text.is_empty() {

@@ -85,7 +85,7 @@ pub(super) fn port(port: &NetworkPort) -> Line {
 pub(super) fn speed(port: &NetworkPort) -> String {
     match port.speed_mbps {
         None => String::new(),
-        Some(mbps @ ..1_000) => format!("{mbps}M"),
+        Some(mbps @ 0..1_000) => format!("{mbps}M"),
         Some(mbps) => format!("{}G", f64::from(mbps) / 1_000.0),
     }
 }

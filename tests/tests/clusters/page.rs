@@ -122,6 +122,7 @@ fn every_page_is_whole(browser: &Browser) {
         "/",
         "/links",
         "/map",
+        "/network",
         "/what-if",
         "/risks",
         "/node/pve-01",
@@ -290,7 +291,17 @@ fn a_cut_cable_is_shown_and_acknowledged(cluster: &mut TestCluster, browser: &Br
     submit(browser, "acknowledge", &[]);
     submit(browser, "silence", &[]);
     assert!(incident().acknowledgement.is_some() && incident().silence.is_some());
+    open(browser, "/network");
+    let is_listed =
+        "document.getElementById('networks').innerText.includes('pve-03: eth1 is down')";
+    wait_for(browser, "the cut cable on the network page", is_listed);
+    is_whole(browser, "the network page with a cut cable");
     cluster.rack.plug_cable("pve-03", DYING).unwrap();
+    wait_for(
+        browser,
+        "the repair without a reload",
+        &format!("!{is_listed}"),
+    );
 }
 
 fn a_wall_and_a_page_without_script_keep_no_old_verdict(cluster: &TestCluster, browser: &Browser) {

@@ -9,7 +9,9 @@ use super::{Attachment, NeedState, Port, PortState};
 use crate::finding::{Finding, Thing};
 use crate::purpose::Purpose;
 use crate::scene::Scene;
-use crate::topology::{Failures, Need, PathState, PortFailure, Reporter, SwitchOf, storages};
+use crate::topology::{
+    Failures, Need, PathState, PortFailure, Reporter, SwitchId, SwitchOf, storages,
+};
 use crate::unknown_name::UnknownName;
 use facts::guests::Guest;
 use facts::name::{IfaceName, NodeName};
@@ -72,13 +74,8 @@ impl Trace {
             (Some(typed), _) => {
                 let ids = configured.iter().map(|it| it.id.as_str());
                 let nodes = survey.nodes.iter().map(|it| it.name().as_str());
-                return Err(match guest {
-                    Some(_) => UnknownName::new("storage", typed, ids),
-                    None => {
-                        let others = nodes.filter(|it| *it != from);
-                        UnknownName::new("another node or storage", typed, others.chain(ids))
-                    }
-                });
+                let others = nodes.filter(|it| guest.is_none() && *it != from);
+                return Err(UnknownName::new("destination", typed, others.chain(ids)));
             }
             (None, Some(guest)) => storages(guest).collect(),
             (None, None) => {
@@ -337,7 +334,8 @@ impl Way<'_> {
     fn add_redundancy(&self, route: &mut Route, ends: &[(NodeName, Attachment)]) {
         let topology = &self.survey.topology;
         let mut cases: Vec<(Thing, Failures)> = Vec::new();
-        let (mut switches, mut unplaced) = (BTreeSet::new(), Failures::default());
+        let mut switches: BTreeSet<&SwitchId> = BTreeSet::new();
+        let mut unplaced = Failures::default();
         for (node, attachment) in ends {
             for port in usable(attachment) {
                 let thing = Thing::Iface(node.clone(), port.name.clone());

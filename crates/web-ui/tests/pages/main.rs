@@ -8,6 +8,7 @@
 
 mod captured;
 mod checks;
+mod network;
 mod sample;
 
 use std::fs;
