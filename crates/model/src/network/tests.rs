@@ -5,7 +5,9 @@ use crate::finding::{Finding, Severity, Thing};
 use crate::fleet::Hearing;
 use crate::purpose::Purpose;
 use crate::rule;
+use facts::ceph::{Ceph, CephNetworks};
 use facts::reading::Reading;
+use facts::storage::StorageKind;
 
 use NeedState::{Absent, Broken, Degraded, Unknown, Working};
 
@@ -15,6 +17,16 @@ iface vmbr1 inet static
  address 10.15.0.{n}/24
  bridge-ports nic1 nic2
  bridge-stp on
+";
+const ROUTED: &str = "
+auto nic1
+iface nic1 inet static
+ address 10.15.0.{n}/24
+ up ip route add 10.15.0.{next}/32 dev nic1
+auto nic2
+iface nic2 inet static
+ address 10.15.0.{n}/24
+ up ip route add 10.15.0.{previous}/32 dev nic2
 ";
 
 fn overview(fixture: &ClusterFixture) -> Overview {
@@ -339,4 +351,59 @@ fn unknown_ends_are_errors() {
         error("102", "nsa"),
         "cannot find destination nsa; did you mean nas?"
     );
+}
+
+#[test]
+fn cut_cable_of_a_routed_mesh_breaks_one_pair() {
+    let mut fixture = layout(3, &format!("{STOCK}{ROUTED}"), &["10.15.0"], &["sw-m"]);
+    pull(&mut fixture, "pve-01", "nic1");
+    pull(&mut fixture, "pve-02", "nic2");
+    assert_eq!(link_0(&fixture, "pve-01", "pve-02").state, Broken);
+    let whole = link_0(&fixture, "pve-01", "pve-03");
+    assert_eq!(labels(&whole.single_points), "pve-01/nic2, pve-03/nic1");
+}
+
+#[test]
+fn open_vswitch_is_traced_to_its_ports() {
+    let it = attachment(&open_vswitch(), &Purpose::Corosync(0), "pve-01");
+    assert_eq!(it.vlans, [20]);
+    assert!(it.uses(&iface("bond0")) && it.ports.len() == 2, "{it:#?}");
+}
+
+/// Turns the storage `nas` into one without a server.
+fn without_server(kind: &StorageKind) -> ClusterFixture {
+    let mut fixture = separate();
+    fixture.edit_all(|_, report| {
+        let storage = &mut value(&mut report.storage).configured.as_mut().unwrap()[0];
+        (storage.kind, storage.server) = (kind.clone(), None);
+    });
+    fixture
+}
+
+#[test]
+fn local_storage_needs_no_path() {
+    let traced = trace(&without_server(&StorageKind::Zfs), "102", None);
+    let route = &traced.routes[0];
+    assert_eq!((route.state, route.ends.len()), (Working, 0));
+}
+
+#[test]
+fn path_to_ceph_has_the_smallest_mtu_of_all_nodes() {
+    let mut fixture = without_server(&StorageKind::Rbd);
+    fixture.edit_all(|_, report| {
+        report.ceph = known(Ceph {
+            networks: Some(CephNetworks {
+                public: vec!["10.40.0.0/24".parse().unwrap()],
+                cluster: Vec::new(),
+            }),
+            ..Ceph::default()
+        });
+    });
+    fixture.edit("pve-03", |report| {
+        link(report, "nic2").mtu_bytes = Some(1_500);
+    });
+    let route = trace(&fixture, "102", None).routes.remove(0);
+    assert_eq!(labels(&route.single_points), "pve-02/nic2, switch sw-s");
+    let port = Thing::Iface(name("pve-03"), iface("nic2"));
+    assert_eq!(route.narrowest, Some((port, 1_500)));
 }
