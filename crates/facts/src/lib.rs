@@ -34,6 +34,7 @@ pub mod kernel;
 pub mod link;
 pub mod lldp;
 pub mod members;
+pub mod network_tests;
 pub mod ovs;
 pub mod packages;
 pub mod planned;

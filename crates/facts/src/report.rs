@@ -27,6 +27,7 @@ use crate::journal::Journal;
 use crate::link::Link;
 use crate::lldp::Neighbour;
 use crate::members::Members;
+use crate::network_tests::NetworkTests;
 use crate::ovs::Ovs;
 use crate::packages::Packages;
 use crate::power::Power;
@@ -267,6 +268,7 @@ families! {
     time: Time(Clock) every 120 s,
     host: Host(HostLoad) every 60 s,
     agent: Agent(Agent) every 60 s,
+    tests: Tests(NetworkTests) every 60 s,
 }
 
 impl Fact {

@@ -39,6 +39,9 @@ pub mod lease;
 pub mod maintenance;
 pub mod recovery;
 
+// Active tests of the network.
+pub mod network_test;
+
 // Views for display.
 pub mod glance;
 pub mod history;

@@ -12,6 +12,8 @@ pub(crate) mod network_testing;
 mod node;
 mod past;
 mod port_use;
+#[cfg(test)]
+pub(crate) mod tested_testing;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod witness;

@@ -13,7 +13,8 @@ use crate::kind::ReasonKind;
 use crate::purpose::{self, Purpose};
 use crate::request::Action;
 use crate::text::Text;
-use crate::topology::{Graph, Host, PathState};
+use crate::topology::tested::End;
+use crate::topology::{Failures, Graph, Host, PathState, Stack};
 use crate::whatif::{
     Certainty, Failure, Hypothesis, LossGroup, NeedLoss, NetworkLoss, Outcome, Part, WhatIf,
 };
@@ -224,7 +225,8 @@ fn untested_standbys(case: &Case<'_>, what_if: &mut WhatIf, dark: &Outcome) -> V
         return Vec::new();
     };
     let graph = &what_if.topology().graph;
-    let takeovers = graph.takeovers(&what_if.failures(&failed));
+    let failures = what_if.failures(&failed);
+    let takeovers = graph.takeovers(&failures);
     // Corosync does not depend on a standby port while one of its links is left alone.
     let keeps_a_link = |name: &NodeName| {
         let needs = graph
@@ -246,21 +248,13 @@ fn untested_standbys(case: &Case<'_>, what_if: &mut WhatIf, dark: &Outcome) -> V
     let mut untested: BTreeMap<(&NodeName, &IfaceName), Vec<_>> = BTreeMap::new();
     for (effect, stack, port) in &takeovers {
         let is_corosync = matches!(effect.need.purpose, Purpose::Corosync(_));
-        let past = case
-            .node(effect.node)
-            .and_then(|it| it.node.past.ports.get(*port));
-        let is_proven = past
-            .and_then(|it| it.duty.as_ref())
-            .is_some_and(|it| it.has_carried(&stack.through, stack.vlans.first().copied()));
+        let is_proven = is_proven(case, graph, &failures, (effect.node, *port), stack);
         if !is_proven && (effect.need.is_vital() || (is_corosync && !keeps_a_link(effect.node))) {
             let entry = untested.entry((effect.node, *port)).or_default();
             entry.push((&effect.need.purpose, *stack));
         }
     }
-    let reason = |((node, port), needs): (
-        (&NodeName, &IfaceName),
-        Vec<(&Purpose, &crate::topology::Stack)>,
-    )| {
+    let reason = |((node, port), needs): ((&NodeName, &IfaceName), Vec<(&Purpose, &Stack)>)| {
         let vlans: BTreeSet<_> = needs.iter().map(|(_, stack)| stack.vlans.first()).collect();
         let tagged = Vec::from_iter(vlans.iter().flatten());
         let vlans = match (tagged.as_slice(), vlans.contains(&None)) {
@@ -278,12 +272,38 @@ fn untested_standbys(case: &Case<'_>, what_if: &mut WhatIf, dark: &Outcome) -> V
         let subject = Thing::Iface(node.clone(), port.clone());
         Reason::warning(ReasonKind::StandbyUntested, subject, text)
             .remedy(
-                "Fail over by hand, one node at a time, and check guests and storage: `ip link set BOND type bond \
-                 active_slave PORT`, or `ovs-appctl bond/set-active-member BOND PORT`.",
+                "Run `quorate network test` with frame tests enabled. Or fail over by hand, one node at a time, and \
+                 check guests and storage: `ip link set BOND type bond active_slave PORT`, or `ovs-appctl \
+                 bond/set-active-member BOND PORT`.",
             )
             .undo("The same command with the former port.")
     };
     untested.into_iter().map(reason).collect()
+}
+
+/// Whether a port is known to carry the stack: from a frame test with ports that survive the failures,
+/// or else from its time as the active port. A test says nothing about a backup route.
+fn is_proven(
+    case: &Case<'_>,
+    graph: &Graph,
+    failures: &Failures,
+    (node, port): (&NodeName, &IfaceName),
+    stack: &Stack,
+) -> bool {
+    let stays = |end: &End| {
+        let failed = failures.interfaces.get(&end.node);
+        !failures.nodes.contains(&end.node) && failed.is_none_or(|it| !it.contains_key(&end.port))
+    };
+    let is_standby = stack
+        .ports
+        .iter()
+        .any(|it| it.name == *port && it.is_standby);
+    let tested = graph.tested.carries(node, port, stack, stays);
+    tested.filter(|_| is_standby).unwrap_or_else(|| {
+        let past = case.node(node).and_then(|it| it.node.past.ports.get(port));
+        past.and_then(|it| it.duty.as_ref())
+            .is_some_and(|it| it.has_carried(&stack.through, stack.vlans.first().copied()))
+    })
 }
 
 /// Warns if quorum or a node is at risk when the requested switches keep their links up but drop

@@ -72,6 +72,7 @@ pub mod corosync_tool_disagrees;
 pub mod corosync_two_quorate_parts;
 pub mod corosync_would_not_rejoin;
 pub mod dependency_inside;
+pub mod frame_tests_stopped;
 pub mod gateway_down;
 pub mod ha_disarmed;
 pub mod ha_lrm_lost_lock;
@@ -108,6 +109,7 @@ pub mod node_versions_differ;
 pub mod node_would_not_return;
 pub mod nodes_disagree;
 pub mod path_broken;
+pub mod path_test_failed;
 pub mod pmxcfs_failed;
 pub mod pmxcfs_silent;
 pub mod port_down;
@@ -283,6 +285,8 @@ registry! {
     Cluster(vlan_missing_on_switch),
     Cluster(vlan_not_seen),
     Cluster(path_broken),
+    Cluster(path_test_failed),
+    Node(frame_tests_stopped),
     Cluster(address_duplicate),
     Cluster(gateway_down),
     Cluster(ceph_unavailable),

@@ -10,6 +10,7 @@ use crate::finding::{Finding, Severity, Thing};
 use crate::purpose::Purpose;
 use crate::rule_spec::*;
 use crate::text::Text;
+use crate::topology::tested::Loss;
 use crate::topology::{Graph, Stack};
 use facts::name::{LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
@@ -96,8 +97,19 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     }
     paths
         .into_iter()
+        .filter(|(link, _)| !is_located(&graph, *link))
         .filter_map(|(link, paths)| finding(scene, link, &paths))
         .collect()
+}
+
+/// Whether an active test has found the port in use that drops the link's large frames.
+fn is_located(graph: &Graph, link: LinkNumber) -> bool {
+    graph.tested.drops.iter().any(|(end, loss)| {
+        let mut needs = graph.needs_at(end, *loss).into_iter();
+        *loss != Loss::All
+            && !graph.is_standby_port(&end.port_id())
+            && needs.any(|need| need.purpose == Purpose::Corosync(link))
+    })
 }
 
 /// Returns whether `totem.knet_mtu` is unset. If it is set, knet's MTU says nothing about the path.

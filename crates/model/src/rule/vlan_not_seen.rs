@@ -10,6 +10,7 @@ use crate::cluster::FreshNode;
 use crate::finding::{Finding, SETTLES_MS, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
+use crate::topology::tested::Loss;
 use facts::bridge::Bridge;
 use facts::guests::GuestNet;
 use facts::link::{BridgePortState, Link};
@@ -74,9 +75,21 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let segments = all.iter().flat_map(|one| one.addresses.keys());
         let segments: BTreeSet<Segment> = segments.copied().collect();
         let judged = all.iter().filter(|one| one.has_learnt);
+        let judged = judged.filter(|one| !is_located(scene, one));
         found.extend(judged.filter_map(|here| finding(here, &segments, all)));
     }
     found
+}
+
+/// Whether a frame test has found the fault already. It names the switch port and is certain.
+fn is_located(scene: &Scene<'_>, here: &Listener<'_>) -> bool {
+    let graph = scene.cluster.graph(scene.now);
+    graph.tested.drops.iter().any(|(end, loss)| {
+        let is_silent = end.vlan.is_some() && here.carries(end.vlan) && here.hears(end.vlan) == 0;
+        (&end.node, *loss) == (here.node.name(), Loss::All)
+            && is_silent
+            && !graph.needs_at(end, *loss).is_empty()
+    })
 }
 
 impl<'a> Listener<'a> {

@@ -461,6 +461,7 @@ impl<'a> Local<'a> {
             return PathState::Down;
         }
         let mut states = need.paths.iter().map(|path| match need.purpose {
+            _ if self.fails_over_in_vain(need, &path.stack) => PathState::Down,
             Purpose::Guests { .. } => self.guest_path(path),
             _ => self.path(path),
         });
@@ -479,6 +480,20 @@ impl<'a> Local<'a> {
             Basis::AnyAddress if states.all(|state| state == PathState::Down) => PathState::Down,
             Basis::AnyAddress | Basis::Untraced => PathState::Unknown,
         }
+    }
+
+    /// Whether the failures leave the need only ports that have failed their tests. A test never makes
+    /// a need count as lost already, because its result can be out of date.
+    fn fails_over_in_vain(&self, need: &Need, stack: &Stack) -> bool {
+        let tested = &self.graph.tested;
+        if tested.drops.is_empty() {
+            return false;
+        }
+        let breaks = |port: &StackPort| tested.breaks(self.name, &port.name, need, stack);
+        let mut ports = stack.ports.iter();
+        ports.any(|it| it.state != PathState::Down && !it.is_standby && !breaks(it))
+            && self.carrying(stack).next().is_some()
+            && self.carrying(stack).all(breaks)
     }
 
     /// Guests lose nothing with a cable that only leads to the guests of a node that is down. It

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::change::{self, Change};
 use super::directory::{Directory, uses};
 use super::stack::{is_port, is_veth, port_state};
+use super::tested::Tested;
 use super::trace::{Tracer, guest_network, storage_users};
 use super::view::NodeView;
 use super::{Need, PathState, cables};
@@ -28,7 +29,7 @@ const MAX_CARDS: usize = 1_024;
 const MAX_PORTS: usize = 64;
 
 /// The kinds of facts that the graph is built from.
-const INPUTS: [Family; 16] = [
+const INPUTS: [Family; 17] = [
     Family::Links,
     Family::Bonds,
     Family::Bridges,
@@ -45,6 +46,7 @@ const INPUTS: [Family; 16] = [
     Family::Ha,
     Family::Boot,
     Family::Tasks,
+    Family::Tests,
 ];
 
 /// The needs of all nodes with their paths, as far as the ports. It knows nothing of switches.
@@ -55,6 +57,7 @@ pub struct Graph {
     pub guests_by_mac: BTreeMap<HardwareAddress, u32>,
     /// The networks that join nodes.
     pub(super) networks: Vec<Network>,
+    pub tested: Tested,
 }
 
 #[derive(Debug, Default)]
@@ -283,6 +286,7 @@ impl Graph {
         }
         graph.join(&directory, &reporters);
         cables::find(&mut graph, &views);
+        graph.tested = Tested::new(&graph, &views);
         let nodes = reporters.iter().zip(&users);
         for (node, storages) in nodes.filter(|(node, _)| node.fresh.is_some()) {
             graph.predict(node, &directory, |view| trace(node, view, storages));

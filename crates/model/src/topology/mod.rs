@@ -12,6 +12,7 @@ mod cables;
 mod change;
 mod contradiction;
 mod directory;
+pub mod endpoints;
 mod evaluate;
 mod graph;
 mod need;
@@ -20,6 +21,7 @@ mod place;
 mod site;
 mod stack;
 mod switch;
+pub mod tested;
 #[cfg(test)]
 mod tests;
 mod trace;

@@ -2,6 +2,7 @@
 
 mod changes;
 mod meshes;
+mod tested;
 
 use super::*;
 use crate::cluster::network_testing::*;

@@ -1,0 +1,146 @@
+//! The results of a node's active network tests, and the steps in which a collector runs them.
+
+use core::net::IpAddr;
+use std::collections::BTreeSet;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::hardware_address::HardwareAddress;
+use crate::name::{IfaceName, LinkNumber, NodeName, VlanId};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NetworkTests {
+    /// The latest round of echo tests from this node.
+    pub echoes: Vec<Echo>,
+    /// `None` unless root has enabled frame tests on this node.
+    pub frames: Option<FrameTests>,
+}
+
+/// What became of the small and the full-size packets on one path, after several attempts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Delivery {
+    Lost,
+    SmallOnly,
+    Passed,
+}
+
+/// An echo test to an address of another node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Echo {
+    pub peer: NodeName,
+    pub source: IpAddr,
+    pub destination: IpAddr,
+    /// The size of the full-size packet, with its IP header.
+    pub bytes: u32,
+    /// `None` if the address has never answered. A firewall can be the reason.
+    pub delivery: Option<Delivery>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FrameTests {
+    /// The interval of periodic runs, if root allows them.
+    pub every_s: Option<u32>,
+    /// The ports in use that have a link.
+    pub ports: Vec<TestPort>,
+    pub stopped: Option<Stop>,
+    /// The latest results for the frames that other nodes sent to this one.
+    pub arrivals: Vec<Arrival>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TestPort {
+    pub name: IfaceName,
+    /// The source address of the port's test frames.
+    pub mac: HardwareAddress,
+    /// The port's bond, if the switch can deliver a frame to any port of it.
+    pub aggregate: Option<IfaceName>,
+    /// Whether the port has kept its link in its first test.
+    pub is_tried: bool,
+    /// Whether root allows tests although the cluster cannot spare the port.
+    pub is_named: bool,
+}
+
+/// The event that stopped frame tests until root enables them again.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Stop {
+    Carrier(IfaceName),
+    Corosync(LinkNumber),
+    /// The agent ended during the first test of this port.
+    Unfinished(IfaceName),
+}
+
+impl fmt::Display for Stop {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Carrier(port) => write!(f, "{port} lost its link during a test"),
+            Self::Corosync(link) => write!(f, "corosync link {link} lost a node during a test"),
+            Self::Unfinished(port) => write!(f, "the first test of {port} did not finish"),
+        }
+    }
+}
+
+/// Small and full-size frames from one port to another, in each of some VLANs.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Flow {
+    pub from: (NodeName, IfaceName),
+    pub to: (NodeName, IfaceName),
+    /// The payload of the full-size frames.
+    pub bytes: u32,
+    /// `None` stands for untagged frames.
+    pub vlans: Vec<Option<VlanId>>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Arrival {
+    pub flow: Flow,
+    pub delivery: Delivery,
+    /// Whether the result is younger than [`Self::RECENT_S`]. An older pass proves nothing.
+    pub is_recent: bool,
+}
+
+impl Arrival {
+    pub const RECENT_S: u64 = 600;
+}
+
+/// A collector's request to an agent. It can only select among the ports and nodes that the agent
+/// knows from its own files.
+///
+/// A run is `Listen`, `Send` and `Finish`, each on all nodes before the next begins. So a frame that
+/// was sent and is not there at the end is lost, however slow an agent is.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Step {
+    /// Runs the echo tests now.
+    Echo,
+    /// Runs the first test of one port.
+    Try { port: IfaceName },
+    /// Receives frames on these ports. The answer lists those that do.
+    Listen {
+        run: u64,
+        ports: BTreeSet<IfaceName>,
+    },
+    /// Sends frames to some of these ports. The answer lists the flows.
+    Send {
+        run: u64,
+        listening: BTreeSet<(NodeName, IfaceName)>,
+    },
+    /// Replaces the results for `senders` with those of their flows to this node.
+    Finish {
+        run: u64,
+        senders: BTreeSet<NodeName>,
+        flows: Vec<Flow>,
+    },
+}
+
+/// An agent's answer to a [`Step`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StepAnswer {
+    pub listening: BTreeSet<IfaceName>,
+    pub flows: Vec<Flow>,
+}

@@ -1,0 +1,396 @@
+//! Reports the places at which echo tests or frame tests lose packets.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Scene;
+use super::stack::{Damage, taken_with_need};
+use super::vlans::VlanSet;
+use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
+use crate::text::Text;
+use crate::topology::tested::{End, Loss, Split};
+use crate::topology::{Need, PortId, SwitchId, SwitchOf, Topology};
+use facts::name::{VlanId, enumerated};
+use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "path-test-failed",
+    page: include_str!("../../../../docs/rules/path-test-failed.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: Weigh::Note,
+        elsewhere: Weigh::Warn(When::TrafficMoves),
+    },
+    acceptable: true,
+    recovery: "no test fails there any more",
+});
+
+/// Long enough for a second round of echo tests, which follows a failed one after 10 s.
+const SETTLES_MS: u64 = 15_000;
+/// The maximum number of VLANs in a headline, and of ports in a list.
+const MAX_NAMED: usize = 3;
+
+/// What a port drops in each VLAN.
+type Losses = BTreeSet<(Loss, Option<VlanId>)>;
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    faults(scene, true)
+}
+
+/// Returns the faults that harm a need, or else those in VLANs that only other nodes use.
+pub(crate) fn faults(scene: &Scene<'_>, is_needed: bool) -> Vec<Finding> {
+    let graph = scene.cluster.graph(scene.now);
+    let tested = &graph.tested;
+    if tested.drops.is_empty() && tested.splits.is_empty() {
+        return Vec::new();
+    }
+    let topology = Topology::from_cluster(scene.cluster, scene.now, scene.site);
+    let has_need = |end: &End, loss: Loss| !graph.needs_at(end, loss).is_empty();
+    let mut ports: BTreeMap<PortId, Losses> = BTreeMap::new();
+    for (end, loss) in &tested.drops {
+        let bond = tested.receiver(end);
+        let is_bond_blamed = bond != *end && tested.drops.contains_key(&bond);
+        if !is_bond_blamed && has_need(end, *loss) == is_needed {
+            let losses = ports.entry(end.port_id()).or_default();
+            losses.insert((*loss, end.vlan));
+        }
+    }
+    // Several ports of one switch with the same fault are one fault of that switch.
+    let mut by_subject: BTreeMap<Thing, Vec<(&PortId, &Losses)>> = BTreeMap::new();
+    for (port, losses) in &ports {
+        let is_shared = |switch: &&SwitchId| {
+            let mut others = ports.iter().filter(|it| it.0 != port && it.1 == losses);
+            others.any(|(other, _)| switch_of(&topology, other) == Some(*switch))
+        };
+        let subject = match switch_of(&topology, port).filter(is_shared) {
+            Some(switch) => Thing::Switch(switch.0.clone()),
+            None => Thing::Iface(port.0.clone(), port.1.clone()),
+        };
+        by_subject.entry(subject).or_default().push((port, losses));
+    }
+    let splits = tested.splits.iter().filter(|split| {
+        let mut sides = split.sides.iter();
+        sides.all(|side| side.iter().any(|end| has_need(end, split.loss))) == is_needed
+    });
+    let between = of_splits(&topology, &Vec::from_iter(splits));
+    let between = between.filter(|found| !by_subject.contains_key(&found.subject));
+    let at_ports = by_subject.into_iter();
+    let at_ports = at_ports.filter_map(|(subject, all)| of_ports(scene, &topology, subject, &all));
+    at_ports.chain(between).collect()
+}
+
+fn switch_of<'a>(topology: &'a Topology, (node, port): &PortId) -> Option<&'a SwitchId> {
+    match topology.switch_of(node, port) {
+        SwitchOf::Known(switch) => Some(switch),
+        _ => None,
+    }
+}
+
+fn label<'a>(topology: &'a Topology, switch: &'a SwitchId) -> &'a str {
+    let known = topology.switches.get(switch);
+    known.map_or(switch.0.as_str(), |it| it.label.as_str())
+}
+
+/// Returns `sw-b port 7 (pve-03 eno2, standby)`, as far as it is known.
+fn place(scene: &Scene<'_>, topology: &Topology, id: &PortId) -> String {
+    let (name, port) = id;
+    let is_standby = topology.graph.is_standby_port(id);
+    let Some(switch) = switch_of(topology, id) else {
+        let role = if is_standby { " (standby)" } else { "" };
+        return format!("the switch at {name} {port}{role}");
+    };
+    let its_port = scene.node(name).and_then(|node| {
+        let mut switches = node.lldp()?.iter().filter(|it| it.chassis.is_switch);
+        let neighbour = switches.find(|it| it.interface.as_ref() == Some(port))?;
+        Some(format!(" port {}", neighbour.port.as_ref()?))
+    });
+    let (switch, its_port) = (label(topology, switch), its_port.unwrap_or_default());
+    let role = if is_standby { ", standby" } else { "" };
+    format!("{switch}{its_port} ({name} {port}{role})")
+}
+
+/// Returns the worst of the losses as a predicate, and the details that do not fit into it.
+fn describe(losses: &Losses, is_mute: bool) -> (String, Vec<String>) {
+    let traffic = |is_large: bool| {
+        let mut tagged = VlanSet::EMPTY;
+        let mut words = Vec::new();
+        for (_, vlan) in losses.iter().filter(|it| (it.0 != Loss::All) == is_large) {
+            match vlan {
+                Some(vlan) => tagged.insert(*vlan),
+                None => words = vec!["untagged traffic".to_owned()],
+            }
+        }
+        let count = words.len() + tagged.iter().count();
+        words.extend((!tagged.is_empty()).then(|| tagged.to_string()));
+        (count, words.join(" and "))
+    };
+    let large = losses.iter().find_map(|(loss, _)| match loss {
+        Loss::Large(bytes) => Some(format!("drops frames of {bytes} bytes")),
+        Loss::All => None,
+    });
+    let ((count, lost), (_, too_large)) = (traffic(false), traffic(true));
+    let also = large
+        .iter()
+        .map(|it| format!("it also {it} in {too_large}"));
+    let mut details = Vec::from_iter(also);
+    let predicate = match (count, &large) {
+        (0, Some(large)) => {
+            details = vec![format!("small frames pass in {too_large}")];
+            large.clone()
+        }
+        _ if is_mute => "passes no test packets".to_owned(),
+        (..=MAX_NAMED, _) => format!("does not carry {lost}"),
+        _ => {
+            details.insert(0, lost);
+            format!("does not carry {count} VLANs")
+        }
+    };
+    (predicate, details)
+}
+
+/// Returns `pve-01 eno2, pve-02 eno2 and 4 more`.
+fn some_of<'a>(ports: impl ExactSizeIterator<Item = &'a PortId>) -> String {
+    let more = ports.len().saturating_sub(MAX_NAMED);
+    let named = ports.take(MAX_NAMED);
+    let named = named.map(|(node, port)| format!("{node} {port}"));
+    enumerated(named.chain((more > 0).then(|| format!("{more} more"))))
+}
+
+fn of_ports(
+    scene: &Scene<'_>,
+    topology: &Topology,
+    subject: Thing,
+    ports: &[(&PortId, &Losses)],
+) -> Option<Finding> {
+    let (graph, (first, _)) = (&topology.graph, ports.first()?);
+    let all: Losses = ports.iter().flat_map(|it| it.1).copied().collect();
+    let is_mute = ports.iter().all(|(port, _)| !graph.tested.works(port));
+    let is_one_vlan = all.len() == 1 && all.iter().all(|(_, vlan)| vlan.is_some());
+    let (predicate, details) = describe(&all, is_mute && !is_one_vlan);
+    let text = match switch_of(topology, first).filter(|_| ports.len() > 1) {
+        Some(switch) => Text::new(
+            format!("switch {} {predicate}", label(topology, switch)),
+            format!("at {}", some_of(ports.iter().map(|it| it.0))),
+        ),
+        None => Text::from(format!("{} {predicate}", place(scene, topology, first))),
+    };
+    let mut text = details.iter().fold(text, |text, it| text.and(it));
+    let (mut damage, mut takes) = (Damage::default(), Vec::new());
+    for (id, losses) in ports.iter().filter(|(id, _)| !graph.is_standby_port(id)) {
+        let (node, port) = *id;
+        let mut needs: Vec<&Need> = Vec::new();
+        for (loss, vlan) in *losses {
+            let (node, port, vlan) = (node.clone(), port.clone(), *vlan);
+            let hit = graph.needs_at(&End { node, port, vlan }, *loss);
+            // The other members of a bond still carry their share.
+            let is_only_port = |need: &&Need| {
+                let mut stacks = need.stacks();
+                stacks.all(|it| !it.speaks_lacp() || it.card() == Some(&id.1))
+            };
+            let broken = hit.iter().copied().filter(|_| *loss == Loss::All);
+            damage.0.extend(broken.filter(is_only_port));
+            needs.extend(hit);
+        }
+        let own = graph.nodes.get(node).filter(|_| is_mute);
+        needs.extend(own.into_iter().flat_map(|it| it.needs_on(port)));
+        let fresh = scene.node(node)?;
+        takes.extend(
+            needs
+                .iter()
+                .flat_map(|it| taken_with_need(&fresh, node, it)),
+        );
+    }
+    damage
+        .0
+        .sort_by(|one, other| one.purpose.cmp(&other.purpose));
+    damage.0.dedup_by(|one, other| std::ptr::eq(*one, *other));
+    text = text.and(&damage.describe());
+    if ports.iter().all(|(id, _)| graph.is_standby_port(id)) {
+        text = text.and("a failover would break that traffic");
+    }
+    let remedy = if is_mute {
+        "Check the switch port: is it blocked, in another VLAN, or limited to known MAC addresses?"
+    } else {
+        "On the switch, compare the port's VLANs and frame size with those of another node's port."
+    };
+    let found = Finding::new(damage.severity(), subject, text).takes(takes);
+    Some(complete(found, &all, ports.iter().map(|it| it.0), remedy))
+}
+
+/// Returns one finding for all splits: one link between two switches usually explains them.
+fn of_splits(topology: &Topology, splits: &[&Split]) -> Option<Finding> {
+    let ports = |side: &BTreeSet<End>| BTreeSet::from_iter(side.iter().map(End::port_id));
+    let [one, other] = splits.first()?.sides.each_ref().map(ports);
+    let (mut losses, mut all) = (Losses::new(), BTreeSet::<PortId>::new());
+    let mut switches = Vec::new();
+    for (split, side) in splits
+        .iter()
+        .flat_map(|it| it.sides.iter().map(move |side| (it, side)))
+    {
+        losses.extend(side.iter().map(|end| (split.loss, end.vlan)));
+        let own = ports(side);
+        switches.push(BTreeSet::from_iter(
+            own.iter().map(|it| switch_of(topology, it)),
+        ));
+        all.extend(own);
+    }
+    let is_by_switch = switches.iter().all(|it| it.len() == 1) && all.len() > 2;
+    let switches = Vec::from_iter(BTreeSet::from_iter(switches.into_iter().flatten()));
+    let (subject, place) = match switches.as_slice() {
+        [Some(one), Some(other)] if is_by_switch => (
+            Thing::Switch(one.0.clone()),
+            format!(
+                "the link between {} and {}",
+                label(topology, one),
+                label(topology, other)
+            ),
+        ),
+        _ => (Thing::Cluster, "the network between nodes".to_owned()),
+    };
+    let (predicate, details) = describe(&losses, false);
+    let text = Text::new(
+        format!("{place} {predicate}"),
+        format!(
+            "tests fail from {} to {}",
+            some_of(one.iter()),
+            some_of(other.iter())
+        ),
+    );
+    let text = details.iter().fold(text, |text, it| text.and(it));
+    let remedy = "Check the VLANs and the frame size of these switch ports, and of the links between the switches.";
+    let found = Finding::new(Severity::Warning, subject, text);
+    Some(complete(found, &losses, all.iter(), remedy))
+}
+
+fn complete<'a>(
+    mut found: Finding,
+    losses: &Losses,
+    ports: impl Iterator<Item = &'a PortId>,
+    remedy: &str,
+) -> Finding {
+    for (node, port) in ports {
+        found = found.seen_in(
+            node,
+            Family::Tests,
+            format!("{port}: test packets are lost"),
+        );
+    }
+    let values = losses.iter().flat_map(|(loss, vlan)| {
+        let bytes = match loss {
+            Loss::All => 0,
+            Loss::Large(bytes) => *bytes,
+        };
+        [vlan.map_or(0, |vlan| vlan.get().into()), bytes]
+    });
+    found
+        .identified_by(values)
+        .settles_in(SETTLES_MS)
+        .remedy_in_steps([remedy, "Then run `quorate network test` again."].map(str::to_owned))
+        .undo("Restore the settings of the switch.")
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::expect;
+    use facts::network_tests::Delivery::{Lost, Passed, SmallOnly};
+
+    use super::*;
+    use crate::cluster::network_testing::*;
+    use crate::cluster::tested_testing::{bad_port, test_echoes, test_frames};
+    use crate::fleet::Hearing;
+
+    #[test]
+    fn names_the_switch_port_of_a_standby_that_lacks_a_vlan() {
+        let mut fixture = trunk(ACTIVE_BACKUP);
+        test_frames(&mut fixture, None, |_, _, _| Passed);
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
+            value(&mut report.lldp)[1].port = Some("7".to_owned())
+        });
+        test_frames(&mut fixture, None, bad_port((3, 1), Some(30), Lost));
+        expect!["warning pve-03/nic1: sw-b port 7 (pve-03 nic1, standby) does not carry VLAN 30: a failover would break that traffic"].assert_eq(&fixture.sentences(RULE));
+        pull(&mut fixture, "pve-03", "nic1");
+        assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn active_port_without_a_guest_vlan_is_critical() {
+        let mut fixture = trunk(ACTIVE_BACKUP);
+        test_frames(&mut fixture, None, bad_port((2, 0), Some(30), Lost));
+        expect!["critical pve-02/nic0: sw-a (pve-02 nic0) does not carry VLAN 30: no path to guest VLAN 30 on vmbr0, 1 guest affected"].assert_eq(&fixture.sentences(RULE));
+        fixture.hearing("pve-02", Hearing::Silent);
+        assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn vlan_that_the_node_does_not_need_is_no_incident() {
+        let mut fixture = trunk(ACTIVE_BACKUP);
+        test_frames(&mut fixture, None, bad_port((2, 0), Some(31), Lost));
+        assert!(fixture.found(RULE).is_empty());
+        assert_eq!(faults(&fixture.scene(), false).len(), 1);
+    }
+
+    #[test]
+    fn same_fault_on_several_ports_is_one_of_the_switch_or_the_bond() {
+        let mut fixture = trunk(ACTIVE_BACKUP);
+        test_frames(&mut fixture, None, |from, to, tag| {
+            match tag == 40 && from.1 + to.1 > 0 {
+                true => SmallOnly,
+                false => Passed,
+            }
+        });
+        assert_eq!(fixture.found(RULE), ["warning switch id-sw-b"]);
+
+        let mut fixture = trunk(LACP);
+        test_frames(&mut fixture, Some("bond0"), |from, to, tag| {
+            match tag == 30 && [from.0, to.0].contains(&2) {
+                true => Lost,
+                false => Passed,
+            }
+        });
+        assert_eq!(fixture.found(RULE), ["critical pve-02/bond0"]);
+    }
+
+    #[test]
+    fn names_the_link_between_two_switches() {
+        let mut fixture = trunk(ACTIVE_BACKUP);
+        test_frames(&mut fixture, None, |from, to, tag| {
+            match tag == 30 && from.1 != to.1 {
+                true => Lost,
+                false => Passed,
+            }
+        });
+        expect!["warning switch id-sw-a: the link between sw-a and sw-b does not carry VLAN 30: tests fail from pve-01 nic0, pve-02 nic0 and pve-03 nic0 to pve-01 nic1, pve-02 nic1 and pve-03 nic1"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn echoes_find_dropped_jumbo_frames_but_not_a_smaller_mtu() {
+        let mut fixture = trunk(ACTIVE_BACKUP);
+        test_echoes(&mut fixture, |_, _| None);
+        assert!(fixture.found(RULE).is_empty());
+        test_echoes(&mut fixture, |from, to| {
+            Some(if from == 2 || to == 2 {
+                SmallOnly
+            } else {
+                Passed
+            })
+        });
+        expect!["warning pve-02/nic0: sw-a (pve-02 nic0) drops frames of 9000 bytes: small frames pass in VLAN 40"].assert_eq(&fixture.sentences(RULE));
+        fixture.edit("pve-02", |report| {
+            link(report, "bond0.40").mtu_bytes = Some(1_500)
+        });
+        assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn port_that_passes_echoes_but_no_frames_only_filters_addresses() {
+        let mut fixture = trunk(ACTIVE_BACKUP);
+        test_frames(&mut fixture, None, bad_port((2, 0), None, Lost));
+        assert_eq!(fixture.found(RULE), ["critical pve-02/nic0"]);
+        test_echoes(&mut fixture, |_, _| Some(Passed));
+        assert!(fixture.found(RULE).is_empty());
+    }
+}
