@@ -7,6 +7,7 @@ mod config;
 mod corosync;
 mod cost;
 mod exit;
+mod frame_tests;
 mod guard_reboot;
 mod host;
 mod identity;
@@ -18,6 +19,7 @@ mod leave;
 mod log;
 mod logind;
 mod netlink;
+mod network_test;
 mod privilege;
 mod probe;
 mod run;
@@ -58,6 +60,7 @@ enum AgentCommand {
     Snapshot(snapshot::Args),
     Capture(capture::Args),
     GuardReboot(guard_reboot::Args),
+    FrameTests(frame_tests::Args),
 }
 
 /// Returns the command-line definition, for the manual.
@@ -82,6 +85,7 @@ pub fn main() -> ExitCode {
         AgentCommand::Snapshot(args) => snapshot::run(&args),
         AgentCommand::Capture(args) => capture::run(&args),
         AgentCommand::GuardReboot(args) => guard_reboot::run(&args),
+        AgentCommand::FrameTests(args) => frame_tests::run(&args),
     });
     done.unwrap_or_else(|_| {
         print_error("quorate-agent crashed; this is a bug, please report it");

@@ -2,7 +2,7 @@
 //!
 //! The agent keeps one capability, `CAP_NET_ADMIN`, because the kernel shows a bond's LACP partners
 //! only with it (drivers/net/bonding/bond_procfs.c). No child process can gain more
-//! (capabilities(7), `PR_SET_NO_NEW_PRIVS`).
+//! (capabilities(7), `PR_SET_NO_NEW_PRIVS`). With frame tests enabled it also keeps `CAP_NET_RAW`.
 //!
 //! The user stays the same: corosync answers only uid 0, but requires no capability.
 
@@ -30,15 +30,15 @@ pub(crate) enum PrivilegeError {
 }
 
 /// Permanently drops every capability except `CAP_NET_ADMIN`, for this thread and those it starts.
-/// Call this before starting any other thread.
+/// Call this before starting any other thread. `has_frame_tests` also keeps `CAP_NET_RAW`.
 ///
 /// Never gains a capability that the process started without. Returns a message for each non-fatal
 /// failure.
-pub(crate) fn give_up(host: &Host) -> Result<Vec<String>, PrivilegeError> {
+pub(crate) fn give_up(host: &Host, has_frame_tests: bool) -> Result<Vec<String>, PrivilegeError> {
     let mut remarks = Vec::new();
     remarks.extend(join_groups(host).err());
     // Changing the bounding set needs `CAP_SETPCAP`, so do it before dropping that.
-    if let Err(error) = drop_all_but_kept(CapSet::Bounding) {
+    if let Err(error) = drop_all_but_kept(CapSet::Bounding, false) {
         remarks.push(format!(
             "{}: the agent started without CAP_SETPCAP. This is harmless: PR_SET_NO_NEW_PRIVS keeps any process \
              from gaining them.",
@@ -52,23 +52,25 @@ pub(crate) fn give_up(host: &Host) -> Result<Vec<String>, PrivilegeError> {
         CapSet::Effective,
         CapSet::Permitted,
     ] {
-        drop_all_but_kept(set)?;
+        let is_own = matches!(set, CapSet::Effective | CapSet::Permitted);
+        drop_all_but_kept(set, has_frame_tests && is_own)?;
     }
     set_no_new_privs().map_err(|source| PrivilegeError::NoNewPrivs { source })?;
     Ok(remarks)
 }
 
-fn drop_all_but_kept(set: CapSet) -> Result<(), PrivilegeError> {
+fn drop_all_but_kept(set: CapSet, keeps_raw: bool) -> Result<(), PrivilegeError> {
     let failed = |source| PrivilegeError::GiveUp { set, source };
     let held = caps::read(None, set).map_err(failed)?;
+    let is_kept = |it: &Capability| *it == KEPT || (keeps_raw && *it == Capability::CAP_NET_RAW);
     match set {
         CapSet::Bounding | CapSet::Ambient => held
             .into_iter()
-            .filter(|held| *held != KEPT)
+            .filter(|held| !is_kept(held))
             .try_for_each(|superfluous| caps::drop(None, set, superfluous)),
         // Replace the whole set, which also drops capabilities unknown to this library.
         CapSet::Effective | CapSet::Inheritable | CapSet::Permitted => {
-            let kept = held.into_iter().filter(|held| *held == KEPT).collect();
+            let kept = held.into_iter().filter(is_kept).collect();
             caps::set(None, set, &kept)
         }
     }
@@ -155,6 +157,7 @@ mod tests {
     use crate::host::Timeouts;
 
     const NET_ADMIN: u64 = 1 << 12;
+    const NET_RAW: u64 = 1 << 13;
     const SETPCAP: u64 = 1 << 8;
     /// Environment variable that selects the child process's initial privileges. It is unset in the
     /// parent test process.
@@ -226,7 +229,7 @@ mod tests {
             setuid(Uid::from_raw(65534)).unwrap();
         }
         let host = Host::live(&Timeouts::new(Duration::from_secs(60)));
-        let remarks = give_up(&host).unwrap();
+        let remarks = give_up(&host, how == "with frame tests").unwrap();
         let own = std::fs::read_to_string("/proc/thread-self/status");
         println!("\n{}", own.unwrap());
         println!("{BETWEEN}");
@@ -258,6 +261,11 @@ mod tests {
                 // Joining groups needs `CAP_SETGID`.
                 assert_eq!(remarks.is_empty(), how == "as root", "{remarks}");
             }
+
+            let (own, started, _) = begun("with frame tests");
+            let both = NET_ADMIN | NET_RAW;
+            assert_eq!(own, expect(0, [0, both, both, NET_ADMIN, 0]));
+            assert_eq!(started, only);
 
             let (own, started, _) = begun("inheriting");
             assert_eq!(own, expect(0, [NET_ADMIN; 5]));

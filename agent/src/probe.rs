@@ -1,5 +1,5 @@
-//! The probes that a collector can run on this node: a fixed, read-only list. Each kind is
-//! rate-limited, and Ceph probes run one at a time. Unknown or too frequent probes get an error.
+//! The probes that a collector can run on this node: a fixed list that changes nothing. Each kind
+//! is rate-limited, and Ceph probes run one at a time. Unknown or too frequent probes get an error.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use facts::ceph::DaemonKind;
 use facts::name::NodeName;
+use facts::network_tests::Step;
 use facts::parse::ceph;
 use facts::read_error::{ReadError, ReadErrorKind};
 use facts::report::{Fact, Family};
@@ -15,9 +16,11 @@ use serde_json::{Value, json};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
+use crate::clock::boottime_ms_at;
 use crate::host::{CephOutput, Host, Timeouts};
 use crate::identity::machine::announced_by;
 use crate::latest_facts::LatestFacts;
+use crate::network_test::TesterHandle;
 use crate::source::pve_version::CounterChecks;
 use crate::source::{self, Wake};
 
@@ -25,6 +28,8 @@ use crate::source::{self, Wake};
 const MAX_CEPH_PROBES: usize = 240;
 /// The limit for `/etc/pve` probes, each of which is one small read.
 const MAX_ETC_PVE_PROBES: usize = 600;
+/// The limit for the steps of frame tests. A run has three.
+const MAX_FRAME_STEPS: usize = 60;
 const IN: Duration = Duration::from_secs(60);
 /// Time limit for an `/etc/pve` probe. A healthy file system answers in about a millisecond.
 const ETC_PVE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -37,7 +42,7 @@ const MAX_ID_BYTES: usize = 64;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 enum ProbeRefusal {
     #[error(
-        "unknown probe; this agent supports only the /etc/pve check, joining nodes, and ceph ok-to-stop"
+        "unknown probe; this agent supports only the /etc/pve check, joining nodes, network tests, and ceph ok-to-stop"
     )]
     Unknown,
     #[error("asked {limit} times in {} s; ask again later", IN.as_secs())]
@@ -82,13 +87,16 @@ enum ProbeKind {
     EtcPve,
     JoiningNode,
     CephOkToStop(DaemonKind),
+    Echo,
+    Frames,
 }
 
 impl ProbeKind {
     /// Returns the maximum number of probes of this kind per minute.
     fn limit(&self) -> usize {
         match self {
-            Self::EtcPve | Self::JoiningNode => MAX_ETC_PVE_PROBES,
+            Self::EtcPve | Self::JoiningNode | Self::Echo => MAX_ETC_PVE_PROBES,
+            Self::Frames => MAX_FRAME_STEPS,
             Self::CephOkToStop(_) => MAX_CEPH_PROBES,
         }
     }
@@ -100,6 +108,7 @@ pub(crate) struct Prober {
     timeouts: Timeouts,
     latest_facts: LatestFacts,
     counter_checks: CounterChecks,
+    tester: TesterHandle,
     /// Allows one Ceph probe at a time.
     turn: Arc<tokio::sync::Mutex<()>>,
     asked: Arc<Mutex<ProbeHistory>>,
@@ -110,11 +119,13 @@ impl Prober {
         timeouts: Timeouts,
         latest_facts: LatestFacts,
         counter_checks: CounterChecks,
+        tester: TesterHandle,
     ) -> Self {
         Self {
             timeouts,
             latest_facts,
             counter_checks,
+            tester,
             turn: Arc::default(),
             asked: Arc::default(),
         }
@@ -144,6 +155,7 @@ impl Prober {
             ProbeQuestion::EtcPve => {
                 return etc_pve(&self.counter_checks, &self.latest_facts).await;
             }
+            ProbeQuestion::NetworkTest(step) => return self.network_test(step).await,
             ProbeQuestion::JoiningNode(node) => {
                 spawn_blocking(move || joining(&Host::live(&timeouts), &node))
             }
@@ -158,6 +170,16 @@ impl Prober {
             }
         };
         asked.await.unwrap_or_else(|error| Err(failed(&error)))
+    }
+
+    /// Runs a step of a network test, and waits until its results are published.
+    async fn network_test(&self, step: Step) -> Result<String, ProbeRefusal> {
+        let asked_ms = boottime_ms_at(Instant::now());
+        let answer = self.tester.ask(step).await;
+        let published = self.latest_facts.has_since(Family::Tests, asked_ms);
+        let _ = timeout(REPORT_TIMEOUT, published).await;
+        let answer = answer.map_err(|error| failed(&error))?;
+        serde_json::to_string(&answer).map_err(|error| failed(&error))
     }
 }
 
@@ -217,6 +239,7 @@ enum ProbeQuestion {
     EtcPve,
     JoiningNode(NodeName),
     CephOkToStop { what: DaemonKind, ids: Vec<String> },
+    NetworkTest(Step),
 }
 
 impl ProbeQuestion {
@@ -226,6 +249,10 @@ impl ProbeQuestion {
             v1::probe::Question::JoiningNode(joining) => {
                 let name = NodeName::new(joining.node);
                 return name.map(Self::JoiningNode).map_err(|bad| failed(&bad));
+            }
+            v1::probe::Question::NetworkTest(test) => {
+                let step = serde_json::from_str(&test.step_json);
+                return step.map(Self::NetworkTest).map_err(|bad| failed(&bad));
             }
             v1::probe::Question::CephOkToStop(ceph) => ceph,
             // This probe is answered in the `uplink` module, not here.
@@ -256,6 +283,8 @@ impl ProbeQuestion {
             Self::EtcPve => ProbeKind::EtcPve,
             Self::JoiningNode(_) => ProbeKind::JoiningNode,
             Self::CephOkToStop { what, .. } => ProbeKind::CephOkToStop(what.clone()),
+            Self::NetworkTest(Step::Echo) => ProbeKind::Echo,
+            Self::NetworkTest(_) => ProbeKind::Frames,
         }
     }
 }

@@ -76,6 +76,7 @@ async fn watch(config: &Config, mut printer: Printer) -> io::Result<()> {
         start: Start::Now,
         limits: Limits::default(),
         counter_checks: CounterChecks::default(),
+        tester: None,
     })?;
     let mut hub = Hub::new();
     let mut is_ready = false;

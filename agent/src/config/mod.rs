@@ -8,7 +8,7 @@ mod value;
 
 use std::path::{Path, PathBuf};
 
-use config_file::value::{absolute, absolute_or_none};
+use config_file::value::{absolute, absolute_or_none, yes_or_no};
 use config_file::{KeyConflict, SettingsError};
 use facts::report::Family;
 
@@ -27,6 +27,7 @@ config_file::keys! {
     "journal.namespace" => journal_namespace: Option<String> = None, word_or_none;
     "spool.max_mib" => spool_max_mib: u32 = 16, spool_mib;
     "sources.disabled" => sources_disabled: Vec<Family> = Vec::new(), families;
+    "tests.echo" => tests_echo: bool = true, yes_or_no;
 }
 
 /// Returns a conflict if both a journal directory and a journal namespace are set. A namespace has

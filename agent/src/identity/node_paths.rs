@@ -25,7 +25,7 @@ pub(crate) struct PathArgs {
 /// This node's root and state directories, obtained after checking the caller's permissions.
 #[derive(Debug)]
 pub(crate) struct NodePaths {
-    root: PathBuf,
+    pub(crate) root: PathBuf,
     pub(crate) state_dir: PathBuf,
     pub(crate) socket: PathBuf,
 }
@@ -64,12 +64,20 @@ impl NodePaths {
     /// Asks systemd to restart the agent, and returns whether systemd accepted the request. It
     /// refuses if the agent's unit is not installed.
     pub(crate) fn restart_agent(&self) -> bool {
+        self.systemctl(&["--no-block", "restart", "quorate-agent.service"])
+    }
+
+    /// Makes systemd read changed unit files, and returns whether it did.
+    pub(crate) fn reload_units(&self) -> bool {
+        self.systemctl(&["daemon-reload"])
+    }
+
+    fn systemctl(&self, args: &[&str]) -> bool {
         let is_here = self.root == Path::new("/") && Path::new("/run/systemd/system").exists();
-        let restart = || {
+        let run = || {
             let mut systemctl = Command::new("systemctl");
-            systemctl.args(["--no-block", "restart", "quorate-agent.service"]);
-            systemctl.stderr(Stdio::null()).status()
+            systemctl.args(args).stderr(Stdio::null()).status()
         };
-        is_here && restart().is_ok_and(|status| status.success())
+        is_here && run().is_ok_and(|status| status.success())
     }
 }

@@ -64,6 +64,7 @@ async fn unknown_probe_gets_an_error() {
         Timeouts::new(Timeouts::FOR_DAEMON),
         LatestFacts::default(),
         CounterChecks::default(),
+        TesterHandle::default(),
     );
     let probe = v1::Probe {
         id: 7,
@@ -80,7 +81,12 @@ async fn ask_etc_pve(
     counter_checks: &CounterChecks,
 ) -> Option<v1::probe_answer::Answer> {
     let timeouts = Timeouts::new(Timeouts::FOR_DAEMON);
-    let prober = Prober::new(timeouts, latest_facts.clone(), counter_checks.clone());
+    let prober = Prober::new(
+        timeouts,
+        latest_facts.clone(),
+        counter_checks.clone(),
+        TesterHandle::default(),
+    );
     let question = Some(v1::probe::Question::EtcPve(v1::EtcPve {}));
     prober.answer(v1::Probe { id: 1, question }).await.answer
 }

@@ -36,6 +36,8 @@ use crate::journal::{SharedSpool, Start};
 use crate::latest_facts::LatestFacts;
 use crate::log;
 use crate::logind;
+use crate::network_test::setting::{Setting, StateFile as _};
+use crate::network_test::{Tester, TesterOptions};
 use crate::privilege;
 use crate::runtime::runtime;
 use crate::source;
@@ -61,7 +63,8 @@ const BYTES_PER_MIB: u64 = 1 << 20;
 /// Runs the agent until SIGTERM
 ///
 /// Watches this node, reports to the collector, and answers root on its socket. It keeps journal entries in its state
-/// directory. It drops every capability except CAP_NET_ADMIN, and changes nothing on the node.
+/// directory. It drops every capability except CAP_NET_ADMIN, and CAP_NET_RAW if frame tests are enabled. It
+/// changes nothing on the node.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Read the configuration FILE instead of /etc/quorate/agent.toml
@@ -88,12 +91,7 @@ fn live(args: &Args) -> anyhow::Result<()> {
     // Leave the initial working directory: its file system may hang or need to be unmounted.
     std::env::set_current_dir("/").context("cannot change directory to /")?;
     let timeouts = Timeouts::new(Timeouts::FOR_DAEMON);
-    for remark in privilege::give_up(&Host::live(&timeouts))? {
-        tracing::warn!("{remark}");
-    }
-    for blind_spot in privilege::blind_spots() {
-        tracing::warn!("{blind_spot}");
-    }
+    drop_privileges(&config, &timeouts)?;
     let own = AgentStatus {
         spool: open_spool(&config)?,
         limits: Limits::default(),
@@ -101,6 +99,12 @@ fn live(args: &Args) -> anyhow::Result<()> {
         shutdown: ShutdownWatch::default(),
         guard: RebootGuard::default(),
     };
+    let (tester, tester_handle) = Tester::new(TesterOptions {
+        state_dir: config.state_dir.clone(),
+        timeouts: timeouts.clone(),
+        latest_facts: own.latest_facts.clone(),
+        has_echo_tests: config.tests_echo,
+    });
     let runtime = runtime().context("the runtime cannot start")?;
     let ended = runtime.block_on(async {
         let socket = Socket::listen(&config.socket)?;
@@ -117,6 +121,7 @@ fn live(args: &Args) -> anyhow::Result<()> {
             },
             limits: own.limits.clone(),
             counter_checks: counter_checks.clone(),
+            tester: Some(tester),
         })?;
         let uplink = Uplink::begin(uplink::UplinkOptions {
             state_dir: config.state_dir.clone(),
@@ -124,6 +129,7 @@ fn live(args: &Args) -> anyhow::Result<()> {
             timeouts: timeouts.clone(),
             latest_facts: own.latest_facts.clone(),
             counter_checks,
+            tester: tester_handle,
             spool: own.spool.as_ref().ok().map(Arc::clone),
         });
         let asked = SocketAnswerer {
@@ -139,6 +145,16 @@ fn live(args: &Args) -> anyhow::Result<()> {
     // Do not wait for blocking threads: a hanging read must not keep the agent from stopping.
     runtime.shutdown_background();
     ended
+}
+
+fn drop_privileges(config: &Config, timeouts: &Timeouts) -> anyhow::Result<()> {
+    let host = Host::live(timeouts);
+    let has_frame_tests = Setting::load(&host, &config.state_dir).is_some();
+    let remarks = privilege::give_up(&host, has_frame_tests)?;
+    for remark in remarks.into_iter().chain(privilege::blind_spots()) {
+        tracing::warn!("{remark}");
+    }
+    Ok(())
 }
 
 /// The main loop: handles events and socket requests until a signal stops the agent.

@@ -19,6 +19,7 @@ use crate::clock::boottime_ms_at;
 use crate::host::Timeouts;
 use crate::journal::{JournalSettings, Start};
 use crate::netlink;
+use crate::network_test::Tester;
 use crate::run::files;
 use crate::run::hub::{HubEvent, MAX_WAITING};
 use crate::run::limits::Limits;
@@ -46,6 +47,8 @@ pub(crate) struct SourceSetOptions {
     pub(crate) start: Start,
     pub(crate) limits: Limits,
     pub(crate) counter_checks: CounterChecks,
+    /// `None` sends no test packets.
+    pub(crate) tester: Option<Tester>,
 }
 
 /// All sources of the running agent. Their events arrive in the order observed.
@@ -66,6 +69,7 @@ impl SourceSet {
             start,
             limits,
             counter_checks,
+            tester,
         } = opening;
         let (sender, news) = mpsc::channel(MAX_WAITING);
         let wakes = Wakes::default();
@@ -95,10 +99,17 @@ impl SourceSet {
         if is_wanted(&Family::Journal) {
             journal::journal(journal, start, wakes.clone(), sender.clone())?;
         }
+        let mut pushed = PUSHED_FAMILIES.to_vec();
+        if let Some(tester) = tester.filter(|_| is_wanted(&Family::Tests)) {
+            pushed.push(Family::Tests);
+            let sender = sender.clone();
+            // Sending fails only while the agent stops.
+            tester.start(move |fact| drop(sender.blocking_send(fact_now(fact, None))))?;
+        }
         let sampler = Sampler::new(timeouts, wakes, sender.clone());
         let asked = SOURCES
             .iter()
-            .filter(|source| !PUSHED_FAMILIES.contains(&source.family));
+            .filter(|source| !pushed.contains(&source.family));
         for source in asked.filter(|source| is_wanted(&source.family)) {
             sampler.begin(source);
         }

@@ -116,6 +116,8 @@ pub(crate) const SOURCES: &[Source] = &[
     source(Family::Time, |host| Fact::Time(clock::collect(host))),
     source(Family::Host, |host| Fact::Host(load::collect(host))),
     source(Family::Agent, |host| Fact::Agent(agent::collect(host))),
+    // Only the running agent sends packets, and it delivers the results itself.
+    source(Family::Tests, |_| Fact::Tests(Reading::Absent)),
 ];
 
 const fn source(family: Family, collect: fn(&Host) -> Fact) -> Source {

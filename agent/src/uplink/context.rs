@@ -72,11 +72,17 @@ impl UplinkContext {
             timeouts,
             latest_facts,
             counter_checks,
+            tester,
             spool,
         } = opening;
         let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
         Self {
-            prober: Prober::new(timeouts.clone(), latest_facts.clone(), counter_checks),
+            prober: Prober::new(
+                timeouts.clone(),
+                latest_facts.clone(),
+                counter_checks,
+                tester,
+            ),
             latest_facts,
             spool,
             recheck: Arc::default(),
@@ -277,6 +283,7 @@ mod tests {
             latest_facts: latest_facts.clone(),
             spool: None,
             counter_checks: CounterChecks::default(),
+            tester: crate::network_test::TesterHandle::default(),
         });
         shared.note_welcome("c:7460", v1::Dropped::default());
         latest_facts.post(ReadFact {

@@ -84,6 +84,7 @@ impl UplinkFixture {
             timeouts: Timeouts::new(Timeouts::FOR_DAEMON),
             latest_facts: self.latest_facts.clone(),
             counter_checks: CounterChecks::default(),
+            tester: crate::network_test::TesterHandle::default(),
             spool: Some(Arc::clone(&self.spool)),
         })
     }

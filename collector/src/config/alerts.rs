@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use config_file::value::{refused, text, texts, whole_number};
+use config_file::value::{refused, text, texts, whole_number, yes_or_no};
 use config_file::{KeyConflict, Taken, Value};
 use jiff::civil::Weekday;
 use jiff::tz::TimeZone;
@@ -306,10 +306,4 @@ fn grouping(value: &Value<'_>) -> Taken<Grouping> {
 
 fn repeat(value: &Value<'_>) -> Taken<u32> {
     whole_number(value, "hours", &(0..=MAX_REPEAT_H))
-}
-
-pub(super) fn yes_or_no(value: &Value<'_>) -> Taken<bool> {
-    value
-        .as_bool()
-        .ok_or_else(|| "must be true or false".to_owned())
 }

@@ -13,7 +13,7 @@ mod web;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use config_file::value::{absolute, absolute_or_none};
+use config_file::value::{absolute, absolute_or_none, yes_or_no};
 use config_file::{KeyConflict, SettingsError};
 use facts::identity::Role;
 
@@ -45,7 +45,7 @@ config_file::keys! {
     "http.listen" => http_listen: Option<SocketAddr> = Some((Ipv4Addr::LOCALHOST, HTTP_PORT).into()), http::listen;
     /// `None` disables the web UI.
     "web.listen" => web_listen: Option<SocketAddr> = Some((Ipv4Addr::LOCALHOST, WEB_PORT).into()), web::listen;
-    "web.tls" => web_tls: bool = true, alerts::yes_or_no;
+    "web.tls" => web_tls: bool = true, yes_or_no;
     "web.certificate" => web_certificate: Option<PathBuf> = None, absolute_or_none;
     "web.key" => web_key: Option<PathBuf> = None, absolute_or_none;
     "web.base" => web_base: String = "/quorate".to_owned(), web::base;
@@ -62,7 +62,7 @@ config_file::keys! {
     "oidc.newcomers" => oidc_newcomers: Option<Role> = None, web::newcomers;
     /// How long a finding must last before it opens an incident and causes an alert.
     "alerts.settle_ms" => alerts_settle_ms: u32 = SETTLE_MS, alerts::settle;
-    "alerts.weekly" => alerts_weekly: bool = true, alerts::yes_or_no;
+    "alerts.weekly" => alerts_weekly: bool = true, yes_or_no;
     /// The URL of the web UI. If empty, messages have no link.
     "alerts.page" => alerts_page: String = String::new(), alerts::page;
     "alerts.heartbeat_url" => heartbeat_url: Secret = Secret::Unset, secret;

@@ -54,6 +54,12 @@ pub fn whole_number(value: &Value<'_>, unit: &str, allowed: &RangeInclusive<u32>
         .ok_or_else(|| refused(&words, number))
 }
 
+pub fn yes_or_no(value: &Value<'_>) -> Taken<bool> {
+    value
+        .as_bool()
+        .ok_or_else(|| "must be true or false".to_owned())
+}
+
 /// Formats the error for an invalid value.
 pub fn refused(allowed: &str, found: impl Display) -> String {
     format!("must be {allowed}, and is {found}")

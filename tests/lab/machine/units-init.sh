@@ -69,10 +69,10 @@ reports() {
 }
 
 # Lists the paths of values that are known outside the sandbox but not inside. Ignores the agent's
-# own state, data that depends on timing (journal, tasks), and read errors.
+# own state, data that depends on timing (journal, tasks, tests), and read errors.
 missing='
   def known: [paths(type != "object" and type != "array" and . != null)
-    | select(.[0] != "agent" and .[0] != "tasks" and .[0:3] != ["journal", "known", "events"])
+    | select(.[0] != "agent" and .[0] != "tasks" and .[0] != "tests" and .[0:3] != ["journal", "known", "events"])
     | select(any(.[]; . == "problems" or . == "failed") | not)];
   ($outside[0] | known) - ($inside[0] | known) | map(map(tostring) | join("."))'
 missing_inside() {

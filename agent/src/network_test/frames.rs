@@ -1,0 +1,259 @@
+//! The frames of a test: who sends what to whom, and how the receiver recognises it. No I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use facts::name::{IfaceName, NodeName, VlanId};
+use facts::network_tests::{Arrival, Delivery, Flow};
+use model::topology::PortId;
+use model::topology::endpoints::Endpoint;
+use ring::{digest, hmac};
+
+use super::profile::PARTNERS;
+use super::setting::Key;
+use super::socket::{ETHER_TYPE, HEADER_BYTES};
+
+/// The start of every test address: unicast and locally administered.
+const MAC_PREFIX: [u8; 2] = [0x0e, 0x71];
+const ADDRESSES_BYTES: usize = 12;
+const ETHERNET_BYTES: usize = 14;
+const TAG_TYPE: u16 = 0x8100;
+/// The payload of a small frame. It is long enough that no card pads it.
+pub(super) const SMALL_BYTES: u32 = 64;
+/// The maximum number of one peer's ports that get frames in one VLAN.
+const MAX_PORTS: usize = 4;
+/// The maximum number of VLANs in all flows to one node.
+const MAX_PATHS: usize = 4_096;
+
+/// Returns the port's test address. It depends only on names, so it never changes, and it is never
+/// that of a bond or a bridge.
+pub(super) fn mac(cluster: &str, node: &NodeName, port: &str) -> Vec<u8> {
+    let names = format!("{cluster}/{node}/{port}");
+    let hash = digest::digest(&digest::SHA256, names.as_bytes());
+    let bytes = MAC_PREFIX.iter().chain(hash.as_ref());
+    bytes.copied().take(ADDRESSES_BYTES / 2).collect()
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Frame {
+    /// Destination, source, EtherType, VLAN field and token.
+    header: [u8; HEADER_BYTES],
+    vlan: Option<VlanId>,
+    pub(super) bytes: u32,
+}
+
+impl Frame {
+    /// Returns the frame as it is sent. Zeros follow the token.
+    pub(super) fn to_wire(&self) -> Vec<u8> {
+        let (addresses, rest) = self.header.split_at(ADDRESSES_BYTES);
+        let mut wire = addresses.to_vec();
+        if let Some(vlan) = self.vlan {
+            wire.extend(TAG_TYPE.to_be_bytes());
+            wire.extend(vlan.get().to_be_bytes());
+        }
+        let length = wire.len() - ADDRESSES_BYTES + self.as_received().1;
+        wire.extend_from_slice(rest);
+        wire.resize(length, 0);
+        wire
+    }
+
+    /// Returns the start and the length that the receiver's socket reports.
+    pub(super) fn as_received(&self) -> ([u8; HEADER_BYTES], usize) {
+        (self.header, ETHERNET_BYTES + self.bytes as usize)
+    }
+}
+
+/// Makes the frames to one node in one run.
+pub(super) struct FrameMaker<'a> {
+    cluster: &'a str,
+    key: hmac::Key,
+    run: u64,
+}
+
+impl<'a> FrameMaker<'a> {
+    pub(super) fn new(cluster: &'a str, receiver_key: &Key, run: u64) -> Self {
+        let key = hmac::Key::new(hmac::HMAC_SHA256, receiver_key);
+        Self { cluster, key, run }
+    }
+
+    /// The token covers the run, both addresses, the VLAN and the size. So a guest that sees one
+    /// frame cannot make another.
+    pub(super) fn frame(
+        &self,
+        [from, to]: [(&NodeName, &str); 2],
+        vlan: Option<VlanId>,
+        bytes: u32,
+    ) -> Frame {
+        let mut start = mac(self.cluster, to.0, to.1);
+        start.extend(mac(self.cluster, from.0, from.1));
+        start.extend(ETHER_TYPE.to_be_bytes());
+        start.extend(vlan.map_or(0, VlanId::get).to_be_bytes());
+        let mut token = hmac::Context::with_key(&self.key);
+        token.update(&start);
+        token.update(&self.run.to_be_bytes());
+        token.update(&bytes.to_be_bytes());
+        start.extend_from_slice(token.sign().as_ref());
+        let mut header = [0; HEADER_BYTES];
+        for (place, byte) in header.iter_mut().zip(start) {
+            *place = byte;
+        }
+        Frame {
+            header,
+            vlan,
+            bytes,
+        }
+    }
+
+    /// Returns the small and the full-size frame of a flow in one VLAN.
+    pub(super) fn pair(&self, flow: &Flow, vlan: Option<VlanId>) -> [Frame; 2] {
+        let ports = [&flow.from, &flow.to].map(|(node, port)| (node, port.as_str()));
+        [SMALL_BYTES, flow.bytes].map(|bytes| self.frame(ports, vlan, bytes))
+    }
+
+    /// Sorts the VLANs of each flow by what became of their frames.
+    pub(super) fn arrivals(
+        &self,
+        flows: &[&Flow],
+        has_arrived: impl Fn(&IfaceName, &Frame) -> bool,
+    ) -> Vec<Arrival> {
+        let (mut arrivals, mut room) = (Vec::new(), MAX_PATHS);
+        for flow in flows {
+            let mut sorted: BTreeMap<Delivery, Vec<Option<VlanId>>> = BTreeMap::new();
+            for vlan in flow.vlans.iter().take(room) {
+                let pair = self.pair(flow, *vlan);
+                let delivery = match pair.map(|frame| has_arrived(&flow.to.1, &frame)) {
+                    [_, true] => Delivery::Passed,
+                    [true, false] => Delivery::SmallOnly,
+                    [false, false] => Delivery::Lost,
+                };
+                sorted.entry(delivery).or_default().push(*vlan);
+            }
+            room = room.saturating_sub(flow.vlans.len());
+            arrivals.extend(sorted.into_iter().map(|(delivery, vlans)| Arrival {
+                flow: Flow {
+                    from: flow.from.clone(),
+                    to: flow.to.clone(),
+                    bytes: flow.bytes,
+                    vlans,
+                },
+                delivery,
+                is_recent: true,
+            }));
+        }
+        arrivals
+    }
+}
+
+/// Pairs each of the node's endpoints with those of the next peers in the same network. The full size
+/// is the smaller MTU of the two.
+pub(super) fn flows(
+    own: &NodeName,
+    endpoints: &[&Endpoint],
+    peers: &[(&NodeName, &[Endpoint])],
+    listening: &BTreeSet<PortId>,
+) -> Vec<Flow> {
+    let mut flows: BTreeMap<(PortId, PortId, u32), Vec<Option<VlanId>>> = BTreeMap::new();
+    for endpoint in endpoints {
+        let partners = peers.iter().map(|(peer, theirs)| {
+            let theirs = theirs.iter().filter(|it| endpoint.should_reach(it));
+            let ports = theirs.map(|it| (((*peer).clone(), it.port.clone()), it.mtu_bytes));
+            let ports = ports.filter(|(port, _)| listening.contains(port));
+            Vec::from_iter(ports.take(MAX_PORTS))
+        });
+        let partners = partners.filter(|ports| !ports.is_empty());
+        for (to, mtu_bytes) in partners.take(PARTNERS).flatten() {
+            let from = (own.clone(), endpoint.port.clone());
+            let bytes = endpoint.mtu_bytes.min(mtu_bytes).max(SMALL_BYTES);
+            flows
+                .entry((from, to, bytes))
+                .or_default()
+                .push(endpoint.vlan);
+        }
+    }
+    let flow = |((from, to, bytes), vlans)| Flow {
+        from,
+        to,
+        bytes,
+        vlans,
+    };
+    flows.into_iter().map(flow).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use model::topology::endpoints::NetworkName;
+
+    use super::*;
+
+    fn id(node: &str, port: &str) -> PortId {
+        (NodeName::new(node).unwrap(), IfaceName::new(port).unwrap())
+    }
+
+    fn vlan(id: u64) -> Option<VlanId> {
+        VlanId::new(id).ok()
+    }
+
+    fn flow(vlans: &[u64]) -> Flow {
+        Flow {
+            from: id("a", "nic1"),
+            to: id("b", "nic0"),
+            bytes: 9_000,
+            vlans: vlans.iter().map(|id| vlan(*id)).collect(),
+        }
+    }
+
+    #[test]
+    fn frames_are_tagged_unicasts_from_the_ports_own_address() {
+        let maker = FrameMaker::new("lab", &[1; 32], 7);
+        let [small, large] = maker.pair(&flow(&[]), vlan(30)).map(|it| it.to_wire());
+        assert_eq!((small.len(), large.len()), (18 + 64, 18 + 9_000));
+        assert_eq!(small[6..12], mac("lab", &id("a", "nic1").0, "nic1"));
+        assert_ne!(small[..6], small[6..12]);
+        assert_eq!([small[0] & 3, small[6] & 3], [2, 2]);
+        assert_eq!(small[12..20], [0x81, 0, 0, 30, 0x88, 0xb5, 0, 30]);
+        let [untagged, _] = maker.pair(&flow(&[]), None);
+        assert_eq!(untagged.to_wire().len(), untagged.as_received().1);
+    }
+
+    #[test]
+    fn guest_cannot_make_a_passed_test_from_frames_that_it_has_seen() {
+        let maker = FrameMaker::new("lab", &[1; 32], 7);
+        let flow = flow(&[30, 31, 32]);
+        let [small, _] = maker.pair(&flow, vlan(31));
+        let mut seen = BTreeSet::from(maker.pair(&flow, vlan(30)).map(|it| it.as_received()));
+        // A small frame, the same one padded, and frames of another run and with another key.
+        seen.extend([small.as_received(), (small.header, 9_014)]);
+        for (key, run) in [([1; 32], 6), ([2; 32], 7)] {
+            let forged = FrameMaker::new("lab", &key, run).pair(&flow, vlan(32));
+            seen.extend(forged.map(|it| it.as_received()));
+        }
+        let arrivals = maker.arrivals(&[&flow], |_, it| seen.contains(&it.as_received()));
+        let results = Vec::from_iter(arrivals.iter().map(|it| (it.flow.vlans[0], it.delivery)));
+        let expected = [
+            (vlan(32), Delivery::Lost),
+            (vlan(31), Delivery::SmallOnly),
+            (vlan(30), Delivery::Passed),
+        ];
+        assert_eq!(results, expected);
+    }
+
+    #[test]
+    fn collector_cannot_add_a_target() {
+        let endpoint = |bridge: &str, mtu_bytes| Endpoint {
+            port: IfaceName::new("nic0").unwrap(),
+            vlan: vlan(30),
+            mtu_bytes,
+            aggregate: None,
+            networks: [NetworkName::Bridge(IfaceName::new(bridge).unwrap())].into(),
+        };
+        let names = ["a", "b", "c", "d", "e", "f"].map(|it| NodeName::new(it).unwrap());
+        let (same, other) = ([endpoint("vmbr0", 1_500)], [endpoint("vmbr1", 1_500)]);
+        let mut peers = vec![(&names[1], other.as_slice())];
+        peers.extend(names[2..].iter().map(|name| (name, same.as_slice())));
+        let mut listening =
+            BTreeSet::from(["b", "d", "e", "f", "outside"].map(|it| id(it, "nic0")));
+        listening.insert(id("c", "nic9"));
+        let found = flows(&names[0], &[&endpoint("vmbr0", 9_000)], &peers, &listening);
+        let targets = Vec::from_iter(found.iter().map(|it| (it.to.0.as_str(), it.bytes)));
+        assert_eq!(targets, [("d", 1_500), ("e", 1_500)]);
+    }
+}

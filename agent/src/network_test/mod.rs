@@ -1,0 +1,392 @@
+//! Active network tests. docs/network-tests.md describes them and their limits.
+//!
+//! One thread owns all state. It runs the echo tests by itself, and the steps of frame tests when the
+//! collector asks. Ports, VLANs and destinations come from the node's own facts and from the profiles
+//! that the agents share in `/etc/pve`.
+
+mod echo;
+mod frames;
+mod profile;
+mod session;
+pub(crate) mod setting;
+mod socket;
+mod steps;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
+use std::time::{Duration, Instant};
+use std::{io, thread};
+
+use facts::hardware_address::HardwareAddress;
+use facts::name::{IfaceName, NodeName};
+use facts::network_tests::{Arrival, FrameTests, NetworkTests, Step, StepAnswer, Stop, TestPort};
+use facts::reading::Reading;
+use facts::report::{Fact, Facts, Family};
+use facts::text::error_chain;
+use ipnet::IpNet;
+use jiff::Timestamp;
+use model::topology::endpoints::{self, Endpoint};
+use proto::fact::ReadFact;
+use tokio::sync::oneshot;
+
+use crate::host::{Host, HostError, Timeouts};
+use crate::latest_facts::LatestFacts;
+use echo::Echoes;
+use profile::{FrameProfile, Profile, Profiles};
+use session::Session;
+use setting::{Record, Setting, StateFile as _};
+
+/// The interval of echo tests. It is shorter after a failure, to confirm it and to see its end, and
+/// while the agents of a new cluster may still be finding each other.
+const INTERVAL: Duration = Duration::from_secs(30);
+const SHORT_INTERVAL: Duration = Duration::from_secs(10);
+const START_UP: Duration = Duration::from_secs(60);
+/// The time in which the other sources deliver their first readings.
+const FIRST_ROUND: Duration = Duration::from_secs(2);
+/// The minimum time between two rounds, however often the collector asks.
+const MIN_INTERVAL: Duration = Duration::from_secs(5);
+/// The age at which the other nodes' profiles are read again for echo tests.
+const MAX_PROFILE_AGE: Duration = Duration::from_secs(300);
+const MAX_WAITING: usize = 8;
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TestError {
+    #[error("this agent runs no network tests, or is busy with one")]
+    Unavailable,
+    #[error("frame tests are off")]
+    Off,
+    #[error("frame tests have stopped, because {0}")]
+    Stopped(Stop),
+    #[error("{0} has stopped all frame tests, or is in the first test of a port")]
+    Blocked(NodeName),
+    #[error("{0} is not known")]
+    Unknown(&'static str),
+    #[error("{0} is not in use, or has no link")]
+    NotInUse(IfaceName),
+    #[error("this run has ended")]
+    NoRun,
+    #[error("more frames arrived than the agent could read")]
+    Overrun,
+    #[error("the agent cannot open packet sockets; run `quorate-agent frame-tests enable` again")]
+    NotPermitted(#[source] io::Error),
+    #[error("cannot send or receive test frames")]
+    Socket(#[from] io::Error),
+    #[error(transparent)]
+    Host(#[from] HostError),
+}
+
+impl TestError {
+    fn of_opening(error: io::Error) -> Self {
+        // systemd answers a forbidden address family with EAFNOSUPPORT.
+        match error.raw_os_error() {
+            Some(nix::libc::EPERM | nix::libc::EAFNOSUPPORT) => Self::NotPermitted(error),
+            _ => Self::Socket(error),
+        }
+    }
+}
+
+type Request = (Step, oneshot::Sender<Result<StepAnswer, TestError>>);
+
+/// Passes the collector's requests to the tester. The default has no tester.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct TesterHandle(Option<SyncSender<Request>>);
+
+impl TesterHandle {
+    pub(crate) async fn ask(&self, step: Step) -> Result<StepAnswer, TestError> {
+        let (answer, answered) = oneshot::channel();
+        let requests = self.0.as_ref().ok_or(TestError::Unavailable)?;
+        let sent = requests.try_send((step, answer));
+        sent.map_err(|_| TestError::Unavailable)?;
+        answered.await.map_err(|_| TestError::Unavailable)?
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct TesterOptions {
+    pub(crate) state_dir: PathBuf,
+    pub(crate) timeouts: Timeouts,
+    pub(crate) latest_facts: LatestFacts,
+    pub(crate) has_echo_tests: bool,
+}
+
+/// The newest facts of some families.
+struct Snapshot(Vec<Arc<ReadFact>>);
+
+impl Snapshot {
+    fn of(latest_facts: &LatestFacts, families: &[Family]) -> Self {
+        let newest = families.iter().filter_map(|it| latest_facts.newest(*it));
+        Self(newest.collect())
+    }
+}
+
+impl Facts for Snapshot {
+    fn fact(&self, family: Family) -> Option<&Fact> {
+        let mut facts = self.0.iter().map(|read| &*read.fact);
+        facts.find(|fact| fact.family() == family)
+    }
+}
+
+/// The cluster as pmxcfs lists it.
+#[derive(Debug, Clone)]
+struct Cluster {
+    name: String,
+    own: NodeName,
+    /// All nodes, and whether each is online.
+    members: BTreeMap<NodeName, bool>,
+}
+
+impl Cluster {
+    fn of(facts: &Snapshot) -> Option<Self> {
+        let members = facts.members()?;
+        let nodes = members.nodes.iter();
+        Some(Self {
+            name: members.cluster.as_ref()?.name.clone()?,
+            own: members.node_name.clone()?,
+            members: nodes
+                .map(|it| (it.name.clone(), it.online == Some(true)))
+                .collect(),
+        })
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Tester {
+    options: TesterOptions,
+    requests: Receiver<Request>,
+    /// The last known state. Tests matter most when `/etc/pve` does not answer.
+    cluster: Option<Cluster>,
+    profiles: Profiles,
+    profiles_read: Option<Instant>,
+    echoes: Echoes,
+    last_round: Option<Instant>,
+    setting: Option<Setting>,
+    record: Record,
+    endpoints: Vec<Endpoint>,
+    /// When frames from each node were last tested.
+    tested: BTreeMap<NodeName, Instant>,
+    session: Option<Session>,
+}
+
+impl Tester {
+    pub(crate) fn new(options: TesterOptions) -> (Self, TesterHandle) {
+        let (sender, requests) = mpsc::sync_channel(MAX_WAITING);
+        let record = Record::load(&Host::live(&options.timeouts), &options.state_dir);
+        let tester = Self {
+            options,
+            requests,
+            cluster: None,
+            profiles: Profiles::new(),
+            profiles_read: None,
+            echoes: Echoes::default(),
+            last_round: None,
+            setting: None,
+            record: record.unwrap_or_default(),
+            endpoints: Vec::new(),
+            tested: BTreeMap::new(),
+            session: None,
+        };
+        (tester, TesterHandle(Some(sender)))
+    }
+
+    /// Starts the thread. It passes the results to `publish` after each round and each request.
+    pub(crate) fn start(self, publish: impl Fn(Fact) + Send + 'static) -> io::Result<()> {
+        let thread = thread::Builder::new().name("network-tests".to_owned());
+        thread.spawn(move || self.run(publish)).map(drop)
+    }
+
+    fn run(mut self, publish: impl Fn(Fact)) {
+        let started = Instant::now();
+        self.load_setting();
+        publish(self.fact());
+        loop {
+            let is_hurried = self.echoes.has_failure() || started.elapsed() < START_UP;
+            let interval = if is_hurried { SHORT_INTERVAL } else { INTERVAL };
+            let due = self
+                .last_round
+                .map_or(started + FIRST_ROUND, |at| at + interval);
+            let wait = match self.session {
+                Some(_) => session::PACE,
+                None => due.saturating_duration_since(Instant::now()),
+            };
+            match self.requests.recv_timeout(wait) {
+                Ok((step, answer)) => {
+                    let result = self.step(step);
+                    publish(self.fact());
+                    // The stream that asked may have ended.
+                    let _ = answer.send(result);
+                }
+                Err(RecvTimeoutError::Timeout) if self.session.is_some() => {
+                    if self.in_session(Session::poll).is_err() {
+                        publish(self.fact());
+                    }
+                }
+                Err(RecvTimeoutError::Timeout) => {
+                    self.round();
+                    publish(self.fact());
+                }
+                Err(RecvTimeoutError::Disconnected) => return,
+            }
+        }
+    }
+
+    fn step(&mut self, step: Step) -> Result<StepAnswer, TestError> {
+        let mut answer = StepAnswer::default();
+        match step {
+            Step::Echo => {
+                let is_rested = self
+                    .last_round
+                    .is_none_or(|at| at.elapsed() >= MIN_INTERVAL);
+                if is_rested && self.session.is_none() {
+                    self.round();
+                }
+            }
+            Step::Try { port } => self.try_port(&port)?,
+            Step::Listen { run, ports } => answer.listening = self.listen(run, ports)?,
+            Step::Send { run, listening } => answer.flows = self.send(run, &listening)?,
+            Step::Finish {
+                run,
+                senders,
+                flows,
+            } => self.finish(run, &senders, &flows)?,
+        }
+        Ok(answer)
+    }
+
+    fn host(&self) -> Host {
+        Host::live(&self.options.timeouts)
+    }
+
+    fn snapshot(&self) -> Snapshot {
+        Snapshot::of(&self.options.latest_facts, Family::ALL)
+    }
+
+    /// Enabling the tests again ends a stop, and makes every port wait for a first test.
+    fn load_setting(&mut self) {
+        self.setting = Setting::load(&self.host(), &self.options.state_dir);
+        match &self.setting {
+            Some(setting) if setting.key != self.record.key => {
+                self.record = Record {
+                    key: setting.key,
+                    arrivals: std::mem::take(&mut self.record.arrivals),
+                    ..Record::default()
+                };
+            }
+            _ => {}
+        }
+    }
+
+    /// Brings the node's own profile up to date. Reads those of the others if `is_urgent`, if they are
+    /// old, or if one is missing.
+    fn refresh(&mut self, is_urgent: bool) -> Result<Cluster, TestError> {
+        let (host, facts) = (self.host(), self.snapshot());
+        self.load_setting();
+        self.cluster = Cluster::of(&facts).or(self.cluster.take());
+        let cluster = self.cluster.clone();
+        let cluster = cluster.ok_or(TestError::Unknown("the list of nodes in /etc/pve"))?;
+        let is_on = self.options.has_echo_tests || self.setting.is_some();
+        let mut online = cluster.members.iter().filter(|(_, is_online)| **is_online);
+        let is_missing = is_on && online.any(|(name, _)| !self.profiles.contains_key(name));
+        let is_old = self
+            .profiles_read
+            .is_none_or(|at| at.elapsed() > MAX_PROFILE_AGE);
+        if is_urgent || is_missing || is_old {
+            self.profiles = profile::read(&host, cluster.members.keys())?;
+            self.profiles_read = Some(Instant::now());
+        }
+        let own = self.own_profile(&cluster.own, &facts)?;
+        if own != self.profiles.get(&cluster.own).cloned().unwrap_or_default() {
+            profile::write(&host, &cluster.own, &own)?;
+            self.profiles.insert(cluster.own.clone(), own);
+        }
+        Ok(cluster)
+    }
+
+    fn own_profile(&mut self, own: &NodeName, facts: &Snapshot) -> Result<Profile, TestError> {
+        let addresses = endpoints::addresses(facts).ok_or(TestError::Unknown("the network"))?;
+        let addresses = addresses.iter().filter(|_| self.options.has_echo_tests);
+        let addresses = addresses.map(IpNet::addr).collect();
+        let Some(setting) = &self.setting else {
+            let frames = None;
+            return Ok(Profile { addresses, frames });
+        };
+        let guest_networks = endpoints::guest_networks(facts);
+        let peers = profile::peers(&self.profiles, own).into_iter();
+        let peers = peers.filter_map(|(_, profile)| profile.frames.as_ref());
+        let in_use = peers
+            .flat_map(|it| &it.guest_networks)
+            .chain(&guest_networks);
+        self.endpoints = endpoints::endpoints(facts, &in_use.cloned().collect());
+        let frames = Some(FrameProfile {
+            key: setting.key,
+            is_blocking: self.record.stopped.is_some(),
+            guest_networks,
+            endpoints: self.endpoints.clone(),
+        });
+        Ok(Profile { addresses, frames })
+    }
+
+    /// Runs the echo tests.
+    fn round(&mut self) {
+        self.last_round = Some(Instant::now());
+        if let Err(error) = self.refresh(false) {
+            tracing::debug!("network tests: {}", error_chain(&error));
+        }
+        let facts = self.snapshot();
+        let own = endpoints::addresses(&facts).filter(|_| self.options.has_echo_tests);
+        let Some((cluster, own)) = self.cluster.as_ref().zip(own) else {
+            return self.echoes.results.clear();
+        };
+        let lookups = facts
+            .routes()
+            .into_iter()
+            .flat_map(|routes| &routes.lookups);
+        let routed = BTreeSet::from_iter(lookups.flat_map(|it| &it.destinations).copied());
+        let mut peers = profile::peers(&self.profiles, &cluster.own);
+        let exists = |address: &IpAddr| peers.iter().any(|(_, it)| it.addresses.contains(address));
+        self.echoes.retain(exists);
+        peers.retain(|(name, _)| cluster.members.get(*name) == Some(&true));
+        self.echoes.run(echo::targets(&own, &routed, &peers));
+    }
+
+    fn ports(&self, setting: &Setting) -> Vec<TestPort> {
+        let all = self.endpoints.iter().map(|it| (&it.port, &it.aggregate));
+        let port = |(name, aggregate): (&IfaceName, &Option<IfaceName>)| {
+            let cluster = self.cluster.as_ref()?;
+            let mac = frames::mac(&cluster.name, &cluster.own, name.as_str());
+            Some(TestPort {
+                name: name.clone(),
+                mac: HardwareAddress::from_bytes(&mac)?,
+                aggregate: aggregate.clone(),
+                is_tried: self.record.tried.contains(name),
+                is_named: setting.named_ports.contains(name),
+            })
+        };
+        let unique: BTreeMap<_, _> = all.collect();
+        unique.into_iter().filter_map(port).collect()
+    }
+
+    fn fact(&self) -> Fact {
+        let aged = |arrival: &Arrival| {
+            let tested = self.tested.get(&arrival.flow.from.0);
+            Arrival {
+                is_recent: tested.is_some_and(|at| at.elapsed().as_secs() < Arrival::RECENT_S),
+                ..arrival.clone()
+            }
+        };
+        let frames = self.setting.as_ref().map(|setting| FrameTests {
+            every_s: setting.every_s,
+            ports: self.ports(setting),
+            stopped: self.record.stopped.clone(),
+            arrivals: self.record.arrivals.iter().map(aged).collect(),
+        });
+        let echoes = self.echoes.results.clone();
+        Fact::Tests(Reading::Known {
+            value: NetworkTests { echoes, frames },
+            at: Timestamp::now(),
+            problems: Vec::new(),
+        })
+    }
+}

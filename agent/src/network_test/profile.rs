@@ -1,0 +1,77 @@
+//! What each agent shares with the others in `/etc/pve/priv/quorate`, so that they can test with it.
+//!
+//! Only root on a node can write or read there. So neither a collector nor a guest can add a target
+//! or learn a key.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use facts::name::NodeName;
+use model::topology::endpoints::{Endpoint, GuestNetworks};
+use serde::{Deserialize, Serialize};
+
+use super::setting::Key;
+use crate::host::{Edit, Host, HostError};
+
+/// The number of nodes that each node tests with, per network. With two, a fault at one node leaves
+/// each of the others a working partner.
+pub(super) const PARTNERS: usize = 2;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Profile {
+    /// Empty if echo tests are off.
+    pub(super) addresses: BTreeSet<IpAddr>,
+    pub(super) frames: Option<FrameProfile>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct FrameProfile {
+    /// The key for the tokens of the frames to this node.
+    pub(super) key: Key,
+    /// Whether the node has stopped all tests, or is in the first test of a port.
+    pub(super) is_blocking: bool,
+    /// The networks of the node's running guests, which the other nodes test too.
+    pub(super) guest_networks: GuestNetworks,
+    pub(super) endpoints: Vec<Endpoint>,
+}
+
+pub(super) type Profiles = BTreeMap<NodeName, Profile>;
+
+fn path(node: &NodeName) -> String {
+    format!("etc/pve/priv/quorate/tests-{node}.json")
+}
+
+/// Reads the profiles of these nodes. A damaged one counts as missing, and its agent replaces it.
+pub(super) fn read<'a>(
+    host: &Host,
+    nodes: impl Iterator<Item = &'a NodeName>,
+) -> Result<Profiles, HostError> {
+    let mut profiles = Profiles::new();
+    for node in nodes {
+        let text = host.read(&path(node))?;
+        if let Some(profile) = text.and_then(|it| serde_json::from_str(&it.text).ok()) {
+            profiles.insert(node.clone(), profile);
+        }
+    }
+    Ok(profiles)
+}
+
+/// Writes a node's profile, or removes it if it is empty. This needs quorum.
+pub(super) fn write(host: &Host, node: &NodeName, profile: &Profile) -> Result<(), HostError> {
+    let edit = match *profile == Profile::default() {
+        true => Edit::Remove,
+        false => serde_json::to_vec(profile).map_or(Edit::Leave, Edit::Write),
+    };
+    host.edit(&path(node), move |_| (edit, ()))
+}
+
+/// Returns the other nodes in the order of a ring that begins after `own`.
+pub(super) fn peers<'a>(
+    profiles: &'a Profiles,
+    own: &NodeName,
+) -> Vec<(&'a NodeName, &'a Profile)> {
+    let mut peers = Vec::from_iter(profiles.iter().filter(|(name, _)| *name != own));
+    peers.sort_by_key(|(name, _)| *name < own);
+    peers
+}

@@ -1,0 +1,231 @@
+//! The time in which a node sends and receives test frames. Packet sockets exist only that long.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use facts::name::{IfaceName, LinkNumber};
+use facts::network_tests::Stop;
+use facts::report::{Facts as _, Family};
+use model::topology::endpoints::Endpoint;
+
+use super::frames::Frame;
+use super::socket::{HEADER_BYTES, PortSocket};
+use super::{Snapshot, TestError};
+use crate::latest_facts::LatestFacts;
+
+/// The pause after each frame of a port. It limits jumbo frames to 36 Mbit/s.
+pub(super) const PACE: Duration = Duration::from_millis(2);
+/// The interval at which links are checked.
+const WATCH_INTERVAL: Duration = Duration::from_millis(20);
+/// The time after which a session ends although the collector has not finished it.
+const MAX_DURATION: Duration = Duration::from_secs(60);
+/// The maximum number of different frames that a port stores, and that it reads at once.
+const MAX_FRAMES: usize = 16_384;
+
+#[derive(Debug)]
+struct Port {
+    socket: PortSocket,
+    aggregate: Option<IfaceName>,
+    received: BTreeSet<([u8; HEADER_BYTES], usize)>,
+}
+
+/// The links that must survive a test.
+#[derive(Debug)]
+struct Links {
+    /// The kernel's count of carrier changes for each port. It also shows a short loss.
+    carriers: BTreeMap<IfaceName, Option<String>>,
+    /// Each corosync link with a node that is connected on it.
+    connections: BTreeSet<(LinkNumber, u32)>,
+}
+
+impl Links {
+    fn read<'a>(ports: impl Iterator<Item = &'a IfaceName>, latest_facts: &LatestFacts) -> Self {
+        let changes = |port: &IfaceName| {
+            let path = format!("/sys/class/net/{port}/carrier_changes");
+            (port.clone(), std::fs::read_to_string(path).ok())
+        };
+        let facts = Snapshot::of(latest_facts, &[Family::Corosync]);
+        let mut connections = BTreeSet::new();
+        for link in facts
+            .corosync()
+            .and_then(|it| it.links.as_ref())
+            .into_iter()
+            .flatten()
+        {
+            let peers = link.peers.iter().flatten();
+            let connected = peers.filter(|peer| peer.connected == Some(true));
+            connections.extend(connected.map(|peer| (link.link, peer.node_id)));
+        }
+        Self {
+            carriers: ports.map(changes).collect(),
+            connections,
+        }
+    }
+
+    fn lost_since(&self, before: &Self) -> Option<Stop> {
+        let mut ports = before.carriers.iter();
+        let port = ports.find(|(port, count)| self.carriers.get(*port) != Some(*count));
+        let connection = before.connections.difference(&self.connections).next();
+        port.map(|(port, _)| Stop::Carrier(port.clone()))
+            .or(connection.map(|(link, _)| Stop::Corosync(*link)))
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Session {
+    pub(super) run: u64,
+    /// The ports that may send. Other members of their bonds only receive.
+    pub(super) senders: BTreeSet<IfaceName>,
+    ports: BTreeMap<IfaceName, Port>,
+    latest_facts: LatestFacts,
+    links: Links,
+    began: Instant,
+    watched: Instant,
+}
+
+impl Session {
+    /// Begins to receive on `senders`, and to watch the ports of all `endpoints`.
+    pub(super) fn open(
+        run: u64,
+        senders: BTreeSet<IfaceName>,
+        endpoints: &[Endpoint],
+        latest_facts: &LatestFacts,
+    ) -> Result<Self, TestError> {
+        let all = BTreeMap::from_iter(endpoints.iter().map(|it| (&it.port, &it.aggregate)));
+        let links = Links::read(all.keys().copied(), latest_facts);
+        if links.carriers.values().any(Option::is_none) {
+            return Err(TestError::Unknown("the state of a port"));
+        }
+        let aggregates = senders.iter().filter_map(|port| all.get(port)?.as_ref());
+        let aggregates = BTreeSet::from_iter(aggregates.cloned());
+        let mut ports = BTreeMap::new();
+        for (name, aggregate) in all {
+            let is_member = aggregate.as_ref().is_some_and(|it| aggregates.contains(it));
+            if is_member || senders.contains(name) {
+                let port = Port {
+                    socket: PortSocket::open(name.as_str()).map_err(TestError::of_opening)?,
+                    aggregate: aggregate.clone(),
+                    received: BTreeSet::new(),
+                };
+                ports.insert(name.clone(), port);
+            }
+        }
+        Ok(Self {
+            run,
+            senders,
+            ports,
+            latest_facts: latest_facts.clone(),
+            links,
+            began: Instant::now(),
+            watched: Instant::now(),
+        })
+    }
+
+    fn watch(&mut self) -> Result<(), TestError> {
+        self.watched = Instant::now();
+        let now = Links::read(self.links.carriers.keys(), &self.latest_facts);
+        match now.lost_since(&self.links) {
+            Some(stop) => Err(TestError::Stopped(stop)),
+            None => Ok(()),
+        }
+    }
+
+    /// Stores the frames that have arrived, and checks the links if that is due.
+    pub(super) fn poll(&mut self) -> Result<(), TestError> {
+        if self.watched.elapsed() >= WATCH_INTERVAL {
+            self.watch()?;
+        }
+        if self.began.elapsed() > MAX_DURATION {
+            return Err(TestError::NoRun);
+        }
+        for port in self.ports.values_mut() {
+            let mut count = 0;
+            while let Some(frame) = port.socket.receive()? {
+                port.received.insert(frame);
+                count += 1;
+                if port.received.len().max(count) > MAX_FRAMES {
+                    return Err(TestError::Overrun);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn wait(&mut self, duration: Duration) -> Result<(), TestError> {
+        let end = Instant::now() + duration;
+        while Instant::now() < end {
+            sleep(WATCH_INTERVAL);
+            self.poll()?;
+        }
+        Ok(())
+    }
+
+    /// Sends the frames of all ports side by side.
+    pub(super) fn send(
+        &mut self,
+        queues: &BTreeMap<&IfaceName, Vec<Frame>>,
+    ) -> Result<(), TestError> {
+        for index in 0..queues.values().map(Vec::len).max().unwrap_or_default() {
+            self.poll()?;
+            for (name, queue) in queues {
+                if let Some((port, frame)) = self.ports.get(*name).zip(queue.get(index)) {
+                    port.socket.send(&frame.to_wire())?;
+                }
+            }
+            sleep(PACE);
+        }
+        Ok(())
+    }
+
+    /// Returns the error that ends a session. A lost link counts more than what it caused.
+    pub(super) fn explain(&mut self, error: TestError) -> TestError {
+        match error {
+            // Nothing was sent for a long time.
+            TestError::NoRun => error,
+            error => self.watch().err().unwrap_or(error),
+        }
+    }
+
+    /// Reads the last frames. Fails if any may have been lost inside this node.
+    pub(super) fn finish(&mut self) -> Result<(), TestError> {
+        self.watch()?;
+        self.poll()?;
+        for port in self.ports.values() {
+            if port.socket.has_dropped()? {
+                return Err(TestError::Overrun);
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the frame has arrived on this port, or on one that the switch may use instead.
+    pub(super) fn has_received(&self, name: &IfaceName, frame: &Frame) -> bool {
+        let aggregate = self.ports.get(name).and_then(|it| it.aggregate.as_ref());
+        self.ports.iter().any(|(other, port)| {
+            let is_equal =
+                other == name || (aggregate.is_some() && port.aggregate.as_ref() == aggregate);
+            is_equal && port.received.contains(&frame.as_received())
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_lost_link_is_a_stop_but_a_new_connection_is_not() {
+        let port = IfaceName::new("nic0").unwrap();
+        let links = |changes: Option<&str>, nodes: &[u32]| Links {
+            carriers: [(port.clone(), changes.map(str::to_owned))].into(),
+            connections: nodes.iter().map(|node| (1, *node)).collect(),
+        };
+        let lost = |now: Links| now.lost_since(&links(Some("2"), &[2, 3]));
+        assert_eq!(lost(links(Some("2"), &[2, 3, 4])), None);
+        assert_eq!(lost(links(Some("2"), &[2])), Some(Stop::Corosync(1)));
+        for changes in [Some("4"), None] {
+            assert_eq!(lost(links(changes, &[])), Some(Stop::Carrier(port.clone())));
+        }
+    }
+}

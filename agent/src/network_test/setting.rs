@@ -1,0 +1,64 @@
+//! The files of frame tests in the state directory: root's setting, and the agent's own record.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use facts::name::IfaceName;
+use facts::network_tests::{Arrival, Stop};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::host::{Edit, Host, HostError};
+
+pub(crate) type Key = [u8; 32];
+
+/// Root's permission for frame tests. They are off while the file is missing or damaged.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Setting {
+    /// Random, and new each time that root enables the tests.
+    pub(crate) key: Key,
+    pub(crate) every_s: Option<u32>,
+    /// The ports that are tested although the cluster cannot spare them.
+    pub(crate) named_ports: BTreeSet<IfaceName>,
+}
+
+/// What the agent has learnt since root enabled the tests.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Record {
+    /// The key of the setting that `tried` and `stopped` belong to.
+    pub(crate) key: Key,
+    pub(crate) tried: BTreeSet<IfaceName>,
+    pub(crate) stopped: Option<Stop>,
+    pub(crate) arrivals: Vec<Arrival>,
+}
+
+/// A JSON file in the state directory.
+pub(crate) trait StateFile: Serialize + DeserializeOwned {
+    const NAME: &'static str;
+
+    fn path(state_dir: &Path) -> String {
+        state_dir.join(Self::NAME).display().to_string()
+    }
+
+    fn load(host: &Host, state_dir: &Path) -> Option<Self> {
+        let file = host.read(&Self::path(state_dir)).ok()??;
+        serde_json::from_str(&file.text).ok()
+    }
+
+    fn save(&self, host: &Host, state_dir: &Path) -> Result<(), HostError> {
+        let edit = serde_json::to_vec(self).map_or(Edit::Leave, Edit::Write);
+        host.edit(&Self::path(state_dir), move |_| (edit, ()))
+    }
+
+    fn remove(host: &Host, state_dir: &Path) -> Result<(), HostError> {
+        host.edit(&Self::path(state_dir), |_| (Edit::Remove, ()))
+    }
+}
+
+impl StateFile for Setting {
+    const NAME: &'static str = "frame-tests.json";
+}
+
+impl StateFile for Record {
+    const NAME: &'static str = "frame-tests-record.json";
+}

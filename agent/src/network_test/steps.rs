@@ -1,0 +1,204 @@
+//! The steps of frame tests, each with the checks that make it safe.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use facts::name::{IfaceName, NodeName};
+use facts::network_tests::{Flow, Stop};
+use facts::text::error_chain;
+use model::topology::PortId;
+use model::topology::endpoints::MAX_ENDPOINTS;
+
+use super::frames::{self, Frame, FrameMaker, SMALL_BYTES};
+use super::profile::{self, FrameProfile};
+use super::session::Session;
+use super::setting::StateFile as _;
+use super::{Cluster, TestError, Tester};
+
+/// How often each frame is sent, and the pause before it is sent again.
+const REPEATS: usize = 4;
+const REPEAT_PAUSE: Duration = Duration::from_millis(100);
+/// How long links are watched after the last frame of a run, and of a port's first test.
+const AFTER_RUN: Duration = Duration::from_secs(1);
+const AFTER_FIRST_TEST: Duration = Duration::from_secs(5);
+
+impl Tester {
+    /// Reads all profiles again, and fails unless every node allows frames now.
+    fn prepare(&mut self) -> Result<(Cluster, FrameProfile), TestError> {
+        let cluster = self.refresh(true)?;
+        if let Some(stop) = &self.record.stopped {
+            return Err(TestError::Stopped(stop.clone()));
+        }
+        self.check_peers(&cluster.own)?;
+        let own = self.profiles.get(&cluster.own);
+        let own = own.and_then(|it| it.frames.clone()).ok_or(TestError::Off)?;
+        Ok((cluster, own))
+    }
+
+    fn check_peers(&self, own: &NodeName) -> Result<(), TestError> {
+        let mut peers = profile::peers(&self.profiles, own).into_iter();
+        match peers.find(|(_, it)| it.frames.as_ref().is_some_and(|it| it.is_blocking)) {
+            Some((name, _)) => Err(TestError::Blocked(name.clone())),
+            None => Ok(()),
+        }
+    }
+
+    /// Records on disk and in `/etc/pve` whether tests are stopped.
+    fn set_stop(&mut self, stop: Option<Stop>) -> Result<(), TestError> {
+        self.record.stopped = stop;
+        let saved = self.record.save(&self.host(), &self.options.state_dir);
+        self.refresh(false)?;
+        Ok(saved?)
+    }
+
+    /// Calls `work` with the open session. Any error ends the session, and a lost link all tests.
+    pub(super) fn in_session<T>(
+        &mut self,
+        work: impl FnOnce(&mut Session) -> Result<T, TestError>,
+    ) -> Result<T, TestError> {
+        let session = self.session.as_mut().ok_or(TestError::NoRun)?;
+        let error = match work(session) {
+            Ok(value) => return Ok(value),
+            Err(error) => session.explain(error),
+        };
+        self.session = None;
+        if let TestError::Stopped(stop) = &error {
+            tracing::warn!("{error}");
+            if let Err(unsaved) = self.set_stop(Some(stop.clone())) {
+                tracing::warn!("cannot record the stop: {}", error_chain(&unsaved));
+            }
+        }
+        Err(error)
+    }
+
+    /// Shows the switch one port's test address in each VLAN, and waits for port security to act.
+    ///
+    /// The node blocks the others in `/etc/pve` before it looks whether one of them blocks it. So two
+    /// first tests never overlap, whatever the collector asks, and a crash leaves all tests stopped.
+    pub(super) fn try_port(&mut self, port: &IfaceName) -> Result<(), TestError> {
+        self.session = None;
+        let (cluster, own) = self.prepare()?;
+        let maker = FrameMaker::new(&cluster.name, &own.key, 0);
+        // No port has an empty name, so nobody receives these frames.
+        let ports = [(&cluster.own, port.as_str()), (&cluster.own, "")];
+        let endpoints = own.endpoints.iter().filter(|it| it.port == *port);
+        let queue = Vec::from_iter(endpoints.map(|it| maker.frame(ports, it.vlan, SMALL_BYTES)));
+        if queue.is_empty() {
+            return Err(TestError::NotInUse(port.clone()));
+        }
+        let unfinished = Some(Stop::Unfinished(port.clone()));
+        let queues = BTreeMap::from([(port, queue)]);
+        let tried = self.set_stop(unfinished.clone()).and_then(|()| {
+            self.refresh(true)?;
+            self.check_peers(&cluster.own)?;
+            let (senders, facts) = ([port.clone()].into(), &self.options.latest_facts);
+            self.session = Some(Session::open(0, senders, &own.endpoints, facts)?);
+            self.in_session(|session| {
+                (0..REPEATS).try_for_each(|_| session.send(&queues))?;
+                session.wait(AFTER_FIRST_TEST)
+            })
+        });
+        self.session = None;
+        if tried.is_ok() {
+            self.record.tried.insert(port.clone());
+        }
+        if self.record.stopped == unfinished {
+            self.set_stop(None)?;
+        }
+        tried
+    }
+
+    /// Begins a run on those of `ports` that have had their first test, and returns them.
+    pub(super) fn listen(
+        &mut self,
+        run: u64,
+        mut ports: BTreeSet<IfaceName>,
+    ) -> Result<BTreeSet<IfaceName>, TestError> {
+        self.session = None;
+        let (_, own) = self.prepare()?;
+        let is_in_use = |port: &IfaceName| own.endpoints.iter().any(|it| it.port == *port);
+        ports.retain(|port| self.record.tried.contains(port) && is_in_use(port));
+        let facts = &self.options.latest_facts;
+        self.session = Some(Session::open(run, ports.clone(), &own.endpoints, facts)?);
+        Ok(ports)
+    }
+
+    /// Returns the ports that send in this run.
+    fn senders(&self, run: u64) -> Result<BTreeSet<IfaceName>, TestError> {
+        let session = self.session.as_ref().filter(|session| session.run == run);
+        Ok(session.ok_or(TestError::NoRun)?.senders.clone())
+    }
+
+    pub(super) fn send(
+        &mut self,
+        run: u64,
+        listening: &BTreeSet<PortId>,
+    ) -> Result<Vec<Flow>, TestError> {
+        let senders = self.senders(run)?;
+        // The other nodes have updated their profiles when they began to listen.
+        let (cluster, own) = self.prepare()?;
+        let peers = profile::peers(&self.profiles, &cluster.own).into_iter();
+        let peers =
+            Vec::from_iter(peers.filter_map(|(name, it)| Some((name, it.frames.as_ref()?))));
+        let theirs = peers.iter().map(|(name, it)| {
+            let limited = it.endpoints.get(..MAX_ENDPOINTS);
+            (*name, limited.unwrap_or(it.endpoints.as_slice()))
+        });
+        let ours = own.endpoints.iter().filter(|it| senders.contains(&it.port));
+        let (ours, theirs) = (Vec::from_iter(ours), Vec::from_iter(theirs));
+        let flows = frames::flows(&cluster.own, &ours, &theirs, listening);
+        let mut queues: BTreeMap<&IfaceName, Vec<Frame>> = BTreeMap::new();
+        for (name, peer) in &peers {
+            let maker = FrameMaker::new(&cluster.name, &peer.key, run);
+            for flow in flows.iter().filter(|flow| flow.to.0 == **name) {
+                let pairs = flow.vlans.iter().flat_map(|vlan| maker.pair(flow, *vlan));
+                queues.entry(&flow.from.1).or_default().extend(pairs);
+            }
+        }
+        // The small frames go first. They teach the switches all addresses, so that no large one is
+        // flooded.
+        for queue in queues.values_mut() {
+            queue.sort_by_key(|frame| frame.bytes);
+        }
+        self.in_session(|session| {
+            for _ in 0..REPEATS {
+                session.send(&queues)?;
+                session.wait(REPEAT_PAUSE)?;
+            }
+            session.wait(AFTER_RUN)
+        })?;
+        Ok(flows)
+    }
+
+    pub(super) fn finish(
+        &mut self,
+        run: u64,
+        senders: &BTreeSet<NodeName>,
+        flows: &[Flow],
+    ) -> Result<(), TestError> {
+        let ports = self.senders(run)?;
+        self.in_session(Session::finish)?;
+        let session = self.session.take().ok_or(TestError::NoRun)?;
+        let cluster = self.cluster.clone().ok_or(TestError::NoRun)?;
+        let is_member = |node: &NodeName| cluster.members.contains_key(node);
+        let flows = Vec::from_iter(flows.iter().filter(|Flow { from, to, .. }| {
+            let is_ours = to.0 == cluster.own && ports.contains(&to.1);
+            is_ours && senders.contains(&from.0) && is_member(&from.0)
+        }));
+        let maker = FrameMaker::new(&cluster.name, &self.record.key, run);
+        let mut arrivals = maker.arrivals(&flows, |port, frame| session.has_received(port, frame));
+        // A node that missed this run keeps its earlier results.
+        let earlier = self.record.arrivals.iter();
+        let kept =
+            earlier.filter(|it| !senders.contains(&it.flow.from.0) && is_member(&it.flow.from.0));
+        arrivals.extend(kept.cloned());
+        let tested = senders.iter().filter(|node| is_member(node));
+        self.tested
+            .extend(tested.map(|node| (node.clone(), Instant::now())));
+        if arrivals != self.record.arrivals {
+            self.record.arrivals = arrivals;
+            self.record.save(&self.host(), &self.options.state_dir)?;
+        }
+        Ok(())
+    }
+}
