@@ -18,6 +18,7 @@ mod identity_watch;
 pub mod keeper;
 pub mod ledger;
 mod monitoring;
+mod network_test;
 mod notify;
 mod process;
 pub mod serve;

@@ -101,6 +101,13 @@ impl Client {
         })
     }
 
+    pub(crate) fn test_network(
+        &self,
+        request: &v1::TestNetworkRequest,
+    ) -> Result<v1::TestNetworkResponse, ClientError> {
+        self.answered(&async |line| GateClient::new(line).test_network(request.clone()).await)
+    }
+
     pub(crate) fn leases(&self, cluster: &str) -> Result<v1::ListLeasesResponse, ClientError> {
         let request = v1::ListLeasesRequest {
             cluster: cluster.to_owned(),

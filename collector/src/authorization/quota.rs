@@ -41,6 +41,7 @@ pub const QUOTAS: &[Row] = &[
     ("quorate.v1.Gate/Break", 8, 600),
     ("quorate.v1.Gate/Accept", 8, 600),
     ("quorate.v1.Gate/RevokeAcceptance", 8, 600),
+    ("quorate.v1.Gate/TestNetwork", 2, 600),
     ("quorate.v1.Gate/ListLeases", 64, 30_000),
     ("quorate.v1.Gate/ListAcceptances", 32, 3_000),
     ("quorate.v1.Query/GetStatus", 64, 30_000),

@@ -94,6 +94,10 @@ pub const MATRIX: &[Row] = &[
         [No, OwnCluster, OwnCluster, OwnCluster],
     ),
     ("quorate.v1.Gate/AddNote", [No, OwnNode, OwnCluster, No]),
+    (
+        "quorate.v1.Gate/TestNetwork",
+        [No, OwnCluster, OwnCluster, No],
+    ),
     ("quorate.v1.Gate/Accept", [No, No, OwnCluster, No]),
     ("quorate.v1.Gate/RevokeAcceptance", [No, No, OwnCluster, No]),
     (

@@ -39,6 +39,7 @@ use crate::ledger::LEDGER;
 use crate::ledger::retention::Retention;
 use crate::ledger::store::LedgerStore;
 use crate::monitoring::{HttpListener, MetricSources};
+use crate::network_test;
 use crate::notify::{DeliveryConfig, DeliveryService, Transport};
 use crate::process::log;
 use crate::process::machine;
@@ -130,6 +131,7 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
     let changes = collector.changes();
     let member = run_member(collector.identities(), Arc::clone(&keepers), &ledger);
     let mut delivery = tokio::spawn(delivery.run(taken));
+    tokio::spawn(network_test::run_periodically(Arc::clone(&keepers)));
     let ended: anyhow::Result<()> = tokio::select! {
             ended = collector.serve(routes, Arc::clone(&keepers), ended) => ended.map_err(anyhow::Error::from),
             () = roster.run(changes) => bail!("the task that updates the node list stopped"),

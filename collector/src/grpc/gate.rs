@@ -24,7 +24,7 @@ use crate::grpc::lease::{self, LeaseView};
 use crate::grpc::query::run_blocking;
 use crate::grpc::requests::{LoggedResult, log_request};
 use crate::grpc::tally::AnswerCounts;
-use crate::grpc::{lookup, node_questions};
+use crate::grpc::{lookup, network_test, node_questions};
 use crate::identity::Identities;
 use crate::identity::node::{KnownCluster, NodeError};
 use crate::identity::nodelist::MAX_NODES;
@@ -485,5 +485,25 @@ impl Gate for GateService {
         let keeper = self.keeper(&cluster).await?;
         let list = self.at_leases(keeper, |leases| leases.list()).await?;
         Ok(Response::new(list))
+    }
+
+    async fn test_network(
+        &self,
+        request: Request<v1::TestNetworkRequest>,
+    ) -> Result<Response<v1::TestNetworkResponse>, Status> {
+        let asker = asker(&request)?;
+        let request = request.into_inner();
+        let cluster = self.authorize(&asker, &request.cluster, &[])?;
+        let keeper = self.judging_keeper(&cluster).await.map_err(|unknown| {
+            Status::failed_precondition(format!("cannot test the network here: {unknown}"))
+        })?;
+        let declared = self.keepers.declared().clone();
+        if request.start {
+            let (who, name) = (asker.name(), &cluster.name);
+            tracing::info!("{who} started the network tests of the cluster {name:?}");
+            crate::network_test::start(&keeper, &declared);
+        }
+        let response = network_test::response(keeper, declared).await;
+        response.map(Response::new)
     }
 }

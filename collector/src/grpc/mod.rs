@@ -15,6 +15,7 @@ pub(crate) mod judged_verdict;
 pub(crate) mod lease;
 mod lookup;
 pub(crate) mod network;
+mod network_test;
 pub(crate) mod node_questions;
 pub mod query;
 pub mod receivers;

@@ -19,6 +19,7 @@ use crate::grpc::ceph::{self, Reuse};
 use crate::keeper::fresh_answers::FreshAnswers;
 use crate::keeper::handle::Keeper;
 use crate::keeper::state::QuestionError;
+use crate::network_test;
 
 /// The timeout for a node's `/etc/pve` check. The agent waits up to 2 s for `/etc/pve`, and up to
 /// 1.5 s more to report the changes there.
@@ -31,11 +32,12 @@ pub(crate) async fn ask(
     reuse: Reuse,
 ) -> FreshAnswers {
     let ceph = ceph::answers(keeper, declared, request, reuse);
-    let (ceph, hanging) = tokio::join!(ceph, hanging(keeper));
+    let tests = network_test::before_verdict(keeper, declared, request);
+    let (ceph, hanging, ()) = tokio::join!(ceph, hanging(keeper), tests);
     FreshAnswers { ceph, hanging }
 }
 
-/// Like `ask`, but skips Ceph. Ceph queries are rate-limited, so callers that poll must not use up
+/// Like `ask`, but skips Ceph and the network tests. Both are rate-limited, so callers that poll must not use up
 /// the quota of one-time callers.
 pub(crate) async fn ask_without_ceph(keeper: &Keeper) -> FreshAnswers {
     FreshAnswers {

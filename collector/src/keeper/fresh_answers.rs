@@ -1,6 +1,6 @@
 //! Answers fetched from nodes just before a verdict, because their reports may be seconds old.
 
-use std::sync::Arc;
+use std::sync::{Arc, MutexGuard, PoisonError};
 
 use model::finding::Finding;
 use model::gate::{CephAnswer, CephDaemons, CephQuestion};
@@ -50,6 +50,29 @@ pub(crate) struct AnswerCache {
     mons: Mutex<Vec<CachedAnswers>>,
     osds: Mutex<Vec<CachedAnswers>>,
     mds: Mutex<Vec<CachedAnswers>>,
+    pub(crate) tests: NetworkTestRuns,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct NetworkTestRuns {
+    /// When the last run of frame tests began. A run holds the lock.
+    pub(crate) began_ms: Mutex<Option<u64>>,
+    /// The same for echo tests.
+    pub(crate) echoed_ms: Mutex<Option<u64>>,
+    progress: std::sync::Mutex<TestProgress>,
+}
+
+/// The latest run that a person started.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct TestProgress {
+    pub(crate) is_running: bool,
+    pub(crate) lines: Vec<String>,
+}
+
+impl NetworkTestRuns {
+    pub(crate) fn progress(&self) -> MutexGuard<'_, TestProgress> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl AnswerCache {

@@ -1,0 +1,68 @@
+//! Builds the answer to `quorate network test`.
+
+use model::finding::Finding;
+use model::network_test::{self, PlannedPort, PortState};
+use proto::v1;
+use tonic::Status;
+
+use crate::declarations::Declarations;
+use crate::grpc::query::run_blocking;
+use crate::keeper::handle::Keeper;
+
+/// Returns the progress of the run that a person started. Unless it is under way, adds the results.
+pub(super) async fn response(
+    keeper: Keeper,
+    declared: Declarations,
+) -> Result<v1::TestNetworkResponse, Status> {
+    let progress = keeper.answer_cache().tests.progress().clone();
+    let response = v1::TestNetworkResponse {
+        is_running: progress.is_running,
+        progress: progress.lines,
+        ..v1::TestNetworkResponse::default()
+    };
+    if response.is_running {
+        return Ok(response);
+    }
+    keeper.refresh().await;
+    run_blocking(move || {
+        let view = keeper.view();
+        let summary = network_test::summary(&declared.scene(&view.seen, keeper.now()));
+        let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+        Ok(v1::TestNetworkResponse {
+            echo_paths_passed: count(summary.echoes_passed),
+            frame_paths_passed: count(summary.frames_passed),
+            faults: summary.faults.iter().map(fault).collect(),
+            unneeded_faults: summary.unneeded.iter().map(fault).collect(),
+            stops: summary.stops.iter().map(fault).collect(),
+            ports: summary.ports.iter().map(port).collect(),
+            not_tested: summary.not_tested,
+            ..response
+        })
+    })
+    .await
+}
+
+fn fault(finding: &Finding) -> v1::TestFinding {
+    v1::TestFinding {
+        subject: Some((&finding.subject).into()),
+        headline: finding.text.headline.clone(),
+        detail: finding.text.detail.clone(),
+        remedy: finding.remedy.clone(),
+    }
+}
+
+fn port(port: &PlannedPort) -> v1::FrameTestPort {
+    let state = match port.state {
+        PortState::Ready => v1::FrameTestState::Ready,
+        PortState::Untried => v1::FrameTestState::Untried,
+        PortState::Indispensable => v1::FrameTestState::Indispensable,
+        PortState::Settling => v1::FrameTestState::Settling,
+        PortState::Stopped => v1::FrameTestState::Stopped,
+    };
+    v1::FrameTestPort {
+        node: port.id.0.to_string(),
+        name: port.id.1.to_string(),
+        mac: port.mac.to_string(),
+        state: state.into(),
+    }
+}

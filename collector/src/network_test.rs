@@ -1,0 +1,325 @@
+//! Runs active network tests: on request, before a verdict, and periodically.
+//!
+//! The collector only sets the order. The agents choose what to send, and report the results as facts.
+//! A cluster has one run of frame tests at a time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::Arc;
+use std::time::Duration;
+
+use facts::name::{IfaceName, NodeName};
+use facts::network_tests::{Step, StepAnswer};
+use facts::report::Facts as _;
+use facts::text::counted;
+use model::gate::Request;
+use model::network_test::{self, PlannedPort, PortState};
+use model::topology::PortId;
+use model::whatif::Part;
+use proto::v1::{NetworkTestStep, probe::Question};
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::{sleep, timeout};
+
+use crate::clusters::keepers::Keepers;
+use crate::declarations::Declarations;
+use crate::keeper::handle::Keeper;
+
+const ECHO_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a verdict waits for all its tests. The client waits 10 s.
+const VERDICT_TIMEOUT: Duration = Duration::from_secs(7);
+/// The time for a step that sends frames, and for one that does not.
+const SEND_TIMEOUT: Duration = Duration::from_secs(28);
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
+/// A verdict uses tests that began at most this long before it. So a flood of verdicts causes no flood
+/// of packets, and leaves room for other questions to the nodes.
+const REUSE_ECHOES_MS: u64 = 5_000;
+const REUSE_FRAMES_MS: u64 = 10_000;
+/// The interval at which periodic runs are looked for.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// The maximum number of lines of progress that are stored.
+const MAX_LINES: usize = 1_024;
+
+#[derive(Clone)]
+struct Runner {
+    keeper: Keeper,
+    declared: Declarations,
+    /// Whether a person has started the run and reads its progress.
+    is_by_person: bool,
+}
+
+/// Starts all tests for a person, with the first tests of new ports. Does nothing while such a run is
+/// under way.
+pub(crate) fn start(keeper: &Keeper, declared: &Declarations) {
+    let mut progress = keeper.answer_cache().tests.progress();
+    if std::mem::replace(&mut progress.is_running, true) {
+        return;
+    }
+    progress.lines.clear();
+    let (keeper, runner) = (keeper.clone(), Runner::new(keeper, declared, true));
+    tokio::spawn(async move {
+        // A task of its own, so that even a panic ends the run.
+        drop(tokio::spawn(async move { runner.everything().await }).await);
+        keeper.answer_cache().tests.progress().is_running = false;
+    });
+}
+
+/// Runs the echo tests, and for a switch also the frame tests. A run that takes too long goes on, and
+/// the verdict uses earlier results.
+pub(crate) async fn before_verdict(keeper: &Keeper, declared: &Declarations, request: &Request) {
+    let runner = Runner::new(keeper, declared, false);
+    let is_switch = |part: &Part| matches!(part, Part::Switch(_) | Part::System(_));
+    let (has_switch, came_ms) = (request.things.iter().any(is_switch), keeper.now().mono_ms);
+    let run = tokio::spawn(async move {
+        let mut echoed_ms = runner.keeper.answer_cache().tests.echoed_ms.lock().await;
+        if echoed_ms.is_none_or(|ms| ms + REUSE_ECHOES_MS <= came_ms) {
+            *echoed_ms = Some(runner.keeper.now().mono_ms);
+            runner.echoes().await;
+        }
+        drop(echoed_ms);
+        if has_switch {
+            let since_ms = came_ms.saturating_sub(REUSE_FRAMES_MS);
+            runner.frames_unless_run_since(since_ms).await;
+        }
+    });
+    drop(timeout(VERDICT_TIMEOUT, run).await);
+}
+
+/// Runs frame tests in the clusters whose nodes ask for periodic runs. Never completes.
+pub(crate) async fn run_periodically(keepers: Arc<Keepers>) {
+    loop {
+        sleep(POLL_INTERVAL).await;
+        for (_, keeper) in keepers.all().await {
+            let (view, now) = (keeper.view(), keeper.now());
+            let period_s = network_test::period_s(&keepers.declared().scene(&view.seen, now));
+            let Some(period_s) = period_s.filter(|_| view.is_authority()) else {
+                continue;
+            };
+            let since_ms = now.mono_ms.saturating_sub(u64::from(period_s) * 1_000);
+            let is_due = |began: Option<u64>| began.is_none_or(|ms| ms < since_ms);
+            let began = keeper
+                .answer_cache()
+                .tests
+                .began_ms
+                .try_lock()
+                .map(|it| *it);
+            if began.is_ok_and(is_due) {
+                let runner = Runner::new(&keeper, keepers.declared(), false);
+                tokio::spawn(async move { runner.frames_unless_run_since(since_ms).await });
+            }
+        }
+    }
+}
+
+impl Runner {
+    fn new(keeper: &Keeper, declared: &Declarations, is_by_person: bool) -> Self {
+        Self {
+            keeper: keeper.clone(),
+            declared: declared.clone(),
+            is_by_person,
+        }
+    }
+
+    fn report(&self, line: String) {
+        let mut progress = self.keeper.answer_cache().tests.progress();
+        if self.is_by_person && progress.lines.len() < MAX_LINES {
+            progress.lines.push(line);
+        }
+    }
+
+    async fn everything(&self) {
+        let mut began_ms = self.keeper.answer_cache().tests.began_ms.lock().await;
+        let nodes = self.echoes().await;
+        if nodes > 0 {
+            self.report(format!(
+                "Echo tests ran on {}.",
+                counted(nodes as u64, "node")
+            ));
+        }
+        if self.first_tests().await {
+            *began_ms = Some(self.keeper.now().mono_ms);
+            self.frames().await;
+        }
+        self.keeper.refresh().await;
+    }
+
+    /// Maintenance takes links down, which would stop the tests. So only a person tests then.
+    async fn frames_unless_run_since(&self, since_ms: u64) {
+        let mut began_ms = self.keeper.answer_cache().tests.began_ms.lock().await;
+        let leases = self.keeper.view().leases.clone();
+        let is_free = leases.is_some_and(|leases| leases.current().is_none());
+        if is_free && began_ms.is_none_or(|ms| ms < since_ms) {
+            *began_ms = Some(self.keeper.now().mono_ms);
+            self.frames().await;
+        }
+    }
+
+    /// Returns the number of nodes that ran their echo tests.
+    async fn echoes(&self) -> usize {
+        let (view, now) = (self.keeper.view(), self.keeper.now());
+        let nodes = view.seen.fresh(now);
+        let testing = nodes.filter(|node| node.tests().is_some_and(|it| !it.echoes.is_empty()));
+        let steps = Vec::from_iter(testing.map(|node| (node.name().clone(), Step::Echo)));
+        self.ask_all(steps, ECHO_TIMEOUT).await.len()
+    }
+
+    async fn ports(&self, state: PortState) -> Vec<PlannedPort> {
+        // The view must have what the nodes reported before their last answers.
+        self.keeper.refresh().await;
+        let (view, now) = (self.keeper.view(), self.keeper.now());
+        let declared = self.declared.clone();
+        let plan = spawn_blocking(move || network_test::plan(&declared.scene(&view.seen, now)));
+        let mut ports = plan.await.unwrap_or_default();
+        ports.retain(|port| port.state == state);
+        ports
+    }
+
+    /// Tries one new port after the other. Returns `false` if one fails, even by a missing answer:
+    /// the switch may have cut the node off.
+    async fn first_tests(&self) -> bool {
+        let mut done: BTreeSet<PortId> = BTreeSet::new();
+        loop {
+            let mut waiting = self.ports(PortState::Untried).await;
+            waiting.retain(|port| !done.contains(&port.id));
+            let Some(PlannedPort { id, mac, .. }) = waiting.first() else {
+                return true;
+            };
+            let ((node, port), all) = (id.clone(), done.len() + waiting.len());
+            done.insert(id.clone());
+            let number = done.len();
+            self.report(format!(
+                "First test {number} of {all}: {node} {port}, as {mac}."
+            ));
+            let step = (node, Step::Try { port });
+            if self.ask_all(vec![step], SEND_TIMEOUT).await.is_empty() {
+                return false;
+            }
+        }
+    }
+
+    async fn frames(&self) {
+        let mut ports: BTreeMap<NodeName, BTreeSet<IfaceName>> = BTreeMap::new();
+        for PlannedPort { id, .. } in self.ports(PortState::Ready).await {
+            ports.entry(id.0).or_default().insert(id.1);
+        }
+        if ports.len() < 2 {
+            return;
+        }
+        let run = RandomState::new().hash_one(self.keeper.now().unix_ms);
+        let steps = ports.into_iter();
+        let steps = Vec::from_iter(steps.map(|(node, ports)| (node, Step::Listen { run, ports })));
+        let listeners = self.ask_all(steps, STEP_TIMEOUT).await;
+        let mut listening: BTreeSet<PortId> = BTreeSet::new();
+        for (node, answer) in &listeners {
+            listening.extend(answer.listening.iter().map(|it| (node.clone(), it.clone())));
+        }
+        self.report(format!(
+            "Sending test frames on {} of {}.",
+            counted(listening.len() as u64, "port"),
+            counted(listeners.len() as u64, "node")
+        ));
+        let send = Step::Send { run, listening };
+        let steps = Vec::from_iter(listeners.keys().map(|node| (node.clone(), send.clone())));
+        let sent = self.ask_all(steps, SEND_TIMEOUT).await;
+        self.ask_all(finishing(run, listeners.keys(), &sent), STEP_TIMEOUT)
+            .await;
+        self.keeper.refresh().await;
+    }
+
+    /// Runs the steps side by side, and returns the answers of those that succeeded.
+    async fn ask_all(
+        &self,
+        steps: Vec<(NodeName, Step)>,
+        limit: Duration,
+    ) -> BTreeMap<NodeName, StepAnswer> {
+        let mut asked = JoinSet::new();
+        for (node, step) in steps {
+            let keeper = self.keeper.clone();
+            asked.spawn(async move {
+                let answer = timeout(limit, ask(&keeper, &node, &step)).await;
+                let late = || {
+                    Err(format!(
+                        "{node} did not answer within {} s",
+                        limit.as_secs()
+                    ))
+                };
+                answer
+                    .unwrap_or_else(|_| late())
+                    .map(|answer| (node, answer))
+            });
+        }
+        let mut answers = BTreeMap::new();
+        for result in asked.join_all().await {
+            match result {
+                Ok((node, answer)) => drop(answers.insert(node, answer)),
+                Err(why) => {
+                    tracing::debug!("network test: {why}");
+                    self.report(format!("{why}."));
+                }
+            }
+        }
+        answers
+    }
+}
+
+async fn ask(keeper: &Keeper, node: &NodeName, step: &Step) -> Result<StepAnswer, String> {
+    let step_json = serde_json::to_string(step).map_err(|error| error.to_string())?;
+    let question = Question::NetworkTest(NetworkTestStep { step_json });
+    let answer = keeper.ask(node, question).await;
+    let answer = answer.map_err(|error| error.to_string())?;
+    serde_json::from_str(&answer).map_err(|error| format!("{node} sent an invalid answer: {error}"))
+}
+
+/// Tells each receiver what was sent to it. A node speaks only for its own ports, and the frames of one
+/// that did not confirm them are not expected anywhere.
+fn finishing<'a>(
+    run: u64,
+    receivers: impl Iterator<Item = &'a NodeName>,
+    sent: &BTreeMap<NodeName, StepAnswer>,
+) -> Vec<(NodeName, Step)> {
+    let step = |receiver: &NodeName| {
+        let mut flows = Vec::new();
+        for (sender, answer) in sent {
+            let own = answer.flows.iter().filter(|it| it.from.0 == *sender);
+            flows.extend(own.filter(|it| it.to.0 == *receiver).cloned());
+        }
+        let senders = sent.keys().cloned().collect();
+        let finish = Step::Finish {
+            run,
+            senders,
+            flows,
+        };
+        (receiver.clone(), finish)
+    };
+    receivers.map(step).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use facts::network_tests::Flow;
+
+    use super::*;
+
+    #[test]
+    fn receiver_expects_only_what_its_senders_confirmed_for_themselves() {
+        let name = |name: &str| NodeName::new(name).unwrap();
+        let flow = |from: &str, to: &str| Flow {
+            from: (name(from), IfaceName::new("nic0").unwrap()),
+            to: (name(to), IfaceName::new("nic0").unwrap()),
+            bytes: 1_500,
+            vlans: vec![None],
+        };
+        // `paused` has not answered, and `liar` claims that it has sent frames.
+        let answer = StepAnswer {
+            flows: vec![flow("liar", "a"), flow("paused", "a"), flow("liar", "b")],
+            ..StepAnswer::default()
+        };
+        let sent = BTreeMap::from([(name("liar"), answer)]);
+        let expected = Step::Finish {
+            run: 7,
+            senders: [name("liar")].into(),
+            flows: vec![flow("liar", "a")],
+        };
+        let steps = finishing(7, [name("a")].iter(), &sent);
+        assert_eq!(steps, [(name("a"), expected)]);
+    }
+}
