@@ -216,8 +216,16 @@ fn of_ports(
     } else {
         "On the switch, compare the port's VLANs and frame size with those of another node's port."
     };
+    takes.extend(ports.iter().flat_map(|it| vlans_at(it.0, it.1)));
     let found = Finding::new(damage.severity(), subject, text).takes(takes);
     Some(complete(found, &all, ports.iter().map(|it| it.0), remedy))
+}
+
+/// Returns the VLANs to which the fault of a port is limited. None if it also loses untagged traffic.
+fn vlans_at((node, port): &PortId, losses: &Losses) -> Vec<Thing> {
+    let thing = |vlan: VlanId| Thing::Vlan(node.clone(), port.clone(), vlan.get());
+    let things: Option<Vec<Thing>> = losses.iter().map(|(_, vlan)| vlan.map(thing)).collect();
+    things.unwrap_or_default()
 }
 
 /// Returns one finding for all splits: one link between two switches usually explains them.
