@@ -30,6 +30,7 @@ mod healthy;
 mod http;
 mod leases;
 mod members;
+mod network_test;
 mod network_view;
 mod on_a_node;
 mod outage_mail;

@@ -1,5 +1,7 @@
 //! `quorate network`: each network, and how each node is attached to it.
 
+mod test;
+
 use std::process::ExitCode;
 
 use proto::network_layout::{self, Line, Tone};
@@ -14,18 +16,24 @@ use crate::{answer, terminal};
 /// Nodes that are set up alike share one row, and `*` marks a value that differs from the other nodes. The last
 /// table shows on which nodes each guest VLAN works. The exit code says only if the collector answered.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "\
+#[command(
+    args_conflicts_with_subcommands = true,
+    after_help = "\
 Examples:
   quorate network
   quorate network pve-03
+  quorate network test
   quorate network --json | jq '.networks[] | {name, state}'
 
 Exit codes:
    0  the collector answered
    3  no answer: no operator's file, no collector that answers, an unknown
       cluster or node
-  64  wrong usage")]
+  64  wrong usage"
+)]
 pub(crate) struct Args {
+    #[command(subcommand)]
+    what: Option<NetworkCommand>,
     /// Only this node, with its addresses and unused ports
     node: Option<String>,
     /// The cluster, by name or id, if the collector has several
@@ -33,18 +41,30 @@ pub(crate) struct Args {
         long,
         value_name = "CLUSTER",
         default_value = "",
-        hide_default_value = true
+        hide_default_value = true,
+        global = true
     )]
     cluster: String,
     #[command(flatten)]
     client_args: ClientArgs,
-    /// Print one JSON object, with every node by itself
-    #[arg(long)]
+    /// Print one JSON object
+    #[arg(long, global = true)]
     json: bool,
 }
 
+#[derive(Debug, clap::Subcommand)]
+enum NetworkCommand {
+    Test(test::Args),
+}
+
 pub(crate) fn run(args: &Args) -> ExitCode {
-    answer::give(ask(args), args.json)
+    match &args.what {
+        Some(NetworkCommand::Test(own)) => {
+            let answer = test::ask(own, &args.client_args, &args.cluster, args.json);
+            answer::give_coded(answer, args.json)
+        }
+        None => answer::give(ask(args), args.json),
+    }
 }
 
 fn ask(args: &Args) -> Result<String, ClientError> {

@@ -1,0 +1,221 @@
+//! `quorate network test`: runs the active tests and prints what they found.
+
+use std::time::Duration;
+
+use anstyle::Style;
+use facts::name_list::listed;
+use facts::text::counted;
+use proto::v1::{self, FrameTestState};
+
+use crate::client::{Client, ClientArgs, ClientError};
+use crate::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, foreign, wrap};
+use crate::{answer, exit};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const FAILED: u8 = 2;
+
+/// Send test packets between the nodes, to find faults inside switches
+///
+/// Echo tests cover the paths that the nodes use now. Frame tests also cover standby ports and guest
+/// VLANs, on the nodes where root has run `quorate-agent frame-tests enable`. The first run tries one
+/// port at a time, for 5 s each. A run goes on if you interrupt this command.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  quorate network test --dry-run
+  quorate network test
+
+Exit codes:
+   0  PASSED: no test found a fault; read what was not tested. Or --dry-run
+   2  FAILED: a switch drops traffic that a node needs
+   3  UNKNOWN: nothing could be tested, frame tests did not finish, or no answer
+  64  wrong usage")]
+pub(super) struct Args {
+    /// Send nothing; list the ports for frame tests and their MAC addresses
+    #[arg(long)]
+    dry_run: bool,
+}
+
+pub(super) fn ask(
+    args: &Args,
+    client_args: &ClientArgs,
+    cluster: &str,
+    is_json: bool,
+) -> Result<(u8, String), ClientError> {
+    let (client, width) = (Client::new(client_args)?, terminal::width());
+    let mut request = v1::TestNetworkRequest {
+        cluster: cluster.to_owned(),
+        start: !args.dry_run,
+    };
+    let mut shown = 0;
+    let results = loop {
+        let response = client.test_network(&request)?;
+        request.start = false;
+        if !is_json && !args.dry_run {
+            for line in response.progress.iter().skip(shown) {
+                // If the output is closed, printing the result reports that.
+                let _ = terminal::print(&wrap(&foreign(line), 2, width));
+            }
+            shown = response.progress.len();
+        }
+        if !response.is_running {
+            break response;
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    };
+    let (code, text) = if args.dry_run {
+        (0, render_ports(&results, width))
+    } else {
+        render(&results, width)
+    };
+    if is_json {
+        return Ok((code, answer::to_line(&results)));
+    }
+    Ok((code, text))
+}
+
+/// Returns the exit code, and the colour, first word and rest of the first line.
+fn conclusion(results: &v1::TestNetworkResponse) -> (u8, Style, &'static str, String) {
+    let passed = format!(
+        "{} and {} passed",
+        counted(results.echo_paths_passed, "echo path"),
+        counted(results.frame_paths_passed, "frame path")
+    );
+    let mut states = results.ports.iter().map(v1::FrameTestPort::state);
+    let is_unfinished = !results.stops.is_empty() || states.any(|it| it == FrameTestState::Untried);
+    if !results.faults.is_empty() {
+        let faults = counted(results.faults.len(), "fault");
+        (FAILED, BAD, "FAILED", format!("{faults}; {passed}"))
+    } else if is_unfinished {
+        let words = format!("frame tests did not finish; {passed}");
+        (exit::UNKNOWN, DOUBTFUL, "UNKNOWN", words)
+    } else if results.echo_paths_passed == 0 && results.frame_paths_passed == 0 {
+        let words = "no path could be tested".to_owned();
+        (exit::UNKNOWN, DOUBTFUL, "UNKNOWN", words)
+    } else {
+        (0, GOOD, "PASSED", passed)
+    }
+}
+
+fn render(results: &v1::TestNetworkResponse, width: Option<usize>) -> (u8, String) {
+    let (code, style, word, words) = conclusion(results);
+    let mut text = wrap(&format!("{style}{word}{style:#} - {words}"), 2, width);
+    for found in results.faults.iter().chain(&results.stops) {
+        text += &item(&sentence(found), width);
+        text += &terminal::remedy(&found.remedy, width);
+    }
+    let unneeded = results.unneeded_faults.iter().map(sentence);
+    text += &section("Faults in VLANs that only other nodes use", unneeded, width);
+    let skipped = [FrameTestState::Indispensable, FrameTestState::Settling];
+    let skipped = skipped.into_iter().filter_map(|state| {
+        let ports = results.ports.iter().filter(|port| port.state() == state);
+        let ports = Vec::from_iter(ports.map(|port| format!("{} {}", port.node, port.name)));
+        (!ports.is_empty()).then(|| format!("{}: {}", listed(&ports), explain(state)))
+    });
+    let gaps = skipped.chain(results.not_tested.iter().cloned());
+    text += &section("Not tested", gaps, width);
+    (code, text)
+}
+
+fn render_ports(results: &v1::TestNetworkResponse, width: Option<usize>) -> String {
+    let ports = results.ports.iter().map(|port| {
+        let state = explain(port.state());
+        format!("{} {}, as {}: {state}", port.node, port.name, port.mac)
+    });
+    "Nothing was sent.\n".to_owned()
+        + &section("Ports for frame tests", ports, width)
+        + &section("Not tested", results.not_tested.iter().cloned(), width)
+}
+
+fn explain(state: FrameTestState) -> &'static str {
+    match state {
+        FrameTestState::Ready => "ready",
+        FrameTestState::Untried => "waits for its first test",
+        FrameTestState::Indispensable => {
+            "the cluster could not spare the port; `quorate-agent frame-tests enable --port NAME` \
+             tests it anyway"
+        }
+        FrameTestState::Settling => "the link came up less than a minute ago",
+        FrameTestState::Stopped => "frame tests have stopped",
+        FrameTestState::Unspecified => "unknown state",
+    }
+}
+
+fn sentence(found: &v1::TestFinding) -> String {
+    match found.detail.as_str() {
+        "" => found.headline.clone(),
+        detail => format!("{}: {detail}", found.headline),
+    }
+}
+
+fn item(words: &str, width: Option<usize>) -> String {
+    wrap(&format!("  - {}", foreign(words)), 4, width)
+}
+
+/// Formats a list under a heading. Returns an empty string for an empty list.
+fn section(heading: &str, items: impl Iterator<Item = String>, width: Option<usize>) -> String {
+    let items: String = items.map(|words| item(&words, width)).collect();
+    if items.is_empty() {
+        return items;
+    }
+    format!("\n{HEAD}{heading}{HEAD:#}\n{items}")
+}
+
+#[cfg(test)]
+mod tests {
+    use anstream::adapter::strip_str;
+    use expect_test::expect;
+
+    use super::*;
+
+    fn with_port(state: FrameTestState) -> v1::TestNetworkResponse {
+        v1::TestNetworkResponse {
+            echo_paths_passed: 6,
+            ports: vec![v1::FrameTestPort {
+                node: "pve-01".to_owned(),
+                name: "nic2".to_owned(),
+                mac: "0e:71:00:00:00:01".to_owned(),
+                state: state.into(),
+            }],
+            ..v1::TestNetworkResponse::default()
+        }
+    }
+
+    #[test]
+    fn exit_code_is_zero_only_if_something_passed_and_the_run_finished() {
+        let code = |results: &v1::TestNetworkResponse| render(results, None).0;
+        assert_eq!(code(&v1::TestNetworkResponse::default()), 3);
+        assert_eq!(code(&with_port(FrameTestState::Untried)), 3);
+        let mut results = with_port(FrameTestState::Ready);
+        results.unneeded_faults.push(v1::TestFinding::default());
+        assert_eq!(code(&results), 0);
+        results.stops.push(v1::TestFinding::default());
+        assert_eq!(code(&results), 3);
+        results.faults.push(v1::TestFinding::default());
+        assert_eq!(code(&results), 2);
+    }
+
+    #[test]
+    fn lists_faults_and_what_was_not_tested() {
+        let mut results = with_port(FrameTestState::Settling);
+        results.not_tested = vec!["pve-02: no report from the agent".to_owned()];
+        results.faults.push(v1::TestFinding {
+            subject: None,
+            headline: "sw-b\n port 7 does not carry VLAN 30".to_owned(),
+            detail: "a failover would break that traffic".to_owned(),
+            remedy: vec!["Add it.".to_owned()],
+        });
+        expect![[r#"
+            FAILED - 1 fault; 6 echo paths and 0 frame paths passed
+              - sw-b\n port 7 does not carry VLAN 30: a failover would break that traffic
+                What to do: Add it.
+
+            Not tested
+              - pve-01 nic2: the link came up less than a minute ago
+              - pve-02: no report from the agent
+        "#]]
+        .assert_eq(&strip_str(&render(&results, None).1).to_string());
+        let ports = render_ports(&results, None);
+        assert!(ports.contains("pve-01 nic2, as 0e:71:00:00:00:01: the link"));
+    }
+}

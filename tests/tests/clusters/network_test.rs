@@ -1,0 +1,135 @@
+//! Tests `quorate network test` on a real cluster. VLANs, bonds and port security are left to the trials.
+//!
+//! Needs root, corosync, iproute2 and util-linux.
+use std::process::Command;
+
+use quorate_tests::{
+    Plan, RELAXED_THRESHOLDS, TIMEOUT, TestCluster, agent_binary, declaration, wait_until,
+};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::{ask, text};
+
+const NODES: [&str; 3] = ["pve-01", "pve-02", "pve-03"];
+
+#[track_caller]
+fn run(command: &mut Command) {
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{command:?}: {}", text(&output));
+}
+
+/// Starts a cluster whose nodes have the list of members, and share `/etc/pve/priv` like pmxcfs.
+fn start() -> (TestCluster, TempDir) {
+    let plan = Plan::new(NODES.len(), 2);
+    let toml = format!("{RELAXED_THRESHOLDS}\n{}", declaration(&plan));
+    let mut cluster = TestCluster::with_config(plan, &toml).unwrap();
+    let (rack, shared) = (&cluster.rack, tempfile::tempdir().unwrap());
+    let entry = |(id, node): (u32, &'static str)| {
+        let ip = rack.address(node, 0).unwrap();
+        (node, json!({"id": id, "online": 1, "ip": ip}))
+    };
+    for node in NODES {
+        let members = json!({
+            "nodename": node,
+            "version": 1,
+            "cluster": {"name": "rack", "version": 1, "nodes": NODES.len(), "quorate": 1},
+            "nodelist": Value::from_iter((1..).zip(NODES).map(entry)),
+        });
+        let path = rack.path(node, "/etc/pve/.members").unwrap();
+        std::fs::write(path, members.to_string()).unwrap();
+        let dir = shared.path().display();
+        let share = format!("mkdir -p /etc/pve/priv && mount --bind {dir} /etc/pve/priv");
+        run(rack.command(node, "sh").unwrap().args(["-c", &share]));
+    }
+    restart_agents(&mut cluster);
+    (cluster, shared)
+}
+
+fn restart_agents(cluster: &mut TestCluster) {
+    for agent in &mut cluster.agents {
+        agent.kill().unwrap();
+        agent.start(&cluster.rack).unwrap();
+    }
+    cluster.wait_until_seen().unwrap();
+}
+
+/// Repeats `quorate network test` until its results satisfy `condition`. Returns them with the exit code.
+fn test_until(
+    cluster: &TestCluster,
+    options: &[&str],
+    condition: impl Fn(&Value) -> bool,
+) -> (Option<i32>, Value) {
+    let mut last = (None, Value::Null);
+    let seen = wait_until("the results of the tests", TIMEOUT, || {
+        let output = ask(
+            cluster,
+            &[&["network", "test", "--json"][..], options].concat(),
+        );
+        last = (output.status.code(), super::json(&output));
+        Ok(condition(&last.1).then_some(()))
+    });
+    assert!(seen.is_ok(), "last results: {:#}", last.1);
+    last
+}
+
+fn states(results: &Value) -> Vec<&str> {
+    let ports = results["ports"].as_array().into_iter().flatten();
+    ports.map(|port| port["state"].as_str().unwrap()).collect()
+}
+
+#[test]
+#[ignore = "needs root"]
+fn echo_tests_locate_the_switch_port_that_drops_jumbo_frames() {
+    let (cluster, _shared) = start();
+    let allow_jumbo = |port: &str| {
+        let fabric = cluster.rack.fabric().to_string();
+        let mut ip = Command::new("nsenter");
+        ip.args(["--target", &fabric, "--net", "ip"]);
+        run(ip.args(["link", "set", port, "mtu", "9000"]));
+    };
+    // Three nodes, each with two partners in two networks.
+    let all_pass = |results: &Value| results["echo_paths_passed"] == 12;
+    let (code, results) = test_until(&cluster, &[], all_pass);
+    assert_eq!(code, Some(0), "{results:#}");
+    assert!(states(&results).is_empty(), "{results:#}");
+
+    allow_jumbo("p1-1");
+    allow_jumbo("p2-1");
+    for node in NODES {
+        cluster.rack.set_mtu(node, 1, 9_000).unwrap();
+    }
+    let is_located = |results: &Value| results["faults"][0]["subject"]["label"] == "pve-03/eth1";
+    assert_eq!(test_until(&cluster, &[], is_located).0, Some(2));
+    let opened = cluster.wait_for_incident("path-test-failed", "pve-03/eth1");
+    opened.unwrap();
+
+    allow_jumbo("p3-1");
+    assert_eq!(test_until(&cluster, &[], all_pass).0, Some(0));
+}
+
+#[test]
+#[ignore = "needs root"]
+fn frame_tests_wait_for_root_and_then_for_a_person() {
+    let (mut cluster, _shared) = start();
+    let said = text(&ask(&cluster, &["network", "test"]));
+    assert!(said.contains("pve-01..03: frame tests are off"), "{said}");
+
+    let agent = agent_binary().unwrap();
+    for node in NODES {
+        let mut enable = cluster.rack.command(node, agent.to_str().unwrap()).unwrap();
+        run(enable.args(["frame-tests", "enable", "--port", "eth0,eth1"]));
+    }
+    restart_agents(&mut cluster);
+    let are_untried = |results: &Value| states(results) == ["untried"; 6];
+    test_until(&cluster, &["--dry-run"], are_untried);
+    // A check runs frame tests, but never the first test of a port.
+    ask(&cluster, &["check", "--switch", "sw-1"]);
+    let results = super::json(&ask(&cluster, &["network", "test", "--dry-run", "--json"]));
+    assert!(are_untried(&results), "{results:#}");
+
+    let all_pass = |results: &Value| results["frame_paths_passed"] == 12;
+    let (code, results) = test_until(&cluster, &[], all_pass);
+    assert_eq!(code, Some(0), "{results:#}");
+    assert_eq!(states(&results), ["ready"; 6]);
+}
