@@ -14,7 +14,7 @@ use crate::shell;
 
 pub(crate) fn to_lab(command: &Command) -> Result<()> {
     let measures = match command {
-        Command::Trial(trial) => trial.measure_ceph,
+        Command::Trial(trial) => trial.measure_ceph || trial.measure_tests,
         other => matches!(other, Command::Bench(_)),
     };
     let (profile, dir) = if measures {

@@ -18,11 +18,14 @@ use crate::record::Record;
 use crate::score::broken_by_action;
 use crate::scoreboard::{self, Entry};
 use crate::site::Site;
-use crate::{ceph_cost, regression, sandbox};
+use crate::{ceph_cost, network_tests, regression, sandbox};
 
 const OUTPUT: &str = "target/trial";
 /// The pause between the starts of the first trials. Building a site is what needs the processor.
 const STAGGER: Duration = Duration::from_secs(20);
+/// The sites of `--hidden-faults`: active-backup bonds, LACP, and single cards.
+const HIDDEN_FAULT_SITES: [&str; 3] = ["active-backup", "mlag", "separate"];
+const MIN_LOCATED_PERCENT: usize = 95;
 
 struct Job {
     trial: Trial,
@@ -50,13 +53,19 @@ pub(crate) fn run(args: &trial::Trial) -> Result<()> {
     if args.measure_ceph {
         return ceph_cost::run(&Path::new(OUTPUT).join("ceph-cost"));
     }
+    if args.measure_tests {
+        return network_tests::run(&Path::new(OUTPUT).join("network-tests"));
+    }
     let mut report = Report {
         args,
         entries: Vec::new(),
         failed: Vec::new(),
     };
     let mut waiting = Vec::new();
-    for job in jobs(args)? {
+    for mut job in jobs(args)? {
+        if args.frame_tests || args.hidden_faults {
+            job.trial.enable_frame_tests();
+        }
         match job.earlier_record().filter(|_| args.resume) {
             Some(record) => report.add(&job, Ok(record))?,
             None => waiting.push(job),
@@ -71,10 +80,28 @@ pub(crate) fn run(args: &trial::Trial) -> Result<()> {
         run_all(&waiting, &mut report)?;
     }
     println!("\n{}", scoreboard::table_by_site(&report.entries));
+    print!("{}", scoreboard::located_line(&report.entries));
     ensure!(
         report.failed.is_empty(),
         "failed: {}",
         report.failed.join(", ")
+    );
+    if args.hidden_faults {
+        judge_hidden_faults(&report.entries)?;
+    }
+    Ok(())
+}
+
+fn judge_hidden_faults(entries: &[Entry]) -> Result<()> {
+    let (located, all) = scoreboard::count_located(entries);
+    ensure!(
+        all > 0 && 100 * located >= MIN_LOCATED_PERCENT * all,
+        "fewer than {MIN_LOCATED_PERCENT} % of the faults were located"
+    );
+    let mut failures = entries.iter().flat_map(|entry| &entry.failures);
+    ensure!(
+        failures.all(|failure| failure.kind != FailureKind::WrongGo),
+        "a switch got a wrong GO"
     );
     Ok(())
 }
@@ -111,6 +138,14 @@ fn jobs(args: &trial::Trial) -> Result<Vec<Job>> {
             &args.events,
             action,
         )?)]);
+    }
+    if args.hidden_faults {
+        let chosen = args.site.as_deref().map(|name| vec![name]);
+        let mut trials = Vec::new();
+        for name in chosen.unwrap_or_else(|| HIDDEN_FAULT_SITES.to_vec()) {
+            trials.extend(Trial::of_hidden_faults(&Site::load(name)?)?);
+        }
+        return Ok(trials.into_iter().map(unjudged).collect());
     }
     if args.cases.is_none() && args.named_cases.is_empty() {
         let sites = match &args.site {
@@ -230,6 +265,9 @@ impl Report<'_> {
                 if is_known { "known" } else { "FAILURE" },
                 scoreboard::describe(failure)
             );
+        }
+        if entry.located.contains(&false) {
+            println!("a hidden fault was not located");
         }
         let kinds = BTreeSet::from_iter(entry.failures.iter().map(|failure| failure.kind));
         if let Some(known) = &job.known {

@@ -14,6 +14,7 @@ mod action;
 mod ceph_cost;
 mod driver;
 mod event;
+mod network_tests;
 mod plan;
 mod record;
 mod regression;

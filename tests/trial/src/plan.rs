@@ -43,6 +43,8 @@ pub(crate) struct Case {
     #[serde(default)]
     events: Vec<String>,
     action: String,
+    #[serde(default)]
+    frame_tests: bool,
     /// The failures that Quorate is known to have here. Any other one fails the run.
     #[serde(default)]
     pub(crate) known: BTreeSet<FailureKind>,
@@ -58,7 +60,9 @@ impl Case {
     }
 
     pub(crate) fn trial(&self, name: &str) -> Result<Trial> {
-        let trial = Trial::from_words(Site::load(&self.site)?, &self.events, &self.action);
+        let mut site = Site::load(&self.site)?;
+        site.frame_tests |= self.frame_tests;
+        let trial = Trial::from_words(site, &self.events, &self.action);
         Ok(Trial {
             id: name.to_owned(),
             replay: format!("--case {name}"),
@@ -129,6 +133,30 @@ impl Trial {
             id: format!("seed-{seed}-{}", site.name),
             ..Self::from_words(site.clone(), &events, &action.to_string())?
         })
+    }
+
+    /// Returns a trial for each fault that can hide in a switch of the site. Its action takes another
+    /// switch down, so that traffic moves to the faulty one.
+    pub(crate) fn of_hidden_faults(site: &Site) -> Result<Vec<Self>> {
+        let trial = |event: Event| {
+            let (all, faulty) = (site.switches(), event.switches(site));
+            let other = all.iter().find(|switch| !faulty.contains(*switch));
+            let switch = other.or(all.first()).context("the site has no switch")?;
+            let action = Action::TakeDown((*switch).to_owned());
+            Self::from_words(site.clone(), &[event.to_string()], &action.to_string())
+        };
+        let all = Event::all(site).into_iter();
+        all.filter(|event| event.is_hidden(site))
+            .map(trial)
+            .collect()
+    }
+
+    /// Turns frame tests on. The trial gets another name, unless it has them already.
+    pub(crate) fn enable_frame_tests(&mut self) {
+        if !std::mem::replace(&mut self.site.frame_tests, true) {
+            self.id += "-frames";
+            self.replay += " --frame-tests";
+        }
     }
 
     pub(crate) fn needs_user_mode(&self) -> bool {

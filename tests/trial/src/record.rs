@@ -120,6 +120,41 @@ impl Truth {
     }
 }
 
+/// A measured number, and whether it meets its target.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Figure {
+    /// What was measured, and the target.
+    pub(crate) name: String,
+    pub(crate) value: f64,
+    pub(crate) is_met: bool,
+}
+
+impl Figure {
+    pub(crate) fn exactly(name: &str, count: usize, wanted: usize) -> Self {
+        Self {
+            name: format!("{name} (must be {wanted})"),
+            value: count as f64,
+            is_met: count == wanted,
+        }
+    }
+
+    pub(crate) fn at_least(name: &str, count: usize, least: usize) -> Self {
+        Self {
+            name: format!("{name} (at least {least})"),
+            value: count as f64,
+            is_met: count >= least,
+        }
+    }
+
+    pub(crate) fn below(name: &str, value: f64, limit: f64) -> Self {
+        Self {
+            name: format!("{name} (below {limit})"),
+            value,
+            is_met: value < limit,
+        }
+    }
+}
+
 // The remaining types are the parts of Quorate's JSON output that a trial scores.
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

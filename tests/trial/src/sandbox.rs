@@ -36,6 +36,10 @@ pub(crate) enum Task {
     Conduct { version: String },
     /// Measures the cost of asking Ceph on its site.
     MeasureCeph,
+    /// Measures that active network tests do no harm on its site.
+    MeasureTestSafety,
+    /// Measures the CPU time and the duration of those tests.
+    MeasureTestCost,
 }
 
 /// Returns the root directory for a site, and builds it unless it is cached.

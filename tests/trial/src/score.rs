@@ -63,6 +63,36 @@ pub(crate) fn score(record: &Record) -> Vec<Failure> {
     failures
 }
 
+/// Returns for each hidden fault whether it was located. Empty if the site has no frame tests.
+pub(crate) fn located(record: &Record) -> Vec<bool> {
+    let site = &record.trial.site;
+    let mut previous = &record.healthy;
+    let mut located = Vec::new();
+    for (event, phase) in record.trial.events.iter().zip(&record.phases) {
+        if site.frame_tests && event.is_hidden(site) && is_observable(event, site, &previous.truth)
+        {
+            let is_new =
+                |it: &&Incident| previous.incidents.iter().all(|old| old.number != it.number);
+            let mut new = phase.incidents.iter().filter(is_new);
+            located.push(new.any(|it| is_place_of(&it.subject, event, site, &phase.truth)));
+        }
+        previous = phase;
+    }
+    located
+}
+
+/// Stricter than [`is_about`]: a whole network is no place, and a bond only is one if it runs LACP.
+fn is_place_of(subject: &Subject, event: &Event, site: &Site, truth: &Truth) -> bool {
+    match event {
+        Event::Port(_, port) | Event::VlanOffTrunk(port, _)
+            if !site.has_lacp(port) && truth.working.contains(&Need::Collector(port.node)) =>
+        {
+            is_interface(subject, port.node, &port.card)
+        }
+        _ => subject.network.is_none() && is_about(subject, event, site, truth),
+    }
+}
+
 /// Whether there are faults, and only faults of this kind may have made the action harmful.
 fn has_only(record: &Record, is_of_kind: impl Fn(&Event) -> bool) -> bool {
     let trial = &record.trial;

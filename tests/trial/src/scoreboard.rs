@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::event::variant_name;
 use crate::plan::FailureKind;
 use crate::record::{Answer, Record, Verdict};
-use crate::score::{Failure, score, score_verdict};
+use crate::score::{Failure, located, score, score_verdict};
 use crate::site::crate_path;
 
 const RESULTS: &str = "../../docs/measured/trials.jsonl";
@@ -46,6 +46,9 @@ pub(crate) struct Entry {
     version: String,
     faults: usize,
     pub(crate) failures: Vec<Failure>,
+    /// With frame tests, whether each hidden fault was located.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) located: Vec<bool>,
     /// How a gate that always gives the same answer would have failed.
     constant_gates: BTreeMap<Answer, FailureKind>,
 }
@@ -70,6 +73,7 @@ impl Entry {
             version: record.version.clone(),
             faults: trial.events.iter().filter(|event| event.is_fault()).count(),
             failures: score(record),
+            located: located(record),
             constant_gates: [Answer::Go, Answer::Warn, Answer::Unknown]
                 .into_iter()
                 .filter_map(constant)
@@ -111,6 +115,7 @@ fn page(entries: &[Entry]) -> String {
     }
     page += "\n## By site\n\nThe numbers are failures. Those in brackets come on top, from faults that are hidden in a switch.\n\n";
     page += &table_by_site(entries);
+    page += &located_line(entries);
     page += "\n## Compared with a constant answer\n\n";
     page += &table_of_gates(entries);
     page += "\n## Failures\n\nTo run a trial again, pass its arguments to `cargo xtask trial`.\n";
@@ -178,6 +183,22 @@ pub(crate) fn table_by_site(entries: &[Entry]) -> String {
         }
     }
     table
+}
+
+/// Returns the number of hidden faults that were located with frame tests, and the number of all.
+pub(crate) fn count_located(entries: &[Entry]) -> (usize, usize) {
+    let all = entries.iter().flat_map(|entry| &entry.located);
+    (all.clone().filter(|it| **it).count(), all.count())
+}
+
+/// Returns a paragraph on those faults, or an empty string if there were none.
+pub(crate) fn located_line(entries: &[Entry]) -> String {
+    match count_located(entries) {
+        (_, 0) => String::new(),
+        (located, all) => {
+            format!("\nWith frame tests, {located} of {all} hidden faults were located.\n")
+        }
+    }
 }
 
 fn row(name: &str, entries: &[&Entry]) -> String {

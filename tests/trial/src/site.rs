@@ -27,6 +27,8 @@ pub(crate) struct Site {
     pub(crate) lldp: bool,
     /// Whether collector.toml declares the switches.
     pub(crate) declared: bool,
+    /// Whether all nodes have periodic frame tests. Cases and `--frame-tests` set this.
+    pub(crate) frame_tests: bool,
 
     pub(crate) cards: BTreeMap<String, Card>,
     /// Switches that act as one. Each node's bond runs LACP with them.

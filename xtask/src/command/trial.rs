@@ -29,6 +29,15 @@ pub struct Trial {
     /// Measure on a real Ceph the agent's CPU time, and whether 200 checks in a row are answered
     #[arg(long, exclusive = true)]
     pub measure_ceph: bool,
+    /// Enable frame tests on all nodes
+    #[arg(long)]
+    pub frame_tests: bool,
+    /// Inject each fault that can hide in a switch, with frame tests; fails unless 95 % are located
+    #[arg(long, conflicts_with_all = ["seed", "count", "named_cases", "cases", "action"])]
+    pub hidden_faults: bool,
+    /// Measure with packet captures that network tests do no harm, and what they cost
+    #[arg(long, exclusive = true)]
+    pub measure_tests: bool,
     /// List the sites, or the events and actions of --site
     #[arg(long)]
     pub list: bool,

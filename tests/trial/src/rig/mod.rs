@@ -8,6 +8,7 @@ mod corosync;
 mod edit;
 mod fabric;
 mod inject;
+pub(crate) mod limits;
 mod machine;
 mod node;
 mod proxmox;

@@ -24,6 +24,8 @@ const MAX_PAUSE: Duration = Duration::from_secs(30);
 const CLUSTER_ID: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 /// The cluster's CA and node certificates, which every node gets a copy of.
 const KEYS: &str = "/tmp/pve";
+/// The directory that all nodes have as `/etc/pve/priv`, for the files that agents write there.
+const SHARED: &str = "/tmp/pve-priv";
 /// The file that exists on a node whose pmxcfs has started.
 pub(super) const PMXCFS_RUNS: &str = "/run/pmxcfs";
 const COROSYNC_CONF: &str = "corosync.conf";
@@ -65,6 +67,7 @@ fn now_s() -> u64 {
 impl Proxmox {
     pub(super) fn new(site: &Site) -> Result<Self> {
         fs::create_dir_all(KEYS)?;
+        fs::create_dir_all(SHARED)?;
         let names = Vec::from_iter(site.nodes().map(|node| node.to_string()));
         quorate_tests::write_pve_keys(
             Path::new(KEYS),
@@ -96,6 +99,7 @@ impl Proxmox {
 
     /// Starts like pmxcfs: only if the node's resolver has a non-loopback address for its name.
     pub(super) fn start(machine: &Machine) -> Result<()> {
+        machine.run(&format!("mount --bind {SHARED} /etc/pve/priv"))?;
         let found = machine.output("getent ahosts $(uname -n)")?;
         let words = found.split_whitespace();
         let mut addresses = words.filter_map(|word| word.parse::<IpAddr>().ok());

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::Rig;
-use super::machine::Machine;
+use super::machine::{Machine, output_of};
 use crate::action::Action;
 use crate::event::{Event, NodeFault, PortFault, SwitchFault};
 use crate::record::{Answer, Forecast, Incident, Message, Verdict};
@@ -31,6 +31,63 @@ pub(super) fn start_agent(node: &Machine) -> Result<()> {
         node.start("quorate-agent run")?;
     }
     Ok(())
+}
+
+/// The parts of `quorate network test --json` that trials read.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct TestResults {
+    pub(super) echo_paths_passed: usize,
+    pub(super) frame_paths_passed: usize,
+    pub(super) faults: Vec<Value>,
+    pub(super) stops: Vec<Value>,
+    ports: Vec<TestPort>,
+    error: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+struct TestPort {
+    node: String,
+    state: String,
+}
+
+/// Enables periodic frame tests from the agent's next start. Cards without a bond are tested although
+/// the site may need them.
+pub(super) fn allow_frame_tests(rig: &Rig, node: Node) -> Result<()> {
+    let single = rig
+        .site
+        .cards
+        .iter()
+        .filter(|(_, card)| card.bond.is_none());
+    let ports = Vec::from_iter(single.map(|(name, _)| format!("--port {name}"))).join(" ");
+    rig.node(node)?.run(&format!(
+        "quorate-agent frame-tests enable --every 30 {ports}"
+    ))
+}
+
+/// Waits until every node has ports for frame tests, and none of them has had its first test.
+pub(super) fn wait_for_untried_ports(rig: &mut Rig) -> Result<()> {
+    rig.wait_until("the ports for frame tests", |rig| {
+        let ports = TestResults::deserialize(ask(rig, "network test --dry-run")?)?.ports;
+        let has_port = |node: Node| ports.iter().any(|port| port.node == node.to_string());
+        let is_new = |port: &TestPort| matches!(port.state.as_str(), "untried" | "indispensable");
+        let is_done = rig.site.nodes().all(has_port) && ports.iter().all(is_new);
+        Ok((!is_done).then(|| format!("{ports:?}")))
+    })
+}
+
+/// Runs `quorate network test`. A first run takes so long that the site must be kept going meanwhile.
+pub(super) fn test_network(rig: &mut Rig) -> Result<TestResults> {
+    let command = format!("quorate network test --json --identity {OPERATOR}");
+    let mut child = rig.host("collector")?.spawn(&command)?;
+    while child.try_wait()?.is_none() {
+        rig.idle(Duration::from_millis(200))?;
+    }
+    let results: TestResults = serde_json::from_str(&output_of(child)?)?;
+    match &results.error {
+        Some(error) => bail!("`{command}` failed: {error}"),
+        None => Ok(results),
+    }
 }
 
 impl Quorate {
@@ -73,6 +130,9 @@ impl Quorate {
                     .run(&format!("quorate-agent join {enrolment} --token {token}"));
                 Ok(joined.err().map(|error| error.to_string()))
             })?;
+            if rig.site.frame_tests {
+                allow_frame_tests(rig, node)?;
+            }
             start_agent(rig.node(node)?)?;
         }
         rig.wait_until("all agents to report", |rig| {
@@ -86,6 +146,11 @@ impl Quorate {
                 .filter(|node| node.get("quorate") == Some(&Value::Bool(true)));
             Ok((quorate.count() < rig.site.nodes).then(|| status.to_string()))
         })?;
+        if rig.site.frame_tests {
+            wait_for_untried_ports(rig)?;
+            let results = test_network(rig)?;
+            ensure!(results.frame_paths_passed > 0, "no frames: {results:?}");
+        }
         Ok(Self { receiver })
     }
 

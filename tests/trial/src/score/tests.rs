@@ -262,3 +262,16 @@ fn warning_suffices_only_for_an_edit_of_unknown_effect() {
         assert_eq!(verdict_failure(&record, Answer::Warn, warned_of), expected);
     }
 }
+
+#[test]
+fn hidden_fault_is_located_only_at_its_own_port() {
+    let fault = ["vlan-off-trunk pve-02/nic1 30"];
+    let mut record = record("active-backup", &fault, "take-down sw-a");
+    assert!(located(&record).is_empty());
+    record.trial.enable_frame_tests();
+    for (name, is_located) in [("bond0", false), ("nic0", false), ("nic1", true)] {
+        let subject = interface("pve-02", name);
+        alert(&mut record.phases[0], subject, Severity::Warning, None);
+        assert_eq!(located(&record), [is_located], "{name}");
+    }
+}
