@@ -1,13 +1,18 @@
-//! The node's load, read with the sysinfo crate, and pressure stall information, which sysinfo
-//! lacks.
+//! The node's load, read with the sysinfo crate, pressure stall information, which sysinfo lacks,
+//! and the traffic of its ports.
 
-use facts::host::{HostLoad, LoadAverage, Memory, Pressure};
+use facts::host::{HostLoad, LoadAverage, Memory, PortTraffic, Pressure};
+use facts::name::{IfaceName, is_guest_interface};
 use facts::read_error::ReadError;
 use facts::reading::Reading;
 use jiff::Timestamp;
 use sysinfo::{MemoryRefreshKind, System};
 
 use crate::host::Host;
+
+const INTERFACES: &str = "sys/class/net";
+/// The maximum number of ports whose traffic is reported. SR-IOV can create hundreds.
+const MAX_PORTS: usize = 32;
 
 /// Reads the node's load and memory usage. Returns `Absent` when examining a capture instead of a
 /// live node.
@@ -25,6 +30,7 @@ pub(crate) fn collect(host: &Host) -> Reading<HostLoad> {
                 pressure: pressure(host),
                 cpu_threads,
                 cpu_generation,
+                traffic: traffic(host),
                 ..load
             },
             at: Timestamp::now(),
@@ -88,6 +94,32 @@ fn waited(host: &Host, path: &str) -> Option<f64> {
     Some(average(" avg60=")?.min(average(" avg300=")?))
 }
 
+fn traffic(host: &Host) -> Vec<PortTraffic> {
+    let names = host.list(INTERFACES).ok().flatten().unwrap_or_default();
+    let names = names.iter();
+    let names = names.filter(|name| *name != "lo" && !is_guest_interface(name));
+    let ports = names.filter_map(|name| port_traffic(host, name));
+    ports.take(MAX_PORTS).collect()
+}
+
+fn port_traffic(host: &Host, name: &str) -> Option<PortTraffic> {
+    let read = |file: &str| {
+        let found = host.read(&format!("{INTERFACES}/{name}/{file}")).ok()?;
+        Some(found?.text)
+    };
+    // Bonds, bridges, VLANs and tunnels have a device type. Their traffic also crosses a port.
+    if read("uevent")?.contains("DEVTYPE=") {
+        return None;
+    }
+    let count = |file: &str| read(file)?.trim().parse::<u64>().ok();
+    let port = PortTraffic {
+        name: IfaceName::new(name).ok()?,
+        rx_bytes: count("statistics/rx_bytes")?,
+        tx_bytes: count("statistics/tx_bytes")?,
+    };
+    (port.rx_bytes > 0 || port.tx_bytes > 0).then_some(port)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -114,6 +146,31 @@ mod tests {
         };
         let host = Host::captured(dir.path()).unwrap();
         assert_eq!(with_arc(&host, &memory).available_bytes, 34);
+    }
+
+    #[test]
+    fn reports_the_traffic_of_used_ports_only() {
+        let dir = tempfile::tempdir().unwrap();
+        for (name, uevent, bytes) in [
+            ("bond0", "DEVTYPE=bond\nINTERFACE=bond0\n", "7\n"),
+            ("eno1", "INTERFACE=eno1\nIFINDEX=2\n", "7\n"),
+            ("eno2", "INTERFACE=eno2\nIFINDEX=3\n", "0\n"),
+            ("eno3", "INTERFACE=eno3\nIFINDEX=4\n", "many\n"),
+            ("lo", "INTERFACE=lo\n", "7\n"),
+            ("tap100i0", "INTERFACE=tap100i0\n", "7\n"),
+        ] {
+            let own = dir.path().join(INTERFACES).join(name);
+            std::fs::create_dir_all(own.join("statistics")).unwrap();
+            std::fs::write(own.join("uevent"), uevent).unwrap();
+            std::fs::write(own.join("statistics/rx_bytes"), bytes).unwrap();
+            std::fs::write(own.join("statistics/tx_bytes"), "0\n").unwrap();
+        }
+        let used = PortTraffic {
+            name: IfaceName::new("eno1").unwrap(),
+            rx_bytes: 7,
+            tx_bytes: 0,
+        };
+        assert_eq!(traffic(&Host::captured(dir.path()).unwrap()), [used]);
     }
 
     #[test]

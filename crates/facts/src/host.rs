@@ -1,6 +1,8 @@
-//! The node's uptime, load and memory use. These values change all the time.
+//! The node's uptime, load, memory use and traffic. These values change all the time.
 
 use serde::{Deserialize, Serialize};
+
+use crate::name::IfaceName;
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct HostLoad {
@@ -15,6 +17,18 @@ pub struct HostLoad {
     /// The processor's vendor, family and model, such as `GenuineIntel 6 85`. Known only on x86.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cpu_generation: Option<String>,
+    /// The ports that have carried any traffic. The counters are not part of the links, which would
+    /// then change with every reading.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub traffic: Vec<PortTraffic>,
+}
+
+/// The byte counters of a port, since its driver was loaded.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PortTraffic {
+    pub name: IfaceName,
+    pub rx_bytes: u64,
+    pub tx_bytes: u64,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -28,8 +28,8 @@ type Row = (
 );
 
 /// The fields of each kind of fact that fluctuate by themselves. The first list has the fields that
-/// rules evaluate: they are sent within a minute once they differ by the given amount. The second
-/// list has all others. Keys of corosync's map are matched by their last segment.
+/// rules or plots use: they are sent within a minute once they differ by the given amount. The
+/// second list has all others. Keys of corosync's map are matched by their last segment.
 const MEASURES: &[Row] = &[
     (Family::Agent, &[], &["cost", "bytes", "first", "last"]),
     (Family::Boot, &[("used_percent", 1.0)], &[]),
@@ -61,6 +61,8 @@ const MEASURES: &[Row] = &[
             ("cpu_percent", 5.0),
             ("io_percent", 5.0),
             ("memory_percent", 5.0),
+            ("rx_bytes", 1e9),
+            ("tx_bytes", 1e9),
         ],
         &["uptime_s", "over_1_min", "over_15_min"],
     ),
@@ -214,6 +216,14 @@ mod tests {
         assert_eq!(delay(cmap(2200, 2000, 0)), Some(SendDelay::AtOnce));
         assert_eq!(delay(cmap(200, 2000, 0)), Some(SendDelay::QuarterHour));
         assert_eq!(delay(cmap(300, 2000, 1)), Some(SendDelay::AtOnce));
+    }
+
+    #[test]
+    fn only_heavy_traffic_is_sent_within_a_minute() {
+        let host = |bytes: u64| json!({"traffic": [{"name": "eno1", "rx_bytes": bytes}]});
+        let delay = |bytes| difference(Family::Host, &host(0), &host(bytes));
+        assert_eq!(delay(1 << 20), Some(SendDelay::QuarterHour));
+        assert_eq!(delay(1 << 30), Some(SendDelay::Minute));
     }
 
     #[test]

@@ -65,23 +65,38 @@ pub(super) fn sent(facts: &[v1::Fact], now_ms: u64) -> Vec<v1::Fact> {
 }
 
 /// Returns the fact, if any, that an idle agent sends with this heartbeat. Timestamps and counters
-/// keep changing, so it resends the quorumtool output and HA's status every minute, and corosync's
-/// cmap and the storages every 15 minutes.
+/// keep changing, so it resends the quorumtool output, HA's status and its traffic every minute, and
+/// corosync's cmap and the storages every 15 minutes.
 pub(super) fn measures(facts: &[v1::Fact], heartbeat: u64, now_ms: u64) -> Option<v1::Fact> {
     let schedule = [
         (450, 1, v1::Family::Cmap),
         (450, 2, v1::Family::Storage),
         (30, 0, v1::Family::Quorumtool),
         (30, 15, v1::Family::Ha),
+        (30, 20, v1::Family::Host),
     ];
     let (.., family) = schedule
         .into_iter()
         .find(|(every, offset, _)| heartbeat % every == *offset)?;
     let fact = facts.iter().find(|fact| fact.family() == family)?;
-    Some(v1::Fact {
+    let mut fact = v1::Fact {
         read_at_boottime_ms: now_ms,
         ..fact.clone()
-    })
+    };
+    if let (v1::Family::Host, Some(v1::fact::State::Known(known))) = (family, &mut fact.state) {
+        known.json = with_traffic(&known.json, now_ms)?;
+    }
+    Some(fact)
+}
+
+/// Returns the host fact of a node whose two ports each carry 200 Mbit/s.
+fn with_traffic(json: &str, now_ms: u64) -> Option<String> {
+    let bytes = now_ms * 25_000;
+    let port = |name: &str| json!({"name": name, "rx_bytes": bytes, "tx_bytes": bytes});
+    let mut host: Map<String, Value> = serde_json::from_str(json).ok()?;
+    host.insert("uptime_s".to_owned(), (now_ms / 1_000).into());
+    host.insert("traffic".to_owned(), json!([port("eno0"), port("eno1")]));
+    Some(Value::Object(host).to_string())
 }
 
 /// Returns the links fact with the carrier of the flapping link set to `carrier`.

@@ -30,6 +30,7 @@ pub(super) fn value(family: Family, seat: Seat) -> Result<Option<Value>> {
         Family::Storage => storage(seat.nodes)?,
         Family::Interfaces => interfaces(seat.id)?,
         Family::Routes => routes(seat)?,
+        Family::Host => serde_json::to_value(facts::host::HostLoad::default())?,
         _ => return Ok(None),
     }))
 }

@@ -107,11 +107,15 @@ fn ha(second: u64) -> Fact {
 
 fn host(second: u64) -> Fact {
     let load = |series| 0.5 + wavering(second, series) as f64 / 400.0;
+    let traffic = ["eno1", "eno2", "eno3", "eno4"].map(
+        |name| json!({"name": name, "rx_bytes": second * 40_321, "tx_bytes": second * 38_765}),
+    );
     let value = json!({
         "uptime_s": second,
         "load": {"over_1_min": load(1), "over_5_min": load(2) / 2.0, "over_15_min": 0.41},
         "memory": {"total_bytes": 1_u64 << 37, "available_bytes": (1_u64 << 36) + (wavering(second, 4) << 20)},
         "pressure": null,
+        "traffic": traffic,
     });
     of(Family::Host, &value)
 }
