@@ -47,4 +47,5 @@ pub mod glance;
 pub mod history;
 pub mod network;
 pub mod risks;
+pub mod trend;
 pub mod why;

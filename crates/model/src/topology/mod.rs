@@ -44,7 +44,7 @@ pub use need::{Basis, Host, Need, Path};
 pub use pattern::{BadPortPattern, PortPattern};
 pub use place::{claims, place};
 pub use site::{CollectorMachine, DeclaredSwitch, Dependency, ServicePlace, SharedService, Site};
-pub(crate) use stack::is_nic;
+pub(crate) use stack::{is_nic, is_port};
 pub use stack::{BondRequirement, Defect, Failover, PortGrouping, Stack, StackPort};
 pub use switch::{Switch, SwitchBasis, SwitchId, SwitchOf};
 

@@ -238,7 +238,7 @@ impl Stack {
 
 /// Returns whether the link can be a NIC. A veth counts if its peer is in another namespace, as on
 /// a node that is itself a container.
-pub(super) fn is_port(link: &Link) -> bool {
+pub(crate) fn is_port(link: &Link) -> bool {
     let link_type = link.link_type.as_deref();
     let is_ether = link_type.is_none_or(|is| is == "ether" || is == "infiniband");
     let is_card = match link.kind.as_deref() {

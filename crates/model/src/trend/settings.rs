@@ -1,0 +1,196 @@
+//! Finds the network settings that differ between two readings.
+//!
+//! The changes that an agent reports as events end at a boot, and mix settings with states. These
+//! are settings only, and compare across a boot.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use facts::bridge::{Bridge, VlanRange};
+use facts::link::{Address, Link};
+use facts::name::is_guest_interface;
+use facts::ovs::Ovs;
+use facts::report::{Fact, Family};
+use serde::{Deserialize, Serialize};
+
+/// The kinds of facts that have settings.
+pub(super) const FAMILIES: [Family; 4] = [
+    Family::Links,
+    Family::Bridges,
+    Family::Ovs,
+    Family::Corosync,
+];
+/// The maximum length of a stored name or value.
+const MAX_CHARS: usize = 160;
+const NONE: &str = "none";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Setting {
+    Mtu,
+    /// The bond or bridge that an interface is a port of.
+    Master,
+    Addresses,
+    BondMode,
+    LacpRate,
+    VlanAware,
+    Vlans,
+    /// The VLAN of an Open vSwitch port's untagged frames.
+    Tag,
+    Version,
+}
+
+impl fmt::Display for Setting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Mtu => "MTU",
+            Self::Master => "port of",
+            Self::Addresses => "addresses",
+            Self::BondMode => "mode",
+            Self::LacpRate => "LACP rate",
+            Self::VlanAware => "VLAN-aware",
+            Self::Vlans => "VLANs",
+            Self::Tag => "VLAN tag",
+            Self::Version => "version",
+        })
+    }
+}
+
+/// A setting of one node that got a new value. Changes sort by time.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct SettingChange {
+    /// When the collector noticed the change.
+    pub at_unix_ms: i64,
+    /// The interface or file that has the setting.
+    pub subject: String,
+    pub setting: Setting,
+    pub before: String,
+    pub after: String,
+}
+
+/// The settings in one fact. A value is `None` if it is unknown.
+type Settings<'a> = BTreeMap<(&'a str, Setting), Option<String>>;
+
+/// Compares two facts of one kind. A value that is unknown in either is no change.
+pub(super) fn changes(before: &Fact, after: &Fact, at_unix_ms: i64) -> Vec<SettingChange> {
+    let (was, is) = (settings(before), settings(after));
+    let value = |fact: &Fact, known: Option<&Option<String>>, setting: Setting| {
+        // An interface that is gone has no addresses, unless it may just be unreadable.
+        let is_none = setting == Setting::Addresses && fact.standing().problems.is_empty();
+        let missing = || is_none.then(|| NONE.to_owned());
+        known.map_or_else(missing, Clone::clone)
+    };
+    let gone = was.keys().filter(|key| !is.contains_key(*key));
+    let changed = is.keys().chain(gone).filter_map(|key| {
+        let (subject, setting) = *key;
+        let before = value(before, was.get(key), setting)?;
+        let after = value(after, is.get(key), setting)?;
+        (before != after).then(|| SettingChange {
+            at_unix_ms,
+            subject: cut(subject),
+            setting,
+            before: cut(&before),
+            after: cut(&after),
+        })
+    });
+    changed.collect()
+}
+
+fn settings(fact: &Fact) -> Settings<'_> {
+    let known = match fact {
+        Fact::Links(reading) => reading.known().map(|it| of_links(it)),
+        Fact::Bridges(reading) => reading.known().map(|it| of_bridges(it)),
+        Fact::Ovs(reading) => reading.known().map(of_ovs),
+        Fact::Corosync(reading) => reading.known().map(|it| {
+            let version = text(it.config_version);
+            Settings::from([(("corosync.conf", Setting::Version), version)])
+        }),
+        _ => None,
+    };
+    let mut settings = known.unwrap_or_default();
+    settings.retain(|(subject, _), _| !is_guest_interface(subject));
+    settings
+}
+
+fn of_links(links: &[Link]) -> Settings<'_> {
+    let mut settings = Settings::new();
+    for link in links {
+        let bond = link.bond.clone().unwrap_or_default();
+        let aware = link.vlan_filtering.map(|is| if is { "yes" } else { "no" });
+        let values = [
+            (Setting::Mtu, text(link.mtu_bytes)),
+            (Setting::Master, Some(list(link.master.iter(), NONE))),
+            (Setting::Addresses, link.addresses.as_deref().map(addresses)),
+            (Setting::BondMode, text(bond.mode)),
+            (Setting::LacpRate, text(bond.lacp_rate)),
+            (Setting::VlanAware, text(aware)),
+        ];
+        settings.extend(values.map(|(setting, value)| ((link.name.as_str(), setting), value)));
+    }
+    settings
+}
+
+fn of_bridges(bridges: &[Bridge]) -> Settings<'_> {
+    let aware = bridges.iter().filter(|it| it.vlan_filtering == Some(true));
+    let ports = aware.flat_map(|bridge| &bridge.ports).map(|port| {
+        let value = port.vlans.as_deref().map(vlans);
+        ((port.name.as_str(), Setting::Vlans), value)
+    });
+    ports.collect()
+}
+
+fn of_ovs(ovs: &Ovs) -> Settings<'_> {
+    let mut settings = Settings::new();
+    for port in ovs.bridges.iter().flat_map(|bridge| &bridge.ports) {
+        if let Some(name) = port.name.as_deref() {
+            settings.insert((name, Setting::Tag), Some(list(port.tag.iter(), NONE)));
+            let trunks = list(port.trunks.iter(), "all");
+            settings.insert((name, Setting::Vlans), Some(trunks));
+        }
+    }
+    for bond in ovs.bonds.iter().flatten() {
+        let mode = text(bond.mode.as_ref());
+        settings.insert((bond.name.as_str(), Setting::BondMode), mode);
+    }
+    settings
+}
+
+/// Lists the addresses that somebody configured. Link-local ones come and go with the carrier.
+fn addresses(addresses: &[Address]) -> String {
+    let configured = addresses.iter();
+    let configured = configured.filter(|it| it.scope.as_deref() != Some("link"));
+    let mut words = Vec::from_iter(configured.map(|it| match it.prefix_len {
+        Some(length) => format!("{}/{length}", it.address),
+        None => it.address.to_string(),
+    }));
+    words.sort();
+    list(words.iter(), NONE)
+}
+
+fn vlans(ranges: &[VlanRange]) -> String {
+    let words = ranges.iter().map(|range| {
+        let untagged = if range.untagged { " untagged" } else { "" };
+        match range.first == range.last {
+            true => format!("{}{untagged}", range.first),
+            false => format!("{}-{}{untagged}", range.first, range.last),
+        }
+    });
+    list(words, NONE)
+}
+
+fn list(items: impl Iterator<Item = impl ToString>, if_empty: &str) -> String {
+    let words = Vec::from_iter(items.map(|item| item.to_string()));
+    match words.is_empty() {
+        true => if_empty.to_owned(),
+        false => words.join(", "),
+    }
+}
+
+fn text(value: Option<impl ToString>) -> Option<String> {
+    value.map(|value| value.to_string())
+}
+
+fn cut(text: &str) -> String {
+    let more = text.chars().nth(MAX_CHARS).map(|_| '…');
+    text.chars().take(MAX_CHARS).chain(more).collect()
+}
