@@ -106,6 +106,13 @@ impl Query for Collector {
         }))
     }
 
+    async fn get_trends(
+        &self,
+        _: Request<v1::GetTrendsRequest>,
+    ) -> Result<Response<v1::GetTrendsResponse>, Status> {
+        Err(Status::unimplemented("not asked here"))
+    }
+
     async fn get_verdict(
         &self,
         _: Request<v1::GetVerdictRequest>,

@@ -26,6 +26,7 @@ pub mod serve;
 mod simulation;
 pub mod sql_backend;
 pub mod tls_listener;
+mod trends;
 pub mod verdicts;
 mod web;
 

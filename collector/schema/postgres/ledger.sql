@@ -77,6 +77,16 @@ CREATE TABLE alert_step (
     PRIMARY KEY (cluster, place)
 );
 
+CREATE TABLE trend (
+    cluster TEXT COLLATE "C",
+    began_unix_ms BIGINT,
+    step_minutes BIGINT,
+    from_minute BIGINT,
+    to_minute BIGINT,
+    body BYTEA,
+    PRIMARY KEY (cluster, began_unix_ms)
+);
+
 CREATE INDEX transition_incident ON transition (cluster, incident, place);
 CREATE TABLE retention (one BIGINT PRIMARY KEY, looked_unix_ms BIGINT);
 -- Always empty: sql_backend/postgres.rs writes to it at the end of each read.

@@ -48,6 +48,7 @@ pub const QUOTAS: &[Row] = &[
     ("quorate.v1.Query/GetReport", 8, 6_000),
     ("quorate.v1.Query/ListEvents", 32, 6_000),
     ("quorate.v1.Query/ListHistory", 64, 6_000),
+    ("quorate.v1.Query/GetTrends", 8, 600),
     ("grpc.health.v1.Health", 32, 6_000),
     ("grpc.reflection.v1.ServerReflection", 32, 6_000),
     ("grpc.reflection.v1alpha.ServerReflection", 32, 6_000),

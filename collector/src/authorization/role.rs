@@ -129,6 +129,10 @@ pub const MATRIX: &[Row] = &[
         [No, OwnCluster, OwnCluster, OwnCluster],
     ),
     (
+        "quorate.v1.Query/GetTrends",
+        [No, OwnCluster, OwnCluster, OwnCluster],
+    ),
+    (
         "quorate.v1.Query/WhatIf",
         [No, OwnCluster, OwnCluster, OwnCluster],
     ),

@@ -25,6 +25,7 @@ use crate::keeper::last_heard::LastHeardFiles;
 use crate::keeper::view::ClusterView;
 use crate::keeper::{CollectorRole, LEDGER_SLOW_MS};
 use crate::ledger::{Ledger, Snapshot};
+use crate::trends::{SAMPLE_EVERY, TrendRecorder};
 use crate::verdicts::Verdicts;
 
 #[derive(Debug, thiserror::Error)]
@@ -71,6 +72,7 @@ pub struct Keepers {
     writer: u64,
     declared: Declarations,
     verdicts: Verdicts,
+    trends: TrendRecorder,
     policy: Mutex<Arc<Policy>>,
     /// Signals that a cluster's pending alerts changed.
     alert_news: watch::Sender<ClustersWithPendingAlerts>,
@@ -115,6 +117,7 @@ impl Keepers {
             writer,
             declared: Declarations::default(),
             verdicts: Verdicts::default(),
+            trends: TrendRecorder::default(),
             policy: Mutex::default(),
             alert_news: watch::Sender::default(),
             stand_in_alerts: Arc::default(),
@@ -139,6 +142,12 @@ impl Keepers {
         Self { verdicts, ..self }
     }
 
+    /// Sets the recorder for trends.
+    #[must_use]
+    pub(crate) fn recording(self, trends: TrendRecorder) -> Self {
+        Self { trends, ..self }
+    }
+
     /// Sets whether this collector is one of a group (a member). A member has no cluster until it
     /// takes one over.
     #[must_use]
@@ -156,6 +165,24 @@ impl Keepers {
 
     pub fn verdicts(&self) -> &Verdicts {
         &self.verdicts
+    }
+
+    pub(crate) fn trends(&self) -> &TrendRecorder {
+        &self.trends
+    }
+
+    /// Samples the published views of all clusters, which costs their tasks nothing. Never returns.
+    pub(crate) async fn record_trends(&self) {
+        loop {
+            tokio::time::sleep(SAMPLE_EVERY).await;
+            for (cluster, keeper) in self.all().await {
+                self.trends
+                    .sample(&cluster, &keeper.view().seen, keeper.now());
+                tokio::task::yield_now().await;
+            }
+            let now_unix_ms = Timestamp::now().as_millisecond();
+            self.trends.save_due(now_unix_ms).await;
+        }
     }
 
     pub fn declared(&self) -> &Declarations {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use facts::identity::ClusterId;
 use facts::text::error_chain;
+use jiff::Timestamp;
 use model::topology::Site;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use systemd_service::Systemd;
@@ -45,6 +46,7 @@ use crate::process::log;
 use crate::process::machine;
 use crate::process::systemd::SystemdWatchdog;
 use crate::serve::{Collector, ServeError};
+use crate::trends::TrendRecorder;
 use crate::verdicts::{VERDICTS, Verdicts};
 use crate::web::Web;
 
@@ -58,6 +60,8 @@ const SHUTDOWN_DELIVERY_TIMEOUT: Duration = Duration::from_secs(3);
 const SHUTDOWN_RECORD_DELAY: Duration = Duration::from_millis(100);
 /// Long enough for the ledger to be opened again and written.
 const SHUTDOWN_SAVE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long shutdown waits for the latest trends to be saved.
+const SHUTDOWN_TRENDS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Relative to the state directory.
 const LAST_HEARD: &str = "last-heard";
 
@@ -144,13 +148,21 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
             () = http => bail!("the server for /healthz, /readyz and /metrics stopped"),
             () = health::follow(health, ledger.can_write()) => bail!("the task that reports the collector's health stopped"),
             () = ledger.retain_for_ever(Retention::default()) => bail!("the task that maintains the ledger stopped"),
+            () = keepers.record_trends() => bail!("the task that records trends stopped"),
         };
     // The configuration channel is closed now. Let alerts in flight arrive and be recorded. Slower
     // ones are sent again after the next start.
     if timeout(SHUTDOWN_DELIVERY_TIMEOUT, delivery).await.is_ok() {
         sleep(SHUTDOWN_RECORD_DELAY).await;
     }
+    save_trends(&keepers).await;
     save_before_restart(&keepers, ended).await
+}
+
+async fn save_trends(keepers: &Keepers) {
+    let saved = keepers.trends().save_all(Timestamp::now().as_millisecond());
+    // A slow store must not delay the shutdown for the sake of a few minutes in a plot.
+    let _ = timeout(SHUTDOWN_TRENDS_TIMEOUT, saved).await;
 }
 
 /// Lets the keepers save the alerts that they have only in memory, if the collector restarts because
@@ -299,7 +311,9 @@ fn keepers(config: &Config, collector: &Collector, ledger: Arc<LedgerStore>) -> 
         member_epoch: None,
     };
     let version = env!("CARGO_PKG_VERSION");
+    let trends = TrendRecorder::new(Arc::clone(&ledger));
     Keepers::new(ledger, Some(last_heard), version, writer(), own)
+        .recording(trends)
         .with_member_mode(is_member)
         .declaring(declared(config))
         .keeping(Verdicts::open(&config.state_dir.join(VERDICTS)))

@@ -25,5 +25,6 @@ mod requests;
 pub mod routes;
 pub(crate) mod silence;
 pub(crate) mod tally;
+mod trends;
 pub(crate) mod what_if;
 mod witnesses;

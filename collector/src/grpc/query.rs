@@ -27,6 +27,7 @@ use crate::grpc::history;
 use crate::grpc::incidents::incidents;
 use crate::grpc::network::{network, path};
 use crate::grpc::receivers::{self, ReceiverHealth, Receivers};
+use crate::grpc::trends::trends;
 use crate::grpc::what_if::{risks, what_if};
 use crate::keeper::Now;
 use crate::keeper::handle::Keeper;
@@ -222,6 +223,21 @@ impl Query for QueryService {
             risks(&keeper.view(), &declared, wanted.with_pairs, keeper.now())
         };
         run_blocking(play).await.map(Response::new)
+    }
+
+    async fn get_trends(
+        &self,
+        request: Request<v1::GetTrendsRequest>,
+    ) -> Result<Response<v1::GetTrendsResponse>, Status> {
+        let asker = asker(&request)?;
+        let wanted = request.into_inner();
+        let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
+        let node = match wanted.node.as_str() {
+            "" => None,
+            name => Some(known_node(&keeper, name)?),
+        };
+        let answer = trends(self.keepers.trends(), &keeper, node.as_ref(), &wanted);
+        Ok(Response::new(answer.await))
     }
 
     type ListEventsStream = ReceiverStream<Result<v1::StoredEvent, Status>>;

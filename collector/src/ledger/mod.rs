@@ -22,6 +22,7 @@ pub(crate) mod postgres_schema;
 mod read;
 pub(crate) mod retention;
 pub(crate) mod sqlite_schema;
+pub(crate) mod trends;
 
 #[cfg(test)]
 mod tests;

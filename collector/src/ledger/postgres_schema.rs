@@ -15,6 +15,7 @@ const TABLES: &[&str] = &[
     "transition",
     "lease_step",
     "alert_step",
+    "trend",
 ];
 const COPIED_AT_ONCE: usize = 512;
 

@@ -114,6 +114,7 @@ pub(super) fn retain(
         "DELETE FROM decision WHERE cluster = ?1 AND revision <= ?2",
         params![cluster, number(revision.saturating_sub(KEPT_DECISIONS))],
     )?;
+    super::trends::retain(sql, cluster, now_unix_ms)?;
     Ok(too_old + too_many)
 }
 

@@ -5,6 +5,7 @@
 //! read-only, or the server is unreachable, every append returns `Unknown` with the engine's error
 //! message, and nothing is acknowledged.
 
+use std::ops::Range;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -12,6 +13,7 @@ use std::time::Duration;
 
 use facts::identity::ClusterId;
 use facts::text::error_chain;
+use model::trend::Minutes;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::append::append;
@@ -20,6 +22,7 @@ use super::history::{newest, steps};
 use super::read::{events, head, records, snapshot};
 use super::retention::{Retention, believed, is_too_large, retain, shrink};
 use super::sqlite_schema as schema;
+use super::trends::{self, StoredTrends, TrendRow};
 use super::writer::{Writer, WriterProgress};
 use super::{AppendOutcome, EventsWanted, Ledger, LedgerError, Newest, NewestWanted, Snapshot};
 use crate::sql_backend::engine::DatabaseEngine;
@@ -185,6 +188,22 @@ impl SqlLedger {
                 return;
             }
         }
+    }
+
+    /// Stores rows of trends in one transaction.
+    pub(super) async fn save_trends(&self, rows: Vec<TrendRow>) -> Result<(), LedgerError> {
+        self.write(move |sql| rows.iter().try_for_each(|row| trends::save(sql, row)))
+            .await
+    }
+
+    pub(super) async fn trends(
+        &self,
+        cluster: &ClusterId,
+        period: &Range<Minutes>,
+    ) -> Result<Vec<StoredTrends>, LedgerError> {
+        let (cluster, period) = (cluster.clone(), period.clone());
+        self.read_with(move |sql| trends::read(sql, &cluster, &period))
+            .await
     }
 
     /// Runs `work` in a write transaction on the writer thread.

@@ -18,6 +18,7 @@ pub(super) const STEPS: &[&str] = &[
     include_str!("../../schema/ledger/6_weekly_messages.sql"),
     include_str!("../../schema/ledger/7_retention.sql"),
     include_str!("../../schema/ledger/8_event_shares.sql"),
+    include_str!("../../schema/ledger/9_trends.sql"),
 ];
 
 /// The size of SQLite's smallest page. SQLite can take a shorter file for a new database.

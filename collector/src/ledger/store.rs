@@ -4,18 +4,21 @@
 //! created here, and a damaged one is checked again only after it has changed: a person must decide
 //! what to do. A file from a newer version stops the collector.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use facts::identity::ClusterId;
 use facts::text::error_chain;
+use model::trend::Minutes;
 use tokio::sync::{Mutex, watch};
 
 use super::decision::{Decision, DecisionId, KeptEvent, KeptStep, LedgerRecord, Revision};
 use super::retention::Retention;
 use super::sql::SqlLedger;
 use super::sqlite_schema::existing;
+use super::trends::{StoredTrends, TrendRow};
 use super::writer::Writer;
 use super::{AppendOutcome, EventsWanted, Ledger, LedgerError, Newest, NewestWanted, Snapshot};
 use crate::sql_backend::postgres::Postgres;
@@ -98,6 +101,19 @@ impl LedgerStore {
                 Err(_) => tokio::time::sleep(AGAIN).await,
             }
         }
+    }
+
+    pub(crate) async fn save_trends(&self, rows: Vec<TrendRow>) -> Result<(), LedgerError> {
+        self.file().await?.save_trends(rows).await
+    }
+
+    /// Returns the stored trends that overlap a period.
+    pub(crate) async fn trends(
+        &self,
+        cluster: &ClusterId,
+        period: &Range<Minutes>,
+    ) -> Result<Vec<StoredTrends>, LedgerError> {
+        self.file().await?.trends(cluster, period).await
     }
 
     async fn file(&self) -> Result<Arc<SqlLedger>, LedgerError> {

@@ -1,0 +1,220 @@
+//! Builds the answer about a cluster's trends, and marks incidents, maintenance and backups in it.
+
+use std::time::Duration;
+
+use facts::name::NodeName;
+use model::finding::Severity;
+use model::incident::Incident;
+use model::lease::Lease;
+use model::rule::Urgency;
+use model::trend::{Metric, Origin, Series, SettingChange, Trends, Window, minutes, unix_ms};
+use proto::v1;
+use proto::v1::TrendMarkKind;
+
+use crate::keeper::handle::Keeper;
+use crate::keeper::view::ClusterView;
+use crate::trends::TrendRecorder;
+
+/// How long to wait for the store. It is short because a live page waits for the answer.
+const STORE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Equal changes of several nodes within this time are listed as one.
+const SAME_CHANGE_MS: i64 = 120_000;
+
+pub(super) async fn trends(
+    recorder: &TrendRecorder,
+    keeper: &Keeper,
+    node: Option<&NodeName>,
+    request: &v1::GetTrendsRequest,
+) -> v1::GetTrendsResponse {
+    let (view, now_ms) = (keeper.view(), keeper.now().unix_ms);
+    let to = minutes(request.to_unix_ms.unwrap_or(now_ms));
+    let window = Window::new(minutes(request.from_unix_ms), to, minutes(now_ms));
+    let (mut trends, error) = recorder.read(&view.cluster, &window, STORE_TIMEOUT).await;
+    trends
+        .nodes
+        .retain(|name, _| node.is_none_or(|it| it == name));
+    let marks = marks(&view, node, now_ms);
+    v1::GetTrendsResponse {
+        error,
+        ..message(&trends, &window, marks)
+    }
+}
+
+fn message(
+    trends: &Trends,
+    window: &Window,
+    mut marks: Vec<v1::TrendMark>,
+) -> v1::GetTrendsResponse {
+    let (from_ms, to_ms) = (unix_ms(window.period.start), unix_ms(window.period.end));
+    let mut response = v1::GetTrendsResponse {
+        from_unix_ms: from_ms,
+        step_s: window.step * 60,
+        steps: window.steps(),
+        changes: changes(trends),
+        ..v1::GetTrendsResponse::default()
+    };
+    for (name, node) in &trends.nodes {
+        let own = node.series.iter().map(|it| series(name, it, window));
+        response.series.extend(own);
+        let backups = node.backups.iter();
+        let backup = TrendMarkKind::Backup;
+        marks.extend(backups.map(|(from, to)| mark(backup, *from, *to, name.to_string())));
+        if node.is_truncated {
+            response.truncated_nodes.push(name.to_string());
+        }
+    }
+    marks.retain(|it| it.from_unix_ms < to_ms && it.to_unix_ms >= from_ms);
+    marks.sort_by_key(|it| it.from_unix_ms);
+    response.marks = marks;
+    response
+}
+
+fn series(node: &NodeName, series: &Series, window: &Window) -> v1::TrendSeries {
+    let metric = match series.metric {
+        Metric::LatencyUs => v1::Metric::LatencyUs,
+        Metric::LossPermille => v1::Metric::LossPermille,
+        Metric::LinkDrops => v1::Metric::LinkDrops,
+        Metric::Retransmits => v1::Metric::Retransmits,
+        Metric::PortErrors => v1::Metric::PortErrors,
+        Metric::PortFlaps => v1::Metric::PortFlaps,
+        Metric::ReceivedKbps => v1::Metric::ReceivedKbps,
+        Metric::SentKbps => v1::Metric::SentKbps,
+    };
+    let origin = match &series.origin {
+        Origin::Node => None,
+        Origin::Link(link) => Some(v1::trend_series::Origin::Link(u32::from(*link))),
+        Origin::Port(port) => Some(v1::trend_series::Origin::Port(port.to_string())),
+    };
+    let index = |start: &u32| start.saturating_sub(window.period.start) / window.step;
+    v1::TrendSeries {
+        metric: metric.into(),
+        node: node.to_string(),
+        origin,
+        steps: series.points.keys().map(index).collect(),
+        values: series.points.values().copied().collect(),
+    }
+}
+
+fn changes(trends: &Trends) -> Vec<v1::SettingChange> {
+    let mut all: Vec<(&SettingChange, &NodeName)> = Vec::new();
+    for (name, node) in &trends.nodes {
+        all.extend(node.changes.iter().map(|change| (change, name)));
+    }
+    all.sort();
+    let mut listed: Vec<v1::SettingChange> = Vec::new();
+    for (change, name) in all {
+        let (node, setting) = (name.to_string(), change.setting.to_string());
+        let is_recent =
+            |it: &&mut v1::SettingChange| change.at_unix_ms - it.at_unix_ms <= SAME_CHANGE_MS;
+        let same = listed.iter_mut().rev().take_while(is_recent).find(|it| {
+            (&it.subject, &it.setting) == (&change.subject, &setting)
+                && (&it.before, &it.after) == (&change.before, &change.after)
+                && !it.nodes.contains(&node)
+        });
+        match same {
+            Some(same) => {
+                same.nodes.push(node);
+                same.nodes.sort();
+            }
+            None => listed.push(v1::SettingChange {
+                at_unix_ms: change.at_unix_ms,
+                nodes: vec![node],
+                subject: change.subject.clone(),
+                setting,
+                before: change.before.clone(),
+                after: change.after.clone(),
+            }),
+        }
+    }
+    listed
+}
+
+/// Marks the faults that concern the node, and all maintenance, which affects every node.
+fn marks(view: &ClusterView, node: Option<&NodeName>, now_ms: i64) -> Vec<v1::TrendMark> {
+    let is_marked = |it: &&Incident| {
+        let nodes = &it.said.nodes;
+        let is_concerned = match node {
+            Some(node) => nodes.is_empty() || nodes.contains(node),
+            None => it.under.is_none(),
+        };
+        is_concerned && it.said.severity > Severity::Info && it.rule.urgency != Urgency::WeakPoint
+    };
+    let mut marks = Vec::new();
+    let incidents = view.incidents.open().chain(view.incidents.closed());
+    for incident in incidents.filter(is_marked) {
+        let over = incident.outages.iter();
+        let over = over.map(|it| (it.opened_unix_ms, it.closed_unix_ms));
+        let current = incident
+            .is_open()
+            .then(|| (incident.since_unix_ms(), now_ms));
+        for (from_ms, to_ms) in over.chain(current) {
+            let headline = incident.said.text.headline.clone();
+            marks.push(v1::TrendMark {
+                incident: Some(incident.number),
+                ..mark(TrendMarkKind::Incident, from_ms, to_ms, headline)
+            });
+        }
+    }
+    let of_lease = |it: &Lease| {
+        let to_ms = match it.state.is_over() {
+            true => it.since_unix_ms,
+            false => now_ms,
+        };
+        mark(
+            TrendMarkKind::Maintenance,
+            it.began_unix_ms,
+            to_ms,
+            it.names(),
+        )
+    };
+    if let Some(leases) = &view.leases {
+        marks.extend(leases.over().chain(leases.current()).map(of_lease));
+    }
+    marks
+}
+
+fn mark(kind: TrendMarkKind, from_unix_ms: i64, to_unix_ms: i64, label: String) -> v1::TrendMark {
+    v1::TrendMark {
+        kind: kind.into(),
+        from_unix_ms,
+        to_unix_ms,
+        label,
+        incident: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::trend::{DAY, FINE_STEP, Setting};
+
+    use super::*;
+
+    const NOW: u32 = 30_000_000;
+
+    #[test]
+    fn answer_has_steps_backups_and_one_line_for_a_shared_change() {
+        let window = Window::new(NOW - DAY, NOW, NOW);
+        let mut trends = Trends::new(FINE_STEP);
+        for (name, minute) in [("pve-02", 10), ("pve-01", 9), ("pve-03", 1)] {
+            let name = NodeName::new(name).unwrap();
+            let node = trends.nodes.entry(name).or_default();
+            node.add(Metric::LatencyUs, &Origin::Link(1), NOW - DAY + 10, 300);
+            node.backups.insert(unix_ms(NOW - minute), unix_ms(NOW));
+            node.changes.insert(SettingChange {
+                at_unix_ms: unix_ms(NOW - minute),
+                subject: "bond0".to_owned(),
+                setting: Setting::Mtu,
+                before: "9000".to_owned(),
+                after: "1500".to_owned(),
+            });
+        }
+        let too_old = mark(TrendMarkKind::Maintenance, 0, 1, "pve-09".to_owned());
+        let answer = message(&trends, &window, vec![too_old]);
+        assert_eq!((answer.step_s, answer.steps), (300, 289));
+        assert_eq!(answer.series[0].steps, [2]);
+        let marks = Vec::from_iter(answer.marks.iter().map(|it| it.label.as_str()));
+        assert_eq!(marks, ["pve-02", "pve-01", "pve-03"]);
+        let changes = Vec::from_iter(answer.changes.iter().map(|it| it.nodes.join(" ")));
+        assert_eq!(changes, ["pve-01 pve-02", "pve-03"]);
+    }
+}
