@@ -30,6 +30,7 @@ mod services;
 mod settings;
 mod shared;
 mod target;
+mod trends;
 mod validator;
 mod visitor;
 

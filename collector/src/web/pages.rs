@@ -30,6 +30,7 @@ use super::maker::PageMaker;
 use super::outlook::VerdictOutlook;
 
 use super::target::{PagePlace, Target};
+use super::trends::TrendsMemory;
 use crate::grpc::query::run_blocking;
 use crate::grpc::what_if::one_more;
 
@@ -47,6 +48,7 @@ const MAX_ENTRIES: usize = 1_000;
 pub(super) struct PageMemory {
     asked: Option<(Instant, v1::Verdict)>,
     played: Option<PlayedWhatIf>,
+    trends: TrendsMemory,
 }
 
 /// The cached result of a failure simulation. It is valid until the cluster's `VerdictOutlook` is
@@ -60,10 +62,13 @@ struct PlayedWhatIf {
 impl PageMaker {
     /// Renders the page, or an error page if that fails.
     pub(super) async fn page(&self, target: &Target, memory: &mut PageMemory) -> RenderedPage {
-        let made = match self.check_cluster() {
+        let mut made = match self.check_cluster() {
             Ok(()) => self.page_at(&target.place, memory).await,
             Err(status) => Err(status),
         };
+        if let Ok(page) = &mut made {
+            self.add_trends(page, target, &mut memory.trends).await;
+        }
         self.finished(made)
     }
 

@@ -3,6 +3,7 @@
 
 use percent_encoding::percent_decode_str;
 use web_ui::form_target::FormTarget;
+use web_ui::trends::TrendRange;
 
 /// The page and cluster that a URL refers to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -10,6 +11,8 @@ pub(super) struct Target {
     pub(super) place: PagePlace,
     /// The cluster's name or id, or empty for the only cluster.
     pub(super) cluster: String,
+    /// The period of the history section.
+    pub(super) range: TrendRange,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,6 +75,7 @@ impl Target {
         Some(Self {
             place,
             cluster: value("cluster"),
+            range: TrendRange::from_word(&value("range")),
         })
     }
 }

@@ -14,6 +14,7 @@ pub mod links;
 pub mod live;
 pub mod region;
 pub mod text;
+pub mod trends;
 
 mod causes;
 mod leases;

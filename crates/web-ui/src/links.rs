@@ -161,6 +161,12 @@ impl Links {
     }
 }
 
+/// Adds the period of the history section to a page's URL.
+pub(crate) fn with_range(page: &str, range: &str) -> String {
+    let sign = if page.contains('?') { '&' } else { '?' };
+    format!("{page}{sign}range={range}")
+}
+
 fn below(folder: &str, name: &str) -> String {
     format!("{folder}/{}", utf8_percent_encode(name, ESCAPED))
 }

@@ -116,6 +116,49 @@ fn open_web_page_updates_without_a_reload() {
     );
 }
 
+#[test]
+#[ignore = "needs root"]
+fn history_shows_plots_and_changes_and_survives_a_restart() {
+    let mut cluster = TestCluster::with_config(Plan::new(3, 2), RELAXED_THRESHOLDS).unwrap();
+    let browser = Browser::open(&cluster.rack, cluster.collector.station()).unwrap();
+    log_in(&cluster, &browser);
+    let shows = |text: &str| {
+        let condition =
+            format!("!!document.getElementById('trends')?.innerText.includes('{text}')");
+        // An agent's reading, the collector's sample and the page each take up to 30 s.
+        let seen = wait_until(text, 3 * TIMEOUT, || {
+            Ok((browser.value(&condition)? == Value::Bool(true)).then_some(()))
+        });
+        seen.unwrap();
+    };
+    open(&browser, "/node/pve-03");
+    shows("Corosync latency");
+
+    cluster.rack.set_mtu("pve-03", DYING, 1_400).unwrap();
+    cluster.rack.cut_cable("pve-03", DYING).unwrap();
+    let number = cluster.wait_for_incident("port-down", "pve-03/eth1");
+    let incident = format!("/incidents/{}", number.unwrap());
+    let change = "pve-03 eth1 MTU 1500 → 1400";
+    shows(change);
+    shows("eth1 1 in total");
+    browser.click("#trends [href$='range=7d']").unwrap();
+    shows("A step is 60 min");
+
+    cluster.collector.end().unwrap();
+    cluster.collector.run(&cluster.rack).unwrap();
+    cluster.wait_for_agents().unwrap();
+    // Discard the browser's log, which has errors from the lost connection.
+    browser.go_to("about:blank").unwrap();
+    browser.complaints().unwrap();
+    for page in ["/links", "/node/pve-03?range=30d", incident.as_str()] {
+        open(&browser, page);
+        shows(change);
+        let marked = "!!document.querySelector('#trends .plot .is-incident')";
+        wait_for(&browser, "the incident's mark", marked);
+        is_whole(&browser, page);
+    }
+}
+
 /// Checks that the browser logs no errors and finds no accessibility violations.
 fn every_page_is_whole(browser: &Browser) {
     for page in [

@@ -10,6 +10,7 @@ mod captured;
 mod checks;
 mod network;
 mod sample;
+mod trends;
 
 use std::fs;
 use std::io::Write as _;
