@@ -50,7 +50,7 @@ impl PageMaker {
             to_unix_ms: None,
         };
         let (request, address) = match &target.place {
-            PagePlace::Links => (Ok(recent("")), Some(self.links.matrix())),
+            PagePlace::Network => (Ok(recent("")), Some(self.links.network())),
             PagePlace::Node(name) => (Ok(recent(name)), Some(self.links.node(name))),
             PagePlace::Incident(number) => (self.around_incident(*number, now).await, None),
             _ => return None,

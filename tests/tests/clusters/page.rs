@@ -150,7 +150,7 @@ fn history_shows_plots_and_changes_and_survives_a_restart() {
     // Discard the browser's log, which has errors from the lost connection.
     browser.go_to("about:blank").unwrap();
     browser.complaints().unwrap();
-    for page in ["/links", "/node/pve-03?range=30d", incident.as_str()] {
+    for page in ["/network", "/node/pve-03?range=30d", incident.as_str()] {
         open(&browser, page);
         shows(change);
         let marked = "!!document.querySelector('#trends .plot .is-incident')";
