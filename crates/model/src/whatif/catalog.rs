@@ -7,7 +7,7 @@ use super::present::Present;
 use crate::cluster::{Cluster, Now};
 use crate::purpose::Purpose;
 use crate::topology::{Failures, PortFailure, PortId, SwitchBasis, SwitchId, SwitchOf, Topology};
-use facts::name::is_guest_interface;
+use facts::name::{NodeName, is_guest_interface};
 use facts::report::Facts as _;
 
 /// The maximum number of links between switches that are listed.
@@ -32,7 +32,14 @@ pub(crate) struct Catalog {
 }
 
 impl Catalog {
-    pub(crate) fn new(present: &Present, topology: &Topology, cluster: &Cluster, now: Now) -> Self {
+    /// Lists all parts. The `absent` nodes are down already, so they are not ranked.
+    pub(crate) fn new(
+        present: &Present,
+        absent: &BTreeSet<NodeName>,
+        topology: &Topology,
+        cluster: &Cluster,
+        now: Now,
+    ) -> Self {
         let mut catalog = Self::default();
         for (id, switch) in &topology.switches {
             catalog.add(Part::Switch(id.0.clone()), &switch.label);
@@ -40,8 +47,8 @@ impl Catalog {
                 catalog.add(Part::System(id.0.clone()), &switch.label);
             }
         }
-        for (place, name) in present.names.iter().enumerate() {
-            catalog.add(Part::Node(name.clone()), "").place = Some(place);
+        for name in present.names.iter().filter(|it| !absent.contains(*it)) {
+            catalog.add(Part::Node(name.clone()), "");
         }
         for (node, iface) in topology.ports.keys() {
             catalog.add(Part::Iface(node.clone(), iface.clone()), "");
@@ -61,6 +68,9 @@ impl Catalog {
             catalog.add(Part::SwitchLink(one.0.clone(), other.0.clone()), &label);
         }
         catalog.ranked = catalog.items.len();
+        for (place, name) in present.names.iter().enumerate() {
+            catalog.add(Part::Node(name.clone()), "").place = Some(place);
+        }
         catalog.add_paths(topology, |_| true);
         for node in cluster.fresh(now) {
             let links = node.links().into_iter().flatten();

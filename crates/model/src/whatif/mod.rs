@@ -103,7 +103,7 @@ impl WhatIf {
         let absent = present.names.iter().enumerate().filter(is_absent);
         let absent = absent.map(|(_, name)| name.clone()).collect();
         Ok(Self {
-            catalog: Catalog::new(&present, &topology, cluster, now),
+            catalog: Catalog::new(&present, &absent, &topology, cluster, now),
             absent,
             present,
             topology,
@@ -126,8 +126,8 @@ impl WhatIf {
         &self.topology
     }
 
-    /// Returns the parts whose failure is worth ranking. Single guest VLANs and unused interfaces are
-    /// left out, but can be simulated too.
+    /// Returns the parts whose failure is worth ranking. Single guest VLANs, unused interfaces and
+    /// nodes that are down are left out, but can be simulated too.
     pub fn parts(&self) -> impl Iterator<Item = &Part> {
         let ranked = self.catalog.items.iter().take(self.catalog.ranked);
         ranked.map(|item| &item.part)

@@ -339,6 +339,12 @@ fn reforming(fresh: &FreshNode<'_>) -> Option<u64> {
 /// Returns whether the node's watchdog is armed, according to a recent LRM status on the quorate
 /// nodes. One report that it is armed is enough.
 fn armed(quorate: &[&FreshNode<'_>], node: &NodeName) -> Armed {
+    // HA's files are cluster-wide, so the others can also speak for a node whose agent is silent.
+    let has_no_ha =
+        |fresh: &&FreshNode<'_>| matches!(fresh.fact(Family::Ha), Some(Fact::Ha(Reading::Absent)));
+    if quorate.len() >= witness::NEEDED && quorate.iter().all(has_no_ha) {
+        return Armed::No;
+    }
     let reports = quorate
         .iter()
         .filter_map(|fresh| match fresh.fact(Family::Ha)? {

@@ -13,7 +13,7 @@ use facts::ha::Armed;
 use facts::name::{IfaceName, NodeName, enumerated};
 use quorum::partition::QuorumReason;
 
-/// The maximum number of nodes listed by name.
+/// The maximum number of nodes that are listed without ranges.
 const MAX_NAMES: usize = 4;
 /// The maximum number of reasons of one kind that are listed.
 const MAX_REASONS: usize = 8;
@@ -236,8 +236,13 @@ impl WhatIf {
         }
         let unarmed = with(lose(Certainty::No), |armed| armed == Armed::No);
         if !unarmed.is_empty() {
+            // Fencing is worth a word only if it hits other nodes.
+            let why = match clauses.is_empty() {
+                true => "",
+                false => " (only nodes with active HA are fenced)",
+            };
             clauses.push(format!(
-                "{} will keep running with a read-only /etc/pve (only nodes with active HA are fenced)",
+                "{} will keep running with a read-only /etc/pve{why}",
                 self.who(&unarmed)
             ));
         }
@@ -254,7 +259,7 @@ impl WhatIf {
         clauses
     }
 
-    /// Names a set of nodes: `all eight nodes`, `pve-01 and pve-02`, `five nodes (pve-01, …)`.
+    /// Names a set of nodes: `all eight nodes`, `pve-01 and pve-02`, `pve-01, pve-04..08`.
     pub(super) fn who(&self, nodes: &NodeMask) -> String {
         let all = self.present.memberships.iter();
         let all = all.fold(NodeMask::default(), |all, it| all.or(&it.members));
@@ -263,9 +268,7 @@ impl WhatIf {
         match names.as_slice() {
             [] => "nobody".to_owned(),
             _ if *nodes == all && many > 2 => format!("all {} nodes", number(many)),
-            [first, .., last] if many > MAX_NAMES => {
-                format!("{} nodes ({first} to {last})", number(many))
-            }
+            _ if many > MAX_NAMES => facts::name_list::listed(&names),
             _ => enumerated(names),
         }
     }

@@ -187,7 +187,7 @@ fn losing_both_switches_fences_nodes_with_an_active_watchdog() {
     armed(&mut fixture, 6);
     let both = [Failure::dark(switch("sw-a")), Failure::dark(switch("sw-b"))];
     let outcome = play(&fixture, both);
-    expect!["If switch sw-a dies and switch sw-b dies, all eight nodes lose corosync link 0, all eight nodes lose corosync link 1; quorum is lost everywhere: the largest of 8 parts has 1 of 8 votes, 5 needed; six nodes (pve-01 to pve-06) reset themselves (HA fencing) 45 s or more after corosync reports the loss; pve-07 and pve-08 will keep running with a read-only /etc/pve (only nodes with active HA are fenced)."].assert_eq(&outcome.sentence);
+    expect!["If switch sw-a dies and switch sw-b dies, all eight nodes lose corosync link 0, all eight nodes lose corosync link 1; quorum is lost everywhere: the largest of 8 parts has 1 of 8 votes, 5 needed; pve-01..06 reset themselves (HA fencing) 45 s or more after corosync reports the loss; pve-07 and pve-08 will keep running with a read-only /etc/pve (only nodes with active HA are fenced)."].assert_eq(&outcome.sentence);
     assert_eq!(outcome.rank, Rank::QuorumLostEverywhere);
     assert_eq!(outcome.fencing.len(), 6);
     assert!(
@@ -221,7 +221,7 @@ fn losing_half_the_nodes_to_a_switch_costs_quorum() {
         ("right", &["pve-0[5-8]/eno[12]"]),
     ]);
     let outcome = play_at(&fixture, &site, [Failure::dark(switch("left"))]);
-    expect!["If switch left dies, pve-01, pve-02, pve-03 and pve-04 lose corosync link 0; quorum is lost everywhere: the largest of 5 parts has 4 of 8 votes, 5 needed; all eight nodes will keep running with a read-only /etc/pve (only nodes with active HA are fenced)."].assert_eq(&outcome.sentence);
+    expect!["If switch left dies, pve-01, pve-02, pve-03 and pve-04 lose corosync link 0; quorum is lost everywhere: the largest of 5 parts has 4 of 8 votes, 5 needed; all eight nodes will keep running with a read-only /etc/pve."].assert_eq(&outcome.sentence);
     assert_eq!(outcome.rank, Rank::QuorumLostEverywhere);
 }
 
@@ -407,12 +407,34 @@ fn slow_regrouping_may_fence_despite_quorum() {
     armed(&mut fixture, 8);
     token(&mut fixture, 22_500, 27_000);
     let outcome = play(&fixture, [Failure::dark(node("pve-01"))]);
-    expect!["If node pve-01 fails, quorum is kept: 7 of 8 votes, 5 needed; regrouping takes 49.5 s, so HA might reset seven nodes (pve-02 to pve-08) although quorum is kept."].assert_eq(&outcome.sentence);
+    expect!["If node pve-01 fails, quorum is kept: 7 of 8 votes, 5 needed; regrouping takes 49.5 s, so HA might reset pve-02..08 although quorum is kept."].assert_eq(&outcome.sentence);
     assert_eq!(
         (outcome.rank, outcome.worst),
         (Rank::RedundancyLost, Rank::Fencing)
     );
     assert!(outcome.reforming.unwrap().twice_outlasts_the_watchdog);
+}
+
+#[test]
+fn silent_node_is_not_fenced_in_a_cluster_without_ha() {
+    let mut fixture = ClusterFixture::healthy();
+    without_ha(&mut fixture);
+    fixture.hearing("pve-03", Hearing::Silent);
+    let both = [0, 1].map(|link| Failure::dark(Part::Network(link)));
+    assert_eq!(play(&fixture, both.clone()).fencing, []);
+
+    fixture.edit("pve-01", |report| report.ha = Reading::NeverHeard);
+    let fencing = play(&fixture, both).fencing;
+    assert!(fencing.iter().any(|it| it.node == name("pve-03")));
+}
+
+#[test]
+fn node_that_is_down_is_not_ranked() {
+    let mut fixture = ClusterFixture::healthy();
+    fixture.leave(5).hearing("pve-05", Hearing::Silent);
+    let parts = Vec::from_iter(what_if(&fixture, &Site::default()).parts().cloned());
+    assert!(parts.contains(&node("pve-04")) && !parts.contains(&node("pve-05")));
+    assert_eq!(play(&fixture, [Failure::dark(node("pve-05"))]).gone, []);
 }
 
 #[test]
@@ -456,7 +478,7 @@ fn failing_a_node_that_is_already_down_changes_nothing() {
         &fixture,
         [Failure::dark(node("pve-03")), Failure::dark(node("pve-03"))],
     );
-    expect!["If node pve-03 fails, quorum is lost everywhere: 2 of 4 votes, 3 needed; pve-01 and pve-02 will keep running with a read-only /etc/pve (only nodes with active HA are fenced)."]
+    expect!["If node pve-03 fails, quorum is lost everywhere: 2 of 4 votes, 3 needed; pve-01 and pve-02 will keep running with a read-only /etc/pve."]
         .assert_eq(&next.sentence);
 }
 
