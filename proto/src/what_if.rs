@@ -38,7 +38,7 @@ pub fn risks(risks: &[Risk]) -> Vec<v1::Risk> {
             rank,
             worst,
             sentence,
-            consequence,
+            consequences,
             effect,
         }: &Risk = risk;
         let group = effects
@@ -53,7 +53,7 @@ pub fn risks(risks: &[Risk]) -> Vec<v1::Risk> {
             rank: v1::Rank::from(*rank).into(),
             worst: v1::Rank::from(*worst).into(),
             sentence: sentence.clone(),
-            consequence: consequence.clone(),
+            consequences: consequences.clone(),
             effect_group: u32::try_from(group).unwrap_or(u32::MAX),
         }
     };

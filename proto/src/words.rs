@@ -75,7 +75,16 @@ impl Incident {
 
     /// Whether it is open, and fresh data no longer shows it.
     pub fn is_recovering(&self) -> bool {
-        self.recovery.is_some()
+        self.closed_unix_ms.is_none() && self.recovery.is_some()
+    }
+
+    /// The headline while it is open, and afterwards the news of its end: `switch sw-a is back`.
+    pub fn title(&self) -> String {
+        match (self.closed_unix_ms, &self.recovery) {
+            (None, _) => self.headline.clone(),
+            (Some(_), Some(recovery)) => recovery.clone(),
+            (Some(_), None) => format!("ended: {}", self.headline),
+        }
     }
 
     /// Explains why the incident is still open although its fault is not detected now. `None` if it

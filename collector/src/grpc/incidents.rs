@@ -64,8 +64,11 @@ fn message(
         .map_or(&incident.said.nodes, |found| &found.nodes)
         .clone();
     nodes.extend(lead.said.nodes.iter().cloned());
-    let is_recovering =
-        incident.is_open() && found.is_none() && view.recovering.contains(&incident.number);
+    let has_recovered = match incident.is_open() {
+        true => found.is_none() && view.recovering.contains(&incident.number),
+        // An incident also closes when its node is removed from the cluster.
+        false => incident.said.nodes.is_disjoint(&view.seen.gone),
+    };
     let impact = incident.impact_since(i64::MIN);
     v1::Incident {
         number: incident.number,
@@ -83,7 +86,7 @@ fn message(
         history: lines.collect(),
         is_found: found.is_some(),
         recovery: Some(incident.said.recovery.clone())
-            .filter(|text| is_recovering && !text.is_empty()),
+            .filter(|text| has_recovered && !text.is_empty()),
         evidence: found
             .map(|found| evidence(view, found, now))
             .unwrap_or_default(),

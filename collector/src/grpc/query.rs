@@ -412,12 +412,15 @@ fn cluster_status(
         ..node_status(name, node, now)
     };
     let ledger_error = view.ledger_error().map(str::to_owned);
+    // The node's own status already says that its agent is silent.
+    let findings = view.findings.iter();
+    let findings = findings.filter(|it| !matches!(it, FleetFinding::Silent { .. }));
     v1::ClusterStatus {
         id: view.cluster.to_string(),
         name: view.name.clone(),
         is_authority: view.is_authority(),
         nodes: view.nodes.iter().map(of_node).collect(),
-        findings: view.findings.iter().map(FleetFinding::to_string).collect(),
+        findings: findings.map(FleetFinding::to_string).collect(),
         incidents: incidents(view, with_closed, now),
         unsaved_incident_updates: match ledger_error {
             Some(_) => 0,

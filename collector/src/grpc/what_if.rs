@@ -55,7 +55,7 @@ pub(crate) fn one_more(
         found.extend(worse.map(|outcome| OneMore {
             failure: (&failure).into(),
             worst: outcome.worst.into(),
-            consequence: outcome.consequence,
+            consequences: outcome.consequences,
         }));
     }
     found.sort_by_key(|one| std::cmp::Reverse(one.worst));

@@ -153,6 +153,8 @@ mod tests {
             status: &status,
             take_downs: &take_downs,
             risks: None,
+            cabling: &web_ui::cabling::Cabling::default(),
+            measures: &web_ui::link_measures::LinkMeasures::default(),
             leases: &leases,
             shows_people: false,
         });

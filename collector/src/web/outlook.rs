@@ -15,13 +15,14 @@ use facts::identity::ClusterId;
 use model::gate::{
     Action, Answer, Reason, ReasonKind, Request, Unavailable, VALID_MS, Verdict, Weight,
 };
-use model::whatif::{Part, WhatIf};
+use model::topology::Topology;
+use model::whatif::Part;
 use proto::v1;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 use web_ui::cabling::Cabling;
-use web_ui::corosync::NodeSetting;
+use web_ui::link_measures::LinkMeasures;
 use web_ui::now::{TakeDown, TakeDownAnswer, TakeDownTarget};
 
 use super::page_version::PageVersion;
@@ -69,7 +70,7 @@ pub(super) struct VerdictOutlook {
     pub(super) risks: Result<v1::ListRisksResponse, Status>,
     pub(super) network: v1::GetNetworkResponse,
     pub(super) cabling: Cabling,
-    pub(super) settings: Vec<NodeSetting>,
+    pub(super) measures: LinkMeasures,
 }
 
 impl VerdictOutlook {
@@ -194,12 +195,9 @@ impl Judging {
         let declared = self.gate.keepers.declared().clone();
         let judged = Instant::now();
         let outlook = run_blocking(move || {
-            let warning_ms = declared.thresholds.reforming_warning_ms;
-            let known = WhatIf::new(&view.seen, now, &declared.site, warning_ms);
+            let topology = Topology::from_cluster(&view.seen, now, &declared.site);
             let names: Vec<String> = view.nodes.keys().map(ToString::to_string).collect();
-            let cabling = known
-                .map(|known| Cabling::of(known.topology(), &names))
-                .unwrap_or_default();
+            let cabling = Cabling::of(&topology, &declared.site, &names);
             let answer = |request| {
                 answer(match &why_not {
                     Some(why) => Verdict::unknown(&request, why.clone()),
@@ -234,7 +232,7 @@ impl Judging {
                 risks: risks(&view, &declared, false, now),
                 network: network(&view, &declared, "", now)?,
                 cabling,
-                settings: NodeSetting::of(&view.seen, now),
+                measures: LinkMeasures::of(&view.seen, now),
             })
         });
         outlook.await.unwrap_or_else(VerdictOutlook::unknown)
@@ -250,7 +248,7 @@ impl VerdictOutlook {
             risks: Err(why),
             network: v1::GetNetworkResponse::default(),
             cabling: Cabling::default(),
-            settings: Vec::new(),
+            measures: LinkMeasures::default(),
         }
     }
 }

@@ -7,10 +7,11 @@ use jiff::Timestamp;
 use model::rule;
 use proto::v1;
 use tonic::{Code, Status};
-use web_ui::corosync::CorosyncPage;
+use web_ui::cabling::Cabling;
 use web_ui::failure;
 use web_ui::incident::IncidentPage;
 use web_ui::incidents::IncidentsPage;
+use web_ui::link_measures::LinkMeasures;
 use web_ui::links::Links;
 use web_ui::maintenance::{BeginForm, MaintenancePage};
 use web_ui::map::MapPage;
@@ -18,7 +19,6 @@ use web_ui::network::NetworkPage;
 use web_ui::notice::ErrorPage;
 use web_ui::now::{NowPage, TakeDown, TakeDownAnswer, TakeDownTarget};
 use web_ui::region::{Page, PageContext};
-use web_ui::risks::RisksPage;
 use web_ui::rules::RulesPage;
 use web_ui::thing::ThingPage;
 use web_ui::wall::WallPage;
@@ -150,10 +150,6 @@ impl PageMaker {
         match place {
             PagePlace::Now => self.now(true).await,
             PagePlace::Wall(_) => self.now(false).await,
-            PagePlace::Risks => Ok(rendered(&RisksPage {
-                context: self.context(),
-                found: self.risks().as_ref().copied().map_err(Status::message),
-            })),
             PagePlace::Rules => Ok(rendered(&RulesPage {
                 context: self.context(),
                 rule: None,
@@ -170,11 +166,6 @@ impl PageMaker {
             PagePlace::Network => Ok(rendered(&NetworkPage {
                 context: self.context(),
                 network: &self.outlook()?.network,
-            })),
-            PagePlace::Links => Ok(rendered(&CorosyncPage {
-                context: self.context(),
-                status: &self.status().await?,
-                settings: &self.outlook()?.settings,
             })),
             PagePlace::Map => Ok(rendered(&MapPage {
                 context: self.context(),
@@ -247,11 +238,14 @@ impl PageMaker {
             hide_people(&mut leases, &mut status, &mut take_downs);
         }
         let outlook = self.outlook.as_deref();
+        let (no_cabling, no_measures) = (Cabling::default(), LinkMeasures::default());
         let page = NowPage {
             context: self.context(),
             status: &status,
             take_downs: &take_downs,
             risks: outlook.and_then(|outlook| outlook.risks.as_ref().ok()),
+            cabling: outlook.map_or(&no_cabling, |outlook| &outlook.cabling),
+            measures: outlook.map_or(&no_measures, |outlook| &outlook.measures),
             leases: &leases,
             shows_people,
         };
@@ -282,6 +276,7 @@ impl PageMaker {
             failures: &failures,
             played: played.answer.as_ref().map_err(Status::message),
             one_more: &played.one_more,
+            risks: outlook.risks.as_ref().ok(),
         });
         // Do not cache a rate limit error: the next attempt may succeed.
         let is_busy = |status: &Status| status.code() == Code::ResourceExhausted;
@@ -301,7 +296,8 @@ impl PageMaker {
             .as_ref()
             .map(|sources| (sources.view(), sources.keeper.now()));
         let one_more = match (view, &answer) {
-            (Some((view, now)), Ok(_)) => {
+            // Without a chosen failure, the page ranks all of them instead.
+            (Some((view, now)), Ok(_)) if !failures.is_empty() => {
                 let declared = self.declared.clone();
                 let failures = failures.to_vec();
                 let work = move || one_more(&view, &declared, &failures, now);

@@ -19,11 +19,9 @@ pub(super) struct Target {
 pub(super) enum PagePlace {
     Now,
     Network,
-    Links,
     Map,
     /// The simulation page, with the failures to simulate as they are written in the URL.
     WhatIf(Vec<String>),
-    Risks,
     Node(String),
     Switch(String),
     Incidents,
@@ -56,10 +54,8 @@ impl Target {
         let place = match words.as_slice() {
             [""] => PagePlace::Now,
             ["network"] => PagePlace::Network,
-            ["links"] => PagePlace::Links,
             ["map"] => PagePlace::Map,
             ["what-if"] => PagePlace::WhatIf(values(query, "down")),
-            ["risks"] => PagePlace::Risks,
             ["node", name] => PagePlace::Node((*name).to_owned()),
             ["switch", id] => PagePlace::Switch((*id).to_owned()),
             ["incidents"] => PagePlace::Incidents,
@@ -108,7 +104,7 @@ mod tests {
             ]))
         );
         assert_eq!(place("/incidents/12", ""), Some(PagePlace::Incident(12)));
-        for nothing in ["", "/incidents/x", "/node", "/node/a/b", "/links/", "/%ff"] {
+        for nothing in ["", "/incidents/x", "/node", "/node/a/b", "/map/", "/%ff"] {
             assert_eq!(place(nothing, ""), None, "{nothing}");
         }
         let target = Target::parse("/map", "cluster=lab%202").unwrap();

@@ -1,10 +1,10 @@
 //! The connections between nodes and switches, from which the map is drawn.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use facts::name::NodeName;
+use facts::name::{IfaceName, NodeName};
 use model::purpose::Purpose;
-use model::topology::{PathState, PortGrouping, SwitchOf, Topology};
+use model::topology::{FarEnd, PathState, PortGrouping, Site, SwitchId, SwitchOf, Topology};
 
 use crate::parts;
 
@@ -14,7 +14,7 @@ use crate::parts;
 pub struct Cabling {
     /// All switches, sorted by name.
     pub switches: Vec<CablingSwitch>,
-    /// All nodes, sorted by name. Nodes that do not report are included, without ports.
+    /// All nodes, sorted by name. Those that never reported have no ports.
     pub nodes: Vec<CablingNode>,
 }
 
@@ -29,6 +29,8 @@ pub struct CablingSwitch {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CablingNode {
     pub name: String,
+    /// Whether the node reports its ports now. Otherwise they are the last known state.
+    pub is_current: bool,
     /// The ports that are in use, sorted by bond.
     pub ports: Vec<CablingPort>,
 }
@@ -42,24 +44,47 @@ pub struct CablingPort {
     pub is_up: Option<bool>,
     /// The id of the port's switch. `None` if unknown.
     pub switch: Option<String>,
-    /// The corosync links that use the port.
-    pub links: Vec<u32>,
+    /// The networks that use the port.
+    pub purposes: BTreeSet<Purpose>,
+}
+
+impl CablingNode {
+    /// Returns the ports of each bond together, and the other ports one by one.
+    pub(crate) fn uplinks(&self) -> impl Iterator<Item = &[CablingPort]> {
+        self.ports
+            .chunk_by(|one, next| one.bond.is_some() && one.bond == next.bond)
+    }
+}
+
+impl CablingPort {
+    /// Returns the corosync links that use the port.
+    pub(crate) fn links(&self) -> Vec<u32> {
+        let link = |purpose: &Purpose| match purpose {
+            Purpose::Corosync(link) => Some(u32::from(*link)),
+            _ => None,
+        };
+        self.purposes.iter().filter_map(link).collect()
+    }
 }
 
 impl Cabling {
     /// Builds the cabling from the topology. `nodes` lists all known nodes, including those that do
     /// not report.
-    pub fn of(topology: &Topology, nodes: &[String]) -> Self {
+    pub fn of(topology: &Topology, site: &Site, nodes: &[String]) -> Self {
         let switches = topology.switches.iter().map(|(id, switch)| CablingSwitch {
             id: id.0.clone(),
             name: switch.label.clone(),
         });
         let mut switches: Vec<CablingSwitch> = switches.collect();
         switches.sort_by(|one, other| one.name.cmp(&other.name));
-        let node = |name: &String| CablingNode {
-            name: name.clone(),
-            ports: NodeName::new(name.clone())
-                .map_or_else(|_| Vec::new(), |it| ports(topology, &it)),
+        let node = |name: &String| {
+            let known = NodeName::new(name.clone()).ok();
+            let known = known.and_then(|it| reported_node(topology, site, &it));
+            known.unwrap_or_else(|| CablingNode {
+                name: name.clone(),
+                is_current: false,
+                ports: Vec::new(),
+            })
         };
         Self {
             switches,
@@ -69,6 +94,11 @@ impl Cabling {
 
     pub(crate) fn switch(&self, id: &str) -> Option<&CablingSwitch> {
         self.switches.iter().find(|switch| switch.id == id)
+    }
+
+    /// The display name of the switch with this id. LLDP's ids are hardware addresses.
+    pub(crate) fn label<'a>(&'a self, id: &'a str) -> &'a str {
+        self.switch(id).map_or(id, |switch| &switch.name)
     }
 
     /// The display name of a port's switch.
@@ -81,7 +111,7 @@ impl Cabling {
     /// and `all corosync links go through sw-a`.
     pub(crate) fn weak_places(&self) -> Vec<(String, String)> {
         let mut places: Vec<(String, Vec<&str>)> = Vec::new();
-        for node in &self.nodes {
+        for node in self.nodes.iter().filter(|node| node.is_current) {
             let Some(words) = self.weak_place(node) else {
                 continue;
             };
@@ -101,16 +131,16 @@ impl Cabling {
     fn weak_place(&self, node: &CablingNode) -> Option<String> {
         let mut switches: BTreeMap<u32, Vec<&str>> = BTreeMap::new();
         for port in node.ports.iter().filter(|port| port.is_up != Some(false)) {
-            for link in &port.links {
+            for link in port.links() {
                 switches
-                    .entry(*link)
+                    .entry(link)
                     .or_default()
                     .push(port.switch.as_deref()?);
             }
         }
         let mut all = switches.values().flatten();
         let first = all.next()?;
-        let name = self.switch(first).map_or(*first, |switch| &switch.name);
+        let name = self.label(first);
         all.all(|other| other == first)
             .then(|| match switches.len() {
                 1 => format!("the only corosync link goes through {name} alone"),
@@ -119,14 +149,16 @@ impl Cabling {
     }
 }
 
-fn ports(topology: &Topology, node: &NodeName) -> Vec<CablingPort> {
-    let Some(part) = topology
-        .graph
-        .nodes
-        .get(node)
-        .filter(|part| part.is_current)
-    else {
-        return Vec::new();
+fn reported_node(topology: &Topology, site: &Site, node: &NodeName) -> Option<CablingNode> {
+    let part = topology.graph.nodes.get(node)?;
+    // The topology knows only the switches of the nodes that report.
+    let last_switch = |name: &IfaceName, far_end: &FarEnd| {
+        let id = match (site.switch_of(node, name), far_end) {
+            (Some(declared), _) => SwitchId(declared.name.clone()),
+            (None, FarEnd::Switch(chassis)) => SwitchId(chassis.clone()),
+            (None, _) => return None,
+        };
+        topology.switches.contains_key(&id).then_some(id.0)
     };
     let mut ports = Vec::new();
     for (name, port) in &part.ports {
@@ -134,10 +166,6 @@ fn ports(topology: &Topology, node: &NodeName) -> Vec<CablingPort> {
         let Some(first) = stacks.find(|stack| stack.has_port(name)) else {
             continue;
         };
-        let links = part.needs_on(name).filter_map(|need| match need.purpose {
-            Purpose::Corosync(link) => Some(u32::from(link)),
-            _ => None,
-        });
         ports.push(CablingPort {
             name: name.to_string(),
             bond: match &first.grouping {
@@ -150,12 +178,18 @@ fn ports(topology: &Topology, node: &NodeName) -> Vec<CablingPort> {
                 PathState::Unknown => None,
             },
             switch: match topology.switch_of(node, name) {
+                _ if !part.is_current => last_switch(name, &port.far_end),
                 SwitchOf::Known(id) | SwitchOf::System(id) => Some(id.0.clone()),
                 SwitchOf::OneOf(_) | SwitchOf::None | SwitchOf::Unknown => None,
             },
-            links: links.collect(),
+            purposes: part.needs_on(name).map(|it| it.purpose.clone()).collect(),
         });
     }
-    ports.sort_by(|one, other| (&one.bond, &one.name).cmp(&(&other.bond, &other.name)));
-    ports
+    // Bonds come first.
+    ports.sort_by_key(|port| (port.bond.is_none(), port.bond.clone(), port.name.clone()));
+    Some(CablingNode {
+        name: node.to_string(),
+        is_current: part.is_current,
+        ports,
+    })
 }

@@ -4,6 +4,7 @@ use facts::name::enumerated;
 use proto::v1::failure::Part;
 use proto::v1::{Absent, Failure, NodeInterface, SwitchLink};
 
+use crate::cabling::Cabling;
 use crate::text::quoted;
 
 const QDEVICE: &str = "device:qdevice";
@@ -65,13 +66,16 @@ fn part(word: &str) -> Part {
 }
 
 /// Returns the display name of the failed component, such as `pve-01` or `switch sw-a`.
-pub(crate) fn name(failure: &Failure) -> String {
+pub(crate) fn name(failure: &Failure, cabling: &Cabling) -> String {
     let name = match &failure.part {
         Some(Part::Node(name)) => name.clone(),
         Some(Part::Interface(interface)) => interface.to_string(),
         Some(Part::LacpSystem(id)) => format!("LACP system {id}"),
-        Some(Part::Switch(id)) => format!("switch {id}"),
-        Some(Part::SwitchLink(link)) => format!("switch link {link}"),
+        Some(Part::Switch(id)) => format!("switch {}", cabling.label(id)),
+        Some(Part::SwitchLink(link)) => {
+            let (one, other) = (cabling.label(&link.one), cabling.label(&link.other));
+            format!("switch link {one}/{other}")
+        }
         Some(Part::Network(link)) => format!("corosync link {link}"),
         Some(Part::Vlan(id)) => format!("VLAN {id}"),
         Some(Part::Qdevice(Absent {})) => "qdevice".to_owned(),
@@ -84,8 +88,8 @@ pub(crate) fn name(failure: &Failure) -> String {
     }
 }
 
-pub(crate) fn names(failures: &[Failure]) -> String {
-    enumerated(failures.iter().map(name))
+pub(crate) fn names(failures: &[Failure], cabling: &Cabling) -> String {
+    enumerated(failures.iter().map(|failure| name(failure, cabling)))
 }
 
 /// Returns the `quorate what-if` command that simulates these failures.

@@ -71,10 +71,8 @@ impl Around<'_> {
         let tabs = [
             (Tab::Now, "Now", links.now()),
             (Tab::Network, "Network", links.network()),
-            (Tab::Links, "Links", links.matrix()),
             (Tab::Map, "Map", links.map()),
             (Tab::WhatIf, "What if", links.what_if(&[])),
-            (Tab::Risks, "Risks", links.risks()),
             (Tab::Incidents, "Incidents", links.incidents()),
             (Tab::Maintenance, "Maintenance", links.maintenance()),
         ];

@@ -59,10 +59,21 @@ impl IncidentsPage<'_> {
         }
     }
 
+    /// A closed incident leads with its end, so that it does not read as a current fault.
+    fn sentence(one: &Incident) -> String {
+        match one.closed_unix_ms {
+            Some(_) => one.title(),
+            None => one.text().attributed(),
+        }
+    }
+
     /// Returns short notes on an incident, such as
     /// `2 effects, came back 3 times, acknowledged by anna`.
     fn remarks(&self, one: &Incident) -> String {
         let mut remarks = Vec::new();
+        if one.closed_unix_ms.is_some() && one.recovery.is_some() {
+            remarks.push(format!("was: {}", one.headline));
+        }
         let effects = causes::effects(self.status, one).count();
         if effects > 0 {
             remarks.push(count(effects, "effect"));

@@ -10,28 +10,29 @@ pub mod assets;
 pub mod failure;
 pub mod form_target;
 pub mod frame;
+pub mod link_measures;
 pub mod links;
 pub mod live;
 pub mod region;
 pub mod text;
 pub mod trends;
 
+mod cable_table;
 mod causes;
 mod leases;
 mod matrix;
 mod parts;
+mod risks;
 mod time_axis;
 
 // The pages in the navigation.
 pub mod cabling;
-pub mod corosync;
 pub mod incident;
 pub mod incidents;
 pub mod maintenance;
 pub mod map;
 pub mod network;
 pub mod now;
-pub mod risks;
 pub mod what_if;
 
 // The pages that are reached only by links.

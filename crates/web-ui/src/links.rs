@@ -37,11 +37,6 @@ impl Links {
         self.address("/", &[])
     }
 
-    /// The URL of the page with corosync's link matrix.
-    pub fn matrix(&self) -> String {
-        self.address("/links", &[])
-    }
-
     pub fn network(&self) -> String {
         self.address("/network", &[])
     }
@@ -102,10 +97,6 @@ impl Links {
     /// The form target that ends a maintenance. Takes `target` and `not_rebooted`.
     pub fn end(&self) -> String {
         self.address("/maintenance/end", &[])
-    }
-
-    pub fn risks(&self) -> String {
-        self.address("/risks", &[])
     }
 
     pub fn rules(&self) -> String {
@@ -188,6 +179,6 @@ mod tests {
         let address = "/quorate/what-if?down=pve-01&down=switch:sw%20a%26b";
         assert_eq!(links.what_if(&down), address);
         let other = links.of_cluster("lab 2");
-        assert_eq!(other.risks(), "/quorate/risks?cluster=lab%202");
+        assert_eq!(other.map(), "/quorate/map?cluster=lab%202");
     }
 }

@@ -101,7 +101,8 @@ impl<'a> LinkPicture<'a> {
         }
     }
 
-    /// One line per problem: first the nodes that reach nobody, then pairs.
+    /// One line per problem: first the nodes that reach nobody, then pairs. Nodes that do not
+    /// report are left out, because the top of the page names them.
     pub(crate) fn troubles(&self) -> Vec<(Symbol, String)> {
         let count = self.matrix.nodes.len();
         let marks_of = |node: usize| {
@@ -129,11 +130,6 @@ impl<'a> LinkPicture<'a> {
                 Symbol::Bad,
                 format!("{} {verb} nobody", self.names(&cut_off)),
             ));
-        }
-        if !silent.is_empty() {
-            let verb = if silent.len() == 1 { "does" } else { "do" };
-            let names = self.names(&silent);
-            lines.push((Symbol::Unknown, format!("{names} {verb} not report")));
         }
         let is_explained = |node: &usize| cut_off.contains(node) || silent.contains(node);
         let name = |node: usize| self.matrix.nodes.get(node).map_or("", String::as_str);

@@ -108,14 +108,6 @@ pub(crate) fn state(shape: Symbol, word: &str) -> Html {
     ))
 }
 
-pub(crate) fn port_state(is_up: Option<bool>) -> Html {
-    match is_up {
-        Some(true) => state(Symbol::Good, "up"),
-        Some(false) => state(Symbol::Bad, "down"),
-        None => state(Symbol::Unknown, "unknown"),
-    }
-}
-
 /// Escapes a sentence and renders text in backticks as code.
 pub(crate) fn words(sentence: &str) -> Html {
     let pieces: Vec<&str> = sentence.split('`').collect();

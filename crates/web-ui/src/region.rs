@@ -39,10 +39,8 @@ impl Region {
 pub enum Tab {
     Now,
     Network,
-    Links,
     Map,
     WhatIf,
-    Risks,
     Incidents,
     Maintenance,
 }

@@ -1,67 +1,100 @@
-//! The risks page: all simulated failures, worst first, each linked to its what-if.
+//! A table of failures and their consequences. Failures with the same effect share a row.
 
 use askama::Template;
-use proto::v1::{Failure, ListRisksResponse, Rank, Risk};
+use askama::filters::Safe;
+use proto::v1::failure::Part;
+use proto::v1::{Failure, Risk};
 
-use crate::parts::{self, Symbol};
-use crate::region::{Layout, Page, PageContext, Region, Tab};
-use crate::text;
+use crate::cabling::Cabling;
+use crate::failure;
+use crate::links::Links;
+use crate::parts::{self, Html, Symbol};
 
-#[derive(Debug, Template)]
-#[template(path = "risks.html", blocks = ["edge", "risks"])]
-pub struct RisksPage<'a> {
-    pub context: PageContext<'a>,
-    /// The risks, or a sentence on why they cannot be simulated.
-    pub found: Result<&'a ListRisksResponse, &'a str>,
+pub(crate) struct RiskRow<'a> {
+    pub(crate) symbol: Symbol,
+    /// The components that fail in this row, such as `switch sw-a` or `pve-01..08`.
+    pub(crate) what: String,
+    /// The what-if URL of the row's first failure.
+    pub(crate) address: String,
+    pub(crate) rank: String,
+    pub(crate) consequences: &'a [String],
 }
 
-impl Page for RisksPage<'_> {
-    fn title(&self) -> String {
-        "Risks".to_owned()
-    }
-
-    fn layout(&self) -> Layout {
-        Layout::Full(Some(Tab::Risks))
-    }
-
-    fn regions(&self) -> Vec<Region> {
-        vec![
-            Region::new("edge", &self.as_edge()),
-            Region::new("risks", &self.as_risks()),
-        ]
-    }
+#[derive(Template)]
+#[template(path = "risks.html")]
+struct RiskTable<'a> {
+    rows: &'a [RiskRow<'a>],
+    stays: bool,
 }
 
-/// A group of simulated failures with the same severity rank.
-struct RiskGroup<'a> {
-    rank: Rank,
-    worst: Rank,
-    risks: Vec<&'a Risk>,
+/// Renders the rows. With `stays`, a click updates the page instead of leaving it.
+pub(crate) fn table(rows: &[RiskRow<'_>], stays: bool) -> Html {
+    Safe(RiskTable { rows, stays }.render().unwrap_or_default())
 }
 
-impl RisksPage<'_> {
-    fn groups(&self) -> Vec<RiskGroup<'_>> {
-        let risks = self.found.map_or(&[][..], |found| &found.risks);
-        let groups = risks.chunk_by(|one, next| (one.rank, one.worst) == (next.rank, next.worst));
-        let group = |risks: &'_ [Risk]| {
-            let first = risks.first()?;
-            Some((first.rank(), first.worst()))
+/// Returns the rows of the single failures that `is_shown` accepts, in the order of `risks`.
+pub(crate) fn rows<'a>(
+    risks: &'a [Risk],
+    cabling: &Cabling,
+    links: &Links,
+    is_shown: impl Fn(&Failure) -> bool,
+) -> Vec<RiskRow<'a>> {
+    let effect = |risk: &Risk| (risk.rank, risk.worst, risk.effect_group);
+    let mut groups: Vec<(&'a Risk, Vec<&Failure>)> = Vec::new();
+    for risk in risks {
+        let [failure] = risk.failures.as_slice() else {
+            continue;
         };
-        groups
-            .filter_map(|risks| {
-                let (rank, worst) = group(risks)?;
-                Some(RiskGroup {
-                    rank,
-                    worst,
-                    risks: risks.iter().collect(),
-                })
-            })
-            .collect()
+        // Skip a component that is already listed with a worse kind of failure.
+        let mut listed = groups.iter().flat_map(|(_, failures)| failures);
+        if !is_shown(failure) || listed.any(|other| other.part == failure.part) {
+            continue;
+        }
+        match groups.iter_mut().find(|it| effect(it.0) == effect(risk)) {
+            Some((_, failures)) => failures.push(failure),
+            None => groups.push((risk, vec![failure])),
+        }
     }
+    let rows = groups.into_iter().map(|(risk, failures)| RiskRow {
+        symbol: Symbol::of_rank(risk.worst()),
+        what: what(&failures, cabling),
+        address: links.what_if(&risk.failures),
+        rank: risk.rank().label_with_worst(risk.worst()),
+        consequences: &risk.consequences,
+    });
+    rows.collect()
+}
 
-    /// Joins the names of the failed components: `node pve-01, switch sw-a`.
-    fn names(failures: &[Failure]) -> String {
-        let names: Vec<String> = failures.iter().map(Failure::to_string).collect();
-        names.join(", ")
+/// Names the failures of a row. Nodes are abbreviated, also for interfaces of the same name.
+fn what(failures: &[&Failure], cabling: &Cabling) -> String {
+    let mut names = Vec::new();
+    let mut by_interface: Vec<(Option<&str>, Vec<&str>)> = Vec::new();
+    for failure in failures {
+        let (interface, node) = match &failure.part {
+            Some(Part::Node(node)) => (None, node.as_str()),
+            Some(Part::Interface(it)) if !failure.is_mute => {
+                (Some(it.name.as_str()), it.node.as_str())
+            }
+            _ => {
+                names.push(failure::name(failure, cabling));
+                continue;
+            }
+        };
+        match by_interface.iter_mut().find(|it| it.0 == interface) {
+            Some((_, nodes)) => nodes.push(node),
+            None => by_interface.push((interface, vec![node])),
+        }
     }
+    for (interface, mut nodes) in by_interface {
+        nodes.sort_unstable();
+        let nodes = match nodes.len() {
+            all if all > 2 && all == cabling.nodes.len() => "any node".to_owned(),
+            _ => parts::names(&nodes),
+        };
+        names.push(match interface {
+            Some(interface) => format!("{interface} of {nodes}"),
+            None => nodes,
+        });
+    }
+    names.join(", ")
 }

@@ -3,9 +3,12 @@
 
 use askama::Template;
 use proto::v1::failure::Part;
-use proto::v1::{BondStatus, ClusterStatus, Failure, HistoryEntry, Incident, NodeStatus, Subject};
+use proto::v1::{
+    Answer, BondStatus, ClusterStatus, Failure, HistoryEntry, Incident, NodeStatus, Subject,
+};
 
-use crate::cabling::{Cabling, CablingPort};
+use crate::cable_table;
+use crate::cabling::Cabling;
 use crate::causes::{self, CauseList};
 use crate::now::{TakeDown, TakeDownAnswer, TakeDownTarget};
 use crate::parts::{self, Html, Symbol};
@@ -105,19 +108,31 @@ impl ThingPage<'_> {
         those
     }
 
-    /// The target's ports, each with the name of its node.
-    fn ports(&self) -> Vec<(&str, &CablingPort)> {
-        let all = self.cabling.nodes.iter();
-        let all = all.flat_map(|node| node.ports.iter().map(|port| (node.name.as_str(), port)));
-        all.filter(|(node, port)| match &self.take_down.target {
-            TakeDownTarget::Node(name) => node == name,
-            TakeDownTarget::Switch { id, .. } => port.switch.as_ref() == Some(id),
+    fn ports(&self) -> Option<Html> {
+        cable_table::render(self.cabling, self.context.links, |node, port| {
+            match &self.take_down.target {
+                TakeDownTarget::Node(name) => node.name == *name,
+                TakeDownTarget::Switch { id, .. } => port.switch.as_ref() == Some(id),
+            }
         })
-        .collect()
     }
 
-    fn state(port: &CablingPort) -> Html {
-        parts::port_state(port.is_up)
+    /// Says how old the ports are, if the node does not report them now.
+    fn age_of_ports(&self) -> Option<String> {
+        let status = self.status_of_node()?;
+        let mut nodes = self.cabling.nodes.iter();
+        let node = nodes.find(|node| node.name == status.node && !node.is_current)?;
+        Some(match status.last_seen_ago_ms {
+            None => format!("{} has not reported since the collector started", node.name),
+            Some(_) if node.ports.is_empty() => format!("{} does not report its ports", node.name),
+            Some(ago) => format!("Last known state, reported {}", text::ago(ago)),
+        })
+    }
+
+    /// Whether a maintenance can begin without an override.
+    fn can_begin(&self) -> bool {
+        let answer = self.take_down.verdict().map(|verdict| verdict.answer());
+        matches!(answer, Some(Answer::Go | Answer::Warn))
     }
 
     fn what_if(&self) -> String {

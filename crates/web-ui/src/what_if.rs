@@ -1,18 +1,24 @@
 //! The what-if page. The URL lists the simulated failures, and each part is a link that toggles its
-//! own failure.
+//! own failure. Without any, it ranks all single failures.
 
 use askama::Template;
 use proto::v1::failure::Part;
-use proto::v1::{Absent, ClusterStatus, Failure, Fencing, Partition, Rank, WhatIfResponse};
+use proto::v1::{
+    Absent, ClusterStatus, Failure, Fencing, ListRisksResponse, Partition, Rank, WhatIfResponse,
+};
 
 use crate::cabling::Cabling;
 use crate::map::MapMarks;
 use crate::parts::{self, Html, Symbol};
 use crate::region::{Layout, Page, PageContext, Region, Tab};
+use crate::risks::{self, RiskRow};
 use crate::{failure, map};
 
+/// The number of ranked failures that are shown without a click.
+const MAX_OPEN_RISKS: usize = 8;
+
 #[derive(Debug, Template)]
-#[template(path = "what_if.html", blocks = ["picture", "outcome", "one_more"])]
+#[template(path = "what_if.html", blocks = ["picture", "outcome", "one_more", "ranking"])]
 pub struct WhatIfPage<'a> {
     pub context: PageContext<'a>,
     pub status: &'a ClusterStatus,
@@ -24,6 +30,8 @@ pub struct WhatIfPage<'a> {
     pub played: Result<&'a WhatIfResponse, &'a str>,
     /// The effect of each additional failure, worst first. Can be empty.
     pub one_more: &'a [OneMore],
+    /// The effect of every single failure on the current state. `None` if that is unknown.
+    pub risks: Option<&'a ListRisksResponse>,
 }
 
 /// One more failure on top of the simulated ones.
@@ -31,15 +39,15 @@ pub struct WhatIfPage<'a> {
 pub struct OneMore {
     pub failure: Failure,
     pub worst: Rank,
-    /// The effect of the failure, such as `quorum is lost everywhere: 1 of 8 votes, 5 needed`.
-    pub consequence: String,
+    /// The effects of the failure, such as `quorum is lost everywhere: 1 of 8 votes, 5 needed`.
+    pub consequences: Vec<String>,
 }
 
 impl Page for WhatIfPage<'_> {
     fn title(&self) -> String {
         match self.failures {
             [] => "What if".to_owned(),
-            failures => format!("What if {}", failure::names(failures)),
+            _ => format!("What if {}", self.chosen()),
         }
     }
 
@@ -52,6 +60,7 @@ impl Page for WhatIfPage<'_> {
             Region::new("picture", &self.as_picture()),
             Region::new("outcome", &self.as_outcome()),
             Region::new("one-more", &self.as_one_more()),
+            Region::new("ranking", &self.as_ranking()),
         ]
     }
 }
@@ -112,7 +121,44 @@ fn fate_of_resets(resets: &[Fencing]) -> Option<Fate> {
     })
 }
 
+/// All single failures, worst first.
+struct Ranking {
+    /// How many failures it takes to lose quorum.
+    margin: String,
+    worst: Html,
+    /// The rows that are shown on request.
+    milder: Option<Html>,
+    /// What was simulated, and what was not.
+    scope: String,
+}
+
 impl WhatIfPage<'_> {
+    fn chosen(&self) -> String {
+        failure::names(self.failures, self.cabling)
+    }
+
+    /// Returns the ranking, unless a failure is chosen.
+    fn ranked(&self) -> Option<Ranking> {
+        let found = self.risks.filter(|_| self.failures.is_empty())?;
+        let margin = found.margin.as_ref()?;
+        let example = match margin.example.as_slice() {
+            [] => String::new(),
+            failures => format!(", for example {}", failure::names(failures, self.cabling)),
+        };
+        let not_checked = match found.not_checked.as_slice() {
+            [] => String::new(),
+            things => format!(" Not checked: {}.", things.join("; ")),
+        };
+        let rows = risks::rows(&found.risks, self.cabling, self.context.links, |_| true);
+        let (worst, milder) = rows.split_at(rows.len().min(MAX_OPEN_RISKS));
+        Some(Ranking {
+            margin: format!("{}{example}", margin.summary),
+            worst: risks::table(worst, true),
+            milder: (!milder.is_empty()).then(|| risks::table(milder, true)),
+            scope: format!("{} failures were simulated.{not_checked}", found.simulated),
+        })
+    }
+
     /// Returns the headline of the simulation's result, such as `Quorum lost everywhere`.
     fn news(response: &WhatIfResponse) -> String {
         match response.worst() {
@@ -159,7 +205,11 @@ impl WhatIfPage<'_> {
                 part: Some(part),
                 is_mute: false,
             };
-            (failure::name(&failure), self.toggled(&failure), is_down)
+            (
+                failure::name(&failure, self.cabling),
+                self.toggled(&failure),
+                is_down,
+            )
         };
         parts.map(other).collect()
     }
@@ -195,9 +245,18 @@ impl WhatIfPage<'_> {
         failure::command(self.failures)
     }
 
-    /// The URL with this failure added.
-    fn adding(&self, more: &OneMore) -> String {
-        let all = self.failures.iter().chain([&more.failure]).cloned();
-        self.context.links.what_if(&Vec::from_iter(all))
+    /// The failures that would make it worse. Each links to the page with it added.
+    fn worse(&self) -> Html {
+        let rows = self.one_more.iter().map(|more| {
+            let all = self.failures.iter().chain([&more.failure]).cloned();
+            RiskRow {
+                symbol: Symbol::of_rank(more.worst),
+                what: failure::name(&more.failure, self.cabling),
+                address: self.context.links.what_if(&Vec::from_iter(all)),
+                rank: more.worst.label().to_owned(),
+                consequences: &more.consequences,
+            }
+        });
+        risks::table(&Vec::from_iter(rows), true)
     }
 }

@@ -163,11 +163,9 @@ fn history_shows_plots_and_changes_and_survives_a_restart() {
 fn every_page_is_whole(browser: &Browser) {
     for page in [
         "/",
-        "/links",
         "/map",
         "/network",
         "/what-if",
-        "/risks",
         "/node/pve-01",
         "/switch/sw-0",
         "/incidents",

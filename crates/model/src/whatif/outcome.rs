@@ -74,9 +74,9 @@ pub struct Outcome {
     /// The first part of `sentence`, which names the failures: `switch sw-a dies`, or
     /// `nothing fails`.
     pub premise: String,
-    /// The second part of `sentence`, which gives the result:
+    /// The clauses of the second part of `sentence`, which give the result:
     /// `quorum is kept: 8 of 8 votes, 5 needed`.
-    pub consequence: String,
+    pub consequences: Vec<String>,
     /// The severity that the outcome has for certain.
     pub rank: Rank,
     /// The severity if everything unknown turns out badly.
@@ -111,7 +111,7 @@ impl WhatIf {
         let mut outcome = Outcome {
             sentence: String::new(),
             premise: self.premise(result),
-            consequence: self.consequence(result),
+            consequences: self.consequences(result),
             rank: result.rank,
             worst: result.worst,
             camps: self.camps(result),
@@ -124,7 +124,7 @@ impl WhatIf {
             trace: Vec::new(),
             unknown: self.unknowns(result),
         };
-        outcome.sentence = self.sentence(result, &outcome.consequence);
+        outcome.sentence = self.sentence(result, &outcome.consequences);
         outcome.trace = self.trace(result, &outcome);
         outcome
     }

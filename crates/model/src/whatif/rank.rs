@@ -22,8 +22,8 @@ pub struct Risk {
     pub worst: Rank,
     /// The failures and their consequence in one sentence.
     pub sentence: String,
-    /// The consequence in words, without the failures.
-    pub consequence: String,
+    /// The consequences, one clause each.
+    pub consequences: Vec<String>,
     pub effect: RiskEffect,
 }
 
@@ -64,13 +64,13 @@ impl WhatIf {
             let part = self.catalog.items.get(*id)?.part.clone();
             Some(Failure { part, mode: *mode })
         };
-        let consequence = self.consequence(&result);
+        let consequences = self.consequences(&result);
         Risk {
             failures: failed.iter().filter_map(failure).collect(),
             rank: result.rank,
             worst: result.worst,
-            sentence: self.sentence(&result, &consequence),
-            consequence,
+            sentence: self.sentence(&result, &consequences),
+            consequences,
             effect: self.effect(&result),
         }
     }

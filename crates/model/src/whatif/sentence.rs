@@ -21,23 +21,24 @@ const MAX_REASONS: usize = 8;
 impl WhatIf {
     /// Describes the failures and their consequence: `If switch sw-a dies, all eight nodes lose
     /// corosync link 0; quorum is kept: 8 of 8 votes, 5 needed.`
-    pub(crate) fn sentence(&self, result: &PlayResult, consequence: &str) -> String {
+    pub(crate) fn sentence(&self, result: &PlayResult, consequences: &[String]) -> String {
+        let consequence = consequences.join("; ");
         match result.failed.is_empty() {
             true => format!("Now {consequence}."),
             false => format!("If {}, {consequence}.", self.premise(result)),
         }
     }
 
-    /// Describes the consequence:
-    /// `all eight nodes lose corosync link 0; quorum is kept: 8 of 8 votes, 5 needed`.
-    pub(super) fn consequence(&self, result: &PlayResult) -> String {
+    /// Describes each consequence in a clause: `all eight nodes lose corosync link 0`,
+    /// `quorum is kept: 8 of 8 votes, 5 needed`.
+    pub(super) fn consequences(&self, result: &PlayResult) -> Vec<String> {
         let mut clauses = self.lost_needs(result);
         clauses.push(self.losses(result));
         clauses.extend(self.cuts(result));
         clauses.extend(self.quorum(result));
         clauses.extend(self.resets(result));
         clauses.retain(|clause| !clause.is_empty());
-        clauses.join("; ")
+        clauses
     }
 
     /// Describes the failures: `switch sw-a dies and node pve-01 fails`.

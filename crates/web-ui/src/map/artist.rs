@@ -1,6 +1,9 @@
 //! The clickable elements of the map, with their colours and labels.
 
+use std::collections::BTreeSet;
+
 use askama::Template;
+use model::purpose::Purpose;
 use proto::v1::failure::Part;
 use proto::v1::{Absent, Failure, NodeInterface};
 
@@ -10,6 +13,8 @@ use crate::text::cut;
 
 /// The side length of a port's square on the map, in SVG units.
 pub(super) const PORT: u32 = 18;
+/// The width of a letter of a label, with some room to spare.
+const LETTER: u32 = 7;
 
 /// A clickable element of the map.
 pub(super) struct Spot {
@@ -23,9 +28,25 @@ pub(super) struct Spot {
     pub(super) title: String,
     /// The label, in one or two lines.
     pub(super) lines: Vec<String>,
+    /// Whether the label runs upwards.
+    pub(super) is_turned: bool,
 }
 
 impl Spot {
+    /// Shortens the label to the width of the box.
+    pub(super) fn fitted(mut self) -> Self {
+        let letters = usize::try_from(self.width / LETTER).unwrap_or(usize::MAX);
+        for line in &mut self.lines {
+            *line = cut(line, letters);
+        }
+        self
+    }
+
+    /// The centre of the box, as SVG's `rotate` takes it.
+    fn centre(&self) -> String {
+        format!("{} {}", self.x + self.width / 2, self.y + self.height / 2)
+    }
+
     /// Returns each line of the label with the x and y position that centres it in the box.
     fn texts(&self) -> Vec<(u32, u32, &str)> {
         let (x, middle) = (self.x + self.width / 2, self.y + self.height / 2 + 4);
@@ -53,6 +74,7 @@ pub(super) struct Drawing {
     pub(super) cables: Vec<Cable>,
     pub(super) switches: Vec<Spot>,
     pub(super) nodes: Vec<Spot>,
+    pub(super) bonds: Vec<Spot>,
     pub(super) ports: Vec<Spot>,
 }
 
@@ -78,19 +100,20 @@ impl Artist<'_> {
             kind: if is_down { "down" } else { "" }.to_owned(),
             title,
             lines,
+            is_turned: false,
         }
     }
 
     /// The known switches, followed by a placeholder if any port's switch is unknown.
-    pub(super) fn switches(&self, letters: usize) -> Vec<Spot> {
+    pub(super) fn switches(&self) -> Vec<Spot> {
         let known = self.cabling.switches.iter().map(|switch| {
-            let lines = vec![cut(&switch.name, letters)];
-            self.spot(Part::Switch(switch.id.clone()), switch.name.clone(), lines)
+            let lines = vec![switch.name.clone(), self.traffic(Some(&switch.id))];
+            self.spot(Part::Switch(switch.id.clone()), lines.join(": "), lines)
         });
         let mut ports = self.cabling.nodes.iter().flat_map(|node| &node.ports);
         let unknown = ports.any(|port| port.switch.is_none()).then(|| {
             let title = "Unknown switches".to_owned();
-            let lines = vec!["not known".to_owned()];
+            let lines = vec!["not known".to_owned(), self.traffic(None)];
             let spot = self.spot(Part::UnknownSwitches(Absent {}), title, lines);
             Spot {
                 kind: format!("is-silent {}", spot.kind),
@@ -98,6 +121,24 @@ impl Artist<'_> {
             }
         });
         known.chain(unknown).collect()
+    }
+
+    /// Names the kinds of traffic on a switch: `corosync 0, guests, storage`.
+    fn traffic(&self, switch: Option<&String>) -> String {
+        let ports = self.cabling.nodes.iter().flat_map(|node| &node.ports);
+        let ports = ports.filter(|port| port.switch.as_ref() == switch);
+        let kind = |purpose: &Purpose| match purpose {
+            Purpose::Corosync(link) => format!("corosync {link}"),
+            Purpose::Storage(_) => "storage".to_owned(),
+            Purpose::CephPublic | Purpose::CephCluster => "Ceph".to_owned(),
+            Purpose::Guests { .. } => "guests".to_owned(),
+            Purpose::Migration => "migration".to_owned(),
+            Purpose::Qdevice | Purpose::Gateway | Purpose::Management | Purpose::Collector => {
+                "management".to_owned()
+            }
+        };
+        let kinds = BTreeSet::from_iter(ports.flat_map(|port| &port.purposes).map(kind));
+        Vec::from_iter(kinds).join(", ")
     }
 
     /// The index of the port's switch in [`Self::switches`].
@@ -118,7 +159,7 @@ impl Artist<'_> {
         let fate = marks.find(|(of, _)| *of == node.name);
         let kind = match fate {
             Some((_, symbol)) => format!("{} {}", spot.kind, symbol.name()),
-            None if node.ports.is_empty() => format!("{} is-silent", spot.kind),
+            None if !node.is_current => format!("{} is-silent", spot.kind),
             None => spot.kind,
         };
         Spot { kind, ..spot }
@@ -128,7 +169,8 @@ impl Artist<'_> {
     fn state(&self, node: &CablingNode, port: &CablingPort) -> &'static str {
         let parts = [
             Part::Node(node.name.clone()),
-            Part::Interface(interface(node, port)),
+            Part::Interface(interface(node, &port.name)),
+            Part::Interface(interface(node, port.bond.as_ref().unwrap_or(&port.name))),
             match &port.switch {
                 Some(id) => Part::Switch(id.clone()),
                 None => Part::UnknownSwitches(Absent {}),
@@ -137,6 +179,7 @@ impl Artist<'_> {
         let mut down = self.marks.down.iter().filter_map(|it| it.part.as_ref());
         match port.is_up {
             _ if down.any(|part| parts.contains(part)) => "down",
+            _ if !node.is_current => "unknown",
             Some(true) => "up",
             Some(false) => "down",
             None => "unknown",
@@ -145,35 +188,38 @@ impl Artist<'_> {
 
     pub(super) fn cable(&self, node: &CablingNode, port: &CablingPort) -> &'static str {
         match self.state(node, port) {
-            "up" if port.links.is_empty() => "cable",
+            "up" if port.links().is_empty() => "cable",
             "up" => "cable corosync",
             "down" => "cable broken",
             _ => "cable doubtful",
         }
     }
 
-    pub(super) fn port(&self, node: &CablingNode, port: &CablingPort, x: u32, y: u32) -> Spot {
-        let id = interface(node, port);
-        let links: Vec<String> = port.links.iter().map(u32::to_string).collect();
+    /// A port, labelled with its name.
+    pub(super) fn port(&self, node: &CablingNode, port: &CablingPort) -> Spot {
         let state = self.state(node, port);
-        let carries = match links.as_slice() {
-            [] => String::new(),
-            links => format!(", corosync link {}", links.join(" and ")),
-        };
         let to = self.cabling.switch_name(port);
-        let title = format!("{id} to {to}: {state}{carries}");
-        let spot = self.spot(Part::Interface(id), title, vec![links.concat()]);
+        let networks = model::purpose::listed(&port.purposes);
+        let spot = self.interface(node, &port.name);
         Spot {
-            x,
-            y,
-            width: PORT,
-            height: PORT,
-            kind: match port.links.is_empty() {
+            title: format!("{} to {to}: {state}; {networks}", spot.title),
+            kind: match port.links().is_empty() {
                 true => format!("{} is-{state}", spot.kind),
                 false => format!("{} is-{state} has-corosync", spot.kind),
             },
             ..spot
         }
+    }
+
+    /// A port or a bond. That of a silent node cannot be simulated, so it stands for the node.
+    pub(super) fn interface(&self, node: &CablingNode, name: &str) -> Spot {
+        let id = interface(node, name);
+        let title = id.to_string();
+        let part = match node.is_current {
+            true => Part::Interface(id),
+            false => Part::Node(node.name.clone()),
+        };
+        self.spot(part, title, vec![name.to_owned()])
     }
 }
 
@@ -186,6 +232,7 @@ impl Drawing {
             cables: Vec::new(),
             switches: Vec::new(),
             nodes: Vec::new(),
+            bonds: Vec::new(),
             ports: Vec::new(),
         }
     }
@@ -195,9 +242,9 @@ pub(super) fn size(count: usize) -> u32 {
     u32::try_from(count).unwrap_or(u32::MAX)
 }
 
-fn interface(node: &CablingNode, port: &CablingPort) -> NodeInterface {
+fn interface(node: &CablingNode, name: &str) -> NodeInterface {
     NodeInterface {
         node: node.name.clone(),
-        name: port.name.clone(),
+        name: name.to_owned(),
     }
 }

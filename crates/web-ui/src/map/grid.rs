@@ -17,13 +17,14 @@ impl Artist<'_> {
         let rows = MapRows::of(self.cabling);
         let width = GRID_LEFT + GRID_COLUMN * size(nodes.len());
         let mut drawing = Drawing::new(width, rows.end(), self.marks.stays);
-        for (spot, row) in self.switches(18).into_iter().zip(0..) {
-            drawing.switches.push(Spot {
+        for (spot, row) in self.switches().into_iter().zip(0..) {
+            let spot = Spot {
                 y: rows.top(row),
                 width: GRID_LEFT - 10,
                 height: rows.height(row),
                 ..spot
-            });
+            };
+            drawing.switches.push(spot.fitted());
         }
         for ((node, end), place) in nodes.iter().zip(ends).zip(0..) {
             let x = GRID_LEFT + place * GRID_COLUMN;
@@ -37,10 +38,14 @@ impl Artist<'_> {
             });
             for (ports, row) in by_row(self.cabling, node).into_iter().zip(0..) {
                 for (port, index) in ports.into_iter().zip(0..) {
-                    let y = rows.top(row) + 2 + index * GRID_STEP;
-                    drawing
-                        .ports
-                        .push(self.port(node, port, x + (GRID_COLUMN - 3 - PORT) / 2, y));
+                    drawing.ports.push(Spot {
+                        x: x + (GRID_COLUMN - 3 - PORT) / 2,
+                        y: rows.top(row) + 2 + index * GRID_STEP,
+                        width: PORT,
+                        height: PORT,
+                        lines: vec![port.links().iter().map(u32::to_string).collect()],
+                        ..self.port(node, port)
+                    });
                 }
             }
         }
@@ -63,7 +68,8 @@ impl MapRows {
             if *ports == 0 {
                 0
             } else {
-                ports * GRID_STEP + 2
+                // The switch's label has two lines.
+                (*ports).max(2) * GRID_STEP + 2
             }
         };
         Self(max_ports.iter().map(height).collect())

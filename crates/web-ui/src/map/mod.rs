@@ -9,10 +9,10 @@ use askama::filters::Safe;
 use proto::v1::Failure;
 use proto::v1::failure::Part;
 
-use crate::cabling::{Cabling, CablingPort};
+use crate::cable_table;
+use crate::cabling::Cabling;
 use crate::parts::{self, Html, Symbol};
 use crate::region::{Layout, Page, PageContext, Region, Tab};
-use crate::text;
 
 use artist::Artist;
 
@@ -48,8 +48,8 @@ impl MapPage<'_> {
         self.cabling.nodes.len() > MAX_NODES_WITH_LINES
     }
 
-    fn state(port: &CablingPort) -> Html {
-        parts::port_state(port.is_up)
+    fn table(&self) -> Option<Html> {
+        cable_table::render(self.cabling, self.context.links, |_, _| true)
     }
 
     fn drawing(&self) -> Html {

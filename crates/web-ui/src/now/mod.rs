@@ -10,7 +10,9 @@ use proto::v1::{
     ClusterStatus, Incident, Lease, ListRisksResponse, PartitionVotes, Subsystem, SubsystemState,
 };
 
+use crate::cabling::Cabling;
 use crate::causes::CauseList;
+use crate::link_measures::LinkMeasures;
 use crate::matrix::{self, LinkPicture};
 use crate::parts::{self, Symbol};
 use crate::region::{Layout, Page, PageContext, Region, Tab};
@@ -31,6 +33,8 @@ pub struct NowPage<'a> {
     pub take_downs: &'a [TakeDown],
     /// The simulated effect of every single failure. `None` if the current state is unknown.
     pub risks: Option<&'a ListRisksResponse>,
+    pub cabling: &'a Cabling,
+    pub measures: &'a LinkMeasures,
     pub leases: &'a [Lease],
     /// Whether to show the names of people. `false` on a wall display.
     pub shows_people: bool,
@@ -71,6 +75,10 @@ struct VoteSquare {
 impl NowPage<'_> {
     fn pictures(&self) -> Vec<LinkPicture<'_>> {
         matrix::of_links(self.status.link_matrix.as_ref())
+    }
+
+    fn has_link_trouble(&self) -> bool {
+        self.pictures().iter().any(|it| it.symbol() != Symbol::Good)
     }
 
     fn weak(&self) -> Vec<&Incident> {

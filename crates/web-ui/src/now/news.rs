@@ -21,15 +21,15 @@ impl NowPage<'_> {
     }
 
     /// Returns a note on unconfirmed incidents, such as `3 more are unconfirmed: they have just
-    /// ended, or their nodes do not report`.
+    /// ended, or their data is missing`.
     pub(super) fn not_found(&self) -> Option<String> {
         match self.causes().not_found.len() {
             0 => None,
-            1 => Some(
-                "1 more is unconfirmed: it has just ended, or its node does not report".to_owned(),
-            ),
+            1 => {
+                Some("1 more is unconfirmed: it has just ended, or its data is missing".to_owned())
+            }
             many => Some(format!(
-                "{many} more are unconfirmed: they have just ended, or their nodes do not report"
+                "{many} more are unconfirmed: they have just ended, or their data is missing"
             )),
         }
     }
@@ -85,14 +85,12 @@ impl NowPage<'_> {
         Calm {
             symbol: Symbol::Unknown,
             news: "No incident is open, but some data is missing".to_owned(),
-            details: match names.as_slice() {
-                [] => format!(
+            details: silence(&names).unwrap_or_else(|| {
+                format!(
                     "All {} reported within {oldest}",
                     count(nodes.len(), "node")
-                ),
-                [one] => format!("{one} does not report"),
-                several => format!("{} do not report", parts::names(several)),
-            },
+                )
+            }),
         }
     }
 
@@ -118,6 +116,23 @@ impl NowPage<'_> {
         all.filter(|name| !has_joined(name))
             .map(String::as_str)
             .collect()
+    }
+
+    /// Names the nodes that stopped reporting, unless the headline or an incident does.
+    fn unexplained_silence(&self) -> Option<String> {
+        let listed = self.causes().found;
+        listed.first()?;
+        // Rules see only fresh facts, so what they find about a silent node is its absence.
+        let is_explained = |name: &str| {
+            let found = listed.iter().filter(|one| one.is_found);
+            found
+                .flat_map(|one| &one.subject)
+                .any(|it| it.is_on_node(name))
+        };
+        let nodes = self.status.nodes.iter();
+        let silent = nodes.filter(|node| node.agent_state() == AgentState::Silent);
+        let silent = silent.map(|node| node.node.as_str());
+        silence(&Vec::from_iter(silent.filter(|name| !is_explained(name))))
     }
 
     /// Describes the current maintenance.
@@ -148,12 +163,21 @@ impl NowPage<'_> {
                 "{names} {verb} no agent: Quorate knows only what other nodes report"
             ));
         }
+        notices.extend(self.unexplained_silence());
         notices.extend(status.findings.iter().cloned());
         if status.unsaved_incident_updates > 0 {
             let waiting = "Newer changes are not shown: the collector has not saved them yet";
             notices.push(waiting.to_owned());
         }
         notices
+    }
+}
+
+fn silence(names: &[&str]) -> Option<String> {
+    match names {
+        [] => None,
+        [one] => Some(format!("{one} does not report")),
+        several => Some(format!("{} do not report", parts::names(several))),
     }
 }
 

@@ -57,6 +57,16 @@ pub(super) struct SharedReason {
     pub(super) sentence: String,
 }
 
+/// The reasons with one headline, and the targets that have them.
+struct ReasonGroup<'a> {
+    first: &'a Reason,
+    /// The symbol of the heaviest.
+    symbol: Symbol,
+    /// Whether they also have the same detail.
+    is_uniform: bool,
+    targets: Vec<&'a str>,
+}
+
 impl TakeDownTarget {
     /// The display name.
     pub fn name(&self) -> &str {
@@ -115,15 +125,28 @@ impl NowPage<'_> {
     }
 
     pub(super) fn is_switch_down(&self, id: &str) -> bool {
+        // Incidents name a switch by its label.
+        let names = [id, self.cabling.label(id)];
         causes::open(self.status).any(|one| {
             one.rule == model::rule::switch_down::RULE.name
-                && one.subject.iter().any(|it| it.switch() == Some(id))
+                && one
+                    .subject
+                    .iter()
+                    .filter_map(|it| it.switch())
+                    .any(|it| names.contains(&it))
         })
     }
 
-    /// The reasons, worst first, and then by the number of targets that share them.
+    /// Whether the top of the page already describes this reason, as an incident.
+    fn is_listed_above(&self, reason: &Reason) -> bool {
+        let mut listed = self.causes().found.into_iter();
+        listed.any(|one| reason.rule.as_ref() == Some(&one.rule) && reason.subject == one.subject)
+    }
+
+    /// The reasons, worst first, and then by the number of targets that share them. Reasons with
+    /// the same headline are one line.
     pub(super) fn reasons(&self) -> Vec<SharedReason> {
-        let mut shared: Vec<(&Reason, Vec<&str>)> = Vec::new();
+        let mut shared: Vec<ReasonGroup<'_>> = Vec::new();
         let judged = self
             .take_downs
             .iter()
@@ -137,23 +160,38 @@ impl NowPage<'_> {
                 .iter()
                 .filter(|it| it.weight() != Weight::Note)
             {
-                match shared.iter_mut().find(|(it, _)| it.text() == reason.text()) {
-                    Some((_, names)) => names.push(name),
-                    None => shared.push((reason, vec![name])),
+                let symbol = symbol_of(reason.weight());
+                match shared
+                    .iter_mut()
+                    .find(|it| it.first.headline == reason.headline)
+                {
+                    Some(group) => {
+                        group.symbol = group.symbol.max(symbol);
+                        group.is_uniform &= group.first.text() == reason.text();
+                        group.targets.push(name);
+                        group.targets.dedup();
+                    }
+                    None => shared.push(ReasonGroup {
+                        first: reason,
+                        symbol,
+                        is_uniform: true,
+                        targets: vec![name],
+                    }),
                 }
             }
         }
-        shared.sort_by_key(|(reason, names)| {
-            std::cmp::Reverse((symbol_of(reason.weight()), names.len()))
-        });
+        shared.sort_by_key(|group| std::cmp::Reverse((group.symbol, group.targets.len())));
         let more = shared.len().saturating_sub(MAX_REASONS);
-        let reason = |(reason, names): &(&Reason, Vec<&str>)| SharedReason {
-            symbol: symbol_of(reason.weight()),
-            who: match names.len() {
+        let reason = |group: &ReasonGroup<'_>| SharedReason {
+            symbol: group.symbol,
+            who: match group.targets.len() {
                 all if all == judged.len() && all > 1 => "all".to_owned(),
-                _ => parts::names(names),
+                _ => parts::names(&group.targets),
             },
-            sentence: reason.text().attributed(),
+            sentence: match group.is_uniform && !self.is_listed_above(group.first) {
+                true => group.first.text().attributed(),
+                false => group.first.headline.clone(),
+            },
         };
         let mut reasons: Vec<SharedReason> = shared.iter().take(MAX_REASONS).map(reason).collect();
         if more > 0 {

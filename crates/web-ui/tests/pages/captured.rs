@@ -15,7 +15,7 @@ use model::topology::Topology;
 use model::whatif::{Hypothesis, Part, WhatIf};
 use proto::v1;
 use web_ui::cabling::Cabling;
-use web_ui::corosync::NodeSetting;
+use web_ui::link_measures::LinkMeasures;
 use web_ui::now::{TakeDown, TakeDownAnswer, TakeDownTarget};
 
 use crate::sample::{self, Sample};
@@ -46,8 +46,9 @@ fn captured(state: &'static str) -> Sample {
     let found = rule::findings(&scene);
     look(&mut sample.status, &basis, &found);
     sample.status.incidents = found.iter().zip(1..).map(incident).collect();
-    sample.cabling = Cabling::of(&Topology::from_cluster(cluster, now, &basis.site), &names);
-    sample.settings = NodeSetting::of(cluster, now);
+    let topology = Topology::from_cluster(cluster, now, &basis.site);
+    sample.cabling = Cabling::of(&topology, &basis.site, &names);
+    sample.measures = LinkMeasures::of(cluster, now);
     sample.take_downs = names.iter().map(|name| take_down(&basis, name)).collect();
     let mut what_if = WhatIf::new(cluster, now, &basis.site, 5_000).unwrap();
     let risks = risks::risks(&mut what_if, Depth::Singles).risks;

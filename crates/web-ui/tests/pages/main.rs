@@ -11,6 +11,7 @@ mod checks;
 mod network;
 mod sample;
 mod trends;
+mod trouble;
 
 use std::fs;
 use std::io::Write as _;
@@ -21,7 +22,6 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use model::whatif::{Failure, Part, Rank, Risk};
 use proto::v1;
-use web_ui::corosync::CorosyncPage;
 use web_ui::frame::Frame;
 use web_ui::incident::IncidentPage;
 use web_ui::incidents::IncidentsPage;
@@ -30,7 +30,6 @@ use web_ui::maintenance::{BeginForm, MaintenancePage};
 use web_ui::map::MapPage;
 use web_ui::notice::{ErrorPage, LoginPage};
 use web_ui::now::{NowPage, TakeDown, TakeDownAnswer, TakeDownTarget};
-use web_ui::risks::RisksPage;
 use web_ui::rules::RulesPage;
 use web_ui::thing::ThingPage;
 use web_ui::wall::WallPage;
@@ -93,22 +92,13 @@ impl Gallery<'_> {
     fn network(&mut self) {
         let (sample, context) = (self.sample, self.context);
         let (status, cabling) = (&sample.status, &sample.cabling);
-        let settings = &sample.settings;
-        self.add(
-            "/links",
-            &CorosyncPage {
-                context,
-                status,
-                settings,
-            },
-        );
         self.add("/map", &MapPage { context, cabling });
         let failures = failure::from_words(&["switch:sw-a"]);
         let consequence = "quorum is lost everywhere: 1 of 8 votes, 5 needed";
         let one_more = [OneMore {
             failure: failure::from_words(&["pve-02"]).remove(0),
             worst: v1::Rank::QuorumLostEverywhere,
-            consequence: consequence.to_owned(),
+            consequences: vec![consequence.to_owned()],
         }];
         let what_if = WhatIfPage {
             context,
@@ -117,17 +107,21 @@ impl Gallery<'_> {
             failures: &failures,
             played: Ok(&sample.played),
             one_more: &one_more,
+            risks: Some(&sample.risks),
         };
         self.add("/what-if", &what_if);
-        let unknown = WhatIfPage {
+        let ranking = WhatIfPage {
             failures: &[],
-            played: Err("the present is not known: no node tells its votes"),
             one_more: &[],
             ..what_if
         };
+        self.add("/what-if-ranking", &ranking);
+        let unknown = WhatIfPage {
+            played: Err("the present is not known: no node tells its votes"),
+            risks: None,
+            ..ranking
+        };
         self.add("/what-if-unknown", &unknown);
-        let found = Ok(&sample.risks);
-        self.add("/risks", &RisksPage { context, found });
     }
 
     fn incidents(&mut self) {
@@ -226,6 +220,8 @@ fn now_page<'a>(sample: &'a Sample, context: PageContext<'a>, shows_people: bool
         status: &sample.status,
         take_downs: &sample.take_downs,
         risks: Some(&sample.risks),
+        cabling: &sample.cabling,
+        measures: &sample.measures,
         leases: &sample.leases.leases,
         shows_people,
     }
@@ -347,7 +343,7 @@ fn start_page_shows_the_risk_of_losing_an_lacp_partner() {
         rank: Rank::QuorumLostEverywhere,
         worst: Rank::QuorumLostEverywhere,
         sentence: String::new(),
-        consequence: consequence.to_owned(),
+        consequences: vec![consequence.to_owned()],
         effect: model::whatif::RiskEffect::default(),
     };
     let mut sample = sample::all().remove(0);

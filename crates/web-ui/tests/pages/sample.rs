@@ -3,10 +3,11 @@
 use facts::name::{IfaceName, NodeName};
 use jiff::Timestamp;
 use model::finding::Thing;
+use model::purpose::Purpose;
 use proto::v1;
 use proto::v1::failure::Part;
 use web_ui::cabling::{Cabling, CablingNode, CablingPort, CablingSwitch};
-use web_ui::corosync::NodeSetting;
+use web_ui::link_measures::{LinkMeasures, PairMeasure};
 use web_ui::now::{TakeDown, TakeDownAnswer, TakeDownTarget};
 
 pub(crate) const NOW: &str = "2026-12-23T14:08:40Z";
@@ -20,7 +21,7 @@ pub(crate) struct Sample {
     pub(crate) leases: v1::ListLeasesResponse,
     pub(crate) history: Vec<v1::HistoryEntry>,
     pub(crate) played: v1::WhatIfResponse,
-    pub(crate) settings: Vec<NodeSetting>,
+    pub(crate) measures: LinkMeasures,
 }
 
 pub(crate) fn now() -> Timestamp {
@@ -38,6 +39,7 @@ pub(crate) fn all() -> Vec<Sample> {
         dead_switch(),
         healthy("two", &["alpha".to_owned(), "nas".to_owned()]),
         troubled_three(),
+        healthy("healthy-thirty-two", &numbered(32)),
         thirty_two(),
         empty(),
         foreign(),
@@ -165,7 +167,7 @@ fn risk(part: Part, rank: v1::Rank, consequence: &str) -> v1::Risk {
         failures: vec![failure],
         rank: rank.into(),
         worst: rank.into(),
-        consequence: consequence.to_owned(),
+        consequences: consequence.split("; ").map(str::to_owned).collect(),
         effect_group: consequence.bytes().map(u32::from).sum(),
     }
 }
@@ -182,22 +184,31 @@ fn bond_thing(node: &str) -> Thing {
 }
 
 fn cabling(nodes: &[String], switches: &[&str]) -> Cabling {
-    let port = |name: &str, bond: Option<&str>, switch: Option<&&str>, links: &[u32]| CablingPort {
-        name: name.to_owned(),
-        bond: bond.map(str::to_owned),
-        is_up: Some(true),
-        switch: switch.map(|name| (*name).to_owned()),
-        links: links.to_vec(),
+    let guests = |vlan: u16| Purpose::Guests {
+        bridge: IfaceName::new("vmbr0").unwrap(),
+        vlan: Some(vlan),
     };
+    let mut trunk = vec![Purpose::Storage("nas".to_owned()), Purpose::Gateway];
+    trunk.extend([30, 31, 32].map(guests));
+    let ring = |link: u8| [Purpose::Corosync(link)];
+    let port =
+        |name: &str, bond: Option<&str>, switch: Option<&&str>, purposes: &[Purpose]| CablingPort {
+            name: name.to_owned(),
+            bond: bond.map(str::to_owned),
+            is_up: Some(true),
+            switch: switch.map(|name| (*name).to_owned()),
+            purposes: purposes.iter().cloned().collect(),
+        };
     let node = |name: &String| CablingNode {
         name: name.clone(),
+        is_current: true,
         ports: match switches {
-            [] | [_] => vec![port("eno1", None, switches.first(), &[0])],
+            [] | [_] => vec![port("eno1", None, switches.first(), &ring(0))],
             _ => vec![
-                port("eno1", Some("bond0"), switches.first(), &[]),
-                port("eno2", Some("bond0"), switches.get(1), &[]),
-                port("eno3", None, switches.first(), &[0]),
-                port("eno4", None, switches.get(1), &[1]),
+                port("eno1", Some("bond0"), switches.first(), &trunk),
+                port("eno2", Some("bond0"), switches.get(1), &trunk),
+                port("eno3", None, switches.first(), &ring(0)),
+                port("eno4", None, switches.get(1), &ring(1)),
             ],
         },
     };
@@ -226,7 +237,7 @@ pub(crate) fn healthy(name: &'static str, nodes: &[String]) -> Sample {
         cabling: cabling(nodes, switches),
         leases: past_leases(nodes),
         history: Vec::new(),
-        settings: settings(nodes),
+        measures: measures(nodes),
         played: v1::WhatIfResponse {
             sentence: format!("Now quorum is there: {count} of {count} votes, {needed} needed."),
             rank: v1::Rank::Nothing.into(),
@@ -339,37 +350,24 @@ fn risks(nodes: &[String], switches: &[&str]) -> v1::ListRisksResponse {
     }
 }
 
-/// Builds sample network settings in which the last node has a different MTU.
-fn settings(nodes: &[String]) -> Vec<NodeSetting> {
-    let mut settings = Vec::new();
+/// Builds sample measurements, in which the third node is the worst.
+fn measures(nodes: &[String]) -> LinkMeasures {
+    let mut measures = LinkMeasures::default();
     for (node, place) in nodes.iter().zip(1..) {
-        settings.push(NodeSetting::Latency {
+        measures.latencies.push(PairMeasure {
             node: node.clone(),
             peer: nodes[0].clone(),
             link: 0,
-            us: if place == 3 { 3_100 } else { 400 },
+            value: if place == 3 { 3_100 } else { 400 },
         });
-        settings.push(NodeSetting::Losses {
+        measures.losses.push(PairMeasure {
             node: node.clone(),
             peer: nodes[place % nodes.len()].clone(),
             link: 1,
-            times: if place == 3 { 4 } else { 1 },
+            value: if place == 3 { 4 } else { 1 },
         });
-        let mtu = if place == nodes.len() { "1500" } else { "9000" };
-        for (what, value) in [
-            ("bond0 MTU", mtu),
-            ("bond0 mode", "802.3ad"),
-            ("bond0 ports", "eno1, eno2"),
-            ("vmbr0 MTU", "1500"),
-        ] {
-            settings.push(NodeSetting::Value {
-                node: node.clone(),
-                what: what.to_owned(),
-                value: value.to_owned(),
-            });
-        }
     }
-    settings
+    measures
 }
 
 fn weak_points(count: usize, links: usize) -> Vec<v1::Incident> {
@@ -484,6 +482,7 @@ fn dead_switch() -> Sample {
     for port in ports.filter(|port| port.switch.as_deref() == Some("sw-b")) {
         port.is_up = Some(false);
     }
+    sample.cabling.nodes[6].is_current = false;
     sample.history = story(&nodes);
     let alone = |name: &String| v1::Partition {
         nodes: vec![name.clone()],
@@ -574,13 +573,12 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
     }];
     for (name, number) in nodes.iter().zip(13..) {
         let sentence = format!("bond0 of {name} runs on 1 of 2 ports: eno2 is down");
-        let subject = bond_thing(name);
         incidents.push(v1::Incident {
             cause: Some(12),
             ..incident(
                 number,
                 "bond-degraded",
-                &subject,
+                &bond_thing(name),
                 v1::Severity::Warning,
                 &sentence,
             )
@@ -602,6 +600,7 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
         opened_unix_ms: ago(60_000),
         closed_unix_ms: Some(ago(55_000)),
         lasted_ms: 5_000_000,
+        recovery: Some("bond0 of pve-05 is stable again".to_owned()),
         ..incident(
             11,
             "bond-flapping",
@@ -616,7 +615,11 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
 /// Returns the sample verdict for the node or switch at index `place`, while one of two switches is
 /// down.
 fn doubtful(place: usize, name: &str) -> TakeDownAnswer {
-    let one_path = reason(v1::Weight::Warning, SWITCH_DOWN, "");
+    let one_path = v1::Reason {
+        rule: Some("switch-down".to_owned()),
+        subject: Some((&Thing::Switch("sw-b".to_owned())).into()),
+        ..reason(v1::Weight::Warning, SWITCH_DOWN, "")
+    };
     let note = reason(v1::Weight::Note, "7 of 8 votes remain, 5 needed", "");
     match place {
         4 => {
@@ -806,7 +809,7 @@ fn empty() -> Sample {
         cabling: Cabling::default(),
         leases: v1::ListLeasesResponse::default(),
         history: Vec::new(),
-        settings: Vec::new(),
+        measures: LinkMeasures::default(),
         played: v1::WhatIfResponse {
             sentence: "Now nothing is known.".to_owned(),
             ..v1::WhatIfResponse::default()
