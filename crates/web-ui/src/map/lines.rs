@@ -8,6 +8,8 @@ use crate::text::cut;
 
 /// The page width, including the gap after the last node.
 const WIDTH: u32 = 1164;
+/// The style sheet stretches a narrower map, and its text with it.
+const MIN_WIDTH: u32 = 840;
 const SWITCH_TOP: u32 = 8;
 const SWITCH_HEIGHT: u32 = 44;
 const PORT_TOP: u32 = 192;
@@ -24,7 +26,9 @@ impl Artist<'_> {
         let spots = self.switches();
         let switches = size(spots.len()).max(1);
         let column = (WIDTH / count).clamp(96, 240);
-        let width = (count * column - NODE_GAP).max(switches * 150);
+        let width = (count * column - NODE_GAP)
+            .max(switches * 150)
+            .max(MIN_WIDTH);
         let inset = (width + NODE_GAP - count * column) / 2;
         let wide = column - NODE_GAP;
         let shape = PortShape::of(nodes, wide);
