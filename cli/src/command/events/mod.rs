@@ -3,12 +3,13 @@
 mod line;
 pub(super) mod since;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::io::{self, Write};
 use std::ops::ControlFlow;
 use std::process::ExitCode;
 
+use facts::name_list::listed;
 use proto::v1;
 
 use crate::client::{Client, ClientArgs, ClientError, HistoryUpdate, notice};
@@ -20,12 +21,15 @@ const DEFAULT_LINES: usize = 50;
 const MAX_READ: u32 = 2_000;
 /// The largest value of `--lines`. The collector returns no more of the newest entries at once.
 const MAX_LINES: u32 = 10_000;
+/// Equal lines of several nodes are one change if they are at most this far apart.
+const SAME_CHANGE_MS: u64 = 10_000;
 
 /// Show what happened, line by line
 ///
 /// Shows journal lines, changes on nodes and incident updates in the order of arrival, newest last. The collector
 /// keeps them for 90 days by default. Times come from each node's clock, in your time zone. Events that arrived
-/// over 5 minutes late are marked. --follow survives a restart of the collector without gaps or repeats.
+/// over 5 minutes late are marked. A change that several nodes saw is one line, except with --follow and --json.
+/// --follow survives a restart of the collector without gaps or repeats.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -195,8 +199,10 @@ impl DistinctLines {
     fn text(mut self, limit: usize, width: Option<usize>) -> String {
         let mut all: Vec<RepeatedLine> = std::mem::take(&mut self.lines).into_values().collect();
         all.sort_by_key(|one| one.place);
+        let mut all = across_nodes(all);
         let newest = all.split_off(all.len().saturating_sub(limit)).into_iter();
-        let line = |mut one: RepeatedLine| {
+        let line = |(mut one, nodes): (RepeatedLine, BTreeSet<String>)| {
+            one.entry.node = Some(listed(&nodes)).filter(|_| !nodes.is_empty());
             if one.times > 1 {
                 let _ = write!(one.entry.sentence, " ({} times)", one.times);
             }
@@ -204,6 +210,32 @@ impl DistinctLines {
         };
         newest.map(line).collect()
     }
+}
+
+/// Merges the lines that several nodes reported at about the same time. Returns the first of each,
+/// with all its nodes.
+fn across_nodes(lines: Vec<RepeatedLine>) -> Vec<(RepeatedLine, BTreeSet<String>)> {
+    let is_near = |one: &v1::HistoryEntry, other: &v1::HistoryEntry| {
+        let at = |entry: &v1::HistoryEntry| entry.at_unix_ms.unwrap_or(entry.stored_unix_ms);
+        let stored_apart_ms = one.stored_unix_ms.abs_diff(other.stored_unix_ms);
+        stored_apart_ms.max(at(one).abs_diff(at(other))) <= SAME_CHANGE_MS
+    };
+    let mut merged: Vec<(RepeatedLine, BTreeSet<String>)> = Vec::new();
+    let mut latest: BTreeMap<(String, String, u64), usize> = BTreeMap::new();
+    for line in lines {
+        let entry = &line.entry;
+        let key = (entry.source.clone(), entry.sentence.clone(), line.times);
+        let earlier = latest.get(&key).and_then(|place| merged.get_mut(*place));
+        let earlier = earlier.filter(|it| entry.incident.is_none() && is_near(&it.0.entry, entry));
+        let node = entry.node.clone();
+        if let Some((_, nodes)) = earlier {
+            nodes.extend(node);
+        } else {
+            latest.insert(key, merged.len());
+            merged.push((line, node.into_iter().collect()));
+        }
+    }
+    merged
 }
 
 /// Drops long numbers, such as times and process ids, which differ between repeats. Short ones,
@@ -219,6 +251,32 @@ mod tests {
     use expect_test::expect;
 
     use super::*;
+
+    #[test]
+    fn change_seen_by_several_nodes_is_one_line() {
+        let mut distinct = DistinctLines::default();
+        let mut emit = |node: u32, sentence: &str, second: i64| {
+            distinct.add(&v1::HistoryEntry {
+                stored_unix_ms: second * 1_000,
+                node: Some(format!("pve-{node:02}")),
+                source: "corosync".to_owned(),
+                sentence: sentence.to_owned(),
+                ..v1::HistoryEntry::default()
+            });
+        };
+        for node in [8, 1, 2, 3, 4, 6, 7] {
+            emit(node, "pve-05 left", node.into());
+        }
+        emit(1, "eno1 lost its carrier", 20);
+        emit(2, "eno1 lost its carrier", 600);
+        let text = anstream::adapter::strip_str(&distinct.text(50, None)).to_string();
+        let lines: Vec<&str> = text.lines().map(|line| &line[21..]).collect();
+        expect![[r#"
+            pve-01..04, pve-06..08  corosync   pve-05 left
+            pve-01    corosync   eno1 lost its carrier
+            pve-02    corosync   eno1 lost its carrier"#]]
+        .assert_eq(&lines.join("\n"));
+    }
 
     #[test]
     fn repeated_lines_are_merged_before_the_limit() {
