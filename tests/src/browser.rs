@@ -1,6 +1,7 @@
-//! A real browser for tests: Debian's Chromium in a container of the test cluster, driven by
-//! WebDriver (W3C).
+//! A real browser for tests: Debian's Chromium, in a container of the test cluster or outside,
+//! driven by WebDriver (W3C).
 
+use std::fmt::Debug;
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -12,11 +13,12 @@ use nix::unistd::Pid;
 use serde_json::{Value, json};
 
 use crate::clock::{TIMEOUT, wait_until};
-use crate::program::Program;
+use crate::program::{LocalProgram, free_port};
 use crate::python::cache_dir;
 use crate::rack::Rack;
 
-const DRIVER: &str = "http://127.0.0.1:9515";
+/// chromedriver's port in a container.
+const PORT: u16 = 9515;
 /// The npm package of the accessibility checker.
 const AXE: &str = "axe-core@4.14.1";
 
@@ -45,17 +47,32 @@ impl Look {
 /// A browser session, which ends on drop.
 #[derive(Debug)]
 pub struct Browser {
-    /// The init process of the browser's container.
-    container: Pid,
+    /// The init process of the browser's container, if it has one.
+    container: Option<Pid>,
+    port: u16,
     session: String,
-    _driver: Program,
+    /// The running chromedriver.
+    _driver: Box<dyn Debug + Send>,
 }
 
 impl Browser {
     pub fn open(rack: &Rack, node: &str) -> Result<Self> {
-        let driver = rack.start(node, "chromedriver", &["--port=9515"])?;
+        let driver = rack.start(node, "chromedriver", &[&format!("--port={PORT}")])?;
+        Self::connect(Some(rack.init(node)?), PORT, Box::new(driver))
+    }
+
+    /// Opens a browser outside any container. It needs no root.
+    pub fn open_locally() -> Result<Self> {
+        let port = free_port()?;
+        let mut driver = Command::new("chromedriver");
+        driver.arg(format!("--port={port}")).stdout(Stdio::null());
+        Self::connect(None, port, Box::new(LocalProgram::start(&mut driver)?))
+    }
+
+    fn connect(container: Option<Pid>, port: u16, driver: Box<dyn Debug + Send>) -> Result<Self> {
         let mut browser = Self {
-            container: rack.init(node)?,
+            container,
+            port,
             session: String::new(),
             _driver: driver,
         };
@@ -101,6 +118,26 @@ impl Browser {
     /// Evaluates a JavaScript expression on the page.
     pub fn value(&self, expression: &str) -> Result<Value> {
         self.run("sync", &format!("return {expression}"))
+    }
+
+    /// Waits until a JavaScript expression is true. The error quotes the page.
+    pub fn wait_for(&self, what: &str, condition: &str) -> Result<()> {
+        let seen = wait_until(what, TIMEOUT, || {
+            Ok((self.value(condition)? == Value::Bool(true)).then_some(()))
+        });
+        seen.with_context(|| {
+            let page = self.value("document.body.innerText").unwrap_or_default();
+            format!("the page says: {}", page.as_str().unwrap_or_default())
+        })
+    }
+
+    /// Waits until the element with this id shows the text.
+    pub fn wait_for_text(&self, id: &str, text: &str) -> Result<()> {
+        let element = format!("document.getElementById({})", json!(id));
+        self.wait_for(
+            text,
+            &format!("{element}?.innerText.includes({})", json!(text)),
+        )
     }
 
     /// Emulates this screen from now on.
@@ -183,10 +220,20 @@ impl Browser {
     }
 
     fn ask(&self, method: &str, path: &str, body: &Value) -> Result<Value> {
-        let mut curl = Command::new("nsenter");
-        curl.args(["--target", &self.container.to_string(), "--net", "curl"]);
-        curl.args(["--silent", "--show-error", "--max-time", "60"]);
-        curl.args(["--request", method, &format!("{DRIVER}{path}")]);
+        let mut curl = Command::new(self.container.map_or("curl", |_| "nsenter"));
+        if let Some(container) = self.container {
+            curl.args(["--target", &container.to_string(), "--net", "curl"]);
+        }
+        let url = format!("http://127.0.0.1:{}{path}", self.port);
+        curl.args([
+            "--silent",
+            "--show-error",
+            "--noproxy",
+            "*",
+            "--max-time",
+            "60",
+        ]);
+        curl.args(["--request", method, &url]);
         if !body.is_null() {
             curl.args(["--data-binary", "@-"]);
         }
@@ -205,6 +252,15 @@ impl Browser {
             bail!("{method} {path}: {error}: {}", why.unwrap_or_default());
         }
         Ok(value)
+    }
+}
+
+impl Drop for Browser {
+    fn drop(&mut self) {
+        // Without a container that ends it, Chromium would outlive chromedriver.
+        if self.container.is_none() {
+            let _ = self.ask_session("DELETE", "", &Value::Null);
+        }
     }
 }
 

@@ -26,6 +26,7 @@ mod plan;
 mod program;
 pub mod python;
 mod rack;
+mod simulated;
 
 pub use agent::{Agent, give_cluster_id, is_agent_ready, write_pve_keys};
 pub use binary::{agent_binary, collector_binary, fleet_binary, terminal_binary};
@@ -43,3 +44,4 @@ pub use journal::{Journal, Speaker, spoken};
 pub use plan::{Plan, switch_name};
 pub use program::{Line, Lines, Program, children};
 pub use rack::Rack;
+pub use simulated::SimulatedCluster;

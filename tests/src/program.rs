@@ -1,6 +1,7 @@
 //! A program running on a node, with its output readable line by line.
 
 use std::io::{BufRead as _, BufReader, Read};
+use std::net::{Ipv4Addr, TcpListener};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
@@ -109,6 +110,34 @@ impl Drop for Program {
             let _ = self.holder.wait();
         }
     }
+}
+
+/// A program that runs outside any container; it is killed when this is dropped.
+#[derive(Debug)]
+pub(crate) struct LocalProgram(pub(crate) Child);
+
+impl LocalProgram {
+    pub(crate) fn start(command: &mut Command) -> Result<Self> {
+        let child = command.spawn();
+        Ok(Self(child.with_context(|| {
+            format!("cannot run {}", command.get_program().display())
+        })?))
+    }
+}
+
+impl Drop for LocalProgram {
+    fn drop(&mut self) {
+        // The process may have exited already.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// Returns a port of the loopback interface that is unused now.
+pub(crate) fn free_port() -> Result<u16> {
+    Ok(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?
+        .local_addr()?
+        .port())
 }
 
 /// Returns the children of a process.

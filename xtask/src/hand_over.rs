@@ -29,7 +29,7 @@ pub(crate) fn to_lab(command: &Command) -> Result<()> {
     if !lab.is_file() {
         println!("Building Quorate first. This takes about 5 minutes, once.");
     }
-    let real_demo = matches!(command, Command::Demo(demo) if !demo.recorded) && demo_can_be_root();
+    let real_demo = matches!(command, Command::Demo(demo) if demo.real);
     let needs_agent = match command {
         Command::Demo(_) => real_demo,
         Command::Oracle(_) | Command::Pictures(_) => false,
@@ -49,15 +49,4 @@ pub(crate) fn to_lab(command: &Command) -> Result<()> {
     // The program parses the same arguments with the same definition.
     let error = run.args(args_os().skip(1)).exec();
     Err(error).with_context(|| format!("cannot run {}", lab.display()))
-}
-
-/// Returns whether the demo can create real nodes. Otherwise it falls back to recorded ones.
-fn demo_can_be_root() -> bool {
-    if !shell::is_root() {
-        println!(
-            "The demo runs through sudo, because its nodes are network namespaces. \
-             `cargo xtask demo --recorded` needs no root."
-        );
-    }
-    shell::can_be_root()
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 use facts::read_error::ReadError;
 use nix::time::{ClockId, clock_gettime};
 use proto::dial::dial;
@@ -23,6 +23,7 @@ use tonic::Streaming;
 
 use super::enrol::{Enrolled, software};
 use super::report;
+use super::site::SiteNode;
 use super::spool::Spool;
 use super::tally::{Counted, Tally};
 
@@ -39,6 +40,7 @@ const MAX_WAITING: usize = 50;
 const FLAP_TICK: Duration = Duration::from_millis(10);
 const FLAPS_A_TICK: usize = 100;
 const EVENT_TICK: Duration = Duration::from_millis(250);
+const SITE_TICK: Duration = Duration::from_millis(50);
 const CABLE_TICK: Duration = Duration::from_millis(500);
 /// On average, a cable is pulled or plugged in once in this many ticks.
 const CABLE_CHANGES: u8 = 6;
@@ -63,6 +65,8 @@ pub(super) struct Part {
     pub(super) version: String,
     /// Overrides the node name in the certificate.
     pub(super) claims_node: Option<String>,
+    /// Replaces the captured report with that of a node in the demo's cluster.
+    pub(super) site: Option<SiteNode>,
 }
 
 #[derive(Debug)]
@@ -88,6 +92,8 @@ pub(super) struct Agent {
     /// The number of link flaps dropped since the start. Reported in heartbeats, as a real agent
     /// does.
     left_out: u64,
+    /// How often the node was powered on again.
+    boots: u64,
 }
 
 /// The state of one stream.
@@ -131,6 +137,7 @@ impl Agent {
             counted: Counted::default(),
             flaps_until: None,
             left_out: 0,
+            boots: 0,
         })
     }
 
@@ -166,6 +173,7 @@ impl Agent {
     }
 
     async fn stream(&mut self, course: &mut Course) -> Result<std::convert::Infallible> {
+        self.boot().await?;
         let (sender, mut answers) = self.open().await?;
         self.welcome(course, &mut answers).await?;
         let begun = tokio::time::Instant::now();
@@ -174,6 +182,7 @@ impl Agent {
         let mut events = every(begun + EVENT_TICK.mul_f64(fastrand::f64()), EVENT_TICK);
         let mut flaps = every(begun, FLAP_TICK);
         let mut cables = every(begun + CABLE_TICK.mul_f64(fastrand::f64()), CABLE_TICK);
+        let mut site = every(begun, SITE_TICK);
         let flaps_until = self.part.flaps_for.map(|time| Instant::now() + time);
         self.flaps_until = self.flaps_until.or(flaps_until);
         let sends_events = self.part.events_per_second > 0.0;
@@ -193,8 +202,40 @@ impl Agent {
                 _ = events.tick(), if sends_events => self.send_event(course)?,
                 _ = flaps.tick(), if self.part.flaps => self.flap(course)?,
                 _ = cables.tick(), if self.part.pulls_cables => self.pull_or_plug(course)?,
+                _ = site.tick(), if self.part.site.is_some() => self.follow_site(course)?,
             }
         }
+    }
+
+    /// Waits until a node of the site has power, and reads its facts.
+    async fn boot(&mut self) -> Result<()> {
+        let Some(site) = &mut self.part.site else {
+            return Ok(());
+        };
+        self.boots += u64::from(site.is_off());
+        while site.is_off() {
+            tokio::time::sleep(SITE_TICK).await;
+        }
+        site.update()?;
+        self.facts = site.facts();
+        Ok(())
+    }
+
+    /// Reports what the site's faults have changed. Ends the stream if the node has lost power.
+    fn follow_site(&mut self, course: &mut Course) -> Result<()> {
+        let Some(site) = &mut self.part.site else {
+            return Ok(());
+        };
+        ensure!(!site.is_off(), "the node has lost power");
+        let Some(update) = site.update()? else {
+            return Ok(());
+        };
+        self.facts = site.facts();
+        for change in update.changes {
+            self.spool.add(v1::event::Event::ChangeJson(change));
+        }
+        self.send_change(course, report::sent(&update.facts, boottime_ms()?), false)?;
+        self.send_events(course)
     }
 
     async fn open(
@@ -219,7 +260,10 @@ impl Agent {
             }),
             node: node.clone(),
             agent: Some(software(&self.part.version)),
-            boot_id: "52612c47-9840-4c46-a922-27f771b61824".to_owned(),
+            boot_id: format!(
+                "52612c47-9840-4c46-a922-{:012x}",
+                0x27f7_71b6_1824 + self.boots
+            ),
             spool_id: self.spool.id.clone(),
             spool_first: self.spool.first(),
             spool_next: self.spool.next(),
@@ -438,7 +482,7 @@ impl Agent {
     fn send_change(
         &mut self,
         course: &mut Course,
-        change: Option<v1::Fact>,
+        change: impl IntoIterator<Item = v1::Fact>,
         only_measures: bool,
     ) -> Result<()> {
         let delta = v1::Delta {

@@ -10,6 +10,7 @@ mod audit;
 mod enrol;
 mod renumber;
 mod report;
+pub mod site;
 mod spool;
 mod tally;
 mod thief;
@@ -29,6 +30,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 
 use agent::Agent;
+use site::SiteNode;
 use tally::Tally;
 
 /// The command line of `fleet`.
@@ -76,6 +78,9 @@ pub struct Options {
     /// measurements and compression
     #[arg(long)]
     lifelike: bool,
+    /// Simulates the demo's eight nodes. Each line of standard input lists their faults, as JSON
+    #[arg(long, conflicts_with = "lifelike")]
+    site: bool,
     /// Polls incidents with this operator file, and prints them when they change
     #[arg(long, value_name = "FILE")]
     watch_incidents: Option<PathBuf>,
@@ -108,6 +113,11 @@ pub fn run(options: &Options) -> Result<()> {
     ensure!(
         (1..=MAX_AGENTS).contains(&options.agents) && options.per_cluster > 0,
         "a fleet has 1 to {MAX_AGENTS} agents"
+    );
+    ensure!(
+        !options.site || options.agents == site::NODES as usize,
+        "the site has {} nodes",
+        site::NODES
     );
     let (_, most_files) = getrlimit(Resource::RLIMIT_NOFILE)?;
     setrlimit(Resource::RLIMIT_NOFILE, most_files, most_files)?;
@@ -150,18 +160,11 @@ async fn live(options: &Options) -> Result<()> {
             toggled.fetch_not(Ordering::Relaxed);
         }
     });
-    for (number, (enrolled, facts)) in enrolled.into_iter().zip(reports.iter().cycle()).enumerate()
-    {
+    let faults = options.site.then(site::read_faults);
+    for (number, (enrolled, facts)) in (1..).zip(enrolled.into_iter().zip(reports.iter().cycle())) {
         let part = agent::Part {
-            events_per_second: options.events_per_second,
-            flaps: options.flap && number == 0,
-            is_lifelike: options.lifelike,
-            is_changing: Arc::clone(&is_changing),
-            pulls_cables: options.pull_cables,
-            flaps_for: options.flap_for.map(Duration::from_secs),
-            address: options.address.clone(),
-            version: options.agent_version.clone(),
-            claims_node: options.claim_node.clone(),
+            site: faults.clone().map(|faults| SiteNode::new(number, faults)),
+            ..part(options, number, &is_changing)
         };
         let agent = Agent::new(enrolled, Arc::clone(facts), part, &tally)?;
         agents.spawn(agent.live());
@@ -187,6 +190,22 @@ async fn live(options: &Options) -> Result<()> {
     agents.shutdown().await;
     tally.summary();
     Ok(())
+}
+
+/// Returns the behaviour of the agent with this number, which starts at 1.
+fn part(options: &Options, number: u32, is_changing: &Arc<AtomicBool>) -> agent::Part {
+    agent::Part {
+        events_per_second: options.events_per_second,
+        flaps: options.flap && number == 1,
+        is_lifelike: options.lifelike,
+        is_changing: Arc::clone(is_changing),
+        pulls_cables: options.pull_cables,
+        flaps_for: options.flap_for.map(Duration::from_secs),
+        address: options.address.clone(),
+        version: options.agent_version.clone(),
+        claims_node: options.claim_node.clone(),
+        site: None,
+    }
 }
 
 /// Returns one report for each node of a cluster, or one shared report.
@@ -226,7 +245,10 @@ fn names(options: &Options) -> Result<Vec<Name>> {
         let nodelist: Arc<[String]> = (1..=size).map(|node| format!("pve-{node:02}")).collect();
         names.extend(nodelist.iter().map(|node| Name {
             cluster: id.clone(),
-            cluster_name: format!("fleet-{}", last + cluster as u64 + 1),
+            cluster_name: match options.site {
+                true => site::NAME.to_owned(),
+                false => format!("fleet-{}", last + cluster as u64 + 1),
+            },
             node: node.clone(),
             nodelist: Arc::clone(&nodelist),
             token: options.token.get(cluster).cloned(),

@@ -40,16 +40,21 @@ impl Spool {
         self.next
     }
 
-    /// Appends a new event unless the queue is full. Returns whether it did.
+    /// Appends a made-up line of the journal; see [`Self::add`].
     pub(super) fn add_event(&mut self) -> bool {
+        self.add(v1::event::Event::JournalJson(super::report::event(
+            self.next,
+        )))
+    }
+
+    /// Appends a new event unless the queue is full. Returns whether it did.
+    pub(super) fn add(&mut self, event: v1::event::Event) -> bool {
         if self.waiting.len() >= MAX_WAITING {
             return false;
         }
-        let number = self.next;
-        let json = super::report::event(number);
         self.waiting.push_back(v1::Event {
-            number,
-            event: Some(v1::event::Event::JournalJson(json)),
+            number: self.next,
+            event: Some(event),
         });
         self.next += 1;
         true

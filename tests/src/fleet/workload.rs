@@ -88,7 +88,7 @@ fn ha(nodes: usize) -> Value {
     json!({"lrm": lrm, "manager": manager, "config": {"resources": resources}})
 }
 
-fn storage(nodes: usize) -> Result<Value> {
+pub(super) fn storage(nodes: usize) -> Result<Value> {
     let [local, thin, nas, backup] = STORAGES;
     let configured = parse::storage::parse(&format!(
         "dir: {local}\n\tpath /var/lib/vz\n\nlvmthin: {thin}\n\tvgname pve\n\n\

@@ -22,6 +22,7 @@ mod check;
 mod collectors;
 mod corosync_dies;
 mod counterparts;
+mod demo;
 mod documented;
 mod events;
 mod faults;

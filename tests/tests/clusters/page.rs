@@ -21,13 +21,7 @@ const VERDICTS: &str =
 const IS_LIVE: &str = "document.getElementById('live')?.textContent === 'live'";
 
 fn wait_for(browser: &Browser, what: &str, condition: &str) {
-    let seen = wait_until(what, TIMEOUT, || {
-        Ok((browser.value(condition)? == Value::Bool(true)).then_some(()))
-    });
-    seen.unwrap_or_else(|error| {
-        let page = browser.value("document.body.innerText").unwrap();
-        panic!("{error:#}: {}", page.as_str().unwrap_or_default());
-    });
+    browser.wait_for(what, condition).unwrap();
 }
 
 fn is_any_go() -> String {
@@ -179,7 +173,7 @@ fn every_page_is_whole(browser: &Browser) {
     }
 }
 
-fn is_whole(browser: &Browser, page: &str) {
+pub(super) fn is_whole(browser: &Browser, page: &str) {
     assert_eq!(browser.complaints().unwrap(), Vec::<Value>::new(), "{page}");
     match browser.barriers().unwrap() {
         Some(found) => assert_eq!(found, Vec::<Value>::new(), "{page}"),

@@ -1,15 +1,20 @@
 //! `cargo xtask demo`: runs a local cluster with agents and a collector, and shows one incident
 //! from start to finish.
 
+use std::path::PathBuf;
+
 /// Run a demo with an eight-node cluster on this machine (Ctrl-C stops it)
 #[derive(Debug, clap::Args)]
 pub struct Demo {
     /// Seconds between two steps
     #[arg(long, default_value_t = 4, value_name = "SECONDS")]
     pub pause: u64,
-    /// Replay recorded nodes instead of starting real ones; does not need root
+    /// Start real corosyncs and agents instead of simulated nodes; no bonds or guests (needs root)
     #[arg(long)]
-    pub recorded: bool,
+    pub real: bool,
+    /// Only take the README's pictures with Chromium, and write them to this directory
+    #[arg(long, value_name = "DIR", conflicts_with = "real")]
+    pub pictures: Option<PathBuf>,
 }
 
 /// The programs that real nodes need, with their Debian packages.

@@ -92,11 +92,7 @@ fn all(tests: &[TestBinary]) -> Result<Vec<Job>> {
         lab("shutdown", Kind::Idle, "lab shutdown"),
         lab("oracle", Kind::Idle, "oracle --cases 50"),
         lab("demo", Kind::Idle, "demo --pause 0"),
-        lab(
-            "demo of recorded nodes",
-            Kind::Idle,
-            "demo --pause 0 --recorded",
-        ),
+        lab("demo of real nodes", Kind::Idle, "demo --pause 0 --real"),
     ];
     for test in tests {
         jobs.extend(test.ignored_tests()?);

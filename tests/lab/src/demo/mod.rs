@@ -3,19 +3,18 @@
 
 mod playground;
 mod real;
-mod recorded;
 mod screen;
+mod simulated;
 mod window;
 
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use quorate_tests::Rack;
 
 use screen::Screen;
 use xtask::command::demo::Demo;
-use xtask::shell;
 
 /// The cluster that the demo runs on.
 trait DemoCluster {
@@ -30,22 +29,16 @@ trait DemoCluster {
 }
 
 pub(crate) fn run(args: &Demo) -> Result<()> {
-    let screen = Screen::new(Duration::from_secs(args.pause));
-    if !shell::is_root() {
-        if !args.recorded {
-            screen.narrate(
-                "Real nodes need root or sudo, so these are recorded nodes, with a real collector.",
-            );
-        }
-        return recorded::play(&screen);
+    if let Some(out) = &args.pictures {
+        return simulated::take_pictures(out);
     }
-    if args.recorded {
-        return recorded::play(&screen);
+    let screen = Screen::new(Duration::from_secs(args.pause));
+    if !args.real {
+        return simulated::play(&screen);
     }
     screen.narrate("Makes eight nodes, each with a real corosync, on this machine.");
-    if let Err(error) = Rack::new(1, 1) {
-        screen.narrate(&format!("No node can be made here: {error:#}. So these are recorded nodes, with a real collector. A container that may make network namespaces and mounts (`--privileged`) has real ones."));
-        return recorded::play(&screen);
-    }
+    Rack::new(1, 1).context(
+        "cannot make a node: --real needs root, and a container needs `--privileged`; the demo without --real needs neither",
+    )?;
     real::play(&screen)
 }

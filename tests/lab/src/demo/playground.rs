@@ -46,6 +46,7 @@ pub(super) fn play(screen: &Screen, scene: &mut dyn Breakable) -> Result<()> {
             "" => {}
             "q" | "quit" | "exit" => return Ok(()),
             "c" => screen.show(scene, &["check", "pve-03"])?,
+            "n" => screen.show(scene, &["network"])?,
             "i" => screen.show(scene, &["incidents"])?,
             "st" => screen.show(scene, &["status"])?,
             "b" => screen.invite(scene)?,
@@ -65,19 +66,12 @@ fn choices(toggles: &[Toggle]) -> String {
         let word = if toggle.is_away { give } else { take };
         format!("{} {word} {}", toggle.key, toggle.name)
     };
-    let mut all: Vec<String> = toggles.iter().map(words).collect();
-    all.extend(
-        [
-            "c check pve-03",
-            "i incidents",
-            "st status",
-            "b browser",
-            "sh shell",
-            "q quit",
-        ]
-        .map(str::to_owned),
+    let mut lines: Vec<String> = toggles.iter().map(words).collect();
+    lines.push(
+        "c check pve-03   n network   i incidents   st status   b browser   sh shell   q quit"
+            .to_owned(),
     );
-    all.join("   ")
+    lines.join("\n  ")
 }
 
 /// Runs an interactive shell in which the `quorate` command talks to the demo cluster.

@@ -1,0 +1,156 @@
+//! The demo's simulated cluster: eight nodes with bonds, VLANs, guests, HA and storage, and a real
+//! collector. It needs no root.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context as _, Result};
+use quorate_tests::fleet::site::Fault;
+use quorate_tests::{Look, SimulatedCluster};
+use serde_json::Value;
+use xtask::shell;
+
+use super::DemoCluster;
+use super::playground::{self, Breakable, Toggle};
+use super::screen::Screen;
+
+const NO_GO: i32 = 2;
+/// The user's choices: the key, the fault, its subject, and the words for causing and repairing it.
+const CHOICES: [(&str, Fault, &str, [&str; 2]); 6] = [
+    ("1", Fault::SwitchOff, "sw-b", ["switch off", "switch on"]),
+    (
+        "2",
+        Fault::CablePulled,
+        "eno3 of pve-03",
+        ["pull", "plug in"],
+    ),
+    ("3", Fault::NodeOff, "pve-05", ["stop", "start"]),
+    (
+        "4",
+        Fault::VlanMissing,
+        "VLAN 102 on pve-04",
+        ["remove", "restore"],
+    ),
+    (
+        "5",
+        Fault::MtuWrong,
+        "the storage MTU of pve-06",
+        ["lower", "restore"],
+    ),
+    (
+        "6",
+        Fault::BootBroken,
+        "the next boot of pve-07",
+        ["break", "repair"],
+    ),
+];
+
+struct Simulation {
+    cluster: SimulatedCluster,
+    toggles: Vec<Toggle>,
+}
+
+impl DemoCluster for Simulation {
+    fn ask(&self, words: &[&str]) -> Result<Command> {
+        self.cluster.cli_command(words)
+    }
+
+    fn shell(&self) -> Result<Command> {
+        let mut shell = Command::new("bash");
+        shell.args(["--norc", "-i"]);
+        shell.env("QUORATE_IDENTITY", self.cluster.operator());
+        Ok(shell)
+    }
+}
+
+impl Breakable for Simulation {
+    fn toggles(&self) -> &[Toggle] {
+        &self.toggles
+    }
+
+    fn toggle(&mut self, key: &str) -> Result<()> {
+        let mut choices = self.toggles.iter_mut().zip(CHOICES);
+        let choice = choices.find(|(toggle, _)| toggle.key == key);
+        let (toggle, (_, fault, ..)) = choice.with_context(|| format!("there is no {key}"))?;
+        toggle.is_away = !toggle.is_away;
+        self.cluster.set(fault, toggle.is_away)
+    }
+}
+
+impl Simulation {
+    /// Shows a check once it answers NO-GO.
+    fn show_no_go(&self, screen: &Screen, check: &[&str]) -> Result<()> {
+        self.cluster
+            .wait_for_exit_code(check, |code| code == NO_GO)?;
+        screen.show(self, check)
+    }
+}
+
+pub(super) fn play(screen: &Screen) -> Result<()> {
+    screen.narrate("The collector, the commands and the web page are real. The nodes are simulated; `cargo xtask demo --real` runs real corosyncs instead, without bonds and guests.");
+    let toggles = CHOICES.map(|(key, _, name, words)| Toggle {
+        key,
+        name,
+        words,
+        is_away: false,
+    });
+    let mut scene = Simulation {
+        cluster: SimulatedCluster::start()?,
+        toggles: toggles.into(),
+    };
+    screen.narrate("Eight nodes on two switches, with LACP bonds, VLANs, 32 guests, HA and NFS:");
+    screen.show(&scene, &["status"])?;
+    screen.show(&scene, &["network"])?;
+    screen.invite(&scene)?;
+    screen.narrate("Is it safe to reboot a node?");
+    screen.show(&scene, &["check", "pve-03"])?;
+
+    screen.narrate(
+        "Switch sw-b loses its power. Sixteen ports go down, and the chat gets one message:",
+    );
+    scene.cluster.set(Fault::SwitchOff, true)?;
+    screen.chat(&scene.cluster.wait_for_alert(|_| true)?);
+    screen.narrate("Everything depends on sw-a now:");
+    scene.show_no_go(screen, &["check", "--switch", "sw-a"])?;
+    screen.narrate("sw-b has power again. The incident ends when it has worked for half a minute:");
+    scene.cluster.set(Fault::SwitchOff, false)?;
+    let is_end = |alert: &Value| alert.get("kind").and_then(Value::as_str) == Some("over");
+    screen.chat(&scene.cluster.wait_for_alert(is_end)?);
+
+    screen.narrate(
+        "An upgrade on pve-07 was interrupted. The node runs, but it would not come back:",
+    );
+    scene.cluster.set(Fault::BootBroken, true)?;
+    scene.show_no_go(screen, &["check", "pve-07"])?;
+    scene.cluster.set(Fault::BootBroken, false)?;
+    playground::play(screen, &mut scene)?;
+    screen.narrate("Everything that was started ends with this program.");
+    Ok(())
+}
+
+/// Takes the README's pictures: a dead switch, and the prediction for the other one.
+pub(super) fn take_pictures(out: &Path) -> Result<()> {
+    shell::need(&[
+        ("chromium", "chromium"),
+        ("chromedriver", "chromium-driver"),
+        ("curl", "curl"),
+    ])?;
+    fs::create_dir_all(out)?;
+    let mut cluster = SimulatedCluster::start()?;
+    let browser = cluster.browser()?;
+    browser.look(Look::LIGHT)?;
+    cluster.set(Fault::SwitchOff, true)?;
+    cluster.set(Fault::BootBroken, true)?;
+    browser.wait_for_text("news", "pve-07")?;
+    browser.wait_for_text("news", "sw-b")?;
+    browser.wait_for_text("next", "all nodes lose quorum")?;
+    fs::write(out.join("now.png"), browser.picture()?)?;
+
+    browser.go_to(&cluster.url("/what-if"))?;
+    browser.click(".map .switch")?;
+    browser.wait_for_text("outcome", "all nodes lose quorum")?;
+    fs::write(out.join("what-if.png"), browser.picture()?)?;
+    println!("the pictures are in {}", out.display());
+    Ok(())
+}

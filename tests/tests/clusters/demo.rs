@@ -1,0 +1,83 @@
+//! Breaks the demo's simulated cluster, and reads the page and the events as a person would.
+//!
+//! Needs curl, chromium and chromium-driver.
+
+use quorate_tests::fleet::site::Fault;
+use quorate_tests::{Browser, SimulatedCluster, TIMEOUT, wait_until};
+use serde_json::Value;
+
+use super::page::is_whole;
+use super::text;
+
+/// Opens a page, waits until a region has all these texts, and checks the page.
+fn read(cluster: &SimulatedCluster, browser: &Browser, page: &str, region: &str, texts: &[&str]) {
+    browser.go_to(&cluster.url(page)).unwrap();
+    for words in texts {
+        browser.wait_for_text(region, words).unwrap();
+    }
+    is_whole(browser, page);
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn page_stays_clear_with_a_pulled_cable_and_a_dead_node() {
+    let mut cluster = SimulatedCluster::start().unwrap();
+    let browser = cluster.browser().unwrap();
+    browser.complaints().unwrap();
+    read(&cluster, &browser, "/", "news", &["Nothing is wrong"]);
+    let names = ["pve-01..08", "bond0", "guest VLANs 101..103 on vmbr0"];
+    read(&cluster, &browser, "/map", "cables", &names);
+    read(&cluster, &browser, "/what-if", "ranking", &["switch sw-a"]);
+
+    cluster.set(Fault::CablePulled, true).unwrap();
+    cluster.set(Fault::NodeOff, true).unwrap();
+    read(&cluster, &browser, "/", "news", &["eno3", "pve-05"]);
+    browser.wait_for_text("next", "6 of 8 votes").unwrap();
+    let is_clear = "!/pve-05/.test([...document.querySelectorAll('#next th')].map((it) => it.innerText).join()) \
+                    && !document.querySelector('#news .notice')";
+    browser.wait_for("a clear page", is_clear).unwrap();
+    let last_known = ["Last known state", "sw-a", "was up"];
+    read(&cluster, &browser, "/node/pve-05", "network", &last_known);
+    read(&cluster, &browser, "/node/pve-01", "answer", &["NO-GO"]);
+    let button = browser.value("document.querySelector('#answer .button')");
+    assert_eq!(button.unwrap(), Value::Null);
+
+    let one_line = wait_until("the events of all nodes", TIMEOUT, || {
+        let events = text(&cluster.cli_command(&["events", "-n", "all"])?.output()?);
+        let lines = Vec::from_iter(events.lines().filter(|it| it.contains("(node 5) left")));
+        Ok(matches!(lines[..], [one] if one.contains("pve-01..04, pve-06..08")).then_some(()))
+    });
+    one_line.unwrap();
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn each_mistake_is_shown_and_a_repair_resolves_it() {
+    let mut cluster = SimulatedCluster::start().unwrap();
+    let browser = cluster.browser().unwrap();
+    browser.complaints().unwrap();
+    for fault in [
+        Fault::VlanMissing,
+        Fault::MtuWrong,
+        Fault::BootBroken,
+        Fault::SwitchOff,
+    ] {
+        cluster.set(fault, true).unwrap();
+    }
+    let news = [
+        "VLAN 102",
+        "MTU of 1500",
+        "pve-07 would fail",
+        "sw-b is down",
+    ];
+    read(&cluster, &browser, "/", "news", &news);
+
+    cluster.set(Fault::SwitchOff, false).unwrap();
+    read(
+        &cluster,
+        &browser,
+        "/incidents",
+        "over",
+        &["switch sw-b is back"],
+    );
+}
