@@ -48,7 +48,7 @@ fn message(
     let (from_ms, to_ms) = (unix_ms(window.period.start), unix_ms(window.period.end));
     let mut response = v1::GetTrendsResponse {
         from_unix_ms: from_ms,
-        step_s: window.step * 60,
+        step_length_s: window.step * 60,
         steps: window.steps(),
         changes: changes(trends),
         ..v1::GetTrendsResponse::default()
@@ -210,7 +210,7 @@ mod tests {
         }
         let too_old = mark(TrendMarkKind::Maintenance, 0, 1, "pve-09".to_owned());
         let answer = message(&trends, &window, vec![too_old]);
-        assert_eq!((answer.step_s, answer.steps), (300, 289));
+        assert_eq!((answer.step_length_s, answer.steps), (300, 289));
         assert_eq!(answer.series[0].steps, [2]);
         let marks = Vec::from_iter(answer.marks.iter().map(|it| it.label.as_str()));
         assert_eq!(marks, ["pve-02", "pve-01", "pve-03"]);

@@ -152,8 +152,8 @@ fn choices((page, chosen): (&str, TrendRange)) -> Vec<Choice> {
 }
 
 fn times(trends: &GetTrendsResponse) -> Times {
-    let step_ms = u64::from(trends.step_s) * 1_000;
-    let length_ms = i64::from(trends.steps) * i64::from(trends.step_s) * 1_000;
+    let step_ms = u64::from(trends.step_length_s) * 1_000;
+    let length_ms = i64::from(trends.steps) * i64::from(trends.step_length_s) * 1_000;
     Times {
         from_unix_ms: trends.from_unix_ms,
         middle_unix_ms: trends.from_unix_ms + length_ms / 2,

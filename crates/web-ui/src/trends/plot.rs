@@ -188,7 +188,7 @@ pub(super) fn width(trends: &GetTrendsResponse) -> i64 {
 }
 
 fn x_of(trends: &GetTrendsResponse, unix_ms: i64) -> i64 {
-    let step_ms = i64::from(trends.step_s.max(1)) * 1_000;
+    let step_ms = i64::from(trends.step_length_s.max(1)) * 1_000;
     let since_ms = unix_ms.saturating_sub(trends.from_unix_ms);
     (since_ms.saturating_mul(STEP) / step_ms).clamp(0, width(trends))
 }
@@ -230,7 +230,7 @@ mod tests {
 
     fn trends(metric: Metric, all: &[(&str, &[(u32, u32)])]) -> GetTrendsResponse {
         let mut trends = GetTrendsResponse {
-            step_s: 300,
+            step_length_s: 300,
             steps: 24,
             ..GetTrendsResponse::default()
         };

@@ -42,7 +42,7 @@ fn day(nodes: usize) -> v1::GetTrendsResponse {
     };
     let mut trends = v1::GetTrendsResponse {
         from_unix_ms: at(0),
-        step_s: 300,
+        step_length_s: 300,
         steps: STEPS,
         marks: vec![
             mark(
