@@ -212,6 +212,9 @@ pub enum Family {
     Agent = 24,
     #[serde(rename = "routes")]
     Routes = 25,
+    /// The results of echo tests and frame tests.
+    #[serde(rename = "tests")]
+    Tests = 30,
 }
 impl Family {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -246,6 +249,7 @@ impl Family {
             Self::Host => "FAMILY_HOST",
             Self::Agent => "FAMILY_AGENT",
             Self::Routes => "FAMILY_ROUTES",
+            Self::Tests => "FAMILY_TESTS",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -277,6 +281,7 @@ impl Family {
             "FAMILY_HOST" => Some(Self::Host),
             "FAMILY_AGENT" => Some(Self::Agent),
             "FAMILY_ROUTES" => Some(Self::Routes),
+            "FAMILY_TESTS" => Some(Self::Tests),
             _ => None,
         }
     }
@@ -909,6 +914,74 @@ pub struct Acceptance {
     #[prost(string, tag = "6")]
     pub sentence: ::prost::alloc::string::String,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TestNetworkRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    /// Starts a run, unless one is under way. Without it, nothing is sent.
+    #[prost(bool, tag = "2")]
+    pub start: bool,
+}
+/// While a run is under way, only `is_running` and `progress` are set.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TestNetworkResponse {
+    #[prost(bool, tag = "1")]
+    pub is_running: bool,
+    /// The steps of the latest run that a person started, as sentences.
+    #[prost(string, repeated, tag = "2")]
+    pub progress: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The paths that passed at full size. A path of frames is one VLAN from one port to another.
+    #[prost(uint32, tag = "3")]
+    pub echo_paths_passed: u32,
+    #[prost(uint32, tag = "4")]
+    pub frame_paths_passed: u32,
+    /// The places that drop traffic which a node needs.
+    #[prost(message, repeated, tag = "5")]
+    pub faults: ::prost::alloc::vec::Vec<TestFinding>,
+    /// The places that drop a VLAN which only other nodes use.
+    #[prost(message, repeated, tag = "6")]
+    pub unneeded_faults: ::prost::alloc::vec::Vec<TestFinding>,
+    /// The nodes that have stopped all frame tests.
+    #[prost(message, repeated, tag = "7")]
+    pub stops: ::prost::alloc::vec::Vec<TestFinding>,
+    /// The ports in use of the nodes that have frame tests.
+    #[prost(message, repeated, tag = "8")]
+    pub ports: ::prost::alloc::vec::Vec<FrameTestPort>,
+    /// What else the tests do not cover and why, as sentences.
+    #[prost(string, repeated, tag = "9")]
+    pub not_tested: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TestFinding {
+    #[prost(message, optional, tag = "1")]
+    pub subject: ::core::option::Option<Subject>,
+    #[prost(string, tag = "2")]
+    pub headline: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub detail: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "4")]
+    pub remedy: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FrameTestPort {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// The source address of its test frames.
+    #[prost(string, tag = "3")]
+    pub mac: ::prost::alloc::string::String,
+    #[prost(enumeration = "FrameTestState", tag = "4")]
+    #[serde(
+        rename = "state",
+        serialize_with = "crate::json::field::word::<crate::v1::FrameTestState, _>"
+    )]
+    #[schemars(with = "crate::v1::FrameTestState")]
+    pub state: i32,
+}
 /// The work that is planned on a node.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -1310,6 +1383,55 @@ impl LeaseState {
         }
     }
 }
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum FrameTestState {
+    #[serde(rename = "unknown")]
+    Unspecified = 0,
+    #[serde(rename = "ready")]
+    Ready = 1,
+    /// It waits for its first test, which a person must start.
+    #[serde(rename = "untried")]
+    Untried = 2,
+    /// Its loss would cost quorum, a storage or a vital network, and root has not named it.
+    #[serde(rename = "indispensable")]
+    Indispensable = 3,
+    /// Its link came up less than a minute ago.
+    #[serde(rename = "settling")]
+    Settling = 4,
+    /// Some node has stopped all frame tests.
+    #[serde(rename = "stopped")]
+    Stopped = 5,
+}
+impl FrameTestState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "FRAME_TEST_STATE_UNSPECIFIED",
+            Self::Ready => "FRAME_TEST_STATE_READY",
+            Self::Untried => "FRAME_TEST_STATE_UNTRIED",
+            Self::Indispensable => "FRAME_TEST_STATE_INDISPENSABLE",
+            Self::Settling => "FRAME_TEST_STATE_SETTLING",
+            Self::Stopped => "FRAME_TEST_STATE_STOPPED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "FRAME_TEST_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "FRAME_TEST_STATE_READY" => Some(Self::Ready),
+            "FRAME_TEST_STATE_UNTRIED" => Some(Self::Untried),
+            "FRAME_TEST_STATE_INDISPENSABLE" => Some(Self::Indispensable),
+            "FRAME_TEST_STATE_SETTLING" => Some(Self::Settling),
+            "FRAME_TEST_STATE_STOPPED" => Some(Self::Stopped),
+            _ => None,
+        }
+    }
+}
 /// Generated client implementations.
 pub mod gate_client {
     #![allow(
@@ -1594,6 +1716,31 @@ pub mod gate_client {
                 .insert(GrpcMethod::new("quorate.v1.Gate", "ListAcceptances"));
             self.inner.unary(req, path, codec).await
         }
+        /// Starts the active network tests, or returns their progress and results.
+        pub async fn test_network(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TestNetworkRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TestNetworkResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Gate/TestNetwork",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Gate", "TestNetwork"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -1665,6 +1812,14 @@ pub mod gate_server {
             request: tonic::Request<super::ListAcceptancesRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ListAcceptancesResponse>,
+            tonic::Status,
+        >;
+        /// Starts the active network tests, or returns their progress and results.
+        async fn test_network(
+            &self,
+            request: tonic::Request<super::TestNetworkRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TestNetworkResponse>,
             tonic::Status,
         >;
     }
@@ -2121,6 +2276,49 @@ pub mod gate_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListAcceptancesSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Gate/TestNetwork" => {
+                    #[allow(non_camel_case_types)]
+                    struct TestNetworkSvc<T: Gate>(pub Arc<T>);
+                    impl<T: Gate> tonic::server::UnaryService<super::TestNetworkRequest>
+                    for TestNetworkSvc<T> {
+                        type Response = super::TestNetworkResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TestNetworkRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Gate>::test_network(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TestNetworkSvc(inner);
                         let codec = crate::codec::BoundedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -3475,13 +3673,13 @@ pub struct SendReport {
     #[prost(string, tag = "1")]
     pub why: ::prost::alloc::string::String,
 }
-/// A read-only query to the node, from a fixed list.
+/// A query to the node, from a fixed list. None of them changes the node.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Probe {
     /// Chosen by the collector, and repeated in the answer.
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    #[prost(oneof = "probe::Question", tags = "2, 4, 5, 6")]
+    #[prost(oneof = "probe::Question", tags = "2, 4, 5, 6, 7")]
     pub question: ::core::option::Option<probe::Question>,
 }
 /// Nested message and enum types in `Probe`.
@@ -3496,7 +3694,16 @@ pub mod probe {
         JoiningNode(super::JoiningNode),
         #[prost(message, tag = "6")]
         WhoDecides(super::WhoDecides),
+        #[prost(message, tag = "7")]
+        NetworkTest(super::NetworkTestStep),
     }
+}
+/// Runs one step of a network test. The results arrive as the family `tests`, before the answer.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NetworkTestStep {
+    /// A `Step` of crates/facts/src/network_tests.rs. The answer is a `StepAnswer`.
+    #[prost(string, tag = "1")]
+    pub step_json: ::prost::alloc::string::String,
 }
 /// Checks if /etc/pve responds.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4205,6 +4412,394 @@ pub mod fleet_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetNetworkRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    /// Only this node. Empty for all nodes.
+    #[prost(string, tag = "2")]
+    pub node: ::prost::alloc::string::String,
+}
+/// The networks of a cluster, and how each node is attached to them.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetNetworkResponse {
+    /// Sorted by name.
+    #[prost(message, repeated, tag = "1")]
+    pub nodes: ::prost::alloc::vec::Vec<NetworkNode>,
+    /// Corosync's networks first, the guests' bridges last.
+    #[prost(message, repeated, tag = "2")]
+    pub networks: ::prost::alloc::vec::Vec<Network>,
+    /// Each bridge and VLAN tag that a guest uses, also a stopped one.
+    #[prost(message, repeated, tag = "3")]
+    pub guest_vlans: ::prost::alloc::vec::Vec<GuestVlan>,
+    /// How many more of them exceed the limit of this answer.
+    #[prost(uint32, tag = "4")]
+    pub guest_vlans_omitted: u32,
+}
+/// A node, apart from its networks.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NetworkNode {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// Whether it reports its interfaces now. Otherwise all values are the last known ones, and all states are unknown.
+    #[prost(bool, tag = "2")]
+    pub is_current: bool,
+    /// When its interfaces were last read. Only set if they are known but not current.
+    #[prost(int64, optional, tag = "3")]
+    #[serde(rename = "last_read", serialize_with = "crate::json::field::unix_ms")]
+    #[schemars(with = "Option<jiff::Timestamp>")]
+    pub last_read_unix_ms: ::core::option::Option<i64>,
+    /// The ports that belong to none of the networks.
+    #[prost(message, repeated, tag = "4")]
+    pub unused_ports: ::prost::alloc::vec::Vec<NetworkPort>,
+}
+/// The purposes that take the same way out of each node.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Network {
+    /// For people: `corosync link 0 and the management network`.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub purposes: ::prost::alloc::vec::Vec<Purpose>,
+    /// The worst state among the nodes that report.
+    #[prost(enumeration = "NeedState", tag = "3")]
+    #[serde(
+        rename = "state",
+        serialize_with = "crate::json::field::word::<crate::v1::NeedState, _>"
+    )]
+    #[schemars(with = "crate::v1::NeedState")]
+    pub state: i32,
+    /// One for each node that needs the network.
+    #[prost(message, repeated, tag = "4")]
+    pub attachments: ::prost::alloc::vec::Vec<Attachment>,
+}
+/// The way from one node into a network. Unknown values are not set.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Attachment {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(enumeration = "NeedState", tag = "2")]
+    #[serde(
+        rename = "state",
+        serialize_with = "crate::json::field::word::<crate::v1::NeedState, _>"
+    )]
+    #[schemars(with = "crate::v1::NeedState")]
+    pub state: i32,
+    /// The node's own address in the network.
+    #[prost(string, optional, tag = "3")]
+    pub address: ::core::option::Option<::prost::alloc::string::String>,
+    /// The bridges, VLAN interfaces and bonds above the ports, from the top down.
+    #[prost(message, repeated, tag = "4")]
+    pub interfaces: ::prost::alloc::vec::Vec<AttachedInterface>,
+    /// The VLAN tags on the cable.
+    #[prost(uint32, repeated, tag = "5")]
+    pub vlans: ::prost::alloc::vec::Vec<u32>,
+    /// For a guests' bridge that filters VLANs: those that its uplink allows.
+    #[prost(message, repeated, tag = "6")]
+    pub allowed_vlans: ::prost::alloc::vec::Vec<VlanRange>,
+    /// The smallest MTU of the interfaces and ports.
+    #[prost(uint32, optional, tag = "7")]
+    pub mtu_bytes: ::core::option::Option<u32>,
+    #[prost(message, optional, tag = "8")]
+    pub bond: ::core::option::Option<AttachedBond>,
+    #[prost(message, repeated, tag = "9")]
+    pub ports: ::prost::alloc::vec::Vec<NetworkPort>,
+    /// Whether the traffic stays inside the node.
+    #[prost(bool, tag = "10")]
+    pub is_internal: bool,
+    /// For people: `eno2 is down`.
+    #[prost(string, repeated, tag = "11")]
+    pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// What the rules find on this way, apart from `problems`.
+    #[prost(message, repeated, tag = "12")]
+    pub findings: ::prost::alloc::vec::Vec<NetworkFinding>,
+}
+/// A bridge, VLAN interface, tunnel or bond.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AttachedInterface {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint32, optional, tag = "2")]
+    pub mtu_bytes: ::core::option::Option<u32>,
+}
+/// Consecutive VLAN ids.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VlanRange {
+    #[prost(uint32, tag = "1")]
+    pub first: u32,
+    #[prost(uint32, tag = "2")]
+    pub last: u32,
+}
+/// A bond of Linux or Open vSwitch.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AttachedBond {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Such as `802.3ad` or `active-backup`.
+    #[prost(string, optional, tag = "2")]
+    pub mode: ::core::option::Option<::prost::alloc::string::String>,
+    /// `fast` or `slow`. Open vSwitch does not report it.
+    #[prost(string, optional, tag = "3")]
+    pub lacp_rate: ::core::option::Option<::prost::alloc::string::String>,
+    /// Whether the other end answers LACP. Not set without LACP.
+    #[prost(bool, optional, tag = "4")]
+    pub has_lacp_partner: ::core::option::Option<bool>,
+}
+/// A network card, and the other end of its cable.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NetworkPort {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(enumeration = "PortState", tag = "2")]
+    #[serde(
+        rename = "state",
+        serialize_with = "crate::json::field::word::<crate::v1::PortState, _>"
+    )]
+    #[schemars(with = "crate::v1::PortState")]
+    pub state: i32,
+    /// Not set while the port is down.
+    #[prost(uint32, optional, tag = "3")]
+    pub speed_mbps: ::core::option::Option<u32>,
+    #[prost(uint32, optional, tag = "4")]
+    pub mtu_bytes: ::core::option::Option<u32>,
+    /// The switch's declared name, LLDP name, chassis id or LACP system id.
+    #[prost(string, optional, tag = "5")]
+    pub switch: ::core::option::Option<::prost::alloc::string::String>,
+    /// The switch's name for its port, from LLDP.
+    #[prost(string, optional, tag = "6")]
+    pub switch_port: ::core::option::Option<::prost::alloc::string::String>,
+    /// The node at the other end, if the cable joins two nodes.
+    #[prost(string, optional, tag = "7")]
+    pub peer: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// A fault that a rule finds now.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NetworkFinding {
+    /// `quorate explain RULE` says what it means.
+    #[prost(string, tag = "1")]
+    pub rule: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub headline: ::prost::alloc::string::String,
+}
+/// The network of all guest cards with one bridge and VLAN tag.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GuestVlan {
+    #[prost(string, tag = "1")]
+    pub bridge: ::prost::alloc::string::String,
+    /// The tag in the guests' configuration.
+    #[prost(uint32, optional, tag = "2")]
+    pub tag: ::core::option::Option<u32>,
+    /// The tag on the cable. An SDN vnet has one although its guests have none.
+    #[prost(uint32, optional, tag = "3")]
+    pub cable_vlan: ::core::option::Option<u32>,
+    /// The worst state among the nodes that report.
+    #[prost(enumeration = "NeedState", tag = "4")]
+    #[serde(
+        rename = "state",
+        serialize_with = "crate::json::field::word::<crate::v1::NeedState, _>"
+    )]
+    #[schemars(with = "crate::v1::NeedState")]
+    pub state: i32,
+    /// One for each node, in the order of `nodes`.
+    #[prost(message, repeated, tag = "5")]
+    pub nodes: ::prost::alloc::vec::Vec<GuestVlanNode>,
+}
+/// Whether a guest would have its network on one node.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GuestVlanNode {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(enumeration = "NeedState", tag = "2")]
+    #[serde(
+        rename = "state",
+        serialize_with = "crate::json::field::word::<crate::v1::NeedState, _>"
+    )]
+    #[schemars(with = "crate::v1::NeedState")]
+    pub state: i32,
+    /// The number of guests that run in it on this node.
+    #[prost(uint32, tag = "3")]
+    pub guests: u32,
+    /// For people: `bond0 does not carry VLAN 30`.
+    #[prost(string, repeated, tag = "4")]
+    pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "5")]
+    pub findings: ::prost::alloc::vec::Vec<NetworkFinding>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetPathRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    /// A node, or a guest as `102`, `vm:102` or `ct:102`.
+    #[prost(string, tag = "2")]
+    pub source: ::prost::alloc::string::String,
+    /// A node or a storage; for a guest, a storage. Empty for all storages of the source.
+    #[prost(string, tag = "3")]
+    pub destination: ::prost::alloc::string::String,
+}
+/// The paths between two nodes, or to storages.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetPathResponse {
+    /// For people: `vm:102 on pve-03 to storage nas`.
+    #[prost(string, tag = "1")]
+    pub title: ::prost::alloc::string::String,
+    /// One for each network that joins the nodes, or for each storage.
+    #[prost(message, repeated, tag = "2")]
+    pub paths: ::prost::alloc::vec::Vec<NetworkPath>,
+}
+/// One way from a node to another node or to a storage.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NetworkPath {
+    /// For people: `corosync link 0 and the management network`.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub purposes: ::prost::alloc::vec::Vec<Purpose>,
+    #[prost(enumeration = "NeedState", tag = "3")]
+    #[serde(
+        rename = "state",
+        serialize_with = "crate::json::field::word::<crate::v1::NeedState, _>"
+    )]
+    #[schemars(with = "crate::v1::NeedState")]
+    pub state: i32,
+    /// The hops inside the first node. Not set for a storage that has no path through the network.
+    #[prost(message, optional, tag = "4")]
+    pub source: ::core::option::Option<Attachment>,
+    /// The known switches, routers, nodes and guests between the two ends.
+    #[prost(message, repeated, tag = "5")]
+    pub via: ::prost::alloc::vec::Vec<Subject>,
+    /// The hops inside the second node. Not set for a storage.
+    #[prost(message, optional, tag = "6")]
+    pub destination: ::core::option::Option<Attachment>,
+    /// The addresses of the storage's servers.
+    #[prost(string, repeated, tag = "7")]
+    pub servers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The smallest MTU on the nodes. The MTU of a switch or a server is not known.
+    #[prost(uint32, optional, tag = "8")]
+    pub mtu_bytes: ::core::option::Option<u32>,
+    /// The interface that has this MTU.
+    #[prost(message, optional, tag = "9")]
+    pub narrowest: ::core::option::Option<Subject>,
+    /// The ports, switches and nodes of which any one can fail.
+    #[prost(message, repeated, tag = "10")]
+    pub redundant: ::prost::alloc::vec::Vec<Subject>,
+    /// The ports, switches and nodes whose failure alone breaks the path.
+    #[prost(message, repeated, tag = "11")]
+    pub single_points: ::prost::alloc::vec::Vec<Subject>,
+    /// The ports whose switch is not identified. It can be a single point of failure too.
+    #[prost(message, repeated, tag = "12")]
+    pub unknown_switches: ::prost::alloc::vec::Vec<Subject>,
+    /// For people: problems of the path as a whole. Those of one end are in its attachment.
+    #[prost(string, repeated, tag = "13")]
+    pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// How well a network works, as far as the nodes can tell.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum NeedState {
+    /// The node does not report, or the path cannot be traced.
+    #[serde(rename = "unknown")]
+    Unspecified = 0,
+    #[serde(rename = "working")]
+    Working = 1,
+    /// It has lost redundancy, or a rule finds a fault on it.
+    #[serde(rename = "degraded")]
+    Degraded = 2,
+    #[serde(rename = "broken")]
+    Broken = 3,
+    /// The node does not have this bridge, and none of its running guests needs it.
+    #[serde(rename = "absent")]
+    Absent = 4,
+}
+impl NeedState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "NEED_STATE_UNSPECIFIED",
+            Self::Working => "NEED_STATE_WORKING",
+            Self::Degraded => "NEED_STATE_DEGRADED",
+            Self::Broken => "NEED_STATE_BROKEN",
+            Self::Absent => "NEED_STATE_ABSENT",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "NEED_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "NEED_STATE_WORKING" => Some(Self::Working),
+            "NEED_STATE_DEGRADED" => Some(Self::Degraded),
+            "NEED_STATE_BROKEN" => Some(Self::Broken),
+            "NEED_STATE_ABSENT" => Some(Self::Absent),
+            _ => None,
+        }
+    }
+}
+/// Whether a port carries traffic.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum PortState {
+    /// The state is not known.
+    #[serde(rename = "unknown")]
+    Unspecified = 0,
+    #[serde(rename = "up")]
+    Up = 1,
+    /// It carries nothing until another port fails.
+    #[serde(rename = "standby")]
+    Standby = 2,
+    #[serde(rename = "down")]
+    Down = 3,
+    /// It has a link, but the other end does not answer LACP.
+    #[serde(rename = "no_lacp_partner")]
+    NoLacpPartner = 4,
+    /// It has a link, but LACP keeps it out of the active aggregator.
+    #[serde(rename = "not_aggregated")]
+    NotAggregated = 5,
+}
+impl PortState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "PORT_STATE_UNSPECIFIED",
+            Self::Up => "PORT_STATE_UP",
+            Self::Standby => "PORT_STATE_STANDBY",
+            Self::Down => "PORT_STATE_DOWN",
+            Self::NoLacpPartner => "PORT_STATE_NO_LACP_PARTNER",
+            Self::NotAggregated => "PORT_STATE_NOT_AGGREGATED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "PORT_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "PORT_STATE_UP" => Some(Self::Up),
+            "PORT_STATE_STANDBY" => Some(Self::Standby),
+            "PORT_STATE_DOWN" => Some(Self::Down),
+            "PORT_STATE_NO_LACP_PARTNER" => Some(Self::NoLacpPartner),
+            "PORT_STATE_NOT_AGGREGATED" => Some(Self::NotAggregated),
+            _ => None,
+        }
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateLoginRequest {}
 /// A single-use login link.
@@ -4513,6 +5108,199 @@ pub mod page_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetTrendsRequest {
+    /// The id or name of the cluster. Can be empty if there is only one.
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    /// Only this node. Empty for all nodes.
+    #[prost(string, tag = "2")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(int64, tag = "3")]
+    pub from_unix_ms: i64,
+    /// Not set for the present.
+    #[prost(int64, optional, tag = "4")]
+    pub to_unix_ms: ::core::option::Option<i64>,
+}
+/// The trends of a period. It is rounded to whole steps, and widened if it is short.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetTrendsResponse {
+    #[prost(int64, tag = "1")]
+    pub from_unix_ms: i64,
+    /// The length of a step: 5 minutes, 1 hour or 4 hours.
+    #[prost(uint32, tag = "2")]
+    pub step_length_s: u32,
+    /// The number of steps in the period.
+    #[prost(uint32, tag = "3")]
+    pub steps: u32,
+    #[prost(message, repeated, tag = "4")]
+    pub series: ::prost::alloc::vec::Vec<TrendSeries>,
+    /// Oldest first.
+    #[prost(message, repeated, tag = "5")]
+    pub marks: ::prost::alloc::vec::Vec<TrendMark>,
+    /// Oldest first.
+    #[prost(message, repeated, tag = "6")]
+    pub changes: ::prost::alloc::vec::Vec<SettingChange>,
+    /// The nodes that reached a limit, so that some of their series, backups or changes are missing.
+    #[prost(string, repeated, tag = "7")]
+    pub truncated_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Set if stored trends cannot be read. The answer then lacks some or all but the last hour.
+    #[prost(string, optional, tag = "8")]
+    pub error: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// The values of one metric at one part of a node.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TrendSeries {
+    #[prost(enumeration = "Metric", tag = "1")]
+    pub metric: i32,
+    #[prost(string, tag = "2")]
+    pub node: ::prost::alloc::string::String,
+    /// Parallel lists of steps, counted from 0 in ascending order, and their values. A step that is
+    /// not listed was not measured.
+    #[prost(uint32, repeated, tag = "5")]
+    pub steps: ::prost::alloc::vec::Vec<u32>,
+    #[prost(uint32, repeated, tag = "6")]
+    pub values: ::prost::alloc::vec::Vec<u32>,
+    /// Not set for a metric of the whole node.
+    #[prost(oneof = "trend_series::Origin", tags = "3, 4")]
+    pub origin: ::core::option::Option<trend_series::Origin>,
+}
+/// Nested message and enum types in `TrendSeries`.
+pub mod trend_series {
+    /// Not set for a metric of the whole node.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Origin {
+        /// A corosync link.
+        #[prost(uint32, tag = "3")]
+        Link(u32),
+        #[prost(string, tag = "4")]
+        Port(::prost::alloc::string::String),
+    }
+}
+/// A period in which something went on.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TrendMark {
+    #[prost(enumeration = "TrendMarkKind", tag = "1")]
+    pub kind: i32,
+    #[prost(int64, tag = "2")]
+    pub from_unix_ms: i64,
+    /// The present, if it still goes on.
+    #[prost(int64, tag = "3")]
+    pub to_unix_ms: i64,
+    /// For people: the headline of an incident, or the nodes or switch of a maintenance or backup.
+    #[prost(string, tag = "4")]
+    pub label: ::prost::alloc::string::String,
+    /// The number of the incident, if it is one.
+    #[prost(uint64, optional, tag = "5")]
+    pub incident: ::core::option::Option<u64>,
+}
+/// A network setting that got a new value, on one node or on several at the same time.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SettingChange {
+    /// When the collector noticed it.
+    #[prost(int64, tag = "1")]
+    pub at_unix_ms: i64,
+    #[prost(string, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The interface or file that has the setting.
+    #[prost(string, tag = "3")]
+    pub subject: ::prost::alloc::string::String,
+    /// For people: `MTU`, `VLANs`.
+    #[prost(string, tag = "4")]
+    pub setting: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub before: ::prost::alloc::string::String,
+    #[prost(string, tag = "6")]
+    pub after: ::prost::alloc::string::String,
+}
+/// A count is the sum within its step. Any other value is the highest within its step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Metric {
+    Unspecified = 0,
+    /// The round-trip time to the slowest peer, in microseconds.
+    LatencyUs = 1,
+    /// The sustained loss of pings to the worst peer.
+    LossPermille = 2,
+    /// A count of the times that a corosync link lost a peer.
+    LinkDrops = 3,
+    /// A count of the messages that corosync sent again.
+    Retransmits = 4,
+    /// A count of receive and transmit errors.
+    PortErrors = 5,
+    /// A count of the times that a port lost its carrier.
+    PortFlaps = 6,
+    /// Traffic in kbit/s.
+    ReceivedKbps = 7,
+    SentKbps = 8,
+}
+impl Metric {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "METRIC_UNSPECIFIED",
+            Self::LatencyUs => "METRIC_LATENCY_US",
+            Self::LossPermille => "METRIC_LOSS_PERMILLE",
+            Self::LinkDrops => "METRIC_LINK_DROPS",
+            Self::Retransmits => "METRIC_RETRANSMITS",
+            Self::PortErrors => "METRIC_PORT_ERRORS",
+            Self::PortFlaps => "METRIC_PORT_FLAPS",
+            Self::ReceivedKbps => "METRIC_RECEIVED_KBPS",
+            Self::SentKbps => "METRIC_SENT_KBPS",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "METRIC_UNSPECIFIED" => Some(Self::Unspecified),
+            "METRIC_LATENCY_US" => Some(Self::LatencyUs),
+            "METRIC_LOSS_PERMILLE" => Some(Self::LossPermille),
+            "METRIC_LINK_DROPS" => Some(Self::LinkDrops),
+            "METRIC_RETRANSMITS" => Some(Self::Retransmits),
+            "METRIC_PORT_ERRORS" => Some(Self::PortErrors),
+            "METRIC_PORT_FLAPS" => Some(Self::PortFlaps),
+            "METRIC_RECEIVED_KBPS" => Some(Self::ReceivedKbps),
+            "METRIC_SENT_KBPS" => Some(Self::SentKbps),
+            _ => None,
+        }
+    }
+}
+/// The things that are marked in a plot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum TrendMarkKind {
+    Unspecified = 0,
+    Incident = 1,
+    Maintenance = 2,
+    Backup = 3,
+}
+impl TrendMarkKind {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "TREND_MARK_KIND_UNSPECIFIED",
+            Self::Incident => "TREND_MARK_KIND_INCIDENT",
+            Self::Maintenance => "TREND_MARK_KIND_MAINTENANCE",
+            Self::Backup => "TREND_MARK_KIND_BACKUP",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "TREND_MARK_KIND_UNSPECIFIED" => Some(Self::Unspecified),
+            "TREND_MARK_KIND_INCIDENT" => Some(Self::Incident),
+            "TREND_MARK_KIND_MAINTENANCE" => Some(Self::Maintenance),
+            "TREND_MARK_KIND_BACKUP" => Some(Self::Backup),
+            _ => None,
+        }
+    }
+}
 /// Replaces the answer in `--json` and in the HTTP API when a request fails. gRPC uses its status instead.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4607,7 +5395,7 @@ pub struct ClusterStatus {
     pub is_authority: bool,
     #[prost(message, repeated, tag = "4")]
     pub nodes: ::prost::alloc::vec::Vec<NodeStatus>,
-    /// Problems of Quorate itself, such as a node without an agent, one sentence each.
+    /// Problems of Quorate itself, such as a node without an agent, one sentence each. A silent agent shows in `nodes` instead.
     #[prost(string, repeated, tag = "5")]
     pub findings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The open incidents by number, followed by closed ones if they were requested.
@@ -4867,7 +5655,7 @@ pub struct Incident {
     /// The alerts about this incident, oldest first.
     #[prost(message, repeated, tag = "17")]
     pub deliveries: ::prost::alloc::vec::Vec<AlertDelivery>,
-    /// For people: `switch sw-a is back`. Only set while the incident is open and fresh data no longer shows the problem.
+    /// For people: `switch sw-a is back`. Set once fresh data no longer shows the problem, also before the incident closes.
     #[prost(string, optional, tag = "18")]
     pub recovery: ::core::option::Option<::prost::alloc::string::String>,
     /// The affected nodes.
@@ -5394,9 +6182,9 @@ pub struct Risk {
     /// The failures and their consequence in one sentence, for people.
     #[prost(string, tag = "4")]
     pub sentence: ::prost::alloc::string::String,
-    /// The consequence alone, for people: `quorum is kept: 7 of 8 votes, 5 needed`.
-    #[prost(string, tag = "5")]
-    pub consequence: ::prost::alloc::string::String,
+    /// The consequences alone, one clause each, for people: `quorum is kept: 7 of 8 votes, 5 needed`.
+    #[prost(string, repeated, tag = "5")]
+    pub consequences: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Risks of one answer with the same number have the same effect on networks, storage, quorum and fencing.
     #[prost(uint32, tag = "6")]
     pub effect_group: u32,
@@ -5900,6 +6688,53 @@ pub mod query_client {
                 .insert(GrpcMethod::new("quorate.v1.Query", "GetReport"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns each network with its purposes, and how each node is attached to it.
+        pub async fn get_network(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetNetworkRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetNetworkResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Query/GetNetwork",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Query", "GetNetwork"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Traces the paths between two nodes, or from a node or a guest to its storage.
+        pub async fn get_path(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetPathRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetPathResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/quorate.v1.Query/GetPath");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Query", "GetPath"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Streams the raw events of a cluster in the order in which the collector stored them.
         pub async fn list_events(
             &mut self,
@@ -5949,6 +6784,31 @@ pub mod query_client {
             req.extensions_mut()
                 .insert(GrpcMethod::new("quorate.v1.Query", "ListHistory"));
             self.inner.server_streaming(req, path, codec).await
+        }
+        /// Returns latency, loss, errors and traffic over time, and the changes of network settings.
+        pub async fn get_trends(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetTrendsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetTrendsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Query/GetTrends",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Query", "GetTrends"));
+            self.inner.unary(req, path, codec).await
         }
         /// Simulates failures on the current state of a cluster.
         pub async fn what_if(
@@ -6076,6 +6936,19 @@ pub mod query_server {
             tonic::Response<super::GetReportResponse>,
             tonic::Status,
         >;
+        /// Returns each network with its purposes, and how each node is attached to it.
+        async fn get_network(
+            &self,
+            request: tonic::Request<super::GetNetworkRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetNetworkResponse>,
+            tonic::Status,
+        >;
+        /// Traces the paths between two nodes, or from a node or a guest to its storage.
+        async fn get_path(
+            &self,
+            request: tonic::Request<super::GetPathRequest>,
+        ) -> std::result::Result<tonic::Response<super::GetPathResponse>, tonic::Status>;
         /// Server streaming response type for the ListEvents method.
         type ListEventsStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::StoredEvent, tonic::Status>,
@@ -6099,6 +6972,14 @@ pub mod query_server {
             request: tonic::Request<super::ListHistoryRequest>,
         ) -> std::result::Result<
             tonic::Response<Self::ListHistoryStream>,
+            tonic::Status,
+        >;
+        /// Returns latency, loss, errors and traffic over time, and the changes of network settings.
+        async fn get_trends(
+            &self,
+            request: tonic::Request<super::GetTrendsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetTrendsResponse>,
             tonic::Status,
         >;
         /// Simulates failures on the current state of a cluster.
@@ -6293,6 +7174,92 @@ pub mod query_server {
                     };
                     Box::pin(fut)
                 }
+                "/quorate.v1.Query/GetNetwork" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetNetworkSvc<T: Query>(pub Arc<T>);
+                    impl<T: Query> tonic::server::UnaryService<super::GetNetworkRequest>
+                    for GetNetworkSvc<T> {
+                        type Response = super::GetNetworkResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetNetworkRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Query>::get_network(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetNetworkSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Query/GetPath" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetPathSvc<T: Query>(pub Arc<T>);
+                    impl<T: Query> tonic::server::UnaryService<super::GetPathRequest>
+                    for GetPathSvc<T> {
+                        type Response = super::GetPathResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetPathRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Query>::get_path(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetPathSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/quorate.v1.Query/ListEvents" => {
                     #[allow(non_camel_case_types)]
                     struct ListEventsSvc<T: Query>(pub Arc<T>);
@@ -6381,6 +7348,49 @@ pub mod query_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Query/GetTrends" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetTrendsSvc<T: Query>(pub Arc<T>);
+                    impl<T: Query> tonic::server::UnaryService<super::GetTrendsRequest>
+                    for GetTrendsSvc<T> {
+                        type Response = super::GetTrendsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetTrendsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Query>::get_trends(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetTrendsSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
