@@ -151,7 +151,7 @@ pub(super) fn rank(purpose: &Purpose) -> u8 {
         Purpose::CephPublic | Purpose::CephCluster => 2,
         Purpose::Qdevice | Purpose::Gateway | Purpose::Collector => 3,
         Purpose::Storage(_) => 4,
-        Purpose::Guests { .. } => 5,
+        Purpose::Guests { .. } | Purpose::ZoneExit(_) => 5,
     }
 }
 

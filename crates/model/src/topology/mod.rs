@@ -44,8 +44,8 @@ pub use need::{Basis, Host, Need, Path};
 pub use pattern::{BadPortPattern, PortPattern};
 pub use place::{claims, place};
 pub use site::{CollectorMachine, DeclaredSwitch, Dependency, ServicePlace, SharedService, Site};
-pub(crate) use stack::{is_nic, is_port};
 pub use stack::{BondRequirement, Defect, Failover, PortGrouping, Stack, StackPort};
+pub(crate) use stack::{is_nic, is_port};
 pub use switch::{Switch, SwitchBasis, SwitchId, SwitchOf};
 
 /// A port of a node: a NIC, or an interface that takes its place.

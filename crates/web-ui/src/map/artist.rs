@@ -131,7 +131,7 @@ impl Artist<'_> {
             Purpose::Corosync(link) => format!("corosync {link}"),
             Purpose::Storage(_) => "storage".to_owned(),
             Purpose::CephPublic | Purpose::CephCluster => "Ceph".to_owned(),
-            Purpose::Guests { .. } => "guests".to_owned(),
+            Purpose::Guests { .. } | Purpose::ZoneExit(_) => "guests".to_owned(),
             Purpose::Migration => "migration".to_owned(),
             Purpose::Qdevice | Purpose::Gateway | Purpose::Management | Purpose::Collector => {
                 "management".to_owned()
