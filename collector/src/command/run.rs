@@ -106,6 +106,7 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
     give.send(orders).await?;
     let reload_failed = watch::Sender::new(false);
     let identities = collector.identities();
+    let member_name = identities.membership().map_or("", |(name, _)| name);
     let delivery = DeliveryService {
         keepers: Arc::clone(&keepers),
         transport,
@@ -114,10 +115,7 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
         has_reload_failed: reload_failed.subscribe(),
         state_dir: Some(config.state_dir.clone()),
         collector_id: identities.id().to_owned(),
-        member: identities
-            .membership()
-            .map_or("", |(name, _)| name)
-            .to_owned(),
+        member: member_name.to_owned(),
     };
     let receivers = delivery.receivers();
     let http = answer_http(http, sources(config, &collector, &delivery, &gate));
