@@ -9,6 +9,7 @@ use crate::fleet::Hearing;
 use crate::purpose::Purpose;
 use crate::rule::RuleId;
 use crate::scene::Scene;
+use crate::topology::tested::{Loss, Tested};
 use crate::topology::{Basis, Defect, Need, Path, PathState, Reporter, Topology};
 use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::report::Facts as _;
@@ -153,9 +154,11 @@ impl<'a> Survey<'a> {
     fn judge(&self, node: &Reporter<'_>, need: &Need, paths: &[&Path], it: &mut Attachment) {
         let defects = || paths.iter().filter_map(|path| path.stack.defect.as_ref());
         let failure = observed_failure(node, need, paths);
-        let is_down = failure.is_some();
+        let tested = &self.topology.graph.tested;
+        let is_down = failure.is_some() || fails_tests(tested, node.name(), need, paths);
         let problems = defects().map(ToString::to_string);
         let problems = problems.chain(it.ports.iter().filter_map(Port::problem));
+        let problems = problems.chain(test_problems(tested, node.name(), paths));
         for problem in problems.chain(failure) {
             add_once(&mut it.problems, problem);
         }
@@ -206,6 +209,43 @@ fn doubt(
     } else {
         lacks_vlan_table.then_some("the VLANs of the uplink are unknown")
     }
+}
+
+/// Describes where active tests lose the traffic of these paths, also on standby ports.
+fn test_problems(tested: &Tested, node: &NodeName, paths: &[&Path]) -> Vec<String> {
+    let mut problems = Vec::new();
+    for stack in paths.iter().map(|path| &path.stack) {
+        let of_vlan = stack.vlans.first().map(|id| format!(" in VLAN {id}"));
+        let of_vlan = of_vlan.unwrap_or_default();
+        let at = |name: &IfaceName| {
+            let size = match tested.loss(node, name, stack)? {
+                Loss::All => String::new(),
+                Loss::Large(bytes) => format!(" of {bytes} bytes"),
+            };
+            Some(format!("test packets{size}{of_vlan} are lost at {name}"))
+        };
+        // A fault of the whole bond stands for those of its ports.
+        match stack.card().and_then(at) {
+            Some(problem) => problems.push(problem),
+            None => problems.extend(stack.ports.iter().filter_map(|port| at(&port.name))),
+        }
+        if tested.is_split(node, stack) {
+            problems.push(format!("some test packets{of_vlan} are lost between nodes"));
+        }
+    }
+    problems
+}
+
+/// Whether active tests show that none of the ports in use carries the need.
+fn fails_tests(tested: &Tested, node: &NodeName, need: &Need, paths: &[&Path]) -> bool {
+    let fails = |path: &&Path| {
+        let stack = &path.stack;
+        let breaks = |name: &IfaceName| tested.breaks(node, name, need, stack);
+        let ports = stack.ports.iter();
+        let active = ports.filter(|it| it.state != PathState::Down && !it.is_standby);
+        stack.card().is_some_and(breaks) || active.map(|it| breaks(&it.name)).min() == Some(true)
+    };
+    paths.iter().filter(|it| !it.is_backup).map(fails).min() == Some(true)
 }
 
 /// Returns what shows that the need fails, even if the node's own part of the path is in order.

@@ -3,7 +3,7 @@
 use super::Attachment;
 use crate::finding::{Finding, Severity, Thing};
 use crate::purpose::Purpose;
-use crate::rule::{Urgency, vlan_missing_on_switch, vlan_not_seen};
+use crate::rule::{Urgency, path_test_failed, vlan_missing_on_switch, vlan_not_seen};
 use facts::name::{IfaceName, NodeName};
 
 /// Whether the finding is a present fault, rather than a weak point, a plan or a passing state.
@@ -23,6 +23,11 @@ pub(super) fn concerns(
 ) -> bool {
     if !found.nodes.contains(name) || is_shown_by_ports(found, name, attachment) {
         return false;
+    }
+    // A failed test says nothing about the port's other networks.
+    if found.rule == path_test_failed::RULE {
+        let need = Thing::Need(name.clone(), purpose.clone());
+        return found.takes.contains(&need);
     }
     let uses = |node: &NodeName, interface: &IfaceName| node == name && attachment.uses(interface);
     let things = std::iter::once(&found.subject).chain(&found.symptoms);

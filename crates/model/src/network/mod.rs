@@ -1,8 +1,8 @@
 //! The graph of needs and paths, prepared for display: all networks of a cluster ([`Overview`]),
 //! and the ways from one place to another ([`Trace`]).
 //!
-//! Nothing here raises an incident or affects a verdict. A state comes from the graph, and the
-//! rules' findings can only make it worse.
+//! Nothing here raises an incident or affects a verdict. A state comes from the graph, and test
+//! results and the rules' findings can only make it worse.
 
 mod attachment;
 mod findings;

@@ -1,11 +1,13 @@
 use super::*;
 use crate::cluster::network_testing::*;
+use crate::cluster::tested_testing::{bad_port, test_frames};
 use crate::cluster::testing::{add_guest, name};
 use crate::finding::{Finding, Severity, Thing};
 use crate::fleet::Hearing;
 use crate::purpose::Purpose;
 use crate::rule;
 use facts::ceph::{Ceph, CephNetworks};
+use facts::network_tests::Delivery::{Lost, Passed, SmallOnly};
 use facts::reading::Reading;
 use facts::storage::StorageKind;
 
@@ -236,6 +238,62 @@ fn finding_about_one_vlan_leaves_the_others_alone() {
         assert_eq!(row(30), [Working; 3]);
         assert_eq!(network(&overview, &nas()).state, Working);
     }
+}
+
+#[test]
+fn failed_test_breaks_a_vlan_only_at_the_active_port() {
+    // The guests of VLAN 31 are stopped, so it has no finding.
+    for (tag, other) in [(30, 31), (31, 30)] {
+        for (card, state) in [(0, Broken), (1, Degraded)] {
+            let mut fixture = trunk(ACTIVE_BACKUP);
+            fixture.edit("pve-01", |it| add_guest(it, "vmbr0", Some(31), false));
+            let fault = bad_port((2, card), Some(u64::from(tag)), Lost);
+            test_frames(&mut fixture, None, fault);
+            let overview = overview(&fixture);
+            let row = |tag: u16| grid_row(&overview, "vmbr0", Some(tag));
+            assert_eq!(row(tag), [Working, state, Working], "{tag} {card}");
+            assert_eq!(row(other), [Working; 3]);
+            assert_eq!(network(&overview, &nas()).state, Working);
+        }
+    }
+}
+
+#[test]
+fn jumbo_frames_lost_at_standby_ports_degrade_only_the_storage() {
+    let mut fixture = trunk(ACTIVE_BACKUP);
+    test_frames(&mut fixture, None, |from, to, tag| {
+        match tag == 40 && from.1 + to.1 > 0 {
+            true => SmallOnly,
+            false => Passed,
+        }
+    });
+    let it = attachment(&fixture, &nas(), "pve-02");
+    assert_eq!(it.state, Degraded);
+    assert_eq!(
+        it.problems,
+        ["test packets of 9000 bytes in VLAN 40 are lost at nic1"]
+    );
+    assert_eq!(
+        grid_row(&overview(&fixture), "vmbr0", Some(30)),
+        [Working; 3]
+    );
+}
+
+#[test]
+fn vlan_lost_at_a_bond_or_between_switches_is_shown() {
+    let row = |fixture: &ClusterFixture| grid_row(&overview(fixture), "vmbr0", Some(30));
+    let delivery = |is_lost: bool| if is_lost { Lost } else { Passed };
+    let mut fixture = trunk(LACP);
+    test_frames(&mut fixture, Some("bond0"), |from, to, tag| {
+        delivery(tag == 30 && [from.0, to.0].contains(&2))
+    });
+    assert_eq!(row(&fixture), [Working, Broken, Working]);
+
+    let mut fixture = trunk(ACTIVE_BACKUP);
+    test_frames(&mut fixture, None, |from, to, tag| {
+        delivery(tag == 30 && from.1 != to.1)
+    });
+    assert_eq!(row(&fixture), [Degraded; 3]);
 }
 
 #[test]

@@ -219,22 +219,34 @@ impl Tested {
         self.working.contains(port)
     }
 
+    /// Returns which of the stack's frames are dropped at this port or bond.
+    pub(crate) fn loss(&self, node: &NodeName, port: &IfaceName, stack: &Stack) -> Option<Loss> {
+        let end = End::new(node, port, stack.vlans.first().copied());
+        self.drops.get(&end).copied().filter(|it| it.hits(stack))
+    }
+
+    /// Whether some of the stack's frames are lost on the way to other nodes, at no single port.
+    pub(crate) fn is_split(&self, node: &NodeName, stack: &Stack) -> bool {
+        let splits = self.splits.iter().filter(|it| it.loss.hits(stack));
+        let mut ends = splits.flat_map(|it| it.sides.iter().flatten());
+        ends.any(|end| end.node == *node && end.is_below(stack))
+    }
+
     /// Whether frame tests show that this port would break the need. Only storage traffic is sure to
     /// fill large frames.
-    pub(super) fn breaks(
+    pub(crate) fn breaks(
         &self,
         node: &NodeName,
         port: &IfaceName,
         need: &Need,
         stack: &Stack,
     ) -> bool {
-        let end = End::new(node, port, stack.vlans.first().copied());
         let is_storage = matches!(
             need.purpose,
             Purpose::Storage(_) | Purpose::CephPublic | Purpose::CephCluster
         );
-        let loss = self.drops.get(&end);
-        loss.is_some_and(|loss| *loss == Loss::All || (is_storage && loss.hits(stack)))
+        let loss = self.loss(node, port, stack);
+        loss.is_some_and(|loss| loss == Loss::All || is_storage)
     }
 
     /// Whether this port has recently passed the stack's VLAN at full size, both ways, with ports that
