@@ -383,7 +383,7 @@ impl Agent {
         }
         self.tally.add(&mut self.counted);
         course.heartbeats += 1;
-        if self.part.is_lifelike
+        if (self.part.is_lifelike || self.part.site.is_some())
             && course.heartbeats >= 30
             && let Some(measures) =
                 report::measures(&self.facts, course.heartbeats + self.phase, boottime_ms()?)

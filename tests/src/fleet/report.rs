@@ -95,7 +95,7 @@ fn with_traffic(json: &str, now_ms: u64) -> Option<String> {
     let port = |name: &str| json!({"name": name, "rx_bytes": bytes, "tx_bytes": bytes});
     let mut host: Map<String, Value> = serde_json::from_str(json).ok()?;
     host.insert("uptime_s".to_owned(), (now_ms / 1_000).into());
-    host.insert("traffic".to_owned(), json!([port("eno0"), port("eno1")]));
+    host.insert("traffic".to_owned(), json!([port("eno1"), port("eno2")]));
     Some(Value::Object(host).to_string())
 }
 
