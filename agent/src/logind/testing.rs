@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 use std::os::fd::{AsFd as _, OwnedFd};
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
@@ -47,7 +48,8 @@ impl FakeBus {
             .stderr(Stdio::null())
             .spawn()
             .expect("dbus-daemon is needed for this test");
-        wait_until_async(|| socket.exists()).await;
+        // The socket's file exists before the daemon listens.
+        wait_until_async(|| UnixStream::connect(&socket).is_ok()).await;
         Self { daemon, socket }
     }
 

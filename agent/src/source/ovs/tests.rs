@@ -4,6 +4,7 @@
 //! interfaces.
 
 use std::fs;
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Child, Command as Process, Stdio};
 use std::sync::mpsc;
@@ -57,13 +58,13 @@ impl Switch {
         );
         switch.wait_for("db.sock");
         switch.vsctl(&["--no-wait", "init"]);
-        switch.start(
+        let pid = switch.start(
             Process::new("/usr/sbin/ovs-vswitchd")
                 .arg(format!("unix:{socket}"))
                 .arg(format!("--pidfile={}", switch.run("ovs-vswitchd.pid")))
                 .args(["--enable-dummy=override", "--disable-system"]),
         );
-        switch.wait_for("ovs-vswitchd.pid");
+        switch.wait_for(&format!("ovs-vswitchd.{pid}.ctl"));
         switch
     }
 
@@ -72,15 +73,18 @@ impl Switch {
         path.to_str().unwrap().to_owned()
     }
 
-    fn start(&mut self, daemon: &mut Process) {
+    /// Starts a daemon and returns its pid.
+    fn start(&mut self, daemon: &mut Process) -> u32 {
         let dir = self.dir.path().join("run/openvswitch");
         let daemon = daemon.env("OVS_RUNDIR", dir).stdin(Stdio::null());
         let daemon = daemon.stdout(Stdio::null()).stderr(Stdio::null());
         self.daemons.push(daemon.spawn().unwrap());
+        self.daemons.last().unwrap().id()
     }
 
+    /// Waits until a daemon listens on this socket.
     fn wait_for(&self, name: &str) {
-        wait_until(|| Path::new(&self.run(name)).exists());
+        wait_until(|| UnixStream::connect(self.run(name)).is_ok());
     }
 
     fn vsctl(&self, args: &[&str]) -> String {
