@@ -21,7 +21,7 @@ fn database_outage_allows_alerts_but_no_leases() {
     let mut site = MemberSite::build(2);
     let fleet = site.start_fleet();
     let visitor = page::Visitor::log_in(&site);
-    wait("a GO", || site.check() <= 1);
+    site.wait_for_go(0);
     site.postgres.run("crash 1").unwrap();
     let gone = Instant::now();
     assert_eq!(site.check(), 3, "UNKNOWN from the first moment");
@@ -42,7 +42,7 @@ fn database_outage_allows_alerts_but_no_leases() {
         site.sql("SELECT count(*) FROM alert_step WHERE body LIKE '%switch-down%'") != "0"
     });
     site.cluster.rack.revive_switch(1).unwrap();
-    wait("a GO", || site.check() <= 1);
+    site.wait_for_go(0);
     site.check_events_and_alerts(&fleet);
 }
 
@@ -97,13 +97,7 @@ fn alerts_are_true_while_members_and_store_fail() {
 
     site.cluster.rack.revive_switch(1).unwrap();
     site.postgres.run("start 1").unwrap();
-    wait("a GO", || {
-        site.ask(living, &["check", "pve-02"])
-            .status
-            .code()
-            .unwrap()
-            <= 1
-    });
+    site.wait_for_go(living);
     wait("the stand-in's alert to end", || {
         let mut open = BTreeSet::new();
         for body in site.alerts().into_iter().map(|one| one.body) {

@@ -118,8 +118,17 @@ impl Visitor {
         assert_eq!(Self::status(site, &["-d", "", &login_link(site)]), "303");
         let words = ["key", "add", "script", "--api"];
         let key = site.member(0).command(&site.cluster.rack, &words).unwrap();
+        let bearer = format!("Authorization: Bearer {}", between(&key, "Bearer ", '\''));
+        // Any member can stand in, and it knows only the sessions and keys that it fetched before the
+        // store failed. They arrive in order, and the key is the later one.
+        let api = format!("{}/api/v1/status?cluster={CLUSTER_ID}", Self::PAGE);
+        for other in &site.others {
+            wait("the key to reach every member", || {
+                curl_on(site, other.station(), &["-H", &bearer, &api]).0 == "200"
+            });
+        }
         Self {
-            bearer: format!("Authorization: Bearer {}", between(&key, "Bearer ", '\'')),
+            bearer,
             unused_link: login_link(site),
         }
     }
@@ -167,7 +176,7 @@ fn check_forms(site: &MemberSite) {
         "403",
         "another login",
     );
-    wait("a GO", || site.check() <= 1);
+    site.wait_for_go(0);
     // Of two requests in a row, at least one goes to a member that does not decide.
     assert_eq!(curl(site, &["-d", &good, &begin]).0, "303");
     let leases = json(&site.ask(0, &["maintenance", "list", "--json"])).to_string();

@@ -11,7 +11,7 @@ use quorate_tests::{
 };
 use serde_json::Value;
 
-use crate::{ask, json};
+use crate::{ask, json, text};
 
 const OTHERS: [&str; 4] = ["member-b", "member-c", "member-d", "member-e"];
 pub(super) const DATABASE: &str = "database";
@@ -226,6 +226,18 @@ impl MemberSite {
 
     pub(super) fn check(&self) -> i32 {
         self.ask(0, &["check", "pve-02"]).status.code().unwrap()
+    }
+
+    /// Waits until this member allows a reboot. A failure quotes the last verdict.
+    #[track_caller]
+    pub(super) fn wait_for_go(&self, asked: usize) {
+        let mut last = String::new();
+        let go = wait_until("a GO", TIMEOUT, || {
+            let output = self.ask(asked, &["check", "pve-02"]);
+            last = text(&output);
+            Ok(matches!(output.status.code(), Some(0 | 1)).then_some(()))
+        });
+        assert!(go.is_ok(), "no GO: {last}");
     }
 
     /// Builds a `quorate maintenance begin` command. It exits with 0 or 1 if the lease is granted.
