@@ -54,12 +54,15 @@ fn restart_agents(cluster: &mut TestCluster) {
     cluster.wait_until_seen().unwrap();
 }
 
-/// Repeats `quorate network test` until its results satisfy `condition`. Returns them with the exit code.
+/// Repeats `quorate network test` until it exits with `code` and its results satisfy `condition`, and
+/// returns them. On a busy machine, a single run can lose packets or answers.
+#[track_caller]
 fn test_until(
     cluster: &TestCluster,
     options: &[&str],
+    code: i32,
     condition: impl Fn(&Value) -> bool,
-) -> (Option<i32>, Value) {
+) -> Value {
     let mut last = (None, Value::Null);
     let seen = wait_until("the results of the tests", TIMEOUT, || {
         let output = ask(
@@ -67,10 +70,10 @@ fn test_until(
             &[&["network", "test", "--json"][..], options].concat(),
         );
         last = (output.status.code(), super::json(&output));
-        Ok(condition(&last.1).then_some(()))
+        Ok((last.0 == Some(code) && condition(&last.1)).then_some(()))
     });
-    assert!(seen.is_ok(), "last results: {:#}", last.1);
-    last
+    assert!(seen.is_ok(), "exit code {:?}: {:#}", last.0, last.1);
+    last.1
 }
 
 fn states(results: &Value) -> Vec<&str> {
@@ -90,8 +93,7 @@ fn echo_tests_locate_the_switch_port_that_drops_jumbo_frames() {
     };
     // Three nodes, each with two partners in two networks.
     let all_pass = |results: &Value| results["echo_paths_passed"] == 12;
-    let (code, results) = test_until(&cluster, &[], all_pass);
-    assert_eq!(code, Some(0), "{results:#}");
+    let results = test_until(&cluster, &[], 0, all_pass);
     assert!(states(&results).is_empty(), "{results:#}");
 
     allow_jumbo("p1-1");
@@ -100,20 +102,27 @@ fn echo_tests_locate_the_switch_port_that_drops_jumbo_frames() {
         cluster.rack.set_mtu(node, 1, 9_000).unwrap();
     }
     let is_located = |results: &Value| results["faults"][0]["subject"]["label"] == "pve-03/eth1";
-    assert_eq!(test_until(&cluster, &[], is_located).0, Some(2));
+    test_until(&cluster, &[], 2, is_located);
     let opened = cluster.wait_for_incident("path-test-failed", "pve-03/eth1");
     opened.unwrap();
 
     allow_jumbo("p3-1");
-    assert_eq!(test_until(&cluster, &[], all_pass).0, Some(0));
+    test_until(&cluster, &[], 0, all_pass);
 }
 
 #[test]
 #[ignore = "needs root"]
 fn frame_tests_wait_for_root_and_then_for_a_person() {
     let (mut cluster, _shared) = start();
-    let said = text(&ask(&cluster, &["network", "test"]));
-    assert!(said.contains("pve-01..03: frame tests are off"), "{said}");
+    // The agents report the state of their tests independently of corosync's.
+    let mut said = String::new();
+    let are_off = wait_until("all agents to report", TIMEOUT, || {
+        said = text(&ask(&cluster, &["network", "test"]));
+        Ok(said
+            .contains("pve-01..03: frame tests are off")
+            .then_some(()))
+    });
+    assert!(are_off.is_ok(), "{said}");
 
     let agent = agent_binary().unwrap();
     for node in NODES {
@@ -122,14 +131,12 @@ fn frame_tests_wait_for_root_and_then_for_a_person() {
     }
     restart_agents(&mut cluster);
     let are_untried = |results: &Value| states(results) == ["untried"; 6];
-    test_until(&cluster, &["--dry-run"], are_untried);
+    test_until(&cluster, &["--dry-run"], 0, are_untried);
     // A check runs frame tests, but never the first test of a port.
     ask(&cluster, &["check", "--switch", "sw-1"]);
-    let results = super::json(&ask(&cluster, &["network", "test", "--dry-run", "--json"]));
-    assert!(are_untried(&results), "{results:#}");
+    test_until(&cluster, &["--dry-run"], 0, are_untried);
 
     let all_pass = |results: &Value| results["frame_paths_passed"] == 12;
-    let (code, results) = test_until(&cluster, &[], all_pass);
-    assert_eq!(code, Some(0), "{results:#}");
+    let results = test_until(&cluster, &[], 0, all_pass);
     assert_eq!(states(&results), ["ready"; 6]);
 }
