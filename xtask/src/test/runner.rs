@@ -14,6 +14,9 @@ use anyhow::{Context as _, Result, ensure};
 
 /// The number of log lines shown for a failed job.
 const SHOWN_LINES: usize = 60;
+/// The limits for the last lines of the output: panics per job, and characters per panic.
+const SHOWN_PANICS: usize = 3;
+const SHOWN_CHARS: usize = 400;
 /// The time limit for a job. On an idle machine, none takes a quarter of it.
 const LIMIT: Duration = Duration::from_secs(45 * 60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -174,8 +177,8 @@ impl Outcome {
         }
     }
 
-    /// Prints the end of the job's log.
-    fn explain(&self) -> Result<()> {
+    /// Prints the end of the job's log, and returns one line for each reason of its failure.
+    fn explain(&self) -> Result<Vec<String>> {
         let log = fs::read(&self.log)?;
         let log = String::from_utf8_lossy(&log);
         let lines: Vec<&str> = log.lines().collect();
@@ -183,8 +186,30 @@ impl Outcome {
         for line in lines.iter().skip(lines.len().saturating_sub(SHOWN_LINES)) {
             println!("    {line}");
         }
-        Ok(())
+        let named = |reason: String| {
+            let reason = String::from_iter(reason.chars().take(SHOWN_CHARS));
+            format!("  {}: {reason}", self.name)
+        };
+        Ok(reasons(&lines).into_iter().map(named).collect())
     }
+}
+
+/// Returns the first panics in a log with their test, location and message, or else its last line.
+fn reasons(lines: &[&str]) -> Vec<String> {
+    let panics = lines.iter().enumerate().filter_map(|(index, line)| {
+        let (thread, location) = line.split_once(" panicked at ")?;
+        let test = thread.rsplit('\'').nth(1)?;
+        let message = lines.iter().skip(index + 1);
+        let message = message.take_while(|line| !line.is_empty() && !line.starts_with("note: "));
+        let words = Vec::from_iter(message.flat_map(|line| line.split_whitespace()));
+        Some(format!("{test} at {location} {}", words.join(" ")))
+    });
+    let mut reasons = Vec::from_iter(panics.take(SHOWN_PANICS));
+    if reasons.is_empty() {
+        let last = lines.iter().rfind(|line| !line.trim().is_empty());
+        reasons.push(last.copied().unwrap_or("no output").to_owned());
+    }
+    reasons
 }
 
 /// Returns a process's CPU time. See proc_pid_stat(5): the four times follow the name, which can
@@ -198,7 +223,8 @@ fn busy_seconds(process: u32) -> Option<f64> {
 }
 
 /// Prints the slowest jobs, the logs of the failed ones and the totals, so that they are at the end
-/// of the output.
+/// of the output. The error is printed last and says why each job failed, because CI may keep only a
+/// few lines.
 pub(super) fn summarize(mut outcomes: Vec<Outcome>) -> Result<()> {
     outcomes.sort_by(|one, other| other.seconds.total_cmp(&one.seconds));
     println!("\nslowest jobs, with their CPU time:");
@@ -212,13 +238,13 @@ pub(super) fn summarize(mut outcomes: Vec<Outcome>) -> Result<()> {
     let busy_seconds: f64 = outcomes.iter().map(|outcome| outcome.busy_seconds).sum();
     println!("  {busy_seconds:.0} s of CPU time in total");
     let failed: Vec<&Outcome> = outcomes.iter().filter(|one| !one.has_passed).collect();
+    let mut why = Vec::new();
     for outcome in &failed {
-        outcome.explain()?;
+        why.extend(outcome.explain()?);
     }
-    let failed: Vec<&str> = failed.iter().map(|one| one.name.as_str()).collect();
     let passed = outcomes.len() - failed.len();
     println!("\n{passed} passed, {} failed", failed.len());
-    ensure!(failed.is_empty(), "failed: {}", failed.join(", "));
+    ensure!(failed.is_empty(), "failed:\n{}", why.join("\n"));
     Ok(())
 }
 
@@ -250,6 +276,22 @@ mod tests {
         assert_eq!(next(&mut waiting, &running).unwrap().name, "cluster");
         assert!(next(&mut waiting, &running).is_none());
         assert_eq!(next(&mut waiting, &[]).unwrap().name, "late");
+    }
+
+    #[test]
+    fn reason_is_the_panic_or_the_last_line() {
+        let log = [
+            "thread 'members::outage' (71) panicked at tests/mod.rs:30:5:",
+            "assertion `left == right` failed",
+            "  left: 2",
+            "note: run with `RUST_BACKTRACE=1`",
+            "test result: FAILED",
+            "",
+        ];
+        let panic =
+            "members::outage at tests/mod.rs:30:5: assertion `left == right` failed left: 2";
+        assert_eq!(reasons(&log), [panic]);
+        assert_eq!(reasons(&log[1..]), ["test result: FAILED"]);
     }
 
     #[test]
