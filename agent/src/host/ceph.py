@@ -1,5 +1,14 @@
 # Sends each argument to Ceph as a JSON command, and prints the answers in the format of `ceph`.
-import errno, os, sys, rados
+import errno, os, sys
+
+# Python runs without `site`, which is slow. Only another place than Debian's needs it.
+sys.path.append("/usr/lib/python3/dist-packages")
+try:
+    import rados
+except ImportError:
+    import site
+    site.main()
+    import rados
 
 def main():
     cluster = rados.Rados(name="client.admin", conffile=rados.Rados.DEFAULT_CONF_FILES)

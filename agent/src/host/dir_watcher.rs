@@ -6,7 +6,7 @@ use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::fs::DirEntryExt as _;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use inotify::{Inotify, WatchMask};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -103,6 +103,15 @@ pub(crate) fn listing(dirs: &[PathBuf]) -> BTreeSet<(OsString, u64)> {
         listing.extend(entries.map(|entry| (entry.file_name(), entry.ino())));
     }
     listing
+}
+
+/// Returns when each of the directories' files was last written.
+pub(crate) fn write_times(dirs: &[PathBuf]) -> BTreeSet<(PathBuf, SystemTime)> {
+    let entries = dirs.iter().filter_map(|dir| std::fs::read_dir(dir).ok());
+    let files = entries.flatten().flatten();
+    files
+        .filter_map(|file| Some((file.path(), file.metadata().ok()?.modified().ok()?)))
+        .collect()
 }
 
 #[cfg(test)]

@@ -329,7 +329,7 @@ impl Host {
         let service = HostService::Ceph;
         let python = self.root.join(PYTHON).display().to_string();
         // `-I` keeps the working directory and the user's modules out of the import path.
-        let mut args = Vec::from(["-I", "-c", include_str!("ceph.py")].map(str::to_owned));
+        let mut args = Vec::from(["-IS", "-c", include_str!("ceph.py")].map(str::to_owned));
         args.extend(commands.iter().map(Value::to_string));
         let output = self.unless_hanging(service.name(), Some(service), || {
             command::run(&python, &args, service.name(), timeouts).map_err(|error| match error {

@@ -123,6 +123,16 @@ impl JournalMemory {
         self.state = JournalStatus::Known(Timestamp::now());
     }
 
+    /// Records that nothing was written until `at`. Returns `false` unless the last read succeeded.
+    pub(super) fn still_known(&mut self, at: Instant) -> bool {
+        let is_known = matches!(self.state, JournalStatus::Known(_));
+        if is_known {
+            self.last_read_at = Some(at);
+            self.state = JournalStatus::Known(Timestamp::now());
+        }
+        is_known
+    }
+
     pub(super) fn absent(&mut self) {
         self.state = JournalStatus::Absent;
     }
@@ -173,6 +183,16 @@ impl JournalMemory {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn unchanged_files_renew_only_a_successful_read() {
+        let (mut shown, now) = (JournalMemory::new(), Instant::now());
+        shown.fail("no journal".to_owned());
+        assert!(!shown.still_known(now));
+        shown.known();
+        assert!(shown.still_known(now));
+        assert_eq!(shown.last_read_at(), Some(now));
+    }
 
     #[test]
     fn failure_outlasts_the_flood_that_it_causes() {

@@ -32,14 +32,14 @@ use facts::journal::{Journal, JournalEvent};
 use facts::reading::Reading;
 
 use crate::cost;
-use crate::host::dir_watcher::{DirWatcher, WaitOutcome, pause};
+use crate::host::dir_watcher::{DirWatcher, WaitOutcome, pause, write_times};
 use crate::spool::{RecordKind, Spool};
 
 use memory::{JournalMemory, MAX_SHOWN};
 use reader::JournalReader;
 pub(crate) use settings::JournalSettings;
 
-/// Maximum time between two reads of the journal, in case a change notification is missed.
+/// Maximum time between two checks of the journal's files, in case a change notification is missed.
 const SAFETY: Duration = Duration::from_secs(60);
 const STACK_BYTES: usize = 512 << 10;
 
@@ -141,6 +141,7 @@ impl Follower {
             // Clear pending notifications before the read. A later write is then either included in
             // this read or triggers the next one.
             self.changes.drain();
+            let written = write_times(&self.reader.dirs());
             let (began, before) = (Instant::now(), cost::spent());
             let (spacing, again) = match self.reader.read_new(noticed, on_event) {
                 Ok(again) => {
@@ -161,11 +162,20 @@ impl Follower {
             if pause(&self.stop, spacing) == WaitOutcome::Stopped {
                 return;
             }
-            if !again {
+            let mut is_current = !again;
+            while is_current {
                 let max_wait = SAFETY.min(self.reader.until_retry());
-                if self.changes.wait(&self.stop, max_wait) == WaitOutcome::Stopped {
+                let outcome = self.changes.wait(&self.stop, max_wait);
+                if outcome == WaitOutcome::Stopped {
                     return;
                 }
+                // Files that nobody wrote to are not worth a run of journalctl.
+                let checked = Instant::now();
+                is_current = outcome == WaitOutcome::TimeOut
+                    && max_wait == SAFETY
+                    && !written.is_empty()
+                    && written == write_times(&self.reader.dirs())
+                    && locked(&shown).still_known(checked);
             }
             noticed = Instant::now();
         }

@@ -18,7 +18,7 @@ use crate::cost;
 use crate::host::{Host, Timeouts};
 use crate::run::hub::HubEvent;
 use crate::run::wakes::{Subscriber, Wakes};
-use crate::source::{Source, due_in, faults_to_recheck};
+use crate::source::{Source, due_in, faults_to_recheck, next_turn};
 
 /// Minimum idle time after a read, as a multiple of the read's CPU time. This limits each data
 /// source to 5 % of a core.
@@ -141,6 +141,7 @@ impl SourceLoop {
             }
         };
         let pause = self.pause_after(&fact.standing());
+        let pause = next_turn(&Host::live(&self.sampler.timeouts), &fact).unwrap_or(pause);
         let recheck = self.rechecks.due_in(faults_to_recheck(&fact));
         let pause = due_in(&fact)
             .or(recheck)

@@ -3,9 +3,11 @@
 //! Ceph's client is installed on every Proxmox VE node, and waits five minutes for monitors that do
 //! not answer. So Ceph is asked only if there is a `ceph.conf`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use facts::ceph::{Ceph, DaemonKind, LocalCeph};
+use facts::ceph::{Ceph, DaemonKind, HealthStatus, LocalCeph};
+use facts::name::NodeName;
 use facts::parse::ceph;
 use facts::read_error::ReadError;
 use facts::reading::Reading;
@@ -17,6 +19,10 @@ use crate::host::{Host, HostCommand, RawText};
 use crate::source::reading_builder::ReadingBuilder;
 
 const CEPH: &str = "/usr/bin/ceph";
+/// The time in which each host of a quiet Ceph reads its state once.
+const ROUND_MS: u64 = 90_000;
+/// With this many hosts in a round, the two newest readings are at most a minute old.
+const MIN_HOSTS: u64 = 3;
 
 /// The commands of a capture, which people can also run by hand. If their answers overlap, the
 /// earlier command takes precedence.
@@ -182,11 +188,32 @@ pub(super) fn daemons_down(ceph: &Ceph) -> usize {
     ceph.monitors_down().map_or(0, |down| down.len()) + ceph.osds_down.as_ref().map_or(0, Vec::len)
 }
 
+/// Returns the time until this node's next turn, or `None` if it must read at the usual interval.
+///
+/// A reading is the agent's most expensive work, and all nodes get the same answer. So the hosts of
+/// a quiet Ceph take turns, by the wall clock.
+pub(super) fn next_turn(host: &Host, ceph: &Ceph, now: Timestamp) -> Option<Duration> {
+    let is_quiet = daemons_down(ceph) == 0
+        && ceph.blocked_pgs()? == 0
+        && ceph.slow_heartbeats.as_ref()?.is_empty()
+        && ceph.health.as_ref()?.status != Some(HealthStatus::Err);
+    let name = host.read("proc/sys/kernel/hostname").ok()??.text;
+    let name = NodeName::new(name.trim().split('.').next()?).ok()?;
+    let daemons = ceph.daemons.as_ref()?;
+    let own = daemons.iter().find(|it| it.is_on(&name))?;
+    let hosts: BTreeSet<&String> = daemons.iter().map(|it| &it.host).collect();
+    let rank = u64::try_from(hosts.iter().position(|it| **it == own.host)?).ok()?;
+    let count = u64::try_from(hosts.len()).ok()?;
+    let now_ms = u64::try_from(now.as_millisecond()).ok()?;
+    let since_turn_ms = (now_ms + ROUND_MS - ROUND_MS * rank / count) % ROUND_MS;
+    (is_quiet && count >= MIN_HOSTS).then_some(Duration::from_millis(ROUND_MS - since_turn_ms))
+}
+
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
-    use facts::ceph::HealthStatus;
+    use facts::ceph::{CephHealth, Daemon, DownOsd, PgMap};
 
     use super::*;
     use crate::host::Timeouts;
@@ -240,6 +267,41 @@ mod tests {
         assert!(!found.lacks_conf && found.networks.public.len() == 1);
         add(r"83f47701\x2dffb3\x2d4d14\x2da4c2\x2d03221d0eb9db.slice");
         assert_eq!(read(), None, "adopted by cephadm");
+    }
+
+    #[test]
+    fn hosts_of_a_quiet_ceph_take_turns() {
+        let turn_s = |name: &str, ceph: &Ceph| {
+            let root = tempfile::tempdir().unwrap();
+            let dir = root.path().join("proc/sys/kernel");
+            std::fs::create_dir_all(&dir).unwrap();
+            std::fs::write(dir.join("hostname"), format!("{name}\n")).unwrap();
+            let now = Timestamp::from_second(901).unwrap();
+            next_turn(&Host::captured(root.path()).unwrap(), ceph, now).map(|it| it.as_secs())
+        };
+        let monitor = |host: &str| Daemon {
+            kind: DaemonKind::Mon,
+            id: host.to_owned(),
+            host: host.to_owned(),
+        };
+        let mut ceph = Ceph {
+            health: Some(CephHealth {
+                status: Some(HealthStatus::Ok),
+                checks: BTreeMap::new(),
+            }),
+            pgmap: Some(PgMap::default()),
+            slow_heartbeats: Some(Vec::new()),
+            daemons: Some(Vec::from(["a", "b", "c"].map(monitor))),
+            ..Ceph::default()
+        };
+        let turns = ["a", "b.example.org", "c", "client"].map(|name| turn_s(name, &ceph));
+        assert_eq!(turns, [Some(89), Some(29), Some(59), None]);
+        let mut small = ceph.clone();
+        small.daemons.as_mut().unwrap().pop();
+        assert_eq!(turn_s("a", &small), None);
+        let (id, is_out) = (0, false);
+        ceph.osds_down = Some(vec![DownOsd { id, is_out }]);
+        assert_eq!(turn_s("a", &ceph), None);
     }
 
     #[test]

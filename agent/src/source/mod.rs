@@ -168,6 +168,14 @@ pub(crate) fn due_in(fact: &Fact) -> Option<Duration> {
     }
 }
 
+/// Returns the time that replaces the family's interval, if the nodes take turns to read this fact.
+pub(crate) fn next_turn(host: &Host, fact: &Fact) -> Option<Duration> {
+    match fact {
+        Fact::Ceph(reading) => ceph::next_turn(host, reading.known()?, jiff::Timestamp::now()),
+        _ => None,
+    }
+}
+
 /// Counts the faults in a fact that may be only a restart, and whose end nothing announces.
 pub(crate) fn faults_to_recheck(fact: &Fact) -> usize {
     match fact {

@@ -51,7 +51,7 @@ pub(crate) fn quorate<'a>(nodes: &'a [FreshNode<'_>]) -> Vec<&'a FreshNode<'a>> 
 
 /// Returns the witnesses for a part of Ceph's state. A node that cannot reach Ceph is none.
 ///
-/// Each node polls the same monitors once a minute, so a reading is outdated as soon as two other
+/// Each node polls the same monitors, so a reading is outdated as soon as two other
 /// nodes have newer ones.
 pub(crate) fn of_ceph<'a>(
     nodes: &'a [FreshNode<'_>],

@@ -32,9 +32,15 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "Ceph is available again",
 });
 
+/// Nodes take turns to ask Ceph, 30 s apart at most. The last one's timeout comes within this time,
+/// so that a lost quorum is critical from the first message.
+const SILENCE_SETTLES_MS: u64 = 35_000;
+
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let Some(mut found) = blocked(scene, &nodes).or_else(|| silent(scene, &nodes)) else {
+    let found = blocked(scene, &nodes).map(|it| (it, SETTLES_MS));
+    let found = found.or_else(|| Some((silent(scene, &nodes)?, SILENCE_SETTLES_MS)));
+    let Some((mut found, settles_ms)) = found else {
         return Vec::new();
     };
     let places = found.symptoms.iter().flat_map(Thing::nodes);
@@ -48,7 +54,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         found.takes.clear();
     } else {
         found.takes.extend(found.symptoms.iter().cloned());
-        found = found.settles_in(SETTLES_MS);
+        found = found.settles_in(settles_ms);
     }
     vec![found.affects(&places).is_over_by_any()]
 }
