@@ -85,6 +85,8 @@ pub enum RuleInput {
     Quorate,
     /// Like `Facts`, but the rule also needs the guests' configurations in `/etc/pve`.
     Guests,
+    /// Like `Facts`, but the rule counts events over some minutes, and a restart loses that count.
+    Rates,
     /// The cluster's maintenance leases.
     Leases,
     /// The state of the nodes' certificates, which is always known.

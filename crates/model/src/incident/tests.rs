@@ -95,6 +95,22 @@ impl Watched {
 }
 
 #[test]
+fn restart_does_not_resolve_a_rate_before_it_is_counted_again() {
+    let mut watched = Watched::healthy();
+    let node = name("pve-03");
+    let subject = crate::finding::Thing::Iface(node.clone(), iface("eno1"));
+    let severity = crate::finding::Severity::Warning;
+    let found = finding_of(rule::link_flapping::RULE, severity, subject, "eno1 flaps");
+    let found = found.seen_in(&node, facts::report::Family::Links, "it flaps");
+    watched.found_for_s(10, &[found]);
+    watched.watch = IncidentWatch::default();
+    watched.wait_s(590);
+    assert_eq!(watched.open().len(), 1);
+    watched.wait_s(70);
+    assert!(watched.open().is_empty());
+}
+
+#[test]
 fn incident_opens_once_and_closes_after_the_fault_stays_away() {
     let mut watched = Watched::healthy();
     assert!(watched.look().is_empty());

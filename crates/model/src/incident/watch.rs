@@ -43,6 +43,9 @@ const LEAVES_MS: u64 = 12_000;
 /// A smaller difference between the two clocks does not count as a jump.
 const CLOCK_JUMP_MS: u64 = 1_000;
 
+/// The time over which rules count errors and retransmissions.
+const RATE_WINDOW_MS: u64 = 600_000;
+
 type Key = (RuleId, Thing);
 
 /// The minimum age of a finding that opens an incident. All effects of one fault arrive within this
@@ -54,6 +57,8 @@ pub const WINDOW_MS: u64 = 300;
 #[derive(Debug, Clone)]
 pub struct IncidentWatch {
     window_ms: u64,
+    /// The monotonic time of the first update, and the last incident from before it.
+    began: Option<(u64, Number)>,
     /// The monotonic time at which the next new finding becomes old enough to open an incident.
     settled_ms: Option<u64>,
     /// The time since which each finding has been found continuously.
@@ -91,6 +96,7 @@ impl IncidentWatch {
     pub fn waiting(window_ms: u64) -> Self {
         Self {
             window_ms,
+            began: None,
             settled_ms: None,
             found_ms: BTreeMap::new(),
             intermittent: Intermittent::default(),
@@ -162,6 +168,7 @@ impl IncidentWatch {
         scene: &Scene<'_>,
     ) -> Vec<IncidentTransition> {
         let now_ms = scene.now.mono_ms;
+        self.began.get_or_insert((now_ms, incidents.last()));
         self.follow_clock(incidents, scene);
         self.costs.update(scene);
         let causes = Causes::among(findings);
@@ -435,6 +442,15 @@ impl IncidentWatch {
         is_calm
     }
 
+    /// Whether the incident rests on a rate from before a restart, which is not known again yet.
+    fn is_recounting(&self, open: &Incident, scene: &Scene<'_>) -> bool {
+        let window_ms = RATE_WINDOW_MS.max(u64::from(scene.thresholds.flap_window_s) * 1_000);
+        open.rule.input == RuleInput::Rates
+            && self.began.is_some_and(|(at_ms, last)| {
+                open.number <= last && scene.now.mono_ms < at_ms.saturating_add(window_ms)
+            })
+    }
+
     fn is_over(
         &mut self,
         open: &Incident,
@@ -446,7 +462,7 @@ impl IncidentWatch {
         if !rests_on.is_empty() && rests_on.iter().all(|(node, _)| is_gone(node)) {
             return Some(CloseReason::NodeGone);
         }
-        if !is_known(open, scene) {
+        if !is_known(open, scene) || self.is_recounting(open, scene) {
             self.end_healthy_time(open.number, scene);
             return None;
         }
@@ -468,7 +484,11 @@ fn is_known(open: &Incident, scene: &Scene<'_>) -> bool {
     match open.rule.input {
         RuleInput::Leases => return scene.leases.is_some(),
         RuleInput::Identities => return true,
-        RuleInput::Facts | RuleInput::Quorate | RuleInput::Guests | RuleInput::LateEvents => {}
+        RuleInput::Facts
+        | RuleInput::Rates
+        | RuleInput::Quorate
+        | RuleInput::Guests
+        | RuleInput::LateEvents => {}
     }
     let is_read = |(node, family): &(_, _)| {
         let fresh = scene.node(node);
@@ -534,9 +554,11 @@ fn is_witness(node: &FreshNode<'_>, input: RuleInput, scene: &Scene<'_>) -> bool
         RuleInput::Guests => {
             !has_failed(node, Family::Members) && !has_failed(node, Family::Guests)
         }
-        RuleInput::Facts | RuleInput::Leases | RuleInput::Identities | RuleInput::LateEvents => {
-            true
-        }
+        RuleInput::Facts
+        | RuleInput::Rates
+        | RuleInput::Leases
+        | RuleInput::Identities
+        | RuleInput::LateEvents => true,
     }
 }
 

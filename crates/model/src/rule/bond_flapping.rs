@@ -11,7 +11,7 @@ use facts::report::{Facts as _, Family};
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "bond-flapping",
     page: include_str!("../../../../docs/rules/bond-flapping.md"),
-    input: RuleInput::Facts,
+    input: RuleInput::Rates,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {

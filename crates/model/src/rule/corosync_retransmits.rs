@@ -12,7 +12,7 @@ use facts::report::{Facts as _, Family};
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-retransmits",
     page: include_str!("../../../../docs/rules/corosync-retransmits.md"),
-    input: RuleInput::Facts,
+    input: RuleInput::Rates,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {

@@ -66,6 +66,17 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     disarmed.into_iter().chain(in_maintenance).collect()
 }
 
+/// Whether the state is still there. Its duration starts again when the collector restarts, or when
+/// another node becomes the witness.
+pub(super) fn may_persist(scene: &Scene<'_>, subject: &Thing) -> bool {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let reader = best(&nodes).and_then(|(name, _)| scene.cluster.nodes.get(name));
+    reader.is_some_and(|node| match subject {
+        Thing::Node(name) => node.past.maintenance_since_ms.contains_key(name),
+        _ => node.past.disarmed_since_ms.is_some(),
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::RULE;
@@ -87,12 +98,15 @@ mod tests {
         state(&mut fixture, HaNodeState::Maintenance);
         fixture.advance_s(3_600);
         assert!(fixture.found(RULE).is_empty());
+        let subject = super::Thing::Node(name("pve-02"));
+        assert!(super::may_persist(&fixture.scene(), &subject));
         fixture.advance_s(60);
         expect![
             "warning pve-02: pve-02 has been in HA maintenance for 61 min: it takes no HA services"
         ]
         .assert_eq(&fixture.sentences(RULE));
         state(&mut fixture, HaNodeState::Online);
+        assert!(!super::may_persist(&fixture.scene(), &subject));
         assert!(fixture.found(RULE).is_empty());
     }
 
@@ -107,6 +121,7 @@ mod tests {
             });
         });
         assert!(fixture.found(RULE).is_empty());
+        assert!(super::may_persist(&fixture.scene(), &super::Thing::Cluster));
         fixture.advance_s(7_200);
         expect!["warning the cluster: HA has been disarmed in the whole cluster for 120 min: no guest is recovered if its node dies"].assert_eq(&fixture.sentences(RULE));
     }

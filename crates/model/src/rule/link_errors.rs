@@ -15,7 +15,7 @@ use facts::report::{Facts as _, Family};
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "link-errors",
     page: include_str!("../../../../docs/rules/link-errors.md"),
-    input: RuleInput::Facts,
+    input: RuleInput::Rates,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {

@@ -15,7 +15,7 @@ use facts::report::{Facts as _, Family};
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "link-flapping",
     page: include_str!("../../../../docs/rules/link-flapping.md"),
-    input: RuleInput::Facts,
+    input: RuleInput::Rates,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {

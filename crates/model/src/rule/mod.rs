@@ -176,6 +176,9 @@ pub(crate) fn may_persist(
     nodes: &std::collections::BTreeSet<facts::name::NodeName>,
     scene: &Scene<'_>,
 ) -> bool {
+    if rule == ha_maintenance_lasting::RULE {
+        return ha_maintenance_lasting::may_persist(scene, subject);
+    }
     let is_certain = rule == corosync_would_not_rejoin::RULE;
     (is_certain || rule == corosync_rejoin_risk::RULE)
         && rejoin::may_persist(scene, is_certain, subject, nodes)
