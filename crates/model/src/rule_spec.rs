@@ -61,9 +61,12 @@ impl Rule {
                 elsewhere,
                 ..
             } => format!("on the node that you ask about, {on_target}; elsewhere, {elsewhere}"),
+            GateEffect::CountsOnAffected { on_target, .. } => {
+                format!("on the node that you ask about, {on_target}; elsewhere, a note")
+            }
         };
-        let accept = match self.gate {
-            GateEffect::Counts { kind, .. } if self.acceptable => format!(
+        let accept = match self.gate.counts_as() {
+            Some(kind) if self.acceptable => format!(
                 "- To accept it: `quorate accept {} SUBJECT`.\n",
                 kind.name()
             ),
@@ -137,6 +140,19 @@ pub enum GateEffect {
         /// The weight if the finding is about anything else: another node, a switch, a network.
         elsewhere: Weigh,
     },
+    /// For one finding that several nodes share, such as a bad corosync.conf. It counts if it affects
+    /// a node that the action targets, and is a note otherwise.
+    CountsOnAffected { kind: ReasonKind, on_target: Weigh },
+}
+
+impl GateEffect {
+    /// Returns the kind of reason, if the finding can change a verdict.
+    pub(crate) fn counts_as(self) -> Option<ReasonKind> {
+        match self {
+            Self::Ignore | Self::Note(_) => None,
+            Self::Counts { kind, .. } | Self::CountsOnAffected { kind, .. } => Some(kind),
+        }
+    }
 }
 
 /// How much a finding counts in a verdict. If the action does not match the variant's [`When`], the

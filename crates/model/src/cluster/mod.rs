@@ -183,6 +183,12 @@ impl<'a> FreshNode<'a> {
     pub fn name(&self) -> &'a NodeName {
         &self.node.name
     }
+
+    /// Whether the node reports that it could not read this kind of fact.
+    pub(crate) fn has_failed(&self, family: Family) -> bool {
+        self.fact(family)
+            .is_some_and(|fact| fact.standing().failed.is_some())
+    }
 }
 
 impl Facts for FreshNode<'_> {

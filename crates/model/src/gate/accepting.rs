@@ -14,7 +14,7 @@ use crate::lease::accepted::{
 };
 use crate::lease::{Leases, clock};
 use crate::request::{Action, Request};
-use crate::rule::{self, GateEffect, RuleId};
+use crate::rule::{self, RuleId};
 use crate::scene::Scene;
 use facts::report::Facts as _;
 
@@ -134,10 +134,7 @@ fn kind(named: &str) -> Result<ReasonKind, RequestOutcome> {
 /// Returns the reason kind under which an operator can accept this rule's findings, or `None` if
 /// they cannot be accepted.
 fn acceptable_as(rule: RuleId) -> Option<ReasonKind> {
-    match rule.gate {
-        GateEffect::Counts { kind, .. } if rule.acceptable => Some(kind),
-        _ => None,
-    }
+    rule.gate.counts_as().filter(|_| rule.acceptable)
 }
 
 /// Whether `name` names the subject. A guest also matches its bare number.

@@ -69,6 +69,11 @@ pub(super) fn evaluate(case: &Case<'_>, found: &[Finding], reasons: &mut Vec<Rea
 
 /// Decides how much the finding counts in the verdict. Returns `None` if the verdict omits it.
 fn weigh<'a>(case: &Case<'a>, finding: &'a Finding) -> Option<WeighedFinding<'a>> {
+    let is_subject = finding
+        .subject
+        .nodes()
+        .into_iter()
+        .any(|it| case.is_target(it));
     let (kind, weigh) = match finding.rule.gate {
         GateEffect::Ignore => return None,
         _ if is_absence_of_nodes(case, finding) => return None,
@@ -77,13 +82,10 @@ fn weigh<'a>(case: &Case<'a>, finding: &'a Finding) -> Option<WeighedFinding<'a>
             kind,
             on_target,
             elsewhere,
-        } => {
-            // A bad corosync.conf is one finding about the cluster, for all nodes that have it.
-            let sharing = finding.nodes.iter();
-            let sharing = sharing.filter(|_| kind == ReasonKind::WouldNotRejoin);
-            let mut nodes = finding.subject.nodes().into_iter().chain(sharing);
-            let is_on_target = nodes.any(|node| case.is_target(node));
-            (kind, if is_on_target { on_target } else { elsewhere })
+        } => (kind, if is_subject { on_target } else { elsewhere }),
+        GateEffect::CountsOnAffected { kind, on_target } => {
+            let is_affected = is_subject || finding.nodes.iter().any(|it| case.is_target(it));
+            (kind, if is_affected { on_target } else { Weigh::Note })
         }
     };
     let (kind, weight, when) = match weigh {
@@ -171,11 +173,10 @@ fn unread(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let is_known = |family: Family| node.fact(family).is_some_and(|fact| fact.standing().known);
     let families = READ.into_iter().filter(counts);
     let unread = families.filter(|family| !is_known(*family) && !case.is_absent(node, *family));
-    let has_failed = |it: &Family| {
-        node.fact(*it)
-            .is_some_and(|it| it.standing().failed.is_some())
-    };
-    let failed = HEALTH.into_iter().filter(counts).filter(has_failed);
+    let failed = HEALTH
+        .into_iter()
+        .filter(counts)
+        .filter(|it| node.has_failed(*it));
     let topics: Vec<&str> = unread.chain(failed).map(topic).collect();
     if topics.is_empty() {
         return None;

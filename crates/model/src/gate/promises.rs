@@ -9,7 +9,6 @@ use super::verdict::{Reason, Weight};
 use crate::finding::Thing;
 use crate::kind::{NoteStyle, Scope};
 use crate::purpose::Purpose;
-use crate::rule::GateEffect;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Promise {
@@ -67,11 +66,8 @@ impl Reason {
     /// The promise that this reason belongs to, if any.
     pub fn promise(&self) -> Option<Promise> {
         // A finding that is not critical can be listed as a plain fault. It keeps its promise.
-        let kind = match self.rule.map(|rule| rule.gate) {
-            Some(GateEffect::Counts { kind, .. }) => kind,
-            _ => self.kind,
-        };
-        match kind.scope() {
+        let kind = self.rule.and_then(|rule| rule.gate.counts_as());
+        match kind.unwrap_or(self.kind).scope() {
             Scope::Quorum => Some(Promise::Quorum),
             Scope::Network => Some(Promise::Network),
             Scope::Guests => Some(Promise::Guests),

@@ -537,7 +537,7 @@ fn has_answer(node: &FreshNode<'_>, family: Family) -> bool {
     };
     // Without pmxcfs, what is configured in /etc/pve can look uninstalled.
     let needs_pmxcfs = matches!(family, Family::Ha | Family::Storage | Family::Ceph);
-    standing.failed.is_none() && has_parts && !(needs_pmxcfs && has_failed(node, Family::Members))
+    standing.failed.is_none() && has_parts && !(needs_pmxcfs && node.has_failed(Family::Members))
 }
 
 /// Whether a rule with this input would find its fault in the node's report.
@@ -549,22 +549,15 @@ fn is_witness(node: &FreshNode<'_>, input: RuleInput, scene: &Scene<'_>) -> bool
             let conf = node.fact(Family::CorosyncConf);
             let is_standalone = conf.is_some_and(|it| *it == Family::CorosyncConf.absent());
             let is_quorate = witness::is_among(node, &witness::quorate(&nodes));
-            (is_quorate || is_standalone) && !has_failed(node, Family::Members)
+            (is_quorate || is_standalone) && !node.has_failed(Family::Members)
         }
-        RuleInput::Guests => {
-            !has_failed(node, Family::Members) && !has_failed(node, Family::Guests)
-        }
+        RuleInput::Guests => !node.has_failed(Family::Members) && !node.has_failed(Family::Guests),
         RuleInput::Facts
         | RuleInput::Rates
         | RuleInput::Leases
         | RuleInput::Identities
         | RuleInput::LateEvents => true,
     }
-}
-
-fn has_failed(node: &FreshNode<'_>, family: Family) -> bool {
-    node.fact(family)
-        .is_some_and(|fact| fact.standing().failed.is_some())
 }
 
 fn returns(over: &Incident, scene: &Scene<'_>) -> bool {

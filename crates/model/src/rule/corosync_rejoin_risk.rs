@@ -11,10 +11,9 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     input: RuleInput::Quorate,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::NeverExpected,
-    gate: GateEffect::Counts {
+    gate: GateEffect::CountsOnAffected {
         kind: ReasonKind::WouldNotRejoin,
         on_target: Weigh::Warn(When::NodeRestarts),
-        elsewhere: Weigh::Note,
     },
     acceptable: true,
     recovery: "the files that corosync needs are in order again",

@@ -10,10 +10,9 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     input: RuleInput::Quorate,
     urgency: Urgency::IfItLasts,
     maintenance: InMaintenance::NeverExpected,
-    gate: GateEffect::Counts {
+    gate: GateEffect::CountsOnAffected {
         kind: ReasonKind::WouldNotRejoin,
         on_target: Weigh::Block(When::NodeRestarts),
-        elsewhere: Weigh::Note,
     },
     acceptable: false,
     recovery: "corosync's files no longer prevent a rejoin",

@@ -24,9 +24,6 @@ use super::witnesses::{disputed, worst};
 use crate::cluster::witness::{self, Topic};
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
-use crate::purpose::Purpose;
-use crate::rule::ceph_view::osds_down;
-use crate::topology::PathState;
 use facts::ceph::OkToStop;
 use facts::name::{NodeName, enumerated};
 use facts::report::Facts as _;
@@ -50,7 +47,6 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<May
     let all = questions.iter();
 
     against.extend(all.flat_map(|question| judged(case, question)));
-    against.extend(unnoticed(case, &listing, &questions));
     against.extend(stopped::evaluate(case, &listing, &questions));
     let is_enough = against.iter().all(|it| it.weight < Weight::Missing);
     // The questions cover the daemons of all lists, so one wrong list can leave them unanswered.
@@ -121,55 +117,6 @@ fn unlisted(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
     Some(reason.remedy(
         "`ceph node ls` lists them. `quorate-agent snapshot` on a Ceph node shows what the agent cannot read.",
     ))
-}
-
-/// Reasons for remaining nodes that are cut off from Ceph while it still counts on their daemons.
-/// Ceph takes half a minute to notice that, and its yes means nothing until then.
-fn unnoticed(case: &Case<'_>, listing: &DaemonList<'_>, questions: &[CephQuestion]) -> Vec<Reason> {
-    let graph = case.scene.cluster.graph(case.scene.now);
-    let is_cut = |name: &NodeName, network: Purpose| {
-        let need = graph.need(name, &network).filter(|need| need.is_traced());
-        need.is_some_and(|need| graph.state(name, need) == PathState::Down)
-    };
-    let is_known_down = |what: CephDaemons, id: &String| {
-        let witnesses = witness::of_ceph(&case.fresh_nodes, |_| true);
-        let mut reports = witnesses.iter().filter_map(|node| node.ceph());
-        reports.all(|ceph| match what {
-            CephDaemons::Mon => ceph.monitors_down().is_some_and(|down| down.contains(id)),
-            CephDaemons::Osd => osds_down(ceph)
-                .into_iter()
-                .flatten()
-                .any(|it| it.to_string() == *id),
-            // Ceph lists an MDS only while it counts on it.
-            CephDaemons::Mds => false,
-        })
-    };
-    let is_unnoticed = |name: &&NodeName| {
-        let (public, cluster) = (
-            is_cut(name, Purpose::CephPublic),
-            is_cut(name, Purpose::CephCluster),
-        );
-        (public || cluster)
-            && listing
-                .questions(&BTreeSet::from([(*name).clone()]))
-                .iter()
-                .any(|own| {
-                    (public || own.what == CephDaemons::Osd)
-                        && questions.iter().any(|asked| asked.what == own.what)
-                        && !own.ids.iter().all(|id| is_known_down(own.what, id))
-                })
-    };
-    let reason = |name: &NodeName| {
-        let text = Text::new(
-            format!("Ceph has not noticed yet that {name} is cut off"),
-            "its answer still counts on the daemons there",
-        );
-        Reason::missing(ReasonKind::CephNoAnswer, Thing::Node(name.clone()), text).remedy(format!(
-            "Repair Ceph's network on {name}, or check again in a minute."
-        ))
-    };
-    let others = case.others().map(|node| node.name());
-    others.filter(is_unnoticed).map(reason).collect()
 }
 
 /// Judges the answers to one question. The worst one counts, and a yes needs a second witness. A

@@ -1,4 +1,4 @@
-//! Judges the daemons that are already down, where Ceph's answer is late or missing.
+//! Judges the daemons that are already down or cut off, where Ceph's answer is late or missing.
 
 use std::collections::BTreeSet;
 
@@ -9,9 +9,12 @@ use crate::cluster::witness;
 use crate::gate::case::Case;
 use crate::gate::verdict::Reason;
 use crate::kind::ReasonKind;
+use crate::purpose::Purpose;
+use crate::rule::ceph_view::osds_down;
 use crate::scene::{CephDaemons, CephQuestion};
 use crate::text::Text;
-use facts::ceph::{Ceph, Daemon};
+use crate::topology::PathState;
+use facts::ceph::{Ceph, Daemon, DaemonKind};
 use facts::name::enumerated;
 use facts::report::Facts as _;
 
@@ -32,8 +35,11 @@ pub(super) fn evaluate(
     for question in questions {
         let of_kind = listing.of_kind(question.what.kind()).filter(is_stopped);
         let stopped: BTreeSet<String> = of_kind.map(|it| it.id.clone()).collect();
+        let of_kind = listing.of_kind(question.what.kind());
+        let cut_off = of_kind.filter(|it| is_cut_off(case, it));
+        let cut_off: BTreeSet<String> = cut_off.map(|it| it.id.clone()).collect();
         let lost = lost_quorum(case, &reports, question, &stopped);
-        reasons.extend(lost.or_else(|| unnoticed(case, &reports, question, &stopped)));
+        reasons.extend(lost.or_else(|| unnoticed(case, &reports, question, &stopped, &cut_off)));
     }
     reasons
 }
@@ -80,33 +86,63 @@ fn lost_quorum(
     ))
 }
 
-/// Returns a reason if Ceph still counts on a stopped daemon of a remaining node.
+/// Returns a reason if Ceph still counts on a daemon of a remaining node that is stopped or cut off.
+/// Ceph takes up to half a minute to notice that, and its yes means nothing until then.
 fn unnoticed(
     case: &Case<'_>,
     reports: &[&Ceph],
     question: &CephQuestion,
     stopped: &BTreeSet<String>,
+    cut_off: &BTreeSet<String>,
 ) -> Option<Reason> {
     let is_counted = |ceph: &&Ceph| match question.what {
-        CephDaemons::Mon => (ceph.quorum_names.iter().flatten()).any(|id| stopped.contains(id)),
-        // An OSD that was taken out is in no list of those that are down, so compare the numbers.
-        _ => ceph.osdmap.as_ref().is_some_and(|map| {
-            let counts = map.num_osds.zip(map.num_up_osds);
+        CephDaemons::Mon => {
+            let down = ceph.monitors_down().unwrap_or_default();
+            (ceph.quorum_names.iter().flatten()).any(|id| stopped.contains(id))
+                || cut_off.iter().any(|id| !down.contains(id))
+        }
+        CephDaemons::Osd => {
+            let down = osds_down(ceph).unwrap_or_default();
+            // An OSD that was taken out is in no list of those that are down, so compare the numbers.
+            let counts = (ceph.osdmap.as_ref()).and_then(|map| map.num_osds.zip(map.num_up_osds));
             let stopped = u64::try_from(stopped.len()).unwrap_or(u64::MAX);
             counts.is_some_and(|(all, up)| all.saturating_sub(up) < stopped)
-        }),
+                || (cut_off.iter()).any(|id| !id.parse::<u32>().is_ok_and(|id| down.contains(&id)))
+        }
+        // Ceph lists an MDS only while it counts on it.
+        CephDaemons::Mds => true,
     };
+    let lost = stopped
+        .union(cut_off)
+        .filter(|id| !question.ids.contains(*id));
     let others = CephQuestion {
         what: question.what,
-        ids: stopped.difference(&question.ids).cloned().collect(),
+        ids: lost.cloned().collect(),
     };
     if others.ids.is_empty() || !reports.iter().any(is_counted) {
         return None;
     }
     let text = Text::new(
-        format!("{others} stopped a moment ago"),
-        "Ceph may not have noticed that yet",
+        format!("Ceph may not have noticed the loss of {others} yet"),
+        match cut_off.is_empty() {
+            true => "its answer can still count on a stopped daemon",
+            false => "its answer can still count on a node that is cut off",
+        },
     );
     let reason = Reason::missing(ReasonKind::CephNoAnswer, subject(case), text);
-    Some(reason.remedy("Check `ceph -s`, and try again in a minute."))
+    Some(reason.remedy("Check `ceph -s` and `quorate status`, and try again in a minute."))
+}
+
+/// Whether the daemon is on a remaining node that has no path to a network which the daemon needs.
+fn is_cut_off(case: &Case<'_>, daemon: &Daemon) -> bool {
+    let graph = case.scene.cluster.graph(case.scene.now);
+    let mut names = case.others().map(|node| node.name());
+    let Some(name) = names.find(|name| daemon.is_on(name)) else {
+        return false;
+    };
+    let is_cut = |network: Purpose| {
+        let need = graph.need(name, &network).filter(|need| need.is_traced());
+        need.is_some_and(|need| graph.state(name, need) == PathState::Down)
+    };
+    is_cut(Purpose::CephPublic) || (daemon.kind == DaemonKind::Osd && is_cut(Purpose::CephCluster))
 }

@@ -6,7 +6,7 @@ use super::*;
 use crate::cluster::testing::{finding_of, iface, node_name};
 use crate::finding::Severity;
 use crate::lease::{LeaseStep, LeaseTransition};
-use crate::rule::{GateEffect, RuleId, Urgency};
+use crate::rule::{RuleId, Urgency};
 
 const TARGET: &str = "pve-03";
 
@@ -159,7 +159,7 @@ fn known_cause_keeps_the_warning_for_a_dead_link() {
 fn acceptance_still_applies_after_the_finding_is_reworded() {
     let mut accepted = 0;
     for rule in rule::ALL {
-        let GateEffect::Counts { kind, .. } = rule.gate else {
+        let Some(kind) = rule.gate.counts_as() else {
             continue;
         };
         let mut fixture = ordinary(5);
