@@ -2,7 +2,7 @@
 //! badly, and LACP cannot aggregate a port of unknown speed.
 
 use super::{NodeThresholds, lacp};
-use crate::cluster::FreshNode;
+use crate::cluster::{FreshNode, RememberedValue};
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -72,7 +72,16 @@ fn unknown(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
         format!("{port} of {} of {name} is up at unknown speed", bond.name),
         why,
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), port.clone()), text)
+    let mut found = Finding::new(
+        Severity::Warning,
+        Thing::Iface(name.clone(), port.clone()),
+        text,
+    );
+    if let Some(best_mbps) = was {
+        let port = port.clone();
+        found = found.recalls(name, RememberedValue::Speed { port, best_mbps });
+    }
+    let found = found
         .seen_in(name, Family::Bonds, format!("{port}: Speed: Unknown"))
         .seen_in(name, Family::Links, format!("{port}: no speed"))
         .remedy(format!(
