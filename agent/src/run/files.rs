@@ -29,6 +29,8 @@ const WATCHED: &[(&str, Wake)] = &[
     ("/etc/default", Wake::Boot),
     ("/etc/default/grub.d", Wake::Boot),
     ("/etc/kernel", Wake::Boot),
+    // `proxmox-boot-tool refresh` leaves its only visible trace here.
+    ("/etc/apt/apt.conf.d", Wake::Boot),
     ("/boot", Wake::Boot),
     ("/boot/grub", Wake::Boot),
     ("/etc/modprobe.d", Wake::Boot),

@@ -162,7 +162,7 @@ pub struct GuestNet {
     /// Whether the card is unplugged on purpose (`link_down`).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unplugged: bool,
-    /// The static addresses of a container's card.
+    /// The card's static addresses: those of a container, or those that cloud-init gives to a VM.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub addresses: Vec<IpAddr>,
 }

@@ -52,6 +52,9 @@ pub struct Loader {
     pub has_stale_fallback: bool,
     /// Whether the firmware's first choice is a systemd-boot without any kernel.
     pub starts_empty_systemd_boot: bool,
+    /// Whether a kernel was pinned after the last `proxmox-boot-tool refresh`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_unapplied_pin: bool,
 }
 
 /// The program that decides which kernel boots.

@@ -16,6 +16,10 @@ const MODULES: &str = "usr/lib/modules";
 const GRUB_MENU: &str = "boot/grub/grub.cfg";
 /// Exists if proxmox-boot-tool manages the boot.
 const ESP_LIST: &str = "etc/kernel/proxmox-boot-uuids";
+const PIN: &str = "etc/kernel/proxmox-boot-pin";
+const NEXT_BOOT_PIN: &str = "etc/kernel/next-boot-pin";
+/// Each `proxmox-boot-tool refresh` and each new kernel writes this file again, before the ESPs.
+const REFRESHED: &str = "etc/apt/apt.conf.d/76pveconf";
 /// The vendor id of the firmware's own variables.
 const EFI_GLOBAL: &str = "8be4df61-93ca-11d2-aa0d-00e098032b8c";
 const MAX_VARIABLE_BYTES: u64 = 4 << 10;
@@ -31,10 +35,10 @@ pub(super) fn read(files: &mut Files<'_>, has_esp: bool) -> Result<Option<Kernel
     if installed.is_empty() && loader.kind == LoaderKind::Other {
         return Ok(None);
     }
-    let once = files.line("etc/kernel/next-boot-pin")?;
+    let once = files.line(NEXT_BOOT_PIN)?;
     let mut kernels = Kernels {
         running_initrd_bytes: files.size(&format!("boot/initrd.img-{running}"))?,
-        pinned: once.or(files.line("etc/kernel/proxmox-boot-pin")?),
+        pinned: once.or(files.line(PIN)?),
         running,
         installed,
         loader,
@@ -168,6 +172,10 @@ fn loader(files: &mut Files<'_>, has_esp: bool) -> Result<Loader, NotRead> {
     };
     if let Some(uuids) = files.text(ESP_LIST)? {
         loader.kind = LoaderKind::BootTool;
+        let written_at = |path: &str| files.host.written_at(path);
+        let pinned_at = written_at(NEXT_BOOT_PIN).or(written_at(PIN));
+        let times = pinned_at.zip(written_at(REFRESHED));
+        loader.has_unapplied_pin = times.is_some_and(|(pinned, refreshed)| pinned > refreshed);
         for uuid in uuids.split_whitespace().map(str::to_owned) {
             let exists = files.has_device(&format!("disk/by-uuid/{uuid}"))?;
             loader.esps.push(Esp { uuid, exists });

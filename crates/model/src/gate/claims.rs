@@ -66,7 +66,14 @@ impl Claims {
             claims.next_boot = next_boot(case);
         }
         claims.unknowable = if request.things.is_empty() {
-            request.action.stops_guests().then(|| "firmware".to_owned())
+            let boots = case.targets().filter_map(|node| node.boot());
+            let mut kernels = boots.filter_map(|boot| boot.kernels.as_ref());
+            let unread =
+                match kernels.any(|it| it.loader.kind == facts::kernel::LoaderKind::BootTool) {
+                    true => "firmware; what proxmox-boot-tool last wrote to the boot partitions",
+                    false => "firmware",
+                };
+            request.action.stops_guests().then(|| unread.to_owned())
         } else {
             Some(format!("the return of {}", enumerated(&request.things)))
         };

@@ -4,6 +4,7 @@ use super::case::Case;
 use super::verdict::Reason;
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
+use crate::purpose::Purpose;
 use crate::text::Text;
 use crate::topology::{ServicePlace, SharedService, claims, place};
 use facts::name::NodeName;
@@ -25,6 +26,21 @@ pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) {
         );
         reasons.push(Reason::warning(ReasonKind::QdeviceHere, subject, text));
     }
+    if place == Some(ServicePlace::External) && is_qnetd_only_inferred(case) {
+        let detail = "whether the router to qnetd leads back to a guest with an unknown address";
+        let text = Text::new("not checked", detail.to_owned());
+        reasons.push(Reason::note(ReasonKind::NotChecked, Thing::Qdevice, text));
+    }
+}
+
+/// Whether qnetd is behind a router, and nobody has declared its place.
+fn is_qnetd_only_inferred(case: &Case<'_>) -> bool {
+    let scene = case.scene;
+    let graph = scene.cluster.graph(scene.now);
+    let needs = (graph.nodes.values()).filter_map(|it| it.need(&Purpose::Qdevice));
+    let mut paths = needs.flat_map(|need| &need.paths);
+    scene.site.place_of(SharedService::Qdevice).is_none()
+        && paths.any(|path| !path.is_backup && path.gateway.is_some())
 }
 
 fn collector(case: &Case<'_>) -> Option<Reason> {

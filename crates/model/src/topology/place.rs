@@ -103,7 +103,7 @@ fn hosts_of_qnetd(cluster: &Cluster, now: Now) -> Vec<NodeName> {
         let mut own = links.flat_map(|link| link.addresses.iter().flatten());
         let is_own = own.any(|one| Some(one.address) == address);
         let is_in_guest = fresh.guests().is_some_and(|it| it.with_qnetd.is_some());
-        // No node sees the hardware address behind a router, but a container's file has its address.
+        // No node sees the hardware address behind a router, but a guest's file can have its address.
         let guests = fresh.guests().into_iter().flat_map(|it| &it.here);
         let running = guests.filter(|it| it.running != Some(false));
         let mut addresses = running
@@ -131,6 +131,13 @@ fn is_qnetd_outside(cluster: &Cluster, now: Now) -> bool {
             .flat_map(|node| node.links().into_iter().flatten());
         links.any(|link| link.mac.as_ref() == Some(mac))
     };
+    let can_lead_to_guest = |path: &Path| {
+        let reports = nodes.iter().filter_map(|node| node.guests());
+        let guests = reports.flat_map(|it| &it.here);
+        let mut running = guests.filter(|it| it.running != Some(false));
+        graph.nodes.values().any(has_guests_behind_router)
+            || running.any(|guest| hints_at_qnetd(guest, path.destination))
+    };
     let sees_it_outside = |name: NodeName| {
         let node = graph
             .nodes
@@ -141,7 +148,7 @@ fn is_qnetd_outside(cluster: &Cluster, now: Now) -> bool {
             let mac = path.neighbour(routes).and_then(|it| it.mac.as_ref());
             mac.is_some_and(|mac| !is_of_node(mac))
                 && path.hosts.is_empty()
-                && (path.gateway.is_none() || !graph.nodes.values().any(has_guests_behind_router))
+                && (path.gateway.is_none() || !can_lead_to_guest(path))
         };
         let paths = node.need(&Purpose::Qdevice)?.paths.iter();
         let active = Vec::from_iter(paths.filter(|it| !it.is_backup));
@@ -166,6 +173,22 @@ fn has_guests_behind_router(node: &GraphNode) -> bool {
     };
     let mut networks = node.needs.iter().filter(is_of_guests);
     networks.any(|need| !need.guests.is_empty() && !need.stacks().all(is_own))
+}
+
+/// Returns whether a guest is named after qnetd, or has an address next to qnetd's. The latter shows
+/// that qnetd's subnet reaches the guests' bridges, even without a VLAN of its own.
+fn hints_at_qnetd(guest: &Guest, qnetd: Option<IpAddr>) -> bool {
+    let name = guest.config.as_ref().and_then(|it| it.name.as_deref());
+    let name = name.unwrap_or_default().to_ascii_lowercase();
+    let is_near = |address: &IpAddr| match (*address, qnetd) {
+        (IpAddr::V4(one), Some(IpAddr::V4(other))) => one.to_bits() >> 8 == other.to_bits() >> 8,
+        (IpAddr::V6(one), Some(IpAddr::V6(other))) => one.to_bits() >> 64 == other.to_bits() >> 64,
+        _ => false,
+    };
+    ["qnet", "qdev", "quorum"]
+        .iter()
+        .any(|it| name.contains(*it))
+        || cards(guest).any(|(card, _)| card.addresses.iter().any(is_near))
 }
 
 #[cfg(test)]

@@ -104,6 +104,23 @@ fn boot_tool_starts_the_pinned_or_newest_kernel() {
 }
 
 #[test]
+fn pin_is_unapplied_until_the_next_refresh() {
+    let tree = Tree::with(&[RUNNING, UPDATE]);
+    tree.put("etc/kernel/proxmox-boot-uuids", "AAAA-0001\n");
+    let is_unapplied_after = |path: &str, at_s: u64| {
+        tree.put(path, RUNNING);
+        let at = std::time::UNIX_EPOCH + std::time::Duration::from_secs(at_s);
+        let file = fs::File::open(tree.0.path().join(path)).unwrap();
+        file.set_modified(at).unwrap();
+        tree.read().loader.has_unapplied_pin
+    };
+    assert!(!is_unapplied_after("etc/apt/apt.conf.d/76pveconf", 100));
+    assert!(is_unapplied_after("etc/kernel/proxmox-boot-pin", 200));
+    assert!(!is_unapplied_after("etc/apt/apt.conf.d/76pveconf", 300));
+    assert!(is_unapplied_after("etc/kernel/next-boot-pin", 400));
+}
+
+#[test]
 fn grub_starts_what_its_menu_says() {
     let tree = Tree::with_grub();
     tree.put("etc/kernel/proxmox-boot-pin", UPDATE);

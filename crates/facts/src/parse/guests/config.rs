@@ -5,6 +5,9 @@
 //! snapshot or pending changes. Only the keys below are read, because others can contain passwords,
 //! keys or private notes.
 
+use core::net::IpAddr;
+use std::collections::BTreeMap;
+
 use crate::guests::{
     DiskOrigin, GuestConfig, GuestDisk, GuestKind, GuestLock, GuestNet, Passthrough, StartFile,
 };
@@ -30,6 +33,8 @@ const PLAIN: &[&str] = &[
     "cicustom",
     "delete",
 ];
+/// The prefix of the keys with cloud-init's addresses. `ipconfig0` is for `net0`.
+const IP_CONFIG: &str = "ipconfig";
 /// The host devices whose keys have no number.
 const SINGLE_DEVICES: &[&str] = &["ivshmem", "amd-sev", "intel-tdx"];
 const DISKS: &[&str] = &[
@@ -42,6 +47,7 @@ pub fn is_read(key: &str) -> bool {
     PLAIN.contains(&key)
         || SINGLE_DEVICES.contains(&key)
         || key == "rootfs"
+        || key.starts_with(IP_CONFIG)
         || numbered(key).is_some()
 }
 
@@ -57,6 +63,7 @@ pub fn parse(kind: &GuestKind, text: &str) -> Parsed<GuestConfig> {
     let mut config = GuestConfig::default();
     let mut bad_lines = BadLines::default();
     let mut section = None;
+    let mut ip_configs: BTreeMap<&str, &str> = BTreeMap::new();
     for line in lines(text) {
         if let Some(name) = line.text.strip_prefix('[') {
             section = Some(name.trim_end().trim_end_matches(']'));
@@ -68,6 +75,7 @@ pub fn parse(kind: &GuestKind, text: &str) -> Parsed<GuestConfig> {
         match section {
             None => {
                 take(&mut config, kind, line, (key, value), &mut bad_lines);
+                ip_configs.extend(key.strip_prefix(IP_CONFIG).map(|number| (number, value)));
                 for file in start_files(key, value) {
                     keep(&mut config.files, file, line, &mut bad_lines);
                 }
@@ -101,6 +109,11 @@ pub fn parse(kind: &GuestKind, text: &str) -> Parsed<GuestConfig> {
     config
         .files
         .retain(|it| has_cloud_init || !it.is_for_cloud_init());
+    for net in config.nets.iter_mut().filter(|_| has_cloud_init) {
+        if let Some(value) = ip_configs.get(net.slot.trim_start_matches("net")) {
+            net.addresses = addresses(value);
+        }
+    }
     bad_lines.with(config)
 }
 
@@ -255,11 +268,15 @@ fn net(slot: &str, value: &str, line: Line<'_>, bad_lines: &mut BadLines) -> Gue
             .and_then(|mtu| mtu.parse().ok())
             .filter(|mtu| *mtu > 1),
         is_unplugged: set(value, "link_down") == Some(true),
-        addresses: ["ip", "ip6"]
-            .into_iter()
-            .filter_map(|key| property(value, key)?.split('/').next()?.parse().ok())
-            .collect(),
+        addresses: addresses(value),
     }
+}
+
+fn addresses(value: &str) -> Vec<IpAddr> {
+    ["ip", "ip6"]
+        .into_iter()
+        .filter_map(|key| property(value, key)?.split('/').next()?.parse().ok())
+        .collect()
 }
 
 /// Parses `mapping=gpu,pcie=1`, `0000:01:00,pcie=1` or `host=1234:5678`. Returns `None` for `spice`

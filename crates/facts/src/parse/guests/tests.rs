@@ -211,6 +211,18 @@ fn bad_value_is_unknown_and_reported() {
 }
 
 #[test]
+fn cloud_init_gives_a_card_its_address() {
+    let cards = "ipconfig1: ip=10.30.0.4/24,gw=10.30.0.1\nnet0: bridge=a\nnet1: bridge=b\n";
+    let addresses = |text: &str| {
+        let nets = machine(text).nets;
+        format!("{:?} {:?}", nets[0].addresses, nets[1].addresses)
+    };
+    assert_eq!(addresses(cards), "[] []", "without a cloud-init drive");
+    let drive = "ide2: local-lvm:vm-100-cloudinit,media=cdrom\n";
+    assert_eq!(addresses(&format!("{drive}{cards}")), "[] [10.30.0.4]");
+}
+
+#[test]
 fn line_endings_do_not_matter() {
     assert_eq!(machine(&MACHINE.replace('\n', "\r\n")), machine(MACHINE));
     assert_eq!(machine(MACHINE.trim_end()), machine(MACHINE));

@@ -106,6 +106,29 @@ fn routed_qnetd_can_be_a_guest_in_another_vlan() {
 }
 
 #[test]
+fn routed_qnetd_can_be_a_guest_on_the_nodes_own_bridge() {
+    let mut fixture = with_qnetd(stock(2), FAR, GATEWAY);
+    let reasons = reboot(&fixture, "pve-01").reasons;
+    assert!(reasons.iter().any(
+        |it| it.kind == ReasonKind::NotChecked && it.subject == crate::finding::Thing::Qdevice
+    ));
+
+    let mut named = fixture.clone();
+    named.edit("pve-01", |report| {
+        let guest = &mut value(&mut report.guests).here[0];
+        guest.config.as_mut().unwrap().name = Some("QDevice-1".to_owned());
+    });
+    assert_eq!(answers(&named), [Answer::Warn; 2]);
+
+    for (address, answer) in [("10.10.0.77", Answer::Go), ("192.0.2.8", Answer::Warn)] {
+        fixture.edit("pve-01", |report| {
+            card(report).addresses = vec![ip(address)]
+        });
+        assert_eq!(answers(&fixture), [answer; 2], "{address}");
+    }
+}
+
+#[test]
 fn router_that_is_a_guest_or_a_node_proves_nothing() {
     let mut fixture = with_qnetd(stock(2), FAR, GATEWAY);
     let entry = neighbour(GATEWAY, "vmbr0", GUEST);

@@ -27,6 +27,12 @@ pub(super) fn problems(boot: &Boot, kernels: &Kernels) -> Vec<Problem> {
             "Pin an installed kernel with `proxmox-boot-tool kernel pin`, or run `proxmox-boot-tool kernel unpin`.",
         ));
     }
+    if kernels.loader.has_unapplied_pin {
+        problems.push(MightFail.because(
+            "a kernel was pinned after the last refresh of the boot partitions, so another one can boot",
+            "Run `proxmox-boot-tool refresh`.",
+        ));
+    }
     let mut all = boot.file_systems.iter().flatten();
     let root = all.find(|it| it.mount_point == "/");
     let lack = if next.image_bytes.is_none_or(|bytes| bytes == 0) {

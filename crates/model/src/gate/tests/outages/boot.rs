@@ -178,6 +178,9 @@ fn next_kernel_was_incomplete() {
             }]);
         });
     }
+    check(Answer::Warn, "pinned after the last refresh", |report| {
+        kernels(report).loader.has_unapplied_pin = true;
+    });
     check(Answer::Warn, "5.15.0-1-pve is pinned", |report| {
         kernels(report).pinned = Some("5.15.0-1-pve".to_owned());
     });
