@@ -7,8 +7,11 @@ use crate::cluster::FreshNode;
 use crate::cluster::witness::{self, Topic};
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
+use crate::purpose::Purpose;
 use crate::rule::membership;
 use crate::text::Text;
+use crate::topology::{Need, StackPort, SwitchBasis, Topology};
+use crate::whatif::Part;
 use facts::name::NodeName;
 use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
@@ -213,6 +216,10 @@ fn down(case: &Case<'_>, name: &NodeName) -> Reason {
         (false, _) => (Weight::Blocker, "this would be the second node down"),
         // The simulation covers its guests, and the switch can be what needs the repair.
         (true, Some(_)) => (Weight::Warning, "this would be a second fault at once"),
+        (true, None) if is_spared(case, name) => (
+            Weight::Warning,
+            "this would be a second fault at once, but its guests last used other switches",
+        ),
         (true, None) => (
             Weight::Blocker,
             "guests that still run there could lose their network",
@@ -234,6 +241,52 @@ fn down(case: &Case<'_>, name: &NodeName) -> Reason {
     .remedy(format!(
         "Bring {name} back first: check its console, and `systemctl status corosync` there."
     ))
+}
+
+/// Whether the request takes down only switches that a silent node last used for nothing but
+/// corosync. Its last known paths can show that nothing gets worse, but never that they work.
+fn is_spared(case: &Case<'_>, name: &NodeName) -> bool {
+    let scene = case.scene;
+    let topology = Topology::from_cluster(scene.cluster, scene.now, scene.site);
+    // An LACP system can stand for several switches.
+    let switches = || {
+        topology
+            .switches
+            .iter()
+            .filter(|(_, it)| it.basis != SwitchBasis::Lacp)
+    };
+    let mut taken = Vec::new();
+    for part in &case.request.things {
+        let Part::Switch(asked) = part else {
+            return false;
+        };
+        let before = taken.len();
+        let named = switches().filter(|(id, it)| id.0 == *asked || it.label == *asked);
+        taken.extend(named);
+        if taken.len() == before {
+            return false;
+        }
+    }
+    let is_elsewhere = |port: &StackPort| {
+        let declared = scene.site.switch_of(name, &port.name).map(|it| &it.name);
+        let node = scene.cluster.nodes.get(name);
+        let seen = node.and_then(|it| it.past.ports.get(&port.name)?.chassis.as_ref());
+        let own = declared.or(seen.map(|it| &it.id));
+        // A declared switch and a chassis from LLDP can be the same device.
+        switches().any(|(id, it)| {
+            Some(&id.0) == own
+                && taken
+                    .iter()
+                    .all(|(other, of)| *other != id && of.basis == it.basis)
+        })
+    };
+    let is_kept = |need: &Need| {
+        let mut ports = need.stacks().flat_map(|stack| &stack.ports);
+        matches!(need.purpose, Purpose::Corosync(_))
+            || (need.is_traced() && ports.all(is_elsewhere))
+    };
+    let node = topology.graph.nodes.get(name);
+    node.is_some_and(|it| it.is_complete && it.needs.iter().all(is_kept))
 }
 
 fn power(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {

@@ -546,7 +546,7 @@ fn with_manual_mount() -> ClusterFixture {
 }
 
 #[test]
-fn node_that_is_out_blocks_a_switch_only_while_it_is_silent() {
+fn node_that_is_out_blocks_a_switch_only_if_its_guests_may_need_it() {
     let mut fixture = layout(
         5,
         &format!("{STOCK}{SEPARATE}"),
@@ -587,6 +587,13 @@ fn node_that_is_out_blocks_a_switch_only_while_it_is_silent() {
         Answer::NoGo,
         ReasonKind::NodeDown,
     );
+    // Its last known paths use this switch only for corosync.
+    let verdict = take_down(&fixture, "sw-c");
+    let down = verdict
+        .reasons
+        .iter()
+        .find(|it| it.kind == ReasonKind::NodeDown);
+    assert_eq!(down.unwrap().weight, crate::gate::Weight::Warning);
 }
 
 #[test]
