@@ -3,6 +3,7 @@
 use super::NodeThresholds;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::kind::ReasonKind;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::{Facts as _, Family};
@@ -14,7 +15,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     // The lost link has its own alert.
     urgency: Urgency::WeakPoint,
     maintenance: InMaintenance::NeverExpected,
-    gate: GateEffect::Ignore,
+    gate: GateEffect::Note(ReasonKind::WeakPoint),
     acceptable: false,
     recovery: "frame tests are no longer stopped",
 });
