@@ -101,6 +101,18 @@ impl Cabling {
         self.switch(id).map_or(id, |switch| &switch.name)
     }
 
+    /// The word for this switch in a command: its name, unless that is ambiguous or has a separator.
+    pub(crate) fn argument<'a>(&'a self, id: &'a str) -> &'a str {
+        let name = self.label(id);
+        let mut others = self.switches.iter().filter(|switch| switch.id != id);
+        let is_shared = others.any(|switch| switch.name == name || switch.id == name);
+        if is_shared || name.contains([',', '/']) || name.starts_with('-') {
+            id
+        } else {
+            name
+        }
+    }
+
     /// The display name of a port's switch.
     pub(crate) fn switch_name(&self, port: &CablingPort) -> &str {
         let switch = port.switch.as_ref().and_then(|id| self.switch(id));

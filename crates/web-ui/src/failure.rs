@@ -93,10 +93,10 @@ pub(crate) fn names(failures: &[Failure], cabling: &Cabling) -> String {
 }
 
 /// Returns the `quorate what-if` command that simulates these failures.
-pub(crate) fn command(failures: &[Failure]) -> String {
+pub(crate) fn command(failures: &[Failure], cabling: &Cabling) -> String {
     let parts = failures.iter().filter_map(|failure| failure.part.as_ref());
     let mut options: Vec<(&str, Vec<String>)> = Vec::new();
-    for (name, value) in parts.map(option) {
+    for (name, value) in parts.map(|part| option(part, cabling)) {
         match options.iter_mut().find(|(known, _)| *known == name) {
             Some((_, values)) => values.extend(value),
             None => options.push((name, Vec::from_iter(value))),
@@ -116,13 +116,16 @@ pub(crate) fn command(failures: &[Failure]) -> String {
 }
 
 /// The option of `quorate what-if` for this part, with its value if it takes one.
-fn option(part: &Part) -> (&'static str, Option<String>) {
+fn option(part: &Part, cabling: &Cabling) -> (&'static str, Option<String>) {
     match part {
         Part::Node(name) => ("--down", Some(name.clone())),
-        Part::Switch(id) => ("--switch", Some(id.clone())),
+        Part::Switch(id) => ("--switch", Some(cabling.argument(id).to_owned())),
         Part::LacpSystem(id) => ("--lacp-system", Some(id.clone())),
         Part::Interface(interface) => ("--nic", Some(interface.to_string())),
-        Part::SwitchLink(link) => ("--switch-link", Some(link.to_string())),
+        Part::SwitchLink(link) => {
+            let (one, other) = (cabling.argument(&link.one), cabling.argument(&link.other));
+            ("--switch-link", Some(format!("{one}/{other}")))
+        }
         Part::Network(link) => ("--network", Some(link.to_string())),
         Part::Vlan(id) => ("--vlan", Some(id.to_string())),
         Part::Qdevice(Absent {}) => ("--qdevice", None),
@@ -150,13 +153,18 @@ mod tests {
         let failures = from_words(&words);
         let back: Vec<String> = failures.iter().filter_map(word).collect();
         assert_eq!(back, words);
+        let mut cabling = Cabling::default();
+        cabling.switches.push(crate::cabling::CablingSwitch {
+            id: "aa:bb:cc:00:11:22".to_owned(),
+            name: "sw-b".to_owned(),
+        });
         assert_eq!(
-            command(&from_words(&["pve-01", "pve-02", "switch:sw a"])),
+            command(&from_words(&["pve-01", "pve-02", "switch:sw a"]), &cabling),
             "quorate what-if --down pve-01,pve-02 --switch 'sw a'"
         );
         assert_eq!(
-            command(&failures),
-            "quorate what-if --down pve-01 --switch 'sw a,aa:bb:cc:00:11:22' --lacp-system \
+            command(&failures, &cabling),
+            "quorate what-if --down pve-01 --switch 'sw a,sw-b' --lacp-system \
              02:00:00:00:00:01 --nic pve-01/eno1 --network 1 --vlan 20 --qdevice \
              --unknown-switches --mute"
         );

@@ -156,7 +156,10 @@ impl ThingPage<'_> {
         match &self.take_down.target {
             TakeDownTarget::Node(name) => format!("quorate check {name}"),
             TakeDownTarget::Switch { id, .. } => {
-                format!("quorate check --switch {}", text::quoted(id))
+                format!(
+                    "quorate check --switch {}",
+                    text::quoted(self.cabling.argument(id))
+                )
             }
         }
     }

@@ -242,7 +242,7 @@ impl WhatIfPage<'_> {
     }
 
     fn command(&self) -> String {
-        failure::command(self.failures)
+        failure::command(self.failures, self.cabling)
     }
 
     /// The failures that would make it worse. Each links to the page with it added.

@@ -33,6 +33,8 @@ mod witnesses;
 
 use crate::finding::{Finding, Thing};
 use crate::scene::Scene;
+use crate::topology::Topology;
+use crate::whatif::Part;
 use case::Case;
 use claims::{Claims, Proven};
 use facts::name::NodeName;
@@ -54,12 +56,44 @@ pub use verdict::{Reason, ReasonEvidence, Unavailable, VALID_MS, Verdict, Weight
 /// Judges a request, without side effects. The caller passes the rules' findings as `found`,
 /// because some rules need history that a snapshot of the cluster lacks.
 pub fn check(scene: &Scene<'_>, found: &[Finding], request: &Request) -> Verdict {
-    judge(&Case::new(scene, request, false), found)
+    let request = with_switch_names(scene, request);
+    judge(&Case::new(scene, &request, false), found)
 }
 
 /// Like `check`, for the holder of the lease on these nodes. The holder's own lease does not block.
 pub fn check_as_holder(scene: &Scene<'_>, found: &[Finding], request: &Request) -> Verdict {
-    judge(&Case::new(scene, request, true), found)
+    let request = with_switch_names(scene, request);
+    judge(&Case::new(scene, &request, true), found)
+}
+
+/// Replaces each switch's id by its name, if that means the same switch to the topology and to the
+/// lease. An id from LLDP is a hardware address, which nobody recognises.
+fn with_switch_names(scene: &Scene<'_>, request: &Request) -> Request {
+    if request.things.is_empty() {
+        return request.clone();
+    }
+    let switches = Topology::from_cluster(scene.cluster, scene.now, scene.site).switches;
+    let lease = scene.leases.and_then(|leases| leases.current());
+    let named = |part: &Part| -> Option<Part> {
+        let Part::Switch(asked) = part else {
+            return None;
+        };
+        let (_, switch) = switches.iter().find(|(id, _)| id.0 == *asked)?;
+        let name = &switch.label;
+        let namesakes = switches
+            .iter()
+            .filter(|(id, it)| id.0 == *name || it.label == *name);
+        let named = Part::Switch(name.clone());
+        let is_same_lease = lease.is_none_or(|it| it.is_of(part) == it.is_of(&named));
+        (namesakes.count() == 1 && is_same_lease).then_some(named)
+    };
+    let things = request.things.iter();
+    Request {
+        things: things
+            .map(|part| named(part).unwrap_or_else(|| part.clone()))
+            .collect(),
+        ..request.clone()
+    }
 }
 
 fn judge(case: &Case<'_>, found: &[Finding]) -> Verdict {

@@ -24,6 +24,18 @@ fn port(node: &str, port: &str) -> Part {
 }
 
 #[test]
+fn switch_is_named_even_if_asked_by_its_id() {
+    let fixture = separate();
+    let topology =
+        crate::topology::Topology::from_cluster(&fixture.cluster, fixture.now, &fixture.site);
+    assert!(topology.switches.iter().any(|(id, it)| id.0 != it.label));
+    for (id, switch) in &topology.switches {
+        let by_name = take_down(&fixture, &switch.label).sentence();
+        assert_eq!(take_down(&fixture, &id.0).sentence(), by_name);
+    }
+}
+
+#[test]
 fn healthy_layouts_are_quiet_and_safe_to_reboot() {
     let layouts = [
         stock(3),
