@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use facts::name::{IfaceName, LinkNumber};
+use facts::name_list;
 
 /// The purpose of a need. Messages list purposes in this order.
 #[derive(
@@ -75,14 +76,52 @@ impl fmt::Display for Purpose {
     }
 }
 
+/// Names each purpose. The VLANs of one bridge share a name: `guest VLANs 30..32 on vmbr0`.
+pub fn names<'a>(purposes: impl IntoIterator<Item = &'a Purpose>) -> Vec<String> {
+    let mut purposes: Vec<&Purpose> = purposes.into_iter().collect();
+    purposes.dedup();
+    let tag = |purpose: &Purpose| match purpose {
+        Purpose::Guests { bridge, vlan } => vlan.map(|vlan| (bridge.clone(), vlan)),
+        _ => None,
+    };
+    let bridge = |purpose: &Purpose| tag(purpose).map(|(bridge, _)| bridge);
+    let runs = purposes.chunk_by(|one, next| bridge(one).is_some() && bridge(one) == bridge(next));
+    let names = runs.filter_map(|run| {
+        let first = *run.first()?;
+        let vlans = run.iter().filter_map(|it| Some(tag(it)?.1));
+        Some(match bridge(first).filter(|_| run.len() > 1) {
+            Some(bridge) => format!("guest VLANs {} on {bridge}", name_list::listed(vlans)),
+            None => first.to_string(),
+        })
+    });
+    names.collect()
+}
+
 /// Lists the first few purposes, and counts the rest.
 pub fn listed<'a>(purposes: impl IntoIterator<Item = &'a Purpose>) -> String {
     const MAX_NAMED: usize = 3;
-    let mut names: Vec<String> = purposes.into_iter().map(ToString::to_string).collect();
-    names.dedup();
+    let mut names = names(purposes);
     if names.len() > MAX_NAMED + 1 {
         let more = names.split_off(MAX_NAMED).len();
         names.push(format!("{more} more"));
     }
     facts::name::enumerated(names)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn vlans_of_one_bridge_are_a_range() {
+        let guests = |(bridge, vlan): (&str, u16)| Purpose::Guests {
+            bridge: IfaceName::new(bridge).unwrap(),
+            vlan: Some(vlan),
+        };
+        let all = [("vmbr0", 30), ("vmbr0", 31), ("vmbr0", 32), ("vmbr1", 33)].map(guests);
+        assert_eq!(
+            listed(&all),
+            "guest VLANs 30..32 on vmbr0 and guest VLAN 33 on vmbr1"
+        );
+    }
 }

@@ -3,7 +3,6 @@
 
 use askama::Template;
 use askama::filters::Safe;
-use facts::name_list::listed;
 use model::purpose::Purpose;
 
 use crate::cabling::{Cabling, CablingNode, CablingPort};
@@ -106,21 +105,6 @@ impl Uplink<'_> {
         let mut purposes = Vec::from_iter(self.ports.iter().flat_map(|port| &port.purposes));
         purposes.sort();
         purposes.dedup();
-        let tag = |purpose: &Purpose| match purpose {
-            Purpose::Guests { bridge, vlan } => vlan.map(|vlan| (bridge.clone(), vlan)),
-            _ => None,
-        };
-        let bridge = |purpose: &Purpose| tag(purpose).map(|(bridge, _)| bridge);
-        let runs =
-            purposes.chunk_by(|one, next| bridge(one).is_some() && bridge(one) == bridge(next));
-        let names = runs.filter_map(|run| {
-            let first = *run.first()?;
-            let vlans = run.iter().filter_map(|it| Some(tag(it)?.1));
-            Some(match bridge(first).filter(|_| run.len() > 1) {
-                Some(bridge) => format!("guest VLANs {} on {bridge}", listed(vlans)),
-                None => first.to_string(),
-            })
-        });
-        Vec::from_iter(names).join(", ")
+        model::purpose::names(purposes).join(", ")
     }
 }
