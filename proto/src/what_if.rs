@@ -25,6 +25,7 @@ impl From<Outcome> for v1::WhatIfResponse {
             unknowns: outcome.unknown,
             need_losses: outcome.needs.iter().map(need_loss).collect(),
             not_checked: outcome.not_checked,
+            consequences: outcome.consequences,
         }
     }
 }

@@ -4,7 +4,7 @@
 use askama::Template;
 use proto::v1::failure::Part;
 use proto::v1::{
-    Absent, ClusterStatus, Failure, Fencing, ListRisksResponse, Partition, Rank, WhatIfResponse,
+    Absent, ClusterStatus, Failure, ListRisksResponse, Partition, Rank, WhatIfResponse,
 };
 
 use crate::cabling::Cabling;
@@ -71,54 +71,6 @@ fn symbol_of(partition: &Partition) -> Symbol {
         Some(false) => Symbol::Bad,
         None => Symbol::Unknown,
     }
-}
-
-/// The simulated result for a set of nodes.
-struct Fate {
-    symbol: Symbol,
-    nodes: String,
-    words: String,
-}
-
-fn fate_of_parts(parts: &[Partition]) -> Option<Fate> {
-    let first = parts.first()?;
-    let nodes: Vec<&str> = parts
-        .iter()
-        .flat_map(|part| &part.nodes)
-        .map(String::as_str)
-        .collect();
-    let apart = match parts.len() {
-        1 => String::new(),
-        many if many == nodes.len() => "each alone, ".to_owned(),
-        many => format!("in {many} parts, "),
-    };
-    let reason = &first.reason;
-    Some(Fate {
-        symbol: symbol_of(first),
-        nodes: parts::names(&nodes),
-        words: match symbol_of(first) {
-            Symbol::Good => format!("{apart}quorate: {reason}"),
-            Symbol::Bad => format!("{apart}not quorate: {reason}"),
-            _ => format!("{apart}{reason}"),
-        },
-    })
-}
-
-fn fate_of_resets(resets: &[Fencing]) -> Option<Fate> {
-    let first = resets.first()?;
-    let nodes: Vec<&str> = resets.iter().map(|reset| reset.node.as_str()).collect();
-    let (symbol, verb) = match (first.is_certain, nodes.len()) {
-        (true, 1) => (Symbol::Bad, "resets itself"),
-        (true, _) => (Symbol::Bad, "reset themselves"),
-        (false, 1) => (Symbol::Unknown, "might reset itself"),
-        (false, _) => (Symbol::Unknown, "might reset themselves"),
-    };
-    let after_s = first.after_s;
-    Some(Fate {
-        symbol,
-        nodes: parts::names(&nodes),
-        words: format!("{verb} {after_s} s after corosync reports the loss, at the earliest (HA)"),
-    })
 }
 
 /// All single failures, worst first.
@@ -195,7 +147,8 @@ impl WhatIfPage<'_> {
             .iter()
             .flat_map(|matrix| &matrix.links);
         let links = links.map(|link| Part::Network(link.link));
-        let parts = links.chain([Part::Qdevice(Absent {})]);
+        let has_qdevice = self.status.subsystems.iter().any(|it| it.name == "QDevice");
+        let parts = links.chain(has_qdevice.then_some(Part::Qdevice(Absent {})));
         let other = |part: Part| {
             let is_down = self
                 .failures
@@ -212,23 +165,6 @@ impl WhatIfPage<'_> {
             )
         };
         parts.map(other).collect()
-    }
-
-    /// Returns the simulated results as lines. Partitions with the same result share a line.
-    fn fates(&self) -> Vec<Fate> {
-        let Ok(outcome) = self.played else {
-            return Vec::new();
-        };
-        let alike = |one: &Partition, next: &Partition| {
-            (&one.quorate, &one.reason) == (&next.quorate, &next.reason)
-        };
-        let parts = outcome.partitions.chunk_by(alike);
-        let mut fates: Vec<Fate> = parts.filter_map(fate_of_parts).collect();
-        let alike = |one: &Fencing, next: &Fencing| {
-            (one.after_s, one.is_certain) == (next.after_s, next.is_certain)
-        };
-        fates.extend(outcome.fencing.chunk_by(alike).filter_map(fate_of_resets));
-        fates
     }
 
     /// The result for each node, for the map.

@@ -6037,6 +6037,9 @@ pub struct WhatIfResponse {
     /// The things that no simulation can tell, for people.
     #[prost(string, repeated, tag = "13")]
     pub not_checked: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The consequences alone, one clause each, for people: `quorum is kept: 7 of 8 votes, 5 needed`.
+    #[prost(string, repeated, tag = "14")]
+    pub consequences: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A storage, or a network other than corosync's, that running nodes lose.
 #[derive(serde::Serialize, schemars::JsonSchema)]

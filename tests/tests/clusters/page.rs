@@ -213,12 +213,15 @@ fn check_page_matches_cli(cluster: &TestCluster, browser: &Browser) {
         let options = drawn.iter().flat_map(|(_, option)| option).copied();
         let asked: Vec<&str> = ["what-if", "--json"].into_iter().chain(options).collect();
         let played = json(&ask(cluster, &asked));
-        let sentence = played["sentence"].as_str().unwrap();
+        let consequences = played["consequences"].as_array().unwrap();
+        assert!(!consequences.is_empty(), "{address}");
         let shown = browser
             .value("(document.getElementById('outcome') ?? document.body).innerText")
             .unwrap();
-        let is_same = shown.as_str().unwrap().contains(sentence);
-        assert!(is_same, "{address}: {sentence}: {shown}");
+        for words in consequences {
+            let is_shown = shown.as_str().unwrap().contains(words.as_str().unwrap());
+            assert!(is_shown, "{address}: {words}: {shown}");
+        }
     }
 }
 

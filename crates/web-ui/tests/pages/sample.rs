@@ -498,6 +498,7 @@ fn dead_switch() -> Sample {
     };
     sample.played = v1::WhatIfResponse {
         sentence: format!("If switch sw-a dies, {lost}."),
+        consequences: lost.split("; ").map(str::to_owned).collect(),
         rank: v1::Rank::QuorumLostEverywhere.into(),
         worst: v1::Rank::QuorumLostEverywhere.into(),
         partitions: nodes.iter().map(alone).collect(),

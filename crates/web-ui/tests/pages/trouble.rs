@@ -112,3 +112,10 @@ fn switches_are_shown_by_their_names() {
     );
     assert!(!text.contains("chassis"), "{text}");
 }
+
+#[test]
+fn what_if_lists_each_consequence_once() {
+    let text = words(&sample("dead-switch"), "/what-if");
+    assert_eq!(text.matches("reset themselves").count(), 1, "{text}");
+    assert!(!text.contains("qdevice"), "{text}");
+}
