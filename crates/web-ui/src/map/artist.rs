@@ -42,6 +42,15 @@ impl Spot {
         self
     }
 
+    /// Marks a switch or a bond if all of its ports are down.
+    pub(super) fn marked_if_dead(mut self, are_down: impl Iterator<Item = bool>) -> Self {
+        if are_down.min() == Some(true) {
+            self.kind.push_str(" is-down");
+            self.title.push_str("; no port has a link");
+        }
+        self
+    }
+
     /// The centre of the box, as SVG's `rotate` takes it.
     fn centre(&self) -> String {
         format!("{} {}", self.x + self.width / 2, self.y + self.height / 2)
@@ -108,7 +117,11 @@ impl Artist<'_> {
     pub(super) fn switches(&self) -> Vec<Spot> {
         let known = self.cabling.switches.iter().map(|switch| {
             let lines = vec![switch.name.clone(), self.traffic(Some(&switch.id))];
-            self.spot(Part::Switch(switch.id.clone()), lines.join(": "), lines)
+            let spot = self.spot(Part::Switch(switch.id.clone()), lines.join(": "), lines);
+            let current = self.cabling.nodes.iter().filter(|node| node.is_current);
+            let ports = current.flat_map(|node| &node.ports);
+            let own = ports.filter(|port| port.switch.as_ref() == Some(&switch.id));
+            spot.marked_if_dead(own.map(|port| port.is_up == Some(false)))
         });
         let mut ports = self.cabling.nodes.iter().flat_map(|node| &node.ports);
         let unknown = ports.any(|port| port.switch.is_none()).then(|| {
@@ -166,7 +179,7 @@ impl Artist<'_> {
     }
 
     /// The port's state, including the effect of simulated failures.
-    fn state(&self, node: &CablingNode, port: &CablingPort) -> &'static str {
+    pub(super) fn state(&self, node: &CablingNode, port: &CablingPort) -> &'static str {
         let parts = [
             Part::Node(node.name.clone()),
             Part::Interface(interface(node, &port.name)),

@@ -17,7 +17,9 @@ impl Artist<'_> {
         let rows = MapRows::of(self.cabling);
         let width = GRID_LEFT + GRID_COLUMN * size(nodes.len());
         let mut drawing = Drawing::new(width, rows.end(), self.marks.stays);
-        for (spot, row) in self.switches().into_iter().zip(0..) {
+        for (mut spot, row) in self.switches().into_iter().zip(0..) {
+            // There is room for the name only. The title still lists the traffic.
+            spot.lines.truncate(1);
             let spot = Spot {
                 y: rows.top(row),
                 width: GRID_LEFT - 10,
@@ -68,8 +70,7 @@ impl MapRows {
             if *ports == 0 {
                 0
             } else {
-                // The switch's label has two lines.
-                (*ports).max(2) * GRID_STEP + 2
+                *ports * GRID_STEP + 2
             }
         };
         Self(max_ports.iter().map(height).collect())

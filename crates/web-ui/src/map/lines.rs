@@ -104,7 +104,8 @@ impl Artist<'_> {
                     height: BOND_HEIGHT,
                     ..self.interface(node, bond)
                 };
-                drawing.bonds.push(spot.fitted());
+                let are_down = ports.iter().map(|port| self.state(node, port) == "down");
+                drawing.bonds.push(spot.marked_if_dead(are_down).fitted());
             }
             x += PORT_GAP;
         }

@@ -119,3 +119,19 @@ fn what_if_lists_each_consequence_once() {
     assert_eq!(text.matches("reset themselves").count(), 1, "{text}");
     assert!(!text.contains("qdevice"), "{text}");
 }
+
+#[test]
+fn dead_switch_is_marked_on_both_maps() {
+    for address in ["/map", "/what-if"] {
+        let marked = |name: &str| {
+            html(&sample(name), address)
+                .matches("class=\"switch  is-down\"")
+                .count()
+        };
+        assert_eq!(
+            (marked("healthy"), marked("dead-switch")),
+            (0, 1),
+            "{address}"
+        );
+    }
+}
