@@ -3,9 +3,10 @@
 use std::fmt::Write as _;
 
 use askama::filters::Safe;
+use facts::name_list::group_by_words;
 use jiff::Timestamp;
 pub(crate) use proto::json::word as severity_word;
-use proto::v1::{Answer, Incident, PromiseState, Rank, Severity};
+use proto::v1::{Answer, Incident, PromiseState, Rank, Reason, Severity};
 use proto::verdict_layout::Row;
 
 use crate::text;
@@ -208,4 +209,15 @@ fn time(at: Timestamp, form: &str, words: &str) -> Html {
 /// Abbreviates a list of names with ranges: `pve-01..08`.
 pub(crate) fn names<S: AsRef<str>>(names: &[S]) -> String {
     facts::name_list::listed(names.iter().map(S::as_ref))
+}
+
+/// Returns a reason's evidence, with one line for nodes that saw the same.
+pub(crate) fn evidence(reason: &Reason) -> Vec<String> {
+    let mut lines = Vec::new();
+    for seen in group_by_words(&reason.evidence, |seen| (&seen.node, &seen.text)) {
+        let oldest_ms = seen.lines.iter().filter_map(|line| line.age_ms).max();
+        let age = text::ago(oldest_ms.unwrap_or_default());
+        lines.push(format!("{}: {} ({age})", seen.nodes, seen.words));
+    }
+    lines
 }

@@ -67,6 +67,20 @@ struct ReasonGroup<'a> {
     targets: Vec<&'a str>,
 }
 
+impl ReasonGroup<'_> {
+    /// Names the targets, or nothing if the headline starts with the only one.
+    fn who(&self, judged: &[(&str, &Verdict)]) -> String {
+        let names = judged.iter().map(|(name, _)| *name);
+        let others: Vec<&str> = names.filter(|name| !self.targets.contains(name)).collect();
+        match (self.targets.as_slice(), others.as_slice()) {
+            ([only], _) if self.first.headline.split(' ').next() == Some(*only) => String::new(),
+            ([_, _, ..], []) => "all".to_owned(),
+            ([_, _, _, ..], [other]) => format!("all but {other}"),
+            _ => parts::names(&self.targets),
+        }
+    }
+}
+
 impl TakeDownTarget {
     /// The display name.
     pub fn name(&self) -> &str {
@@ -184,10 +198,7 @@ impl NowPage<'_> {
         let more = shared.len().saturating_sub(MAX_REASONS);
         let reason = |group: &ReasonGroup<'_>| SharedReason {
             symbol: group.symbol,
-            who: match group.targets.len() {
-                all if all == judged.len() && all > 1 => "all".to_owned(),
-                _ => parts::names(&group.targets),
-            },
+            who: group.who(&judged),
             sentence: match group.is_uniform && !self.is_listed_above(group.first) {
                 true => group.first.text().attributed(),
                 false => group.first.headline.clone(),
