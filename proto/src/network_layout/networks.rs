@@ -28,7 +28,7 @@ impl Column {
     }
 }
 
-/// The columns between the nodes and their state. The last one gets the switch ports.
+/// The columns after the nodes and their state. The last one gets the switch ports.
 const COLUMNS: [Column; 7] = [
     Column::new("Interface", false, interfaces),
     Column::new("VLAN", true, vlans),
@@ -43,38 +43,49 @@ const COLUMNS: [Column; 7] = [
     Column::new("Switch", false, |it| per_port(&it.ports, table::far_end)),
 ];
 
-/// Says in one line how many networks and guest VLANs work.
+/// Says in one line how many networks and guest VLANs work, with the worst news first.
 pub fn summary(response: &GetNetworkResponse) -> Line {
     if response.networks.is_empty() {
         return Line::new("No network is known yet", Tone::Unknown);
     }
     let networks = Vec::from_iter(response.networks.iter().map(|it| it.state()));
     let vlans = Vec::from_iter(response.guest_vlans.iter().map(|it| it.state()));
-    let (mut parts, mut tone) = (Vec::new(), Tone::Good);
+    let mut parts = Vec::new();
     for (states, noun) in [(networks, "network"), (vlans, "guest VLAN")] {
         let mut counts = grouped(&states, |it| table::state(**it));
         counts.sort_by_key(|(line, _)| std::cmp::Reverse(line.tone));
-        tone = counts.iter().map(|(it, _)| it.tone).fold(tone, Ord::max);
+        let Some(((worst, those), milder)) = counts.split_first() else {
+            continue;
+        };
         let total = counted(states.len(), noun);
-        let each = counts.iter();
-        let each = Vec::from_iter(each.map(|(line, all)| format!("{} {}", all.len(), line.text)));
-        match counts.as_slice() {
-            [] => {}
-            [(line, _)] => parts.push(format!("{total} {}", line.text)),
-            _ => parts.push(format!("{total}: {}", each.join(", "))),
-        }
+        let mut words = vec![match milder {
+            [] => format!("{total} {}", worst.text),
+            _ => format!("{} of {total} {}", those.len(), worst.text),
+        }];
+        let faults = milder.iter().filter(|(line, _)| line.tone != Tone::Good);
+        words.extend(faults.map(|(line, all)| format!("{} {}", all.len(), line.text)));
+        parts.push(Line::new(words.join(", "), worst.tone));
     }
+    parts.sort_by_key(|line| std::cmp::Reverse(line.tone));
+    let mut tone = parts
+        .iter()
+        .map(|line| line.tone)
+        .fold(Tone::Good, Ord::max);
     if response.nodes.iter().any(|node| !node.is_current) {
         tone = tone.max(Tone::Unknown);
     }
-    Line::new(parts.join("; "), tone)
+    let texts = Vec::from_iter(parts.into_iter().map(|line| line.text));
+    Line::new(texts.join("; "), tone)
 }
 
 /// Lays out each network. An answer about one node also gets that node's addresses.
 pub fn networks(response: &GetNetworkResponse) -> Vec<Table> {
     let is_one_node = response.nodes.len() == 1;
+    // All tables have the state column or none has, so that their columns line up.
+    let is_mixed = |one: &Network| one.attachments.iter().any(|it| it.state != one.state);
+    let has_states = response.networks.iter().any(is_mixed);
     let all = response.networks.iter();
-    all.map(|it| network(it, is_one_node)).collect()
+    all.map(|it| network(it, is_one_node, has_states)).collect()
 }
 
 /// Lists the ports that belong to no network. It is no fault if they are down.
@@ -100,11 +111,10 @@ pub fn unused_ports(node: &NetworkNode) -> Option<Table> {
     })
 }
 
-fn network(network: &Network, is_one_node: bool) -> Table {
+fn network(network: &Network, is_one_node: bool, has_states: bool) -> Table {
     let all = &network.attachments;
     let values = |it: &Attachment| COLUMNS.map(|column| (column.cell)(it));
     let usual = COLUMNS.map(|column| usual(&column, all));
-    let has_states = all.iter().any(|it| it.state != network.state);
     let mut rows = Vec::new();
     for ((values, state), group) in grouped(all, |it| (values(it), it.state())) {
         let mut cells = Vec::from(values);
@@ -123,8 +133,11 @@ fn network(network: &Network, is_one_node: bool) -> Table {
             let address = only.and_then(|it| it.address.as_ref());
             nodes.extend(address.map(Line::plain));
         }
+        // The state comes early, so that a narrow screen shows it.
+        if has_states {
+            cells.insert(0, vec![table::state(state)]);
+        }
         cells.insert(0, nodes);
-        cells.extend(has_states.then(|| vec![table::state(state)]));
         let node = only.filter(|_| !is_one_node).map(|it| it.node.clone());
         rows.push(Row { node, cells });
     }
@@ -132,12 +145,12 @@ fn network(network: &Network, is_one_node: bool) -> Table {
     for it in all {
         notes.add(&it.node, it.state(), &it.problems, &it.findings);
     }
-    let heads = ["Nodes"].into_iter().chain(COLUMNS.map(|it| it.head));
+    let heads = ["Nodes"].into_iter().chain(has_states.then_some("State"));
     Table {
         title: capitalized(&network.name),
         state: Some(table::state(network.state())),
         heads: heads
-            .chain(has_states.then_some("State"))
+            .chain(COLUMNS.map(|it| it.head))
             .map(str::to_owned)
             .collect(),
         rows,
@@ -197,7 +210,7 @@ fn interfaces(attachment: &Attachment) -> Vec<Line> {
 fn vlans(attachment: &Attachment) -> Vec<Line> {
     let range = |range: &VlanRange| match range.first == range.last {
         true => range.first.to_string(),
-        false => format!("{}-{}", range.first, range.last),
+        false => format!("{}..{}", range.first, range.last),
     };
     let mut ids = Vec::from_iter(attachment.vlans.iter().map(u32::to_string));
     if ids.is_empty() {
@@ -207,7 +220,7 @@ fn vlans(attachment: &Attachment) -> Vec<Line> {
         ids.push("-".to_owned());
     }
     let lines = ids.chunks(RANGES_PER_LINE);
-    lines.map(|ids| Line::plain(ids.join(","))).collect()
+    lines.map(|ids| Line::plain(ids.join(", "))).collect()
 }
 
 fn per_port(ports: &[NetworkPort], text: fn(&NetworkPort) -> String) -> Vec<Line> {

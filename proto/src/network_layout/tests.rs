@@ -151,7 +151,7 @@ fn silent_node_is_no_good_news() {
     response.nodes[2].is_current = false;
     response.networks[0].attachments[2].set_state(NeedState::Unspecified);
     assert_eq!(summary(&response).tone, Tone::Unknown);
-    assert!(rows(&networks(&response)[0])[1].ends_with("|unknown"));
+    assert!(rows(&networks(&response)[0])[1].starts_with("pve-03|unknown|"));
     let nothing = v1::GetNetworkResponse::default();
     assert_eq!(summary(&nothing).tone, Tone::Unknown);
 }
@@ -172,7 +172,7 @@ fn large_grid_folds_around_the_missing_vlan() {
     assert_eq!(notes(&grid), ["pve-32: bond0 does not carry VLAN 121"]);
     assert_eq!(
         summary(&response).text,
-        "1 network working; 21 guest VLANs: 1 broken, 20 working"
+        "1 of 21 guest VLANs broken; 1 network working"
     );
 }
 

@@ -237,6 +237,15 @@ fn is_numbered_bridge(name: &IfaceName) -> bool {
 /// Traces these guest networks on each node, whether or not a guest uses them there.
 fn guest_vlans(survey: &Survey<'_>, nodes: &[Reporter<'_>], wanted: &[Purpose]) -> Vec<GuestVlan> {
     let traced: Vec<Vec<Need>> = nodes.iter().map(|it| it.guest_needs(wanted)).collect();
+    // A silent node's last report still lists the guests that HA has since moved away.
+    let current = survey
+        .nodes
+        .iter()
+        .filter(|it| survey.is_current(it.name()));
+    let guests = current
+        .filter_map(|node| node.guests())
+        .flat_map(|it| &it.here);
+    let reported: BTreeSet<u32> = guests.map(|guest| guest.id).collect();
     let row = |(index, purpose): (usize, &Purpose)| {
         let Purpose::Guests { bridge, vlan } = purpose else {
             return None;
@@ -246,7 +255,12 @@ fn guest_vlans(survey: &Survey<'_>, nodes: &[Reporter<'_>], wanted: &[Purpose]) 
             // Only the graph's need lists the guests.
             let known = survey.topology.graph.need(node.name(), purpose);
             let need = known.or(needs.get(index));
-            let cell = need.map(|it| (survey.attachment(node, it, None), it.guests.len()));
+            let is_current = survey.is_current(node.name());
+            let guests = need.into_iter().flat_map(|it| &it.guests);
+            let guests = guests
+                .filter(|id| is_current || !reported.contains(*id))
+                .count();
+            let cell = need.map(|it| (survey.attachment(node, it, None), guests));
             cells.insert(node.name().clone(), cell.unwrap_or_default());
         }
         Some(GuestVlan {
