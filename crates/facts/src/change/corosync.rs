@@ -200,15 +200,21 @@ fn link(was: &LinkStatus, is: &LinkStatus, names: &BTreeMap<u32, String>) -> Vec
         );
         clauses.extend(mtu.map(|clause| format!("to {}: {clause}", named(now.node_id))));
     }
-    let mut add_change = |nodes: Vec<String>, what: &str| {
-        if !nodes.is_empty() {
+    // Without names, all nodes say the same of a dead network, and their events become one line.
+    let others = peers_now.iter().filter(|peer| peer.local != Some(true));
+    let others: Vec<String> = others.map(|peer| named(peer.node_id)).collect();
+    for (nodes, what, all) in [
+        (lost, "no longer connected to", "any other node"),
+        (apart, "not connected to", "any other node"),
+        (back, "connected to", "all other nodes"),
+        (unknown, "unknown whether connected to", "any other node"),
+    ] {
+        if others.len() > 1 && others.iter().all(|other| nodes.contains(other)) {
+            clauses.push(format!("{what} {all}"));
+        } else if !nodes.is_empty() {
             clauses.push(format!("{what} {}", nodes.join(", ")));
         }
-    };
-    add_change(lost, "no longer connected to");
-    add_change(apart, "not connected to");
-    add_change(back, "connected to");
-    add_change(unknown, "unknown whether connected to");
+    }
     clauses.extend(became(
         "address",
         "",

@@ -190,6 +190,17 @@ fn leaving_node_is_reported_with_members_votes_and_links() {
         quorum: 2 of 3 votes, 2 needed
         link 0: no longer connected to pve-02 (node 2)"#]],
     );
+
+    let with_peers = |connected: bool| {
+        let mut links = links(connected);
+        links[0]["peers"][1] = peer(3, connected);
+        corosync(serde_json::json!({"links": links}))
+    };
+    check(
+        &with_peers(true),
+        &with_peers(false),
+        &expect!["link 0: no longer connected to any other node"],
+    );
 }
 
 #[test]
