@@ -65,6 +65,13 @@ fn check_node(scene: &Scene<'_>, node: &NodeName) -> Result<(), UnknownName> {
     if known.is_empty() || known.contains(node) {
         return Ok(());
     }
+    if check_switch(scene, node.as_str()).is_ok() {
+        return Err(UnknownName::unfit(
+            "node",
+            node.as_str(),
+            "that is a switch",
+        ));
+    }
     Err(UnknownName::new("node", node.as_str(), known))
 }
 
@@ -97,8 +104,13 @@ mod tests {
         expect![[r#"
             cannot find node pve-3; did you mean pve-03?
             cannot find node pve-3; did you mean pve-03?
-            cannot find switch swa; did you mean sw-a?"#]]
-        .assert_eq(&["pve-3", "pve-3/bond0", "switch swa"].map(error).join("\n"));
+            cannot find switch swa; did you mean sw-a?
+            cannot find node sw-a; that is a switch"#]]
+        .assert_eq(
+            &["pve-3", "pve-3/bond0", "switch swa", "sw-a"]
+                .map(error)
+                .join("\n"),
+        );
     }
 
     #[test]

@@ -19,6 +19,8 @@ pub struct UnknownName {
     name: String,
     /// All names of this kind.
     known: Vec<String>,
+    /// Why the name does not fit, if it is no typo. It replaces the suggestions.
+    reason: Option<&'static str>,
 }
 
 impl UnknownName {
@@ -31,7 +33,22 @@ impl UnknownName {
         known.sort_unstable();
         known.dedup();
         let name = name.to_owned();
-        Self { kind, name, known }
+        Self {
+            kind,
+            name,
+            known,
+            reason: None,
+        }
+    }
+
+    /// Creates the error for a name that exists, but does not fit here.
+    pub(crate) fn unfit(kind: &'static str, name: &str, reason: &'static str) -> Self {
+        Self {
+            kind,
+            name: name.to_owned(),
+            known: Vec::new(),
+            reason: Some(reason),
+        }
     }
 
     /// Returns the closest names, or none if no name is close.
@@ -55,6 +72,9 @@ impl fmt::Display for UnknownName {
         write!(f, "cannot find {}", self.kind)?;
         if !self.name.is_empty() {
             write!(f, " {}", self.name)?;
+        }
+        if let Some(reason) = self.reason {
+            return write!(f, "; {reason}");
         }
         match self.suggestions().as_slice() {
             [] if self.known.is_empty() => Ok(()),

@@ -71,6 +71,10 @@ impl Trace {
         let configured = configured.unwrap_or_default();
         let ids: BTreeSet<&str> = match (to, guest) {
             (Some(id), _) if configured.iter().any(|it| it.id == id) => BTreeSet::from([id]),
+            (Some(typed), None) if typed == from => {
+                let reason = "the path starts there, so name another node or a storage";
+                return Err(UnknownName::unfit("destination", typed, reason));
+            }
             (Some(typed), _) => {
                 let ids = configured.iter().map(|it| it.id.as_str());
                 let nodes = survey.nodes.iter().map(|it| it.name().as_str());

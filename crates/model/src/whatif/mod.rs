@@ -164,6 +164,8 @@ impl WhatIf {
             if let Some(name) = [one, other].into_iter().find(|name| !is_switch(name)) {
                 return self.no_such(&Part::Switch(name.clone()));
             }
+            let (kind, name) = asked.kind_and_name();
+            return UnknownName::unfit(kind, &name, "name two different switches");
         }
         let kind = std::mem::discriminant(asked);
         let of_kind = |item: &&Item| std::mem::discriminant(&item.part) == kind;
