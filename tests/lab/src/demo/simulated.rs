@@ -129,7 +129,8 @@ pub(super) fn play(screen: &Screen) -> Result<()> {
     Ok(())
 }
 
-/// Takes the README's pictures: a dead switch, and the prediction for the other one.
+/// Takes the README's pictures: a dead switch, the prediction for the other one, and the networks
+/// with two mistakes.
 pub(super) fn take_pictures(out: &Path) -> Result<()> {
     shell::need(&[
         ("chromium", "chromium"),
@@ -151,6 +152,16 @@ pub(super) fn take_pictures(out: &Path) -> Result<()> {
     browser.click(".map .switch")?;
     browser.wait_for_text("outcome", "all nodes lose quorum")?;
     fs::write(out.join("what-if.png"), browser.picture()?)?;
+
+    cluster.set(Fault::SwitchOff, false)?;
+    cluster.set(Fault::MtuWrong, true)?;
+    cluster.set(Fault::VlanMissing, true)?;
+    browser.go_to(&cluster.url("/network"))?;
+    browser.wait_for_text("guest-vlans", "does not carry VLAN 102")?;
+    browser.wait_for_text("network-summary", "1 of 5 networks degraded")?;
+    // After a minute, the plots are still empty.
+    browser.value("document.querySelectorAll('#guest-vlans ~ *').forEach((it) => it.remove())")?;
+    fs::write(out.join("network.png"), browser.picture()?)?;
     println!("the pictures are in {}", out.display());
     Ok(())
 }
