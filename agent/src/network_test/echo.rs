@@ -89,6 +89,10 @@ impl Echoes {
                 }
             }
         }
+        self.conclude(paths);
+    }
+
+    fn conclude(&mut self, paths: Vec<Path>) {
         let before = std::mem::take(&mut self.results);
         for Path { echo, count, .. } in paths {
             let Some(delivery) = count.delivery() else {
@@ -96,7 +100,9 @@ impl Echoes {
                 self.results.extend(earlier.cloned());
                 continue;
             };
-            if delivery != Delivery::Lost {
+            if count.is_forbidden {
+                self.answered.remove(&echo.destination);
+            } else if delivery != Delivery::Lost {
                 self.answered.insert(echo.destination);
             }
             let delivery = self
@@ -115,12 +121,15 @@ struct Count {
     small: u32,
     /// Whether a router has asked for smaller packets. That is no fault, and the next round obeys.
     is_too_large: bool,
+    /// Whether the node's own firewall stops the packets. With REJECT it also answers them.
+    is_forbidden: bool,
 }
 
 impl Count {
     /// Returns `None` if the answers allow no conclusion.
     fn delivery(&self) -> Option<Delivery> {
         match self.small {
+            _ if self.is_forbidden => Some(Delivery::Lost),
             _ if self.has_passed => Some(Delivery::Passed),
             _ if self.is_too_large => None,
             0 => Some(Delivery::Lost),
@@ -164,9 +173,10 @@ impl Path {
             true => self.echo.bytes.saturating_sub(headers) as usize,
             false => SMALL_PAYLOAD,
         };
-        // Other errors, such as that of the node's own firewall, leave the packet unanswered.
+        // Other errors leave the packet unanswered.
         if let Err(error) = self.socket.send(&vec![0; payload]) {
             self.count.is_too_large |= error.raw_os_error() == Some(EMSGSIZE);
+            self.count.is_forbidden |= error.kind() == ErrorKind::PermissionDenied;
         }
     }
 
@@ -213,11 +223,10 @@ mod tests {
     #[test]
     fn size_is_blamed_only_if_most_small_packets_pass() {
         let delivery = |small, is_too_large| {
-            let has_passed = false;
             let count = Count {
-                has_passed,
                 small,
                 is_too_large,
+                ..Count::default()
             };
             count.delivery()
         };
@@ -225,6 +234,20 @@ mod tests {
         assert_eq!(delivery(2, false), None);
         assert_eq!(delivery(3, false), Some(Delivery::SmallOnly));
         assert_eq!(delivery(4, true), None);
+    }
+
+    #[test]
+    fn own_firewall_makes_a_path_untested() {
+        // REJECT answers the packet, and DROP does not.
+        for has_passed in [true, false] {
+            let mut echoes = Echoes::default();
+            echoes.answered.insert(ip("127.0.0.1"));
+            let mut path = Path::open(NodeName::new("b").unwrap(), ip("127.0.0.1")).unwrap();
+            path.count.has_passed = has_passed;
+            path.count.is_forbidden = true;
+            echoes.conclude(vec![path]);
+            assert_eq!(echoes.results[0].delivery, None);
+        }
     }
 
     #[test]
