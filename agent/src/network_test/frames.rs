@@ -143,6 +143,41 @@ impl<'a> FrameMaker<'a> {
     }
 }
 
+/// Adds to a run's results the earlier ones that `was_missed` selects, so that skipping a port does not
+/// clear its fault. An earlier result must not outvote a port that has just done worse with everyone.
+pub(super) fn with_earlier(
+    mut arrivals: Vec<Arrival>,
+    earlier: &[Arrival],
+    was_missed: impl Fn(&Flow) -> bool,
+) -> Vec<Arrival> {
+    let mut best: BTreeMap<(&PortId, Option<VlanId>), Delivery> = BTreeMap::new();
+    for arrival in &arrivals {
+        for vlan in &arrival.flow.vlans {
+            let delivery = best.entry((&arrival.flow.to, *vlan));
+            let delivery = delivery.or_insert(arrival.delivery);
+            *delivery = arrival.delivery.max(*delivery);
+        }
+    }
+    let repeated = BTreeSet::from_iter(arrivals.iter().map(|it| (&it.flow.from, &it.flow.to)));
+    let (mut kept, mut room) = (Vec::new(), MAX_PATHS);
+    for old in earlier {
+        let Flow { from, to, .. } = &old.flow;
+        if !was_missed(&old.flow) || repeated.contains(&(from, to)) {
+            continue;
+        }
+        let mut arrival = old.clone();
+        let vlans = &mut arrival.flow.vlans;
+        vlans.retain(|vlan| best.get(&(to, *vlan)).is_none_or(|it| *it >= old.delivery));
+        vlans.truncate(room);
+        room -= vlans.len();
+        if !vlans.is_empty() {
+            kept.push(arrival);
+        }
+    }
+    arrivals.extend(kept);
+    arrivals
+}
+
 /// Pairs each of the node's endpoints with those of the next peers in the same network. The full size
 /// is the smaller MTU of the two.
 pub(super) fn flows(
@@ -234,6 +269,34 @@ mod tests {
             (vlan(30), Delivery::Passed),
         ];
         assert_eq!(results, expected);
+    }
+
+    #[test]
+    fn missed_flow_keeps_its_fault_but_hides_no_new_one() {
+        let arrival = |from: &str, vlans: &[u64], delivery| Arrival {
+            flow: Flow {
+                from: id(from, "nic1"),
+                ..flow(vlans)
+            },
+            delivery,
+            is_recent: true,
+        };
+        let earlier = [
+            arrival("a", &[30, 31], Delivery::Passed),
+            arrival("c", &[30, 31], Delivery::Passed),
+            arrival("c", &[32], Delivery::Lost),
+            arrival("d", &[32], Delivery::Lost),
+        ];
+        let fresh = arrival("a", &[30], Delivery::Lost);
+        let all = with_earlier(vec![fresh.clone()], &earlier, |it| {
+            it.from.0.as_str() != "d"
+        });
+        let expected = [
+            fresh,
+            arrival("c", &[31], Delivery::Passed),
+            arrival("c", &[32], Delivery::Lost),
+        ];
+        assert_eq!(all, expected);
     }
 
     #[test]

@@ -28,6 +28,7 @@ use facts::report::{Fact, Facts, Family};
 use facts::text::error_chain;
 use ipnet::IpNet;
 use jiff::Timestamp;
+use model::topology::PortId;
 use model::topology::endpoints::{self, Endpoint};
 use proto::fact::ReadFact;
 use tokio::sync::oneshot;
@@ -152,6 +153,22 @@ impl Cluster {
     }
 }
 
+/// A port that received frames in the latest run.
+#[derive(Debug)]
+struct TestedPort {
+    at: Instant,
+    carrier_changes: Option<String>,
+    senders: BTreeSet<PortId>,
+}
+
+impl TestedPort {
+    /// A pass ends with the link: the switch may have restarted, or the cable may have moved.
+    fn is_recent(&self, carrier_changes: Option<&str>) -> bool {
+        self.at.elapsed().as_secs() < Arrival::RECENT_S
+            && self.carrier_changes.as_deref() == carrier_changes
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct Tester {
     options: TesterOptions,
@@ -165,8 +182,7 @@ pub(crate) struct Tester {
     setting: Option<Setting>,
     record: Record,
     endpoints: Vec<Endpoint>,
-    /// When frames from each node were last tested.
-    tested: BTreeMap<NodeName, Instant>,
+    tested: BTreeMap<IfaceName, TestedPort>,
     session: Option<Session>,
 }
 
@@ -369,10 +385,12 @@ impl Tester {
     }
 
     fn fact(&self) -> Fact {
+        let mut recent = BTreeMap::from_iter(&self.tested);
+        recent.retain(|port, it| it.is_recent(session::carrier_changes(port).as_deref()));
         let aged = |arrival: &Arrival| {
-            let tested = self.tested.get(&arrival.flow.from.0);
+            let tested = recent.get(&arrival.flow.to.1);
             Arrival {
-                is_recent: tested.is_some_and(|at| at.elapsed().as_secs() < Arrival::RECENT_S),
+                is_recent: tested.is_some_and(|it| it.senders.contains(&arrival.flow.from)),
                 ..arrival.clone()
             }
         };
@@ -388,5 +406,21 @@ impl Tester {
             at: Timestamp::now(),
             problems: Vec::new(),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pass_ends_when_the_link_has_been_down() {
+        let tested = TestedPort {
+            at: Instant::now(),
+            carrier_changes: Some("2".to_owned()),
+            senders: BTreeSet::new(),
+        };
+        assert!(tested.is_recent(Some("2")));
+        assert!(!tested.is_recent(Some("4")) && !tested.is_recent(None));
     }
 }

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use facts::name::{IfaceName, LinkNumber};
 use facts::network_tests::Stop;
 use facts::report::{Facts as _, Family};
+use model::topology::PortId;
 use model::topology::endpoints::Endpoint;
 
 use super::frames::Frame;
@@ -30,6 +31,11 @@ struct Port {
     received: BTreeSet<([u8; HEADER_BYTES], usize)>,
 }
 
+/// Reads the kernel's count of a port's carrier changes.
+pub(super) fn carrier_changes(port: &IfaceName) -> Option<String> {
+    std::fs::read_to_string(format!("/sys/class/net/{port}/carrier_changes")).ok()
+}
+
 /// The links that must survive a test.
 #[derive(Debug)]
 struct Links {
@@ -41,10 +47,7 @@ struct Links {
 
 impl Links {
     fn read<'a>(ports: impl Iterator<Item = &'a IfaceName>, latest_facts: &LatestFacts) -> Self {
-        let changes = |port: &IfaceName| {
-            let path = format!("/sys/class/net/{port}/carrier_changes");
-            (port.clone(), std::fs::read_to_string(path).ok())
-        };
+        let changes = |port: &IfaceName| (port.clone(), carrier_changes(port));
         let facts = Snapshot::of(latest_facts, &[Family::Corosync]);
         let mut connections = BTreeSet::new();
         for link in facts
@@ -77,6 +80,8 @@ pub(super) struct Session {
     pub(super) run: u64,
     /// The ports that may send. Other members of their bonds only receive.
     pub(super) senders: BTreeSet<IfaceName>,
+    /// The ports of all nodes that take part. Empty until the frames are sent.
+    pub(super) listening: BTreeSet<PortId>,
     ports: BTreeMap<IfaceName, Port>,
     latest_facts: LatestFacts,
     links: Links,
@@ -114,6 +119,7 @@ impl Session {
         Ok(Self {
             run,
             senders,
+            listening: BTreeSet::new(),
             ports,
             latest_facts: latest_facts.clone(),
             links,

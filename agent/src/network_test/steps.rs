@@ -11,9 +11,9 @@ use model::topology::endpoints::MAX_ENDPOINTS;
 
 use super::frames::{self, Frame, FrameMaker, SMALL_BYTES};
 use super::profile::{self, FrameProfile};
-use super::session::Session;
+use super::session::{Session, carrier_changes};
 use super::setting::StateFile as _;
-use super::{Cluster, TestError, Tester};
+use super::{Cluster, TestError, TestedPort, Tester};
 
 /// How often each frame is sent, and the pause before it is sent again.
 const REPEATS: usize = 4;
@@ -161,6 +161,7 @@ impl Tester {
             queue.sort_by_key(|frame| frame.bytes);
         }
         self.in_session(|session| {
+            session.listening.clone_from(listening);
             for _ in 0..REPEATS {
                 session.send(&queues)?;
                 session.wait(REPEAT_PAUSE)?;
@@ -186,15 +187,24 @@ impl Tester {
             is_ours && senders.contains(&from.0) && is_member(&from.0)
         }));
         let maker = FrameMaker::new(&cluster.name, &self.record.key, run);
-        let mut arrivals = maker.arrivals(&flows, |port, frame| session.has_received(port, frame));
-        // A node that missed this run keeps its earlier results.
-        let earlier = self.record.arrivals.iter();
-        let kept =
-            earlier.filter(|it| !senders.contains(&it.flow.from.0) && is_member(&it.flow.from.0));
-        arrivals.extend(kept.cloned());
-        let tested = senders.iter().filter(|node| is_member(node));
-        self.tested
-            .extend(tested.map(|node| (node.clone(), Instant::now())));
+        let fresh = maker.arrivals(&flows, |port, frame| session.has_received(port, frame));
+        self.tested.clear();
+        for Flow { from, to, .. } in fresh.iter().map(|it| &it.flow) {
+            let tested = self
+                .tested
+                .entry(to.1.clone())
+                .or_insert_with(|| TestedPort {
+                    at: Instant::now(),
+                    carrier_changes: carrier_changes(&to.1),
+                    senders: BTreeSet::new(),
+                });
+            tested.senders.insert(from.clone());
+        }
+        let took_part = |id: &PortId| session.listening.contains(id);
+        let arrivals = frames::with_earlier(fresh, &self.record.arrivals, |flow| {
+            let Flow { from, to, .. } = flow;
+            is_member(&from.0) && !(senders.contains(&from.0) && took_part(from) && took_part(to))
+        });
         if arrivals != self.record.arrivals {
             self.record.arrivals = arrivals;
             self.record.save(&self.host(), &self.options.state_dir)?;

@@ -35,7 +35,7 @@ pub struct Echo {
     pub destination: IpAddr,
     /// The size of the full-size packet, with its IP header.
     pub bytes: u32,
-    /// `None` if the address has never answered. A firewall can be the reason.
+    /// `None` if the address has never answered, or if this node's firewall stops the packets.
     pub delivery: Option<Delivery>,
 }
 
@@ -99,7 +99,8 @@ pub struct Flow {
 pub struct Arrival {
     pub flow: Flow,
     pub delivery: Delivery,
-    /// Whether the result is younger than [`Self::RECENT_S`]. An older pass proves nothing.
+    /// Whether the result is from the latest run, younger than [`Self::RECENT_S`], and the receiving
+    /// port has kept its link since. Any other pass proves nothing.
     pub is_recent: bool,
 }
 
@@ -129,7 +130,8 @@ pub enum Step {
         run: u64,
         listening: BTreeSet<(NodeName, IfaceName)>,
     },
-    /// Replaces the results for `senders` with those of their flows to this node.
+    /// Replaces the results for the ports of `senders` that took part with those of their flows to
+    /// this node.
     Finish {
         run: u64,
         senders: BTreeSet<NodeName>,
