@@ -38,7 +38,10 @@ pub(crate) fn give_up(host: &Host, has_frame_tests: bool) -> Result<Vec<String>,
     let mut remarks = Vec::new();
     remarks.extend(join_groups(host).err());
     // Changing the bounding set needs `CAP_SETPCAP`, so do it before dropping that.
-    if let Err(error) = drop_all_but_kept(CapSet::Bounding, false) {
+    // The packaged unit grants none, so `CAP_NET_RAW` stays in the set if frame tests added it.
+    let dropped = drop_all_but_kept(CapSet::Bounding, false)
+        .or_else(|_| drop_all_but_kept(CapSet::Bounding, has_frame_tests));
+    if let Err(error) = dropped {
         remarks.push(format!(
             "{}: the agent started without CAP_SETPCAP. This is harmless: PR_SET_NO_NEW_PRIVS keeps any process \
              from gaining them.",
