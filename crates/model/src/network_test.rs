@@ -176,7 +176,11 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
         let passed = echoes.iter().map(|it| it.delivery);
         summary.echoes_passed += passed.filter(|it| *it == Some(Delivery::Passed)).count();
         no_echoes.extend(echoes.is_empty().then(|| node.name().clone()));
-        let silent = echoes.iter().filter(|it| it.delivery.is_none());
+        // A firewall that is switched on later loses packets without any fault to explain it.
+        let silent = echoes.iter().filter(|it| match it.delivery {
+            Some(delivery) => delivery == Delivery::Lost && summary.faults.is_empty(),
+            None => true,
+        });
         unanswered.extend(silent.map(|it| it.peer.clone()));
         let frames = node.tests().and_then(|tests| tests.frames.as_ref());
         no_frames.extend(frames.is_none().then(|| node.name().clone()));
@@ -196,7 +200,7 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
         ),
         (
             unanswered,
-            "some addresses have never answered; a firewall may drop UDP port 9",
+            "some addresses do not answer; a firewall may drop UDP port 9",
         ),
         (
             no_frames,
@@ -216,7 +220,7 @@ mod tests {
     use crate::cluster::network_testing::{
         ACTIVE_BACKUP, ClusterFixture, iface, pull, trunk, value,
     };
-    use crate::cluster::tested_testing::{bad_port, test_frames};
+    use crate::cluster::tested_testing::{bad_port, test_echoes, test_frames};
     use facts::network_tests::Stop;
 
     fn edit(fixture: &mut ClusterFixture, change: impl FnOnce(&mut FrameTests)) {
@@ -259,6 +263,15 @@ mod tests {
         assert_eq!(state(&fixture, "pve-01", "nic0"), PortState::Ready);
         edit(&mut fixture, |frames| frames.ports[0].is_tried = false);
         assert_eq!(state(&fixture, "pve-01", "nic0"), PortState::Indispensable);
+    }
+
+    #[test]
+    fn firewall_that_is_switched_on_later_is_listed_as_a_gap() {
+        let mut fixture = tested();
+        test_echoes(&mut fixture, |_, _| Some(Delivery::Lost));
+        let summary = summary(&fixture.scene());
+        assert!(summary.faults.is_empty());
+        assert!(summary.not_tested.iter().any(|it| it.contains("firewall")));
     }
 
     #[test]
