@@ -155,7 +155,8 @@ impl<'a> Survey<'a> {
         let defects = || paths.iter().filter_map(|path| path.stack.defect.as_ref());
         let failure = observed_failure(node, need, paths);
         let tested = &self.topology.graph.tested;
-        let is_down = failure.is_some() || fails_tests(tested, node.name(), need, paths);
+        let is_down =
+            failure.is_some() || tested.breaks_all(node.name(), need, paths.iter().copied());
         let problems = defects().map(ToString::to_string);
         let problems = problems.chain(it.ports.iter().filter_map(Port::problem));
         let problems = problems.chain(test_problems(tested, node.name(), paths));
@@ -234,18 +235,6 @@ fn test_problems(tested: &Tested, node: &NodeName, paths: &[&Path]) -> Vec<Strin
         }
     }
     problems
-}
-
-/// Whether active tests show that none of the ports in use carries the need.
-fn fails_tests(tested: &Tested, node: &NodeName, need: &Need, paths: &[&Path]) -> bool {
-    let fails = |path: &&Path| {
-        let stack = &path.stack;
-        let breaks = |name: &IfaceName| tested.breaks(node, name, need, stack);
-        let ports = stack.ports.iter();
-        let active = ports.filter(|it| it.state != PathState::Down && !it.is_standby);
-        stack.card().is_some_and(breaks) || active.map(|it| breaks(&it.name)).min() == Some(true)
-    };
-    paths.iter().filter(|it| !it.is_backup).map(fails).min() == Some(true)
 }
 
 /// Returns what shows that the need fails, even if the node's own part of the path is in order.

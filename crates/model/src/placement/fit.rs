@@ -298,7 +298,8 @@ impl Fit<'_> {
                 if is_local { Refused } else { NoStart },
             ));
         }
-        if !disk.cdrom && self.is_lost(&purpose) {
+        let need = self.placement.graph.need(self.to, &purpose);
+        if !disk.cdrom && (self.is_lost(&purpose) || need.is_some_and(|it| self.fails_tests(it))) {
             return Some((Cause::Broken(purpose), CutOff));
         }
         let mut seen = self
@@ -315,6 +316,12 @@ impl Fit<'_> {
         let graph = &self.placement.graph;
         let need = graph.need(node, purpose);
         need.is_some_and(|need| graph.state(node, need) == PathState::Down)
+    }
+
+    /// Whether active tests show that a need of the destination does not work.
+    fn fails_tests(&self, need: &Need) -> bool {
+        let tested = &self.placement.graph.tested;
+        tested.breaks_all(self.to, need, &need.paths)
     }
 
     fn is_lost(&self, purpose: &Purpose) -> bool {
@@ -365,7 +372,10 @@ impl Fit<'_> {
         if card.is_unplugged {
             return None;
         }
-        if self.placement.graph.state(self.to, &need) == PathState::Down || self.is_lost(&purpose) {
+        if self.placement.graph.state(self.to, &need) == PathState::Down
+            || self.is_lost(&purpose)
+            || self.fails_tests(&need)
+        {
             return Some((Cause::Broken(purpose), CutOff));
         }
         let at_home = self.network(self.from, &purpose)?;

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::graph::Reporter;
 use super::view::NodeView;
-use super::{Graph, Need, PathState, PortId, Stack};
+use super::{Graph, Need, Path, PathState, PortId, Stack};
 use crate::purpose::Purpose;
 use facts::name::{IfaceName, NodeName, VlanId};
 use facts::network_tests::{Delivery, Echo, NetworkTests, TestPort};
@@ -247,6 +247,25 @@ impl Tested {
         );
         let loss = self.loss(node, port, stack);
         loss.is_some_and(|loss| loss == Loss::All || is_storage)
+    }
+
+    /// Whether tests show that none of the ports in use on these paths carries the need.
+    pub(crate) fn breaks_all<'p>(
+        &self,
+        node: &NodeName,
+        need: &Need,
+        paths: impl IntoIterator<Item = &'p Path>,
+    ) -> bool {
+        let fails = |path: &Path| {
+            let stack = &path.stack;
+            let breaks = |name: &IfaceName| self.breaks(node, name, need, stack);
+            let ports = stack.ports.iter();
+            let active = ports.filter(|it| it.state != PathState::Down && !it.is_standby);
+            stack.card().is_some_and(breaks)
+                || active.map(|it| breaks(&it.name)).min() == Some(true)
+        };
+        let in_use = paths.into_iter().filter(|it| !it.is_backup);
+        in_use.map(fails).min() == Some(true)
     }
 
     /// Whether this port has recently passed the stack's VLAN at full size, both ways, with ports that

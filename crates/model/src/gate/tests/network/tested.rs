@@ -53,3 +53,21 @@ fn failed_test_does_not_make_the_last_port_dispensable() {
         matches!(loss.purpose, crate::purpose::Purpose::Guests { .. }) && loss.is_certain
     }));
 }
+
+#[test]
+fn guest_does_not_move_to_a_port_that_failed_its_test() {
+    for (vlan, failure) in [(30, Delivery::Lost), (40, Delivery::SmallOnly)] {
+        let is_stranded = |card| {
+            let mut fixture = trunk(ACTIVE_BACKUP);
+            migrate_by_ha(&mut fixture);
+            test_frames(&mut fixture, None, bad_port(card, Some(vlan), failure));
+            let reasons = reboot(&fixture, "pve-01").reasons;
+            reasons
+                .iter()
+                .any(|it| it.kind == ReasonKind::GuestStranded)
+        };
+        assert!(is_stranded((2, 0)), "{vlan}");
+        assert!(!is_stranded((2, 1)), "{vlan}: a standby port");
+        assert!(!is_stranded((1, 0)), "{vlan}: the node that it leaves");
+    }
+}
