@@ -1,5 +1,6 @@
 //! Process-wide limits on operations that can hang: a deadline, one lock per resource, and a
-//! maximum number of concurrent commands. All [`super::Host`] values of a process share them.
+//! maximum number of concurrent commands. All [`super::Host`] values of a process share them, except
+//! those of the network tests.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};

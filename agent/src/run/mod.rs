@@ -101,7 +101,8 @@ fn live(args: &Args) -> anyhow::Result<()> {
     };
     let (tester, tester_handle) = Tester::new(TesterOptions {
         state_dir: config.state_dir.clone(),
-        timeouts: timeouts.clone(),
+        // Its own lanes: a write to `/etc/pve` waits while corosync reforms, and must not hold up reads.
+        timeouts: Timeouts::new(Timeouts::FOR_DAEMON),
         latest_facts: own.latest_facts.clone(),
         has_echo_tests: config.tests_echo,
     });
