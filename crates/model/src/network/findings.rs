@@ -30,7 +30,10 @@ pub(super) fn concerns(
         return found.takes.contains(&need);
     }
     let uses = |node: &NodeName, interface: &IfaceName| node == name && attachment.uses(interface);
-    let things = std::iter::once(&found.subject).chain(&found.symptoms);
+    // The VLANs that LLDP misses are matched below, where untagged traffic counts too.
+    let is_certain = found.rule != vlan_missing_on_switch::RULE;
+    let symptoms = found.symptoms.iter().filter(|_| is_certain);
+    let things = std::iter::once(&found.subject).chain(symptoms);
     let named = things.chain(&found.takes).filter_map(|thing| match thing {
         Thing::Need(node, lost) if node == name => Some(lost == purpose),
         Thing::Vlan(node, interface, id) if node == name => {

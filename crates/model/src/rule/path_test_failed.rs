@@ -216,7 +216,11 @@ fn of_ports(
     } else {
         "On the switch, compare the port's VLANs and frame size with those of another node's port."
     };
-    takes.extend(ports.iter().flat_map(|it| vlans_at(it.0, it.1)));
+    for (id, losses) in ports {
+        takes.extend(vlans_at(id, losses));
+        let members = graph.tested.members(id);
+        takes.extend(members.iter().flat_map(|it| vlans_at(it, losses)));
+    }
     let found = Finding::new(damage.severity(), subject, text).takes(takes);
     Some(complete(found, &all, ports.iter().map(|it| it.0), remedy))
 }
@@ -360,6 +364,18 @@ mod tests {
             }
         });
         assert_eq!(fixture.found(RULE), ["critical pve-02/bond0"]);
+        // This makes it the cause of what LLDP says about the bond's ports.
+        let vlan = Thing::Vlan(crate::cluster::testing::node_name(2), iface("nic1"), 30);
+        assert!(faults(&fixture.scene(), true)[0].takes.contains(&vlan));
+    }
+
+    #[test]
+    fn mute_port_keeps_its_switch_when_lldp_expires() {
+        let mut fixture = trunk(ACTIVE_BACKUP);
+        test_frames(&mut fixture, None, bad_port((2, 1), None, Lost));
+        fixture.edit("pve-02", |report| value(&mut report.lldp).truncate(1));
+        let said = fixture.sentences(RULE);
+        assert!(said.contains("sw-b (pve-02 nic1, standby)"), "{said}");
     }
 
     #[test]

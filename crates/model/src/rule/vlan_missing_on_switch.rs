@@ -132,7 +132,9 @@ fn finding(
         ),
     );
     let subject = Thing::Iface(node.clone(), port.clone());
+    let lost = |vlan: u16| Thing::Vlan(node.clone(), port.clone(), vlan);
     let found = Finding::new(Severity::Warning, subject, text)
+        .is_loss_of(vlans.iter().map(lost))
         .identified_by(vlans.bounds())
         .remedy(format!(
             "On {switch}, compare the VLANs of the port{its_port} with those of another node's; `lldpcli show \

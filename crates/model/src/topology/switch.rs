@@ -73,9 +73,15 @@ pub(super) fn find(topology: &mut Topology, cluster: &Cluster, now: Now, site: &
                 continue;
             }
             let is_switch = matches!(port.far_end, FarEnd::Switch(_));
+            // A port that drops frames loses LLDP too, but it is still plugged into the same switch.
+            let is_silenced =
+                port.far_end == FarEnd::Unknown && topology.graph.tested.is_dropping(&id);
+            let past = fresh.node.past.ports.get(iface).filter(|_| is_silenced);
+            let last = past.and_then(|it| it.chassis.clone());
+            let last = last.map(|it| (it.id, it.name));
             let names = SwitchNames {
                 declared,
-                chassis: chassis(&fresh, iface).filter(|_| is_switch),
+                chassis: chassis(&fresh, iface).filter(|_| is_switch).or(last),
                 system: system(&fresh, iface),
             };
             neighbours.insert(id, names);

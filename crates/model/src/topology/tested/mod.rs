@@ -214,6 +214,19 @@ impl Tested {
         End::new(&end.node, aggregate.unwrap_or(&end.port), end.vlan)
     }
 
+    /// Returns the tested ports of a bond that receives as one.
+    pub(crate) fn members(&self, (node, bond): &PortId) -> Vec<PortId> {
+        let all = self.aggregates.iter();
+        let members = all.filter(|(port, it)| port.0 == *node && *it == bond);
+        members.map(|(port, _)| port.clone()).collect()
+    }
+
+    /// Whether the port drops all frames of some VLAN.
+    pub(crate) fn is_dropping(&self, port: &PortId) -> bool {
+        let mut drops = self.drops.iter();
+        drops.any(|(end, loss)| *loss == Loss::All && end.port_id() == *port)
+    }
+
     /// Whether the port has passed any test.
     pub fn works(&self, port: &PortId) -> bool {
         self.working.contains(port)
