@@ -6,11 +6,12 @@ use super::Scene;
 use super::stack::{Damage, taken_with_need};
 use super::vlans::VlanSet;
 use crate::finding::{Finding, Severity, Thing};
+use crate::purpose::Purpose;
 use crate::rule_spec::*;
 use crate::text::Text;
 use crate::topology::tested::{End, Loss, Split};
 use crate::topology::{Need, PortId, SwitchId, SwitchOf, Topology};
-use facts::name::{VlanId, enumerated};
+use facts::name::{IfaceName, VlanId, enumerated};
 use facts::report::{Facts as _, Family};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -66,7 +67,7 @@ pub(crate) fn faults(scene: &Scene<'_>, is_needed: bool) -> Vec<Finding> {
             others.any(|(other, _)| switch_of(&topology, other) == Some(*switch))
         };
         let subject = match switch_of(&topology, port).filter(is_shared) {
-            Some(switch) => Thing::Switch(switch.0.clone()),
+            Some(switch) => Thing::Switch(label(&topology, switch).to_owned()),
             None => Thing::Iface(port.0.clone(), port.1.clone()),
         };
         by_subject.entry(subject).or_default().push((port, losses));
@@ -221,8 +222,33 @@ fn of_ports(
         let members = graph.tested.members(id);
         takes.extend(members.iter().flat_map(|it| vlans_at(it, losses)));
     }
+    let hung = switch_of(topology, first).filter(|_| is_mute && !is_one_vlan && ports.len() > 1);
+    takes.extend(hung.into_iter().flat_map(|it| cut_off(scene, topology, it)));
     let found = Finding::new(damage.severity(), subject, text).takes(takes);
     Some(complete(found, &all, ports.iter().map(|it| it.0), remedy))
+}
+
+/// Returns the silent nodes whose corosync links all ran through this switch.
+fn cut_off(scene: &Scene<'_>, topology: &Topology, switch: &SwitchId) -> Vec<Thing> {
+    let mut things = Vec::new();
+    for (name, node) in topology.graph.nodes.iter().filter(|it| !it.1.is_current) {
+        let last_switch = |port: &IfaceName| -> Option<String> {
+            if let Some(declared) = scene.site.switch_of(name, port) {
+                return Some(declared.name.clone());
+            }
+            let past = scene.cluster.nodes.get(name)?.past.ports.get(port)?;
+            Some(past.chassis.as_ref()?.id.clone())
+        };
+        let needs = node.needs.iter();
+        let links = needs.filter(|it| matches!(it.purpose, Purpose::Corosync(_)));
+        let ports = links.flat_map(Need::stacks).flat_map(|it| &it.ports);
+        let active = ports.filter(|it| !it.is_standby);
+        let switches = BTreeSet::from_iter(active.map(|it| last_switch(&it.name)));
+        if switches == BTreeSet::from([Some(switch.0.clone())]) {
+            things.push(Thing::Node(name.clone()));
+        }
+    }
+    things
 }
 
 /// Returns the VLANs to which the fault of a port is limited. None if it also loses untagged traffic.
@@ -253,7 +279,7 @@ fn of_splits(topology: &Topology, splits: &[&Split]) -> Option<Finding> {
     let switches = Vec::from_iter(BTreeSet::from_iter(switches.into_iter().flatten()));
     let (subject, place) = match switches.as_slice() {
         [Some(one), Some(other)] if is_by_switch => (
-            Thing::Switch(one.0.clone()),
+            Thing::Switch(label(topology, one).to_owned()),
             format!(
                 "the link between {} and {}",
                 label(topology, one),
@@ -354,7 +380,7 @@ mod tests {
                 false => Passed,
             }
         });
-        assert_eq!(fixture.found(RULE), ["warning switch id-sw-b"]);
+        assert_eq!(fixture.found(RULE), ["warning switch sw-b"]);
 
         let mut fixture = trunk(LACP);
         test_frames(&mut fixture, Some("bond0"), |from, to, tag| {
@@ -367,6 +393,23 @@ mod tests {
         // This makes it the cause of what LLDP says about the bond's ports.
         let vlan = Thing::Vlan(crate::cluster::testing::node_name(2), iface("nic1"), 30);
         assert!(faults(&fixture.scene(), true)[0].takes.contains(&vlan));
+    }
+
+    #[test]
+    fn hung_switch_explains_only_the_silent_nodes_behind_it() {
+        for (card, is_explained) in [(0, true), (1, false)] {
+            let mut fixture = trunk(ACTIVE_BACKUP);
+            test_frames(&mut fixture, None, |from, to, _| {
+                match [from.1, to.1].contains(&card) {
+                    true => Lost,
+                    false => Passed,
+                }
+            });
+            fixture.hearing("pve-03", Hearing::Silent);
+            let node = Thing::Node(crate::cluster::testing::node_name(3));
+            let found = faults(&fixture.scene(), true);
+            assert_eq!(found[0].takes.contains(&node), is_explained);
+        }
     }
 
     #[test]
@@ -387,7 +430,7 @@ mod tests {
                 false => Passed,
             }
         });
-        expect!["warning switch id-sw-a: the link between sw-a and sw-b does not carry VLAN 30: tests fail from pve-01 nic0, pve-02 nic0 and pve-03 nic0 to pve-01 nic1, pve-02 nic1 and pve-03 nic1"].assert_eq(&fixture.sentences(RULE));
+        expect!["warning switch sw-a: the link between sw-a and sw-b does not carry VLAN 30: tests fail from pve-01 nic0, pve-02 nic0 and pve-03 nic0 to pve-01 nic1, pve-02 nic1 and pve-03 nic1"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]
