@@ -21,6 +21,7 @@ const TEST_FILTER: &str = "ether[6:2] = 0x0e71";
 const LINK_LOCAL_PREFIX: &str = "01:80:c2:";
 /// Each guest sends ten a second, for longer than a first run takes.
 const PINGS: u32 = 900;
+const COROSYNC_PORT: u16 = 5405;
 const MINUTE: Duration = Duration::from_secs(60);
 const MAX_RUN_S: f64 = 30.0;
 const MAX_CPU_PERCENT: f64 = 0.05;
@@ -119,32 +120,55 @@ fn with_guest_traffic(rig: &mut Rig) -> Result<[Figure; 3]> {
     ])
 }
 
-fn with_disturbances(rig: &mut Rig, quorate: &Quorate) -> Result<[Figure; 2]> {
-    let alarms_in_runs = |rig: &mut Rig, runs: u32| -> Result<usize> {
+fn with_disturbances(rig: &mut Rig, quorate: &Quorate) -> Result<[Figure; 3]> {
+    let alarms_in_runs = |rig: &mut Rig, runs: u32, counts_stops: bool| -> Result<usize> {
         let mut alarms = 0;
         for _ in 0..runs {
             let TestResults { faults, stops, .. } = test_network(rig)?;
-            alarms += faults.len() + stops.len();
+            alarms += faults.len() + if counts_stops { stops.len() } else { 0 };
             rig.idle(MINUTE / 6)?;
         }
         let incidents = quorate.incidents(rig)?.into_iter();
         Ok(alarms + incidents.filter(|it| it.rule == "path-test-failed").count())
     };
-    rig.on_switch_ports(|port| format!("tc qdisc replace dev {port} root netem loss 2%"))?;
-    let with_loss = alarms_in_runs(rig, 12)?;
+    // Loss takes corosync's links down now and then, which must stop the tests. So it spares corosync
+    // at first.
+    rig.on_switch_ports(|port| {
+        format!(
+            "tc qdisc replace dev {port} root handle 1: prio bands 2 priomap {}
+             tc qdisc add dev {port} parent 1:2 netem loss 2%
+             tc filter add dev {port} parent 1: u32 match ip dport {COROSYNC_PORT} 0xffff flowid 1:1",
+            "1 ".repeat(16)
+        )
+    })?;
+    let with_loss = alarms_in_runs(rig, 12, true)?;
     rig.on_switch_ports(|port| format!("tc qdisc del dev {port} root"))?;
 
     // The agent stops in the middle of the next run, once that has sent a frame.
     rig.node(Node(2))?.start(&format!(
         "sh -c 'tcpdump -Z root -i nic0 --immediate-mode -c 1 \"{TEST_FILTER}\" && pkill -STOP -x quorate-agent'"
     ))?;
-    let mut with_pause = alarms_in_runs(rig, 4)?;
+    let mut with_pause = alarms_in_runs(rig, 4, true)?;
     // This fails unless the agent was stopped.
     rig.node(Node(2))?
         .run("pkill -CONT --runstates T -x quorate-agent")?;
-    with_pause += alarms_in_runs(rig, 2)?;
+    with_pause += alarms_in_runs(rig, 2, true)?;
+
+    rig.on_switch_ports(|port| format!("tc qdisc replace dev {port} root netem loss 2%"))?;
+    let with_all_lossy = alarms_in_runs(rig, 4, false)?;
+    rig.on_switch_ports(|port| format!("tc qdisc del dev {port} root"))?;
+    rig.idle(MINUTE / 2)?;
     Ok([
-        Figure::exactly("false alarms with 2 % loss", with_loss, 0),
+        Figure::exactly(
+            "false alarms and stops with 2 % loss that spares corosync",
+            with_loss,
+            0,
+        ),
+        Figure::exactly(
+            "false alarms with 2 % loss of all packets",
+            with_all_lossy,
+            0,
+        ),
         Figure::exactly("false alarms with a paused agent", with_pause, 0),
     ])
 }
