@@ -287,6 +287,7 @@ impl Tester {
                 self.record = Record {
                     key: setting.key,
                     arrivals: std::mem::take(&mut self.record.arrivals),
+                    received: std::mem::take(&mut self.record.received),
                     ..Record::default()
                 };
             }
@@ -378,6 +379,7 @@ impl Tester {
                 aggregate: aggregate.clone(),
                 is_tried: self.record.tried.contains(name),
                 is_named: setting.named_ports.contains(name),
+                has_received: self.record.received.contains(name),
             })
         };
         let unique: BTreeMap<_, _> = all.collect();

@@ -30,6 +30,9 @@ pub(crate) struct Record {
     pub(crate) tried: BTreeSet<IfaceName>,
     pub(crate) stopped: Option<Stop>,
     pub(crate) arrivals: Vec<Arrival>,
+    /// The ports at which a test frame has ever arrived.
+    #[serde(default)]
+    pub(crate) received: BTreeSet<IfaceName>,
 }
 
 /// A JSON file in the state directory.

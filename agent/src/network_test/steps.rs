@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use facts::name::{IfaceName, NodeName};
-use facts::network_tests::{Flow, Stop};
+use facts::network_tests::{Delivery, Flow, Stop};
 use facts::text::error_chain;
 use model::topology::PortId;
 use model::topology::endpoints::MAX_ENDPOINTS;
@@ -206,6 +206,10 @@ impl Tester {
             is_member(&from.0) && !(senders.contains(&from.0) && took_part(from) && took_part(to))
         });
         if arrivals != self.record.arrivals {
+            let passed = arrivals.iter().filter(|it| it.delivery != Delivery::Lost);
+            self.record
+                .received
+                .extend(passed.map(|it| it.flow.to.1.clone()));
             self.record.arrivals = arrivals;
             self.record.save(&self.host(), &self.options.state_dir)?;
         }

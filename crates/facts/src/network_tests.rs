@@ -62,6 +62,9 @@ pub struct TestPort {
     pub is_tried: bool,
     /// Whether root allows tests although the cluster cannot spare the port.
     pub is_named: bool,
+    /// Whether a test frame has ever arrived here.
+    #[serde(default)]
+    pub has_received: bool,
 }
 
 /// The event that stopped frame tests until root enables them again.

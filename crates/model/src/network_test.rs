@@ -169,6 +169,7 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
         ..Summary::default()
     };
     let (mut no_echoes, mut unanswered, mut no_frames) = (Vec::new(), Vec::new(), Vec::new());
+    let mut deaf = Vec::new();
     for node in scene.nodes() {
         let echoes = node
             .tests()
@@ -184,6 +185,9 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
         unanswered.extend(silent.map(|it| it.peer.clone()));
         let frames = node.tests().and_then(|tests| tests.frames.as_ref());
         no_frames.extend(frames.is_none().then(|| node.name().clone()));
+        if summary.faults.is_empty() && frames.is_some_and(has_deaf_port) {
+            deaf.push(node.name().clone());
+        }
         let arrivals = frames.into_iter().flat_map(|frames| &frames.arrivals);
         let passed = arrivals.filter(|it| it.is_recent && it.delivery == Delivery::Passed);
         summary.frames_passed += passed.map(|it| it.flow.vlans.len()).sum::<usize>();
@@ -206,12 +210,27 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
             no_frames,
             "frame tests are off; `quorate-agent frame-tests enable` turns them on",
         ),
+        (
+            deaf,
+            "a port receives no test frame at all; its switch may filter MAC addresses",
+        ),
     ];
     let gaps = gaps.iter().filter(|(nodes, _)| !nodes.is_empty());
     summary.not_tested = gaps
         .map(|(nodes, why)| format!("{}: {why}", listed(nodes)))
         .collect();
     summary
+}
+
+/// Whether frames were sent to one of the ports, and none has arrived.
+fn has_deaf_port(frames: &FrameTests) -> bool {
+    frames.ports.iter().any(|port| {
+        let own = frames
+            .arrivals
+            .iter()
+            .filter(|it| it.flow.to.1 == port.name);
+        own.map(|it| it.delivery).max() == Some(Delivery::Lost)
+    })
 }
 
 #[cfg(test)]

@@ -33,6 +33,7 @@ pub(crate) fn test_frames(
                 aggregate: aggregate.map(iface),
                 is_tried: true,
                 is_named: false,
+                has_received: false,
             });
             for from in cards().filter(|it| it.0 != to.0) {
                 frames.arrivals.extend(VLANS.map(|(tag, bytes)| Arrival {

@@ -66,9 +66,15 @@ pub(crate) fn faults(scene: &Scene<'_>, is_needed: bool) -> Vec<Finding> {
             let mut others = ports.iter().filter(|it| it.0 != port && it.1 == losses);
             others.any(|(other, _)| switch_of(&topology, other) == Some(*switch))
         };
+        // Without LLDP, ports that pass nothing any more count as one switch. The first stands for it.
+        let is_anonymous = |it: &PortId| switch_of(&topology, it).is_none() && !tested.works(it);
+        let mut alike = ports.iter().filter(|it| it.1 == losses).map(|it| it.0);
+        let first = alike
+            .find(|it| is_anonymous(it) && is_anonymous(port))
+            .unwrap_or(port);
         let subject = match switch_of(&topology, port).filter(is_shared) {
             Some(switch) => Thing::Switch(label(&topology, switch).to_owned()),
-            None => Thing::Iface(port.0.clone(), port.1.clone()),
+            None => Thing::Iface(first.0.clone(), first.1.clone()),
         };
         by_subject.entry(subject).or_default().push((port, losses));
     }
@@ -171,12 +177,13 @@ fn of_ports(
     let is_mute = ports.iter().all(|(port, _)| !graph.tested.works(port));
     let is_one_vlan = all.len() == 1 && all.iter().all(|(_, vlan)| vlan.is_some());
     let (predicate, details) = describe(&all, is_mute && !is_one_vlan);
-    let text = match switch_of(topology, first).filter(|_| ports.len() > 1) {
-        Some(switch) => Text::new(
-            format!("switch {} {predicate}", label(topology, switch)),
-            format!("at {}", some_of(ports.iter().map(|it| it.0))),
-        ),
-        None => Text::from(format!("{} {predicate}", place(scene, topology, first))),
+    let text = if ports.len() > 1 {
+        let switch = switch_of(topology, first).map(|it| format!("switch {}", label(topology, it)));
+        let switch = switch.unwrap_or_else(|| "an unknown switch".to_owned());
+        let at = some_of(ports.iter().map(|it| it.0));
+        Text::new(format!("{switch} {predicate}"), format!("at {at}"))
+    } else {
+        Text::from(format!("{} {predicate}", place(scene, topology, first)))
     };
     let mut text = details.iter().fold(text, |text, it| text.and(it));
     let (mut damage, mut takes) = (Damage::default(), Vec::new());
@@ -410,6 +417,26 @@ mod tests {
             let found = faults(&fixture.scene(), true);
             assert_eq!(found[0].takes.contains(&node), is_explained);
         }
+    }
+
+    #[test]
+    fn ports_that_all_stop_passing_frames_are_one_fault() {
+        let mut fixture = layout(3, STOCK, &["10.10.0"], &["sw-a"]);
+        test_frames(&mut fixture, None, |_, _, _| Lost);
+        assert!(fixture.found(RULE).is_empty(), "they have never passed any");
+        fixture.edit_all(|_, report| {
+            let frames = value(&mut report.tests).frames.as_mut().unwrap();
+            frames.ports.truncate(1);
+            frames.ports[0].has_received = true;
+        });
+        assert_eq!(fixture.found(RULE), ["critical switch sw-a"]);
+
+        let mut unnamed = layout(3, STOCK, &["10.10.0"], &[]);
+        unnamed.edit_all(|node, report| {
+            let scene = fixture.scene();
+            report.tests = known(scene.node(node).unwrap().tests().unwrap().clone());
+        });
+        assert_eq!(unnamed.found(RULE), ["critical pve-01/nic0"]);
     }
 
     #[test]

@@ -73,6 +73,8 @@ pub struct Tested {
     frames: Vec<Observation>,
     /// The ports that passed a test of any kind.
     working: BTreeSet<PortId>,
+    /// The ports and bonds that have received test frames at some time.
+    once_working: BTreeSet<PortId>,
     /// The bond of each port that receives as part of one.
     aggregates: BTreeMap<PortId, IfaceName>,
 }
@@ -138,7 +140,11 @@ impl Tested {
         );
         tested.drops = by_echoes.drops;
         tested.drops.extend(by_frames.drops);
-        let mut splits = by_frames.splits;
+        let all = by_frames.splits.into_iter();
+        let (silenced, mut splits): (Vec<_>, Vec<_>) =
+            all.partition(|it| tested.has_gone_silent(it));
+        let ends = silenced.into_iter().flat_map(|it| it.sides).flatten();
+        tested.drops.extend(ends.map(|end| (end, Loss::All)));
         splits.extend(by_echoes.splits);
         splits.retain(|split| tested.is_fault(split));
         tested.splits = splits;
@@ -164,6 +170,11 @@ impl Tested {
             };
             for (id, port) in [(&flow.from, from), (&flow.to, to)] {
                 let aggregate = port.aggregate.clone();
+                if port.has_received {
+                    let names = aggregate.iter().chain([&port.name]);
+                    self.once_working
+                        .extend(names.map(|it| (id.0.clone(), it.clone())));
+                }
                 self.aggregates.extend(aggregate.map(|it| (id.clone(), it)));
             }
             let room = limit.saturating_sub(self.frames.len());
@@ -193,6 +204,13 @@ impl Tested {
         let is_filtered = |end: &End| filtered.contains(&self.receiver(end).port_id());
         frames.retain(|it| !is_filtered(&it.from) && !is_filtered(&it.to));
         self.frames = frames;
+    }
+
+    /// Whether all ports of the split used to pass frames, and now pass nothing. That is how a hung
+    /// switch looks if no other switch is left to compare it with.
+    fn has_gone_silent(&self, split: &Split) -> bool {
+        let mut ports = split.sides.iter().flatten().map(End::port_id);
+        ports.all(|port| self.once_working.contains(&port) && !self.works(&port))
     }
 
     /// Two single ends that never reached anything show a missing VLAN only if their ports pass
