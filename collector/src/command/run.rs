@@ -135,26 +135,30 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
     let mut delivery = tokio::spawn(delivery.run(taken));
     tokio::spawn(network_test::run_periodically(Arc::clone(&keepers)));
     let ended: anyhow::Result<()> = tokio::select! {
-            ended = collector.serve(routes, Arc::clone(&keepers), ended) => ended.map_err(anyhow::Error::from),
-            () = roster.run(changes) => bail!("the task that updates the node list stopped"),
-            () = departures.run() => bail!("the task that finds removed nodes stopped"),
-            _ = &mut delivery => bail!("alert delivery stopped"),
-            () = supervised.attend() => bail!("the task that reports to systemd stopped"),
-            failed = reload(hangup, place, give, &reload_failed, &systemd) => failed,
-            () = member => bail!("this member's heartbeat stopped"),
-    () = page => bail!("the web server stopped"),
-            () = http => bail!("the server for /healthz, /readyz and /metrics stopped"),
-            () = health::follow(health, ledger.can_write()) => bail!("the task that reports the collector's health stopped"),
-            () = ledger.retain_for_ever(Retention::default()) => bail!("the task that maintains the ledger stopped"),
-            () = keepers.record_trends() => bail!("the task that records trends stopped"),
-        };
-    // The configuration channel is closed now. Let alerts in flight arrive and be recorded. Slower
-    // ones are sent again after the next start.
+        ended = collector.serve(routes, Arc::clone(&keepers), ended) => ended.map_err(anyhow::Error::from),
+        () = roster.run(changes) => bail!("the task that updates the node list stopped"),
+        () = departures.run() => bail!("the task that finds removed nodes stopped"),
+        _ = &mut delivery => bail!("alert delivery stopped"),
+        () = supervised.attend() => bail!("the task that reports to systemd stopped"),
+        failed = reload(hangup, place, give, &reload_failed, &systemd) => failed,
+        () = member => bail!("this member's heartbeat stopped"),
+        () = page => bail!("the web server stopped"),
+        () = http => bail!("the server for /healthz, /readyz and /metrics stopped"),
+        () = health::follow(health, ledger.can_write()) => bail!("the task that reports the collector's health stopped"),
+        () = ledger.retain_for_ever(Retention::default()) => bail!("the task that maintains the ledger stopped"),
+        () = keepers.record_trends() => bail!("the task that records trends stopped"),
+    };
+    finish_delivery(delivery).await;
+    save_trends(&keepers).await;
+    save_before_restart(&keepers, ended).await
+}
+
+/// Lets alerts in flight arrive and be recorded, once the configuration channel is closed. Slower
+/// ones are sent again after the next start.
+async fn finish_delivery(delivery: impl Future) {
     if timeout(SHUTDOWN_DELIVERY_TIMEOUT, delivery).await.is_ok() {
         sleep(SHUTDOWN_RECORD_DELAY).await;
     }
-    save_trends(&keepers).await;
-    save_before_restart(&keepers, ended).await
 }
 
 async fn save_trends(keepers: &Keepers) {
