@@ -11,6 +11,9 @@ use crate::action::Action;
 use crate::event::{Event, NodeFault, SwitchFault};
 use crate::site::{Site, crate_path};
 
+/// The start of the id of every trial that comes from a seed.
+pub(crate) const SEED_PREFIX: &str = "seed-";
+
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Trial {
     /// The name of the result's directory.
@@ -130,7 +133,7 @@ impl Trial {
         // The replay names the trial in full, so that it survives the addition of sites and faults.
         let events = Vec::from_iter(events.iter().map(Event::to_string));
         Ok(Self {
-            id: format!("seed-{seed}-{}", site.name),
+            id: format!("{SEED_PREFIX}{seed}-{}", site.name),
             ..Self::from_words(site.clone(), &events, &action.to_string())?
         })
     }

@@ -1,6 +1,6 @@
 //! Writes docs/scoreboard.md from the results in docs/measured/trials.jsonl.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::ErrorKind;
 
@@ -8,7 +8,7 @@ use anyhow::Result;
 use serde::{Deserialize, Serialize};
 
 use crate::event::variant_name;
-use crate::plan::FailureKind;
+use crate::plan::{FailureKind, SEED_PREFIX};
 use crate::record::{Answer, Record, Verdict};
 use crate::score::{Failure, located, score, score_verdict};
 use crate::site::crate_path;
@@ -176,11 +176,14 @@ pub(crate) fn table_by_site(entries: &[Entry]) -> String {
     for (site, entries) in grouped(entries, |entry| &entry.site) {
         table += &row(site, &entries);
     }
-    for (name, is_random) in [("**fixed cases**", false), ("**random trials**", true)] {
-        let entries = Vec::from_iter(entries.iter().filter(|entry| entry.is_random == is_random));
-        if !entries.is_empty() {
-            table += &row(name, &entries);
-        }
+    let origin = |entry: &Entry| match (entry.is_random, entry.id.starts_with(SEED_PREFIX)) {
+        (false, _) => "**fixed cases**",
+        (true, false) => "**chosen by hand**",
+        (true, true) => "**random trials**",
+    };
+    for name in BTreeSet::from_iter(entries.iter().map(origin)) {
+        let entries = Vec::from_iter(entries.iter().filter(|entry| origin(entry) == name));
+        table += &row(name, &entries);
     }
     table
 }
