@@ -35,6 +35,8 @@ use super::target::Target;
 const MAX_UNSENT: usize = 64;
 /// The minimum time between two renderings of a page, so that a burst of changes is rendered once.
 const REST: Duration = Duration::from_millis(100);
+/// How long a page that is useless without the first outlook waits for it, before it shows an error.
+const OUTLOOK_TIMEOUT: Duration = Duration::from_secs(6);
 /// The interval for rechecking a reader's access. Any certificate change also triggers a check.
 const CHECKED_EVERY: Duration = Duration::from_secs(5);
 /// The header that stops nginx from buffering events.
@@ -95,10 +97,16 @@ impl WebServer {
             return;
         };
         let mut memory = PageMemory::default();
+        let begun = Instant::now();
         loop {
             let maker = self.page_maker(&rights, &key.target.cluster).await;
             let page = maker.page(&key.target, &mut memory).await;
-            sender.send_replace(Some(Arc::new(page)));
+            let lacks_outlook = maker.sources.is_some() && maker.outlook.is_none();
+            let is_early =
+                lacks_outlook && page.code.is_server_error() && begun.elapsed() < OUTLOOK_TIMEOUT;
+            if !is_early {
+                sender.send_replace(Some(Arc::new(page)));
+            }
             sleep(REST).await;
             let changed = async {
                 match maker.sources {

@@ -50,6 +50,9 @@ const REST: u32 = 4;
 /// The longest pause between two computations, which bounds the delay before a change is evaluated.
 const MAX_REST: Duration = Duration::from_secs(2);
 
+/// How long the outlook is still computed without a viewer, so that it is ready for the next page.
+const LINGER: Duration = Duration::from_secs(30);
+
 /// The empty user name in which the checks are made. All readers share the result, so a reader's
 /// own maintenance blocks a reboot like anyone else's.
 const NOBODY: &str = "";
@@ -102,7 +105,7 @@ impl Outlooks {
     pub(crate) fn new(gate: Arc<GateService>) -> Self {
         Self {
             gate,
-            shared: SharedValues::default(),
+            shared: SharedValues::lingering(LINGER),
         }
     }
 
@@ -114,7 +117,7 @@ impl Outlooks {
         &self.gate.keepers
     }
 
-    /// Subscribes to a cluster's outlook. It is recomputed for as long as any receiver exists.
+    /// Subscribes to a cluster's outlook. It is recomputed while any receiver exists, and a little longer.
     pub(super) fn of(&self, cluster: KnownCluster) -> SharedReceiver<VerdictOutlook> {
         let gate = Arc::clone(&self.gate);
         let key = cluster.id.clone();

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use tokio::sync::watch;
+use tokio::time::sleep;
 
 /// A subscription to a shared value. It holds `None` until the first value is ready.
 pub(super) type SharedReceiver<T> = watch::Receiver<Option<Arc<T>>>;
@@ -15,12 +17,24 @@ type Senders<K, T> = Arc<Mutex<BTreeMap<K, SharedSender<T>>>>;
 #[derive(Debug)]
 pub(super) struct SharedValues<K, T> {
     senders: Senders<K, T>,
+    linger: Option<Duration>,
+}
+
+impl<K, T> SharedValues<K, T> {
+    /// Creates a map whose values are computed for this much longer after their last subscriber has left.
+    pub(super) fn lingering(linger: Duration) -> Self {
+        Self {
+            linger: Some(linger),
+            ..Self::default()
+        }
+    }
 }
 
 impl<K, T> Default for SharedValues<K, T> {
     fn default() -> Self {
         Self {
             senders: Arc::default(),
+            linger: None,
         }
     }
 }
@@ -48,6 +62,7 @@ impl<K: Ord + Clone + Send + 'static, T: Send + Sync + 'static> SharedValues<K, 
             key.clone(),
             sender,
             working,
+            self.linger,
         ));
         receiver
     }
@@ -63,11 +78,18 @@ async fn look_after<K: Ord, T>(
     key: K,
     sender: SharedSender<T>,
     mut working: tokio::task::JoinHandle<()>,
+    linger: Option<Duration>,
 ) {
     loop {
+        let is_unused = async {
+            sender.closed().await;
+            if let Some(linger) = linger {
+                sleep(linger).await;
+            }
+        };
         let has_ended = tokio::select! {
             _ = &mut working => true,
-            () = sender.closed() => false,
+            () = is_unused => false,
         };
         // The lock prevents new subscriptions between the check and the removal.
         let mut senders = lock(&all);
@@ -113,5 +135,21 @@ mod tests {
         }
         let again = subscribe().wait_for(Option::is_some).await.unwrap().clone();
         assert_eq!(again.as_deref(), Some(&2));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn lingering_value_outlasts_a_short_gap_between_subscribers() {
+        let shared = SharedValues::<u8, u8>::lingering(Duration::from_secs(30));
+        let subscribe = |value| {
+            shared.subscribe(&0, move |sender| async move {
+                sender.send_replace(Some(Arc::new(value)));
+                pending::<()>().await;
+            })
+        };
+        drop(subscribe(1));
+        sleep(Duration::from_secs(29)).await;
+        assert_eq!(subscribe(2).borrow().as_deref(), Some(&1));
+        sleep(Duration::from_secs(2)).await;
+        assert_eq!(shared.count(), 0);
     }
 }
