@@ -1,4 +1,4 @@
-//! What each agent shares with the others in `/etc/pve/priv/quorate`, so that they can test with it.
+//! The profile that each agent shares with the others in `/etc/pve/priv/quorate`, so that they can test with it.
 //!
 //! Only root on a node can write or read there. So neither a collector nor a guest can add a target
 //! or learn a key.

@@ -22,7 +22,7 @@ pub(crate) struct Setting {
     pub(crate) named_ports: BTreeSet<IfaceName>,
 }
 
-/// What the agent has learnt since root enabled the tests.
+/// The progress and results of frame tests.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Record {
     /// The key of the setting that `tried` and `stopped` belong to.

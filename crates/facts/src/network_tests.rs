@@ -18,7 +18,7 @@ pub struct NetworkTests {
     pub frames: Option<FrameTests>,
 }
 
-/// What became of the small and the full-size packets on one path, after several attempts.
+/// The result for the small and the full-size packets on one path, after several attempts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Delivery {

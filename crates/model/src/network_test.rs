@@ -24,7 +24,7 @@ const MAX_PORTS: usize = 32;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PortState {
     Ready,
-    /// It waits for its first test, which a person must start.
+    /// The port waits for its first test, which a person must start.
     Untried,
     /// Its loss would cost quorum, a storage or a vital network, and root has not named it.
     Indispensable,
@@ -53,7 +53,7 @@ pub struct Summary {
     pub unneeded: Vec<Finding>,
     pub stops: Vec<Finding>,
     pub ports: Vec<PlannedPort>,
-    /// What the tests do not cover and why, as sentences.
+    /// The gaps in the tests and their reasons, as sentences.
     pub not_tested: Vec<String>,
 }
 

@@ -80,7 +80,7 @@ struct Ranking {
     worst: Html,
     /// The rows that are shown on request.
     milder: Option<Html>,
-    /// What was simulated, and what was not.
+    /// The limits of the simulation.
     scope: String,
 }
 

@@ -123,7 +123,7 @@ impl Truth {
 /// A measured number, and whether it meets its target.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Figure {
-    /// What was measured, and the target.
+    /// The measured quantity, and its target.
     pub(crate) name: String,
     pub(crate) value: f64,
     pub(crate) is_met: bool,

@@ -268,10 +268,7 @@ fn is_spared(case: &Case<'_>, name: &NodeName) -> bool {
         }
     }
     let is_elsewhere = |port: &StackPort| {
-        let declared = scene.site.switch_of(name, &port.name).map(|it| &it.name);
-        let node = scene.cluster.nodes.get(name);
-        let seen = node.and_then(|it| it.past.ports.get(&port.name)?.chassis.as_ref());
-        let own = declared.or(seen.map(|it| &it.id));
+        let own = scene.last_switch(name, &port.name);
         // A declared switch and a chassis from LLDP can be the same device.
         switches().any(|(id, it)| {
             Some(&id.0) == own

@@ -42,7 +42,7 @@ pub struct Attachment {
     pub bond: Option<BondSummary>,
     pub ports: Vec<Port>,
     pub is_internal: bool,
-    /// What is wrong. These do not name the node, so that equal faults compare equal.
+    /// The faults. These do not name the node, so that equal faults compare equal.
     pub problems: Vec<String>,
     /// The rule and the headline of each further fault.
     pub findings: Vec<(RuleId, String)>,

@@ -11,7 +11,7 @@ use crate::rule_spec::*;
 use crate::text::Text;
 use crate::topology::tested::{End, Loss, Split};
 use crate::topology::{Need, PortId, SwitchId, SwitchOf, Topology};
-use facts::name::{IfaceName, VlanId, enumerated};
+use facts::name::{VlanId, enumerated};
 use facts::report::{Facts as _, Family};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -34,7 +34,7 @@ const SETTLES_MS: u64 = 15_000;
 /// The maximum number of VLANs in a headline, and of ports in a list.
 const MAX_NAMED: usize = 3;
 
-/// What a port drops in each VLAN.
+/// The frames that a port drops in each VLAN.
 type Losses = BTreeSet<(Loss, Option<VlanId>)>;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -239,19 +239,12 @@ fn of_ports(
 fn cut_off(scene: &Scene<'_>, topology: &Topology, switch: &SwitchId) -> Vec<Thing> {
     let mut things = Vec::new();
     for (name, node) in topology.graph.nodes.iter().filter(|it| !it.1.is_current) {
-        let last_switch = |port: &IfaceName| -> Option<String> {
-            if let Some(declared) = scene.site.switch_of(name, port) {
-                return Some(declared.name.clone());
-            }
-            let past = scene.cluster.nodes.get(name)?.past.ports.get(port)?;
-            Some(past.chassis.as_ref()?.id.clone())
-        };
         let needs = node.needs.iter();
         let links = needs.filter(|it| matches!(it.purpose, Purpose::Corosync(_)));
         let ports = links.flat_map(Need::stacks).flat_map(|it| &it.ports);
         let active = ports.filter(|it| !it.is_standby);
-        let switches = BTreeSet::from_iter(active.map(|it| last_switch(&it.name)));
-        if switches == BTreeSet::from([Some(switch.0.clone())]) {
+        let switches = BTreeSet::from_iter(active.map(|it| scene.last_switch(name, &it.name)));
+        if switches == BTreeSet::from([Some(&switch.0)]) {
             things.push(Thing::Node(name.clone()));
         }
     }

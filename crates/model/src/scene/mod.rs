@@ -7,7 +7,7 @@ mod thresholds;
 use crate::cluster::{Cluster, FreshNode, Now};
 use crate::lease::Leases;
 use crate::topology::Site;
-use facts::name::NodeName;
+use facts::name::{IfaceName, NodeName};
 
 pub use ceph::{CephAnswer, CephDaemons, CephQuestion};
 pub use thresholds::{NodeThresholds, Override, Thresholds};
@@ -57,6 +57,16 @@ impl<'a> Scene<'a> {
 
     pub fn node(&self, name: &NodeName) -> Option<FreshNode<'a>> {
         self.nodes().find(|node| node.name() == name)
+    }
+
+    /// Returns the id of the switch that is declared for a port, or else the last one that LLDP showed
+    /// there. This also works for a silent node.
+    pub(crate) fn last_switch(&self, node: &NodeName, port: &IfaceName) -> Option<&'a String> {
+        let declared = self.site.switch_of(node, port).map(|it| &it.name);
+        declared.or_else(|| {
+            let past = self.cluster.nodes.get(node)?.past.ports.get(port)?;
+            Some(&past.chassis.as_ref()?.id)
+        })
     }
 
     pub fn tuned(&self, node: &'a NodeName) -> NodeThresholds<'a> {
