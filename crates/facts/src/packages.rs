@@ -32,6 +32,20 @@ pub struct Packages {
     pub updates: Option<BTreeMap<String, String>>,
 }
 
+impl Packages {
+    /// The major version of Proxmox VE.
+    pub fn major_version(&self) -> Option<u32> {
+        let version = self.manager_version.as_deref()?;
+        version.split('.').next()?.parse().ok()
+    }
+
+    /// Whether the network files can name an interface by an alternative name. ifupdown2 resolves
+    /// those since Proxmox VE 9.
+    pub fn resolves_altnames(&self) -> Option<bool> {
+        Some(self.major_version()? >= 9)
+    }
+}
+
 /// A package whose installation or removal dpkg has not finished.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnsettledPackage {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::{GoingDown, NodePast, Now};
 use crate::fleet::Hearing;
 use facts::name::NodeName;
-use facts::report::{Fact, Family, NodeReport};
+use facts::report::{Fact, Facts, Family, NodeReport};
 
 /// A fact that a node reported, with the time at which it was read.
 #[derive(Debug, Clone, PartialEq)]
@@ -37,6 +37,13 @@ pub struct NodeFacts {
     /// The latest fact of each kind. Copy-on-write, because most heartbeats change neither a fact
     /// nor its read time.
     pub facts: Arc<BTreeMap<Family, HeldFact>>,
+}
+
+/// Exposes the latest facts, however old they are. [`FreshNode`](super::FreshNode) hides stale ones.
+impl Facts for NodeFacts {
+    fn fact(&self, family: Family) -> Option<&Fact> {
+        Some(&self.facts.get(&family)?.fact)
+    }
 }
 
 impl NodeFacts {

@@ -9,7 +9,7 @@ use super::{NodeFacts, NodePast, Now};
 use facts::bond::BondMode;
 use facts::name::{IfaceName, VlanId};
 use facts::ovs::OvsBondMode;
-use facts::report::{Fact, Facts, Family};
+use facts::report::Facts as _;
 use facts::routes::RouteOrigin;
 
 /// How long a port must be active before traffic counts as having passed it. By then a bridge has
@@ -36,17 +36,8 @@ impl ActiveDuty {
     }
 }
 
-struct Latest<'a>(&'a NodeFacts);
-
-impl Facts for Latest<'_> {
-    fn fact(&self, family: Family) -> Option<&Fact> {
-        Some(&self.0.facts.get(&family)?.fact)
-    }
-}
-
 impl NodePast {
-    pub(super) fn learn_port_use(&mut self, seen: &NodeFacts, now: Now) {
-        let facts = Latest(seen);
+    pub(super) fn learn_port_use(&mut self, facts: &NodeFacts, now: Now) {
         let table = facts.routes().into_iter().flat_map(|routes| &routes.table);
         let dynamic = table.filter(|route| route.origin == RouteOrigin::Daemon);
         let routed = Vec::from_iter(dynamic.flat_map(|it| &it.next_hops).map(|it| &it.interface));
@@ -63,13 +54,13 @@ impl NodePast {
                 port.routed_ms = port.routed_ms.filter(|_| !has_long_had_link);
             }
         }
-        let active = active_ports(&facts);
+        let active = active_ports(facts);
         for (name, port) in &mut self.ports {
             if active.contains(&name.as_str()) {
                 let duty = port.duty.get_or_insert_default();
                 let since_ms = *duty.since_ms.get_or_insert(now.mono_ms);
                 if now.mono_ms >= since_ms.saturating_add(PROVES_MS) {
-                    duty.answered = answered(&facts);
+                    duty.answered = answered(facts);
                 }
             } else if let Some(duty) = &mut port.duty {
                 duty.since_ms = None;
@@ -78,7 +69,7 @@ impl NodePast {
     }
 }
 
-fn active_ports<'a>(facts: &'a Latest<'_>) -> Vec<&'a str> {
+fn active_ports(facts: &NodeFacts) -> Vec<&str> {
     let linux = facts.bonds().into_iter().flatten();
     let linux = linux.filter(|bond| bond.mode == Some(BondMode::ActiveBackup));
     let linux = linux.filter_map(|bond| Some(bond.active_slave.as_ref()?.as_str()));
@@ -93,7 +84,7 @@ fn active_ports<'a>(facts: &'a Latest<'_>) -> Vec<&'a str> {
 }
 
 /// Returns the interfaces on which neighbours answer or a bridge learns addresses, with the VLAN.
-fn answered(facts: &Latest<'_>) -> BTreeSet<(IfaceName, Option<VlanId>)> {
+fn answered(facts: &NodeFacts) -> BTreeSet<(IfaceName, Option<VlanId>)> {
     let vlan_of = |name: &IfaceName| {
         let link = facts.links()?.iter().find(|link| link.name == *name)?;
         let mut ports = facts

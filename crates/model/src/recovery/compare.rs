@@ -13,6 +13,7 @@ use crate::request::Action;
 use crate::rule::boot_problems::is_configured;
 use crate::scene::Scene;
 use facts::name::{LinkNumber, NodeName};
+use facts::packages::Packages;
 use facts::report::Facts as _;
 use facts::text::counted;
 
@@ -135,7 +136,7 @@ struct Comparison<'a> {
     node: FreshNode<'a>,
     before: &'a HealthBefore,
     old: &'a Inventory,
-    old_versions: &'a BTreeMap<String, String>,
+    lease: &'a Lease,
     now: Inventory,
     has_rebooted: bool,
 }
@@ -149,7 +150,7 @@ impl<'a> Comparison<'a> {
             scene,
             before,
             old,
-            old_versions: old_versions(scene, lease, name, has_rebooted)?,
+            lease,
             now: inventory(&node)?,
             has_rebooted,
             node,
@@ -222,16 +223,12 @@ impl<'a> Comparison<'a> {
         broken.collect()
     }
 
-    /// Whether files with the card's old name work. ifupdown2 resolves alternative names since Proxmox
-    /// VE 9. Before that, files that have the new name can be a repair.
+    /// Whether files with the card's old name work. If ifupdown2 does not resolve alternative names,
+    /// files that have the new name can be a repair.
     fn uses_altname(&self, old: &CardState, new: &CardState) -> bool {
-        let version = self
-            .node
-            .packages()
-            .and_then(|it| it.manager_version.as_deref());
-        let major = version.and_then(|it| it.split('.').next()?.parse::<u32>().ok());
+        let resolves = self.node.packages().and_then(Packages::resolves_altnames);
         altname_of(&self.node, &old.name) == Some(&new.name)
-            && (major >= Some(9) || !is_configured(&self.node, new.name.as_str()))
+            && (resolves == Some(true) || !is_configured(&self.node, new.name.as_str()))
     }
 
     fn differences(&self) -> Vec<Difference> {
@@ -257,7 +254,8 @@ impl<'a> Comparison<'a> {
             notes.extend(new.map(|new| format!("{bond} has mode {new} instead of {old}")));
         }
         losses.extend(self.lost_signs().iter().filter_map(loss));
-        let upgraded = Vec::from_iter(upgraded(self.old_versions, &self.now));
+        let old = old_versions(self.scene, self.lease, self.node.name(), self.has_rebooted);
+        let upgraded = Vec::from_iter(old.into_iter().flat_map(|old| upgraded(old, &self.now)));
         let named = upgraded.iter().find(|(it, ..)| *it == "pve-manager");
         notes.extend(named.or(upgraded.first()).map(|(package, old, new)| {
             let more = match upgraded.len().saturating_sub(1) {

@@ -9,7 +9,7 @@ use facts::kernel::{Kernels, Naming};
 use facts::last_working::own_mac;
 use facts::link::Link;
 use facts::name::IfaceName;
-use facts::report::{Fact, Facts, Family};
+use facts::report::Facts as _;
 
 pub(crate) fn kernels<'a>(node: &'a FreshNode<'_>) -> Option<&'a Kernels> {
     node.boot()?.kernels.as_deref()
@@ -43,18 +43,9 @@ pub(super) fn inventory(node: &FreshNode<'_>) -> Option<Inventory> {
     })
 }
 
-/// The last facts of a node, however old.
-struct LastFacts<'a>(&'a Node);
-
-impl Facts for LastFacts<'_> {
-    fn fact(&self, family: Family) -> Option<&Fact> {
-        self.0.held(family).map(|held| &*held.fact)
-    }
-}
-
 /// Returns the versions that a silent node was about to boot. Its cards are unknown.
 pub(super) fn last_versions(node: &Node, old: &Inventory) -> Inventory {
-    let facts = LastFacts(node);
+    let facts = &node.seen;
     let kernels = facts.boot().and_then(|it| it.kernels.as_deref());
     let kernel = kernels.map(|it| match &it.next {
         Some(next) if old.kernel.as_ref() == Some(&it.running) => next.version.clone(),

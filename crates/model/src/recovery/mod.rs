@@ -426,24 +426,25 @@ fn describe<'a>(
     let mut sentences = Vec::new();
     let mut links: BTreeMap<LinkNumber, BTreeSet<&NodeName>> = BTreeMap::new();
     for sign in gone {
-        if let Sign::To { link, peer } | Sign::From { link, peer } = sign {
-            links.entry(*link).or_default().insert(peer);
-        } else {
-            sentences.push(sign.missing(node, now));
+        match sign.missing(node, now) {
+            Missing::Sentence(sentence) => sentences.push(sentence),
+            Missing::Peer(link, peer) => {
+                links.entry(link).or_default().insert(peer);
+            }
         }
     }
-    let links = links.into_iter();
-    sentences.extend(links.map(|(link, peers)| not_connected(link, node, peers)));
+    sentences.extend(links.into_iter().map(|(link, peers)| {
+        let peers = listed(peers);
+        format!("corosync link {link} of {node} is not reported connected to {peers} yet")
+    }));
     sentences
 }
 
-fn not_connected<'a>(
-    link: LinkNumber,
-    node: &NodeName,
-    peers: impl IntoIterator<Item = &'a NodeName>,
-) -> String {
-    let peers = listed(peers);
-    format!("corosync link {link} of {node} is not reported connected to {peers} yet")
+/// A sign of health that has not returned.
+enum Missing<'a> {
+    Sentence(String),
+    /// A peer on a corosync link. All peers of a link share one sentence.
+    Peer(LinkNumber, &'a NodeName),
 }
 
 impl Sign {
@@ -515,9 +516,9 @@ impl Sign {
         }
     }
 
-    /// Returns the sentence that tells the user that this sign of health has not returned.
-    fn missing(&self, node: &NodeName, now: &BTreeSet<Self>) -> String {
-        match self {
+    /// Describes the absence of this sign of health.
+    fn missing(&self, node: &NodeName, now: &BTreeSet<Self>) -> Missing<'_> {
+        Missing::Sentence(match self {
             Self::Service(id) => format!("HA has given up on {id}, which ran on {node}"),
             Self::Guest(id) => format!("guest {id} of {node} is not reported running yet"),
             Self::Storage(id) => format!("storage {id} is not reported active on {node} yet"),
@@ -545,7 +546,7 @@ impl Sign {
                 format!("{port} of {node} does not report the VLANs {first} to {last} yet")
             }
             Self::To { link, peer } | Self::From { link, peer } => {
-                not_connected(*link, node, [peer])
+                return Missing::Peer(*link, peer);
             }
             Self::QdeviceVote => format!("{node} does not have the qdevice's vote yet"),
             Self::LrmActive => {
@@ -554,7 +555,7 @@ impl Sign {
             Self::ClockSynchronised => {
                 format!("the clock of {node} is not reported synchronised yet")
             }
-        }
+        })
     }
 }
 

@@ -10,6 +10,7 @@ use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
+use facts::packages::Packages;
 use facts::report::{Facts as _, Family};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -27,10 +28,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let mut majors: BTreeMap<u32, Vec<&NodeName>> = BTreeMap::new();
     for node in &nodes {
-        let version = node
-            .packages()
-            .and_then(|packages| packages.manager_version.as_deref());
-        if let Some(major) = version.and_then(|version| version.split('.').next()?.parse().ok()) {
+        if let Some(major) = node.packages().and_then(Packages::major_version) {
             majors.entry(major).or_default().push(node.name());
         }
     }

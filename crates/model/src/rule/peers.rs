@@ -26,7 +26,7 @@ pub(super) struct LastKnown<'a> {
 
 impl Facts for LastKnown<'_> {
     fn fact(&self, family: Family) -> Option<&Fact> {
-        self.node.held(family).map(|held| &*held.fact)
+        self.node.seen.fact(family)
     }
 }
 
