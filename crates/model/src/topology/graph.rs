@@ -1,5 +1,6 @@
 //! The graph of all nodes' needs and paths, and its cache.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -20,6 +21,7 @@ use facts::interfaces::Configuration;
 use facts::kernel::Naming;
 use facts::link::Link;
 use facts::name::{IfaceName, NodeName, is_guest_interface};
+use facts::packages::Packages;
 use facts::planned::{Planned, Running, plan};
 use facts::report::{Fact, Facts, Family};
 
@@ -29,7 +31,7 @@ const MAX_CARDS: usize = 1_024;
 const MAX_PORTS: usize = 64;
 
 /// The kinds of facts that the graph is built from.
-const INPUTS: [Family; 17] = [
+const INPUTS: [Family; 18] = [
     Family::Links,
     Family::Bonds,
     Family::Bridges,
@@ -45,6 +47,7 @@ const INPUTS: [Family; 17] = [
     Family::Ceph,
     Family::Ha,
     Family::Boot,
+    Family::Packages,
     Family::Tasks,
     Family::Tests,
 ];
@@ -182,12 +185,21 @@ impl<'a> Reporter<'a> {
         })
     }
 
+    /// Returns the links without the alternative names that ifupdown2 cannot resolve.
+    fn without_unresolved_altnames<'l>(&self, links: &'l [Link]) -> Cow<'l, [Link]> {
+        let mut links = Cow::Borrowed(links);
+        if self.packages().and_then(Packages::resolves_altnames) == Some(false) {
+            links.to_mut().iter_mut().for_each(|it| it.altnames.clear());
+        }
+        links
+    }
+
     /// Returns the links, if the next boot renames a card. The new name is added as an altname, so
     /// that the files can use it while the prediction keeps today's names.
-    fn renamed_links(&self) -> Option<Vec<Link>> {
+    fn renamed_links(&self, links: &[Link]) -> Option<Vec<Link>> {
         let renames = Vec::from_iter(renames(self.boot()?));
         renames.first()?;
-        let mut links = self.links()?.to_vec();
+        let mut links = links.to_vec();
         for (old, new) in renames {
             let link = links.iter_mut().find(|link| link.name == *old);
             if let Some(link) = link {
@@ -231,7 +243,7 @@ impl Facts for Reporter<'_> {
     fn fact(&self, family: Family) -> Option<&Fact> {
         match &self.fresh {
             Some(fresh) => fresh.fact(family),
-            None => Some(&self.node.held(family)?.fact),
+            None => self.node.seen.fact(family),
         }
     }
 
@@ -282,8 +294,9 @@ impl NodeTrace {
         trace.needs = Arc::new(trace.needs_in(node, view, directory));
         trace.ports = ports(view, &trace.needs);
         if node.fresh.is_some() {
-            let as_named_now = trace.predict(node, view.links, directory);
-            trace.predictions = match node.renamed_links() {
+            let links = node.without_unresolved_altnames(view.links);
+            let as_named_now = trace.predict(node, &links, directory);
+            trace.predictions = match node.renamed_links(&links) {
                 Some(links) => [trace.predict(node, &links, directory), as_named_now],
                 None => [as_named_now, None],
             };
@@ -533,6 +546,9 @@ fn have_same_structure(one: &Fact, other: &Fact) -> bool {
     match (one, other) {
         (Fact::Ha(one), Fact::Ha(other)) => both(one, other, |a, b| a.config == b.config),
         (Fact::Boot(one), Fact::Boot(other)) => both(one, other, |a, b| renames(a).eq(renames(b))),
+        (Fact::Packages(one), Fact::Packages(other)) => both(one, other, |a, b| {
+            a.resolves_altnames() == b.resolves_altnames()
+        }),
         (Fact::Ceph(one), Fact::Ceph(other)) => both(one, other, |a, b| {
             (&a.networks, &a.daemons) == (&b.networks, &b.daemons)
         }),

@@ -3,6 +3,7 @@
 use super::*;
 use crate::rule::boot_problems::testing::healthy_kernels;
 use facts::kernel::{Loader, Naming};
+use facts::packages::Packages;
 
 /// Returns the answer for a pending change, and checks that a hand-edited file gets the same one.
 #[track_caller]
@@ -191,6 +192,28 @@ fn pinned_names_need_a_boot() {
             Answer::NoGo,
             ReasonKind::NetworkWaits,
         );
+    }
+}
+
+/// Debian 12's ifupdown2 answers "bridge port old0 does not exist" for an alternative name.
+#[test]
+fn alternative_names_work_only_since_proxmox_9() {
+    let mut fixture = trunk(LACP);
+    let text = TRUNK.replace("{mode}", LACP);
+    for (version, expected) in [("9.0.3", Answer::Go), ("8.4.1", Answer::NoGo)] {
+        fixture.edit_all(|_, report| {
+            report.packages = known(Packages {
+                manager_version: Some(version.to_owned()),
+                unsettled: Some(Vec::new()),
+                ..Packages::default()
+            });
+            for link in value(&mut report.links) {
+                let number = link.name.as_str().strip_prefix("nic");
+                link.altnames = Vec::from_iter(number.map(|it| format!("lan{it}")));
+            }
+        });
+        let (answer, why) = judge(fixture.clone(), &text, &[("nic0 nic1", "lan0 lan1")]);
+        assert_eq!(answer, expected, "{version}: {why}");
     }
 }
 
