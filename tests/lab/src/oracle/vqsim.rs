@@ -66,8 +66,9 @@ impl Vqsim {
         // The package has no /etc/corosync. This leaves only an empty directory on the host.
         let script = "set -e; mkdir -p /etc/corosync; mount --make-rprivate /; \
                       mount -t tmpfs tmpfs /etc/corosync; cp \"$0\" /etc/corosync/corosync.conf; exec corosync-vqsim 2>&1";
+        // The simulator forks a process for each node. They all end with the PID namespace.
         let mut child = Command::new("unshare")
-            .args(["--mount", "sh", "-c", script])
+            .args(["--mount", "--pid", "--kill-child", "sh", "-c", script])
             .arg(&conf)
             .current_dir(dir.path())
             .stdin(Stdio::piped())
