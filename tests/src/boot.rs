@@ -108,7 +108,8 @@ pub fn schedule_reboot(container: &Container, in_s: u64) -> Result<()> {
     write(container, SCHEDULED, &text)
 }
 
-pub(crate) fn begin_shutdown(container: &Container) -> Result<()> {
+/// Makes systemd report that the node is shutting down.
+pub fn begin_shutdown(container: &Container) -> Result<()> {
     write(
         container,
         PATH,

@@ -80,6 +80,7 @@ impl Rig {
 
     /// Shuts a node down cleanly. Its HA guests migrate first, as with `shutdown_policy=migrate`.
     pub(super) fn shut_down(&mut self, node: Node) -> Result<()> {
+        boot::begin_shutdown(&self.node(node)?.container)?;
         let members = self.measure()?.members.remove(&node).unwrap_or_default();
         let others = Vec::from_iter(members.into_iter().filter(|other| *other != node));
         for id in self.guests_on(node, |guest| guest.is_running && guest.group.ha) {
