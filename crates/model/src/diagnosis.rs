@@ -374,8 +374,10 @@ mod tests {
 
     use facts::read_error::ReadError;
     use facts::reading::Reading;
+    use facts::report::NodeReport;
 
     use super::*;
+    use crate::cluster::Cluster;
     use crate::cluster::testing::{ClusterFixture, name};
 
     fn diagnose(fixture: &ClusterFixture) -> Diagnosis {
@@ -452,6 +454,22 @@ mod tests {
         };
         let diagnosis = Diagnosis::new(&fixture.scene(), local);
         assert!(!has(&diagnosis, Section::Unread), "{diagnosis:#?}");
+    }
+
+    #[test]
+    fn source_that_a_starting_agent_has_not_read_is_unknown() {
+        let mut fixture = ClusterFixture::healthy();
+        let mut report = NodeReport::never_heard();
+        for family in Family::ALL {
+            report.replace(family.absent());
+        }
+        let mut has_unread = |report: &NodeReport| {
+            fixture.cluster = Cluster::of_one(&name("pve-02"), report, fixture.now);
+            has(&diagnose(&fixture), Section::Unread)
+        };
+        assert!(!has_unread(&report));
+        report.bonds = Reading::NeverHeard;
+        assert!(has_unread(&report));
     }
 
     #[test]

@@ -70,10 +70,11 @@ pub struct Cluster {
 impl Cluster {
     /// Builds a cluster from one node's report, for use on that node.
     ///
-    /// Ages come from the node's own clock. A fact with a timestamp in the future is left out.
+    /// Ages come from the node's own clock. A fact is left out if the agent has not read it yet, or
+    /// if its timestamp is in the future.
     pub fn of_one(name: &NodeName, report: &NodeReport, now: Now) -> Self {
         let held = |family: &Family| {
-            let fact = report.fact(*family);
+            let fact = Some(report.fact(*family)).filter(|it| *it != family.never_heard())?;
             let age_ms = match fact.standing().at {
                 Some(at) => now.unix_ms.checked_sub(at.as_millisecond())?,
                 None => 0,
