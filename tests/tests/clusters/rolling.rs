@@ -4,14 +4,15 @@
 //! names the full volume.
 //!
 //! Needs root, corosync, iproute2 and util-linux.
+use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 use std::process::{Child, Output, Stdio};
 use std::thread::sleep;
 use std::time::Duration;
 
-use quorate_tests::{TIMEOUT, TestCluster, wait_until};
+use quorate_tests::{Plan, TIMEOUT, TestCluster, wait_until};
 
-use super::{text, wanted};
+use super::{json, text, wanted};
 
 const RESTARTED: usize = 1;
 /// The timeout for one node's restart. It covers the boot, the time that the node must stay healthy
@@ -20,9 +21,9 @@ const LONGEST: Duration = Duration::from_secs(300);
 
 /// Starts `quorate guard` for a node. Instead of rebooting, the guarded command creates a marker
 /// file in the collector's container.
-fn guard(cluster: &TestCluster, node: &str, planned: &str) -> Child {
+fn guard(cluster: &TestCluster, node: &str, options: &[&str]) -> Child {
     let mark = format!("/run/reboot-{node}");
-    let args = ["guard", node, "--for", planned, "--", "touch", &mark];
+    let args = [&["guard", node], options, &["--", "touch", &mark]].concat();
     let mut command = cluster.collector.cli_command(&cluster.rack, &args).unwrap();
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let guard = command.spawn().unwrap();
@@ -96,7 +97,7 @@ fn rolling_restart_stops_at_a_node_that_does_not_return() {
     for place in 0..many {
         let node = &nodes[place];
         let next = &nodes[(place + 1) % nodes.len()];
-        let guard = guard(&cluster, node, "10m");
+        let guard = guard(&cluster, node, &["--for", "10m"]);
         // The node has not gone down yet and still votes, but maintenance on others is already
         // refused.
         assert_others_are_refused(&cluster, next);
@@ -111,10 +112,48 @@ fn rolling_restart_stops_at_a_node_that_does_not_return() {
     }
 
     let lost = nodes.last().unwrap();
-    let guard = guard(&cluster, lost, "20s");
+    let guard = guard(&cluster, lost, &["--for", "20s"]);
     cluster.rack.stop_node(lost).unwrap();
     let ended = end_of(guard, &cluster, lost);
     assert_eq!(code(&ended), Some(70), "{}", text(&ended));
     assert!(text(&ended).contains(lost.as_str()), "{}", text(&ended));
     assert_others_are_refused(&cluster, &nodes[0]);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn guard_waits_again_if_the_node_is_unhealthy_at_the_end() {
+    let plan = Plan::new(3, 2).token_ms(2_000).simulating_boot();
+    let mut cluster = TestCluster::start(plan).unwrap();
+    let node = "pve-03";
+    // `--verify` runs between the wait and the end of the maintenance.
+    let verify = "echo verifying >&2; until [ -e /run/verified ]; do sleep 0.2; done";
+    let options = ["--for", "10m", "--override", node, "--verify", verify];
+    let mut guard = guard(&cluster, node, &options);
+    let mut lines = BufReader::new(guard.stderr.take().unwrap()).lines();
+    let mut read_until = |words: &str| {
+        let mut lines = lines.by_ref().map(Result::unwrap);
+        let is_found = lines.any(|line| {
+            eprintln!("{line}");
+            line.contains(words)
+        });
+        assert!(is_found, "guard ended before it printed {words:?}");
+    };
+    cluster.restart(node).unwrap();
+    read_until("verifying");
+
+    cluster.rack.cut_cable(node, 1).unwrap();
+    wait_until("the collector to see the cut cable", TIMEOUT, || {
+        let args = ["maintenance", "list", "--json"];
+        let list = json(&cluster.collector.cli_output(&cluster.rack, &args)?);
+        Ok(list["leases"][0]["waiting_for"].get(0).map(drop))
+    })
+    .unwrap();
+    let station = cluster.collector.station();
+    std::fs::write(cluster.rack.path(station, "/run/verified").unwrap(), "").unwrap();
+    read_until("waiting: ");
+
+    cluster.rack.plug_cable(node, 1).unwrap();
+    let ended = end_of(guard, &cluster, node);
+    assert_eq!(code(&ended), Some(0), "{}", text(&ended));
 }
