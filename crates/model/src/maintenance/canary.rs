@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::lease::canary::{Damage, MAX_DAMAGES};
 use crate::lease::{Lease, LeaseState, LeaseStep, LeaseTransition, Leases, Number};
-use crate::recovery::{altname_of, differences, regression};
+use crate::recovery::{altname_of, differences, is_accepted, regression};
 use crate::scene::Scene;
 use facts::name::NodeName;
 use facts::power::PowerState;
@@ -107,14 +107,14 @@ impl CanaryWatch {
     }
 }
 
-/// Whether the damage counts at once. A card that still answers to its old name may only be waiting
-/// for its link.
+/// Whether the damage counts at once. A card that still answers to its old name, or whose new name is
+/// accepted, may only be waiting for its link.
 fn is_certain(scene: &Scene<'_>, name: &NodeName, damage: &Damage) -> bool {
     let Damage::Renamed { card, .. } = damage else {
         return false;
     };
     let node = scene.node(name);
-    node.is_some_and(|node| altname_of(&node, card).is_none())
+    node.is_some_and(|node| altname_of(&node, card).is_none()) && !is_accepted(scene, damage)
 }
 
 /// The absence that counts as a failed boot. A long maintenance can include work on the hardware.

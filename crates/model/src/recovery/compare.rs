@@ -192,35 +192,43 @@ impl<'a> Comparison<'a> {
     /// Returns the causes only, so that a node that is prepared for them is not held back by effects.
     fn damages(&self) -> BTreeSet<Damage> {
         let found = matched(&self.old.cards, &self.now.cards);
-        let (mut damages, mut impaired, mut lacks_renamed) =
-            (BTreeSet::new(), BTreeSet::new(), false);
+        let (mut damages, mut impaired) = (BTreeSet::new(), BTreeSet::new());
+        // A card that is gone, or that fails under its new name, explains all other losses.
+        let mut is_explained = false;
         for old in self.old.cards.iter().filter(|it| it.is_used && it.is_up) {
             let card = old.name.clone();
             match found.get(&old.name) {
-                None => damages.extend([Damage::CardLost(card)]),
+                None => {
+                    is_explained = true;
+                    damages.insert(Damage::CardLost(card));
+                }
                 // A rename counts even if all works: the files may have been repaired at the console.
                 Some(new) if new.name != old.name => {
-                    lacks_renamed |= !serves(old, new);
-                    let is_harmless =
-                        new.is_pinned || (self.uses_altname(old, new) && serves(old, new));
+                    is_explained |= !serves(old, new);
                     let to = new.name.clone();
-                    damages.extend((!is_harmless).then_some(Damage::Renamed { card, to }));
+                    let rename = Damage::Renamed { card, to };
+                    let is_expected =
+                        self.uses_altname(old, new) || is_accepted(self.scene, &rename);
+                    let is_harmless = new.is_pinned || (is_expected && serves(old, new));
+                    damages.extend((!is_harmless).then_some(rename));
                 }
                 Some(new) => impaired.extend((!serves(old, new)).then_some(Damage::CardLost(card))),
             }
         }
-        if lacks_renamed || !damages.is_empty() {
+        if is_explained {
             return damages;
         }
         if !impaired.is_empty() {
-            return impaired;
+            damages.extend(impaired);
+            return damages;
         }
         let broken = self.lost_signs().into_iter().filter_map(|sign| match sign {
             Sign::Need(purpose) => Some(Damage::Broken(purpose)),
             Sign::Storage(id) => Some(Damage::Broken(Purpose::Storage(id))),
             _ => None,
         });
-        broken.collect()
+        damages.extend(broken);
+        damages
     }
 
     /// Whether files with the card's old name work. If ifupdown2 does not resolve alternative names,
@@ -310,6 +318,14 @@ impl<'a> Comparison<'a> {
         }
         (!parts.is_empty()).then(|| format!("{} {}", old.name, parts.join(", ")))
     }
+}
+
+/// Whether an operator has accepted this damage of a canary.
+pub(crate) fn is_accepted(scene: &Scene<'_>, damage: &Damage) -> bool {
+    let now_ms = scene.now.unix_ms;
+    scene
+        .leases
+        .is_some_and(|it| it.is_accepted(damage, now_ms))
 }
 
 /// Whether a card still does its old job.

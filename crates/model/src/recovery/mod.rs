@@ -26,7 +26,7 @@ use facts::report::Facts as _;
 use facts::tasks::TaskKind;
 
 pub use compare::differences;
-pub(crate) use compare::regression;
+pub(crate) use compare::{is_accepted, regression};
 pub(crate) use inventory::{altname_of, cards, is_unbooted, kernels};
 
 /// A condition that still prevents a lease from ending.

@@ -9,6 +9,7 @@ use crate::gate::{Answer, ReasonKind, Verdict, Weight};
 use crate::lease::rollout::{Decision, Finish, Rollout, RolloutNode};
 use crate::lease::{Lease, LeaseState, Leases};
 use crate::recovery::{Reboot, is_member, missing};
+use crate::rule_spec::GateEffect;
 use crate::scene::Scene;
 use crate::topology::{SharedService, claims};
 use facts::identity::short_name;
@@ -220,6 +221,29 @@ pub(super) fn unfinished(
     if (member.must_reboot || !work.is_known()) && !has_rebooted {
         let detail = "has not rebooted since the rollout began";
         return Some((Status::Waiting, detail.to_owned()));
+    }
+    // The next node would get the upgrade that did this.
+    let mut own = found
+        .iter()
+        .filter(|it| it.subject.nodes() == [&member.name]);
+    let endangers_boot = |finding: &&Finding| match finding.rule.gate {
+        GateEffect::Counts {
+            kind: ReasonKind::WouldNotReturn,
+            ..
+        } => true,
+        GateEffect::Counts {
+            kind: ReasonKind::BootRisk,
+            ..
+        } => {
+            let accepted = leases
+                .accepted()
+                .covering_finding(finding, scene.now.unix_ms);
+            !has_rebooted && accepted.is_none()
+        }
+        _ => false,
+    };
+    if let Some(finding) = own.find(endangers_boot) {
+        return Some((Status::Waiting, finding.text.to_string()));
     }
     let lacks_updates = member.lists_updates && work.updates.is_none();
     if node.packages().is_none() || node.boot().is_none() || lacks_updates {

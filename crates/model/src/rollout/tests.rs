@@ -17,6 +17,7 @@ use crate::rule;
 use crate::rule::boot_problems::testing::{healthy_kernels, install, kernels, next};
 use crate::topology::{Dependency, ServicePlace, SharedService};
 use facts::bond::MiiStatus;
+use facts::boot::RequiredMount;
 use facts::guests::Passthrough;
 use facts::interfaces::Interface;
 use facts::kernel::Naming;
@@ -118,7 +119,8 @@ impl Site {
     }
 
     fn progress(&self) -> Progress<'_> {
-        Progress::new(&self.fixture.scene(), &[], self.leases())
+        let scene = self.fixture.scene();
+        Progress::new(&scene, &rule::findings(&scene), self.leases())
     }
 
     fn status(&self, node: &str) -> Status {
@@ -138,6 +140,18 @@ impl Site {
         let reason = reasons.find(|it| it.kind == ReasonKind::CanaryFailed)?;
         assert_eq!(verdict.answer, Answer::NoGo);
         Some(reason.clone())
+    }
+
+    fn accept_canary(&mut self, node: &str) {
+        let request = AcceptRequest {
+            kind: "canary-failed".to_owned(),
+            subject: node.to_owned(),
+            until_unix_ms: self.fixture.now.unix_ms + 86_400_000,
+            reason: "I am at the console".to_owned(),
+            by: "anna".to_owned(),
+        };
+        let accepted = gate::accept(&self.fixture.scene(), &[], self.leases(), &request).unwrap();
+        self.store_step(LeaseStep::Accepted(Box::new(accepted)));
     }
 
     fn differences(&self) -> String {
@@ -301,17 +315,63 @@ fn preparation_or_acceptance_ends_the_block() {
         kernels(report).pinned = Some(OLD.to_owned())
     });
     assert_eq!([site.canary("pve-02"), site.canary("pve-03")], [None, None]);
-    let request = AcceptRequest {
-        kind: "canary-failed".to_owned(),
-        subject: "pve-01".to_owned(),
-        until_unix_ms: site.fixture.now.unix_ms + 86_400_000,
-        reason: "I am at the console".to_owned(),
-        by: "anna".to_owned(),
-    };
     assert!(site.canary("pve-04").is_some());
-    let accepted = gate::accept(&site.fixture.scene(), &[], site.leases(), &request).unwrap();
-    site.store_step(LeaseStep::Accepted(Box::new(accepted)));
+    site.accept_canary("pve-01");
     assert_eq!(site.canary("pve-04"), None);
+}
+
+#[test]
+fn accepted_rename_counts_again_only_if_the_card_fails() {
+    for (down_s, blocks) in [(29, false), (30, true)] {
+        let mut site = Site::new();
+        site.update("pve-01", rename);
+        site.wait(30);
+        site.accept_canary("pve-01");
+        site.update("pve-02", |report| {
+            rename(report);
+            set_eno2(report, false);
+        });
+        site.wait(down_s);
+        site.fixture.edit("pve-02", |report| set_eno2(report, true));
+        site.wait(30);
+        assert_eq!(site.canary("pve-03").is_some(), blocks);
+    }
+}
+
+#[test]
+fn rename_of_a_working_card_does_not_hide_other_damage() {
+    let mut site = Site::new();
+    site.update("pve-01", |report| {
+        value(&mut report.links)[0].name = iface("eno1np0");
+        value(&mut report.bonds)[0].slaves[0].name = iface("eno1np0");
+        set_eno2(report, false);
+    });
+    site.wait(30);
+    site.fixture.edit("pve-02", |report| {
+        kernels(report).cards[0].naming = Naming::LinkFile("eno1".to_owned());
+    });
+    expect!["on pve-01 this kernel took eno2 out of service"]
+        .assert_eq(&site.canary("pve-02").unwrap().text.headline);
+}
+
+#[test]
+fn node_whose_upgrade_broke_its_next_boot_is_not_done() {
+    let mut site = Site::new();
+    site.ask(RolloutChange::Start, &[]);
+    site.fixture.edit("pve-01", |report| {
+        value(&mut report.packages).updates = Some(Default::default());
+        value(&mut report.boot).deviceless_mounts = vec![RequiredMount {
+            mount_point: "/data".to_owned(),
+            device: "sdx1".to_owned(),
+        }];
+    });
+    site.wait(60);
+    assert_eq!(site.status("pve-01"), Status::Waiting);
+    site.fixture.edit("pve-01", |report| {
+        value(&mut report.boot).deviceless_mounts.clear();
+    });
+    site.wait(30);
+    assert_eq!(site.status("pve-01"), Status::Done);
 }
 
 #[test]
