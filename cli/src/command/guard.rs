@@ -437,9 +437,13 @@ impl Guard<'_> {
         }
         if code != 0 {
             outcome.code = NOT_VERIFIED;
+            let node = &self.args.node;
+            let remedy = match self.args.is_rollout {
+                true => "Run this again to repeat the test".to_owned(),
+                false => format!("`quorate maintenance end {node}` ends it"),
+            };
             outcome.sentence = format!(
-                "{} is back and healthy, and `{verify}` exited with {code}; the maintenance stays open. `quorate maintenance end {}` ends it",
-                self.args.node, self.args.node
+                "{node} is back and healthy, and `{verify}` exited with {code}; the maintenance stays open. {remedy}"
             );
         }
         code == 0

@@ -315,10 +315,14 @@ impl<'a> Runner<'a> {
 
     /// Finishes a maintenance that an earlier run has left, and stops at any other.
     fn resume(&self, number: u64, lease: &v1::Lease) -> Result<(), Stop> {
+        let untested = match self.options.verify {
+            Some(_) => ", and run --verify for that node by hand",
+            None => "",
+        };
         let held = || {
             let why = format!(
                 "a maintenance is still open: {}. `quorate maintenance list` shows its progress. If \
-                 nobody works on it, end it with `quorate maintenance end` or `break`",
+                 nobody works on it, end it with `quorate maintenance end` or `break`{untested}",
                 lease.sentence
             );
             Stop::new(HELD, why)
@@ -394,7 +398,7 @@ fn reason(number: u64) -> String {
 /// What a run does with a maintenance that is already open.
 #[derive(Debug)]
 enum Resumption {
-    /// The node has gone down: wait for it.
+    /// The node has gone down, or an upgrade can have changed it: wait until it is healthy.
     Wait(ActionArg),
     /// The node has not gone down: end the maintenance, and begin again.
     Repeat,
@@ -413,7 +417,9 @@ impl Resumption {
         match (lease.action(), lease.state()) {
             _ if lease.reason != own_reason || !is_left => Self::Refuse,
             (v1::Action::Reboot, Departed | Back | Settled) => Self::Wait(ActionArg::Reboot),
-            (v1::Action::Upgrade, Departed | Back | Settled) => Self::Wait(ActionArg::Upgrade),
+            (v1::Action::Upgrade, Granted | Departed | Back | Settled) => {
+                Self::Wait(ActionArg::Upgrade)
+            }
             (_, Granted | Withdrawn) => Self::Repeat,
             _ => Self::Refuse,
         }
@@ -572,6 +578,7 @@ mod tests {
         assert_eq!(of(Reboot, Unspecified, "Ctrl-C", own), "Refuse");
         assert_eq!(of(Reboot, Granted, "Ctrl-C", "new disk"), "Refuse");
         assert_eq!(of(Reboot, Granted, "Ctrl-C", own), "Repeat");
+        assert_eq!(of(Upgrade, Granted, "Ctrl-C", own), "Wait(Upgrade)");
         assert_eq!(of(Upgrade, Back, "Ctrl-C", own), "Wait(Upgrade)");
         assert_eq!(of(Reboot, Back, "Ctrl-C", own), "Wait(Reboot)");
         assert_eq!(of(Reboot, Back, "", own), "Refuse");
