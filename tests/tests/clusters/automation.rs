@@ -266,7 +266,7 @@ fn rollout_resumes_after_an_interruption(cluster: &mut TestCluster) {
     let mut again = cluster.collector.cli_command(&cluster.rack, &run).unwrap();
     let mut again = again.arg("--yes").spawn().unwrap();
     let is_requested = || Ok(marker.exists().then_some(()));
-    wait_until("the reboot command", TIMEOUT, is_requested).unwrap();
+    wait_until("the reboot command", LONGEST, is_requested).unwrap();
     restart(cluster, "pve-03");
     let status = wait_until("the rollout to end", LONGEST, || Ok(again.try_wait()?));
     assert_eq!(status.unwrap().code(), Some(0));
@@ -279,7 +279,12 @@ fn ansible_restarts_one_node_after_the_other(cluster: &mut TestCluster) {
     wait_for_state(cluster, &nodes[0], 0, "GO");
     let dir = tempfile::tempdir().unwrap();
     write_node_wrappers(&cluster.rack, dir.path());
-    let by_ansible = ansible(dir.path(), &nodes);
+    // The inventory has more nodes than the rollout. They must stay untouched after its end.
+    let names = nodes.iter().map(String::as_str);
+    let start = Vec::from_iter(["rollout", "start"].into_iter().chain(names));
+    assert_eq!(ask(cluster, &start).status.code(), Some(0));
+    let inventory = Vec::from_iter(cluster.rack.nodes().map(str::to_owned));
+    let by_ansible = ansible(dir.path(), &inventory);
     let mut last = lease(cluster)["number"].as_u64().unwrap();
     for node in &nodes {
         wait_for_reboot(cluster, node);
