@@ -105,8 +105,13 @@ impl Diagnosis {
         let mut entries = by_cause(&found);
         entries.extend(background.unread.iter().map(unread_node));
         entries.extend(nodes.iter().filter_map(unread_sources));
-        if conf.is_some() {
-            match single_points(scene, &nodes) {
+        if let Some(conf) = conf {
+            // Without the others' cabling, every link would look like the last one.
+            let points = match background.is_local && conf.nodes.len() > 1 {
+                true => Err("only this node was read".to_owned()),
+                false => single_points(scene, &nodes),
+            };
+            match points {
                 Ok(points) => entries.extend(points),
                 Err(why) => not_checked.push(format!("single points of failure ({why})")),
             }
@@ -454,6 +459,20 @@ mod tests {
         };
         let diagnosis = Diagnosis::new(&fixture.scene(), local);
         assert!(!has(&diagnosis, Section::Unread), "{diagnosis:#?}");
+    }
+
+    #[test]
+    fn one_node_alone_names_no_single_point_of_the_cluster() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.cluster.forget(&name("pve-02"));
+        fixture.cluster.forget(&name("pve-03"));
+        let local = Background {
+            is_local: true,
+            ..Background::default()
+        };
+        let diagnosis = Diagnosis::new(&fixture.scene(), local);
+        let unchecked = "single points of failure (only this node was read)";
+        assert!(diagnosis.not_checked.iter().any(|it| it == unchecked));
     }
 
     #[test]
