@@ -22,7 +22,7 @@ use crate::request::{Action, Request};
 use crate::text::{Attribution, PersonAction, Text};
 use crate::whatif::Part;
 use accepted::{Acceptance, Acceptances};
-use canary::{Damage, MAX_REGRESSIONS, Regression};
+use canary::{MAX_REGRESSIONS, Regression};
 use facts::identity::short_name;
 use facts::name::{NodeName, enumerated};
 use facts::power::ShutdownKind;
@@ -554,15 +554,6 @@ impl Leases {
             LeaseStep::Rollout(step) => Rollout::fold(&mut self.rollout, step, at),
             _ => self.go_on(transition),
         }
-    }
-
-    /// Whether a canary had this damage, and an operator has accepted that.
-    pub(crate) fn is_accepted(&self, damage: &Damage, now_unix_ms: i64) -> bool {
-        let mut canaries = self.regressions().filter(|it| it.damages.contains(damage));
-        canaries.any(|canary| {
-            let key = (ReasonKind::CanaryFailed, Thing::Node(canary.node.clone()));
-            self.accepted.covering(&key, now_unix_ms).is_some()
-        })
     }
 
     fn regress(&mut self, new: &Regression) {

@@ -6,8 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::inventory::{altname_of, inventory, last_versions, matched};
 use super::{expected_signs, has_rebooted, is_member, signs};
 use crate::cluster::FreshNode;
+use crate::finding::Thing;
+use crate::kind::ReasonKind;
 use crate::lease::canary::{Damage, Regression};
-use crate::lease::{CardState, Difference, HealthBefore, Inventory, Lease, Sign};
+use crate::lease::{CardState, Difference, Inventory, Lease, Leases, Sign};
 use crate::purpose::Purpose;
 use crate::request::Action;
 use crate::rule::boot_problems::is_configured;
@@ -134,7 +136,6 @@ fn upgraded<'a>(
 struct Comparison<'a> {
     scene: &'a Scene<'a>,
     node: FreshNode<'a>,
-    before: &'a HealthBefore,
     old: &'a Inventory,
     lease: &'a Lease,
     now: Inventory,
@@ -148,7 +149,6 @@ impl<'a> Comparison<'a> {
         let has_rebooted = has_rebooted(scene, lease, name);
         Some(Self {
             scene,
-            before,
             old,
             lease,
             now: inventory(&node)?,
@@ -181,12 +181,13 @@ impl<'a> Comparison<'a> {
                 && !now.contains(sign)
                 && sign.is_demanded(self.scene, name, Action::Reboot, &now)
         };
-        let expected = expected_signs(self.before, &self.node);
+        let before = self.lease.grant.before.get(name).into_iter();
+        let expected = before.flat_map(|before| expected_signs(before, &self.node));
         let as_need = |sign: Sign| match sign {
             Sign::To { link, .. } => Sign::Need(Purpose::Corosync(link)),
             other => other,
         };
-        expected.into_iter().filter(is_lost).map(as_need).collect()
+        expected.filter(is_lost).map(as_need).collect()
     }
 
     /// Returns the causes only, so that a node that is prepared for them is not held back by effects.
@@ -320,12 +321,11 @@ impl<'a> Comparison<'a> {
     }
 }
 
-/// Whether an operator has accepted this damage of a canary.
+/// Whether a canary had this damage, and an operator has accepted that.
 pub(crate) fn is_accepted(scene: &Scene<'_>, damage: &Damage) -> bool {
-    let now_ms = scene.now.unix_ms;
-    scene
-        .leases
-        .is_some_and(|it| it.is_accepted(damage, now_ms))
+    let canaries = scene.leases.into_iter().flat_map(Leases::regressions);
+    let mut canaries = canaries.filter(|it| it.damages.contains(damage));
+    canaries.any(|it| scene.is_accepted(ReasonKind::CanaryFailed, Thing::Node(it.node.clone())))
 }
 
 /// Whether a card still does its old job.

@@ -149,10 +149,7 @@ pub fn commands(scene: &Scene<'_>, progress: &Progress<'_>) -> Vec<Command> {
 /// Returns the command without which the collector's node gets NO-GO, unless it was already run.
 fn accept_collector(scene: &Scene<'_>, next: &NodeProgress) -> Option<Command> {
     let (kind, name) = (ReasonKind::CollectorHere, &next.name);
-    let (key, now_ms) = ((kind, Thing::Node(name.clone())), scene.now.unix_ms);
-    let is_accepted = scene
-        .leases
-        .is_some_and(|it| it.accepted().covering(&key, now_ms).is_some());
+    let is_accepted = scene.is_accepted(kind, Thing::Node(name.clone()));
     let accept = format!("quorate accept {} {name}", kind.name());
     (next.hosts_collector && !is_accepted).then(|| {
         Command::new(

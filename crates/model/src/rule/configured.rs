@@ -8,6 +8,9 @@ use facts::name::IfaceName;
 use facts::report::Facts as _;
 
 /// Finds an interface by its name or one of its alternative names.
+///
+/// This ignores whether ifupdown2 resolves alternative names: a port that is in its bond works now.
+/// The prediction of the next boot covers the rest.
 pub(super) fn called<'a>(links: &'a [Link], name: &str) -> Option<&'a Link> {
     let is_called =
         |link: &&Link| link.name.as_str() == name || link.altnames.iter().any(|alt| alt == name);

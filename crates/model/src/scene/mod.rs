@@ -5,6 +5,8 @@ mod ceph;
 mod thresholds;
 
 use crate::cluster::{Cluster, FreshNode, Now};
+use crate::finding::Thing;
+use crate::kind::ReasonKind;
 use crate::lease::Leases;
 use crate::topology::Site;
 use facts::name::{IfaceName, NodeName};
@@ -67,6 +69,13 @@ impl<'a> Scene<'a> {
             let past = self.cluster.nodes.get(node)?.past.ports.get(port)?;
             Some(&past.chassis.as_ref()?.id)
         })
+    }
+
+    /// Whether an operator's acceptance of this reason is in force.
+    pub(crate) fn is_accepted(&self, kind: ReasonKind, subject: Thing) -> bool {
+        let (key, now_ms) = ((kind, subject), self.now.unix_ms);
+        self.leases
+            .is_some_and(|it| it.accepted().covering(&key, now_ms).is_some())
     }
 
     pub fn tuned(&self, node: &'a NodeName) -> NodeThresholds<'a> {

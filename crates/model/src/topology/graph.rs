@@ -188,7 +188,8 @@ impl<'a> Reporter<'a> {
     /// Returns the links without the alternative names that ifupdown2 cannot resolve.
     fn without_unresolved_altnames<'l>(&self, links: &'l [Link]) -> Cow<'l, [Link]> {
         let mut links = Cow::Borrowed(links);
-        if self.packages().and_then(Packages::resolves_altnames) == Some(false) {
+        let is_old = self.packages().and_then(Packages::resolves_altnames) == Some(false);
+        if is_old && links.iter().any(|it| !it.altnames.is_empty()) {
             links.to_mut().iter_mut().for_each(|it| it.altnames.clear());
         }
         links
