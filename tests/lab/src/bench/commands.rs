@@ -1,7 +1,7 @@
 //! Latency of interactive commands, including process start.
 
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
 
@@ -36,9 +36,10 @@ pub(crate) fn run(args: &Bench) -> Result<()> {
         }
         lines.push(line);
     }
-    let output = figures("quorate-model", "brain")?;
-    println!("{output}");
-    lines.push(output);
+    let (figures, is_in_limits) = model_figures()?;
+    println!("{figures}");
+    lines.push(figures);
+    slow.extend((!is_in_limits).then_some("the model"));
     if args.record {
         let command = format!("cargo xtask bench commands --runs {}", args.runs);
         record::keep("bench", &command, &lines.join("\n"))?;
@@ -47,12 +48,15 @@ pub(crate) fn run(args: &Bench) -> Result<()> {
     Ok(())
 }
 
-/// Runs a benchmark and returns its output. Fails if a figure exceeds its limit.
-fn figures(package: &str, bench: &str) -> Result<String> {
+/// Runs the model's benchmark. Returns its figures, and whether all are within their limits.
+fn model_figures() -> Result<(String, bool)> {
     let mut run = shell::cargo();
-    run.args(["bench", "--locked", "--quiet", "-p", package]);
-    let output = shell::output(run.args(["--features", "testing", "--bench", bench]))?;
-    Ok(output.trim_end().to_owned())
+    run.args(["bench", "--locked", "--quiet", "-p", "quorate-model"]);
+    run.args(["--features", "testing", "--bench", "brain"]);
+    let output = run.stderr(Stdio::inherit()).output()?;
+    let figures = String::from_utf8_lossy(&output.stdout);
+    ensure!(!figures.is_empty(), "the model's benchmark did not run");
+    Ok((figures.trim_end().to_owned(), output.status.success()))
 }
 
 fn subjects(dir: &Path) -> Result<Vec<Subject>> {
