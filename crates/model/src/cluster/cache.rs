@@ -38,6 +38,7 @@ struct Checked {
 struct SearchInput {
     nodes: Vec<NodeName>,
     facts: Vec<Option<Weak<Fact>>>,
+    other: Box<dyn Any + Send>,
 }
 
 impl Cache {
@@ -77,17 +78,19 @@ impl Cache {
     }
 
     /// Runs `search`, unless it found nothing in the same facts before. It must read nothing but the
-    /// nodes' names and these kinds of facts; debug builds check its result anyway.
-    pub(crate) fn search<T>(
+    /// nodes' names, these kinds of facts and `other`; debug builds check its result anyway.
+    pub(crate) fn search<T, O: Any + Send + PartialEq>(
         &self,
         name: &'static str,
         nodes: &[FreshNode<'_>],
         families: &[Family],
+        other: O,
         search: impl FnOnce() -> Vec<T>,
     ) -> Vec<T> {
         let mut input = SearchInput {
             nodes: nodes.iter().map(|node| node.name().clone()).collect(),
             facts: Vec::new(),
+            other: Box::new(other),
         };
         for node in nodes {
             let facts = families.iter().map(|family| node.shared_fact(*family));
@@ -96,7 +99,9 @@ impl Cache {
         let address = |fact: &Option<Weak<Fact>>| fact.as_ref().map(Weak::as_ptr);
         let is_known = self.checked().in_vain.get(name).is_some_and(|last| {
             let addresses = last.facts.iter().map(address);
-            last.nodes == input.nodes && addresses.eq(input.facts.iter().map(address))
+            last.nodes == input.nodes
+                && last.other.downcast_ref::<O>() == input.other.downcast_ref()
+                && addresses.eq(input.facts.iter().map(address))
         });
         if is_known {
             debug_assert!(search().is_empty(), "{name} reads more than it declares");

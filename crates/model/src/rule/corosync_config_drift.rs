@@ -35,9 +35,16 @@ const SETTLES_MS: u64 = 30_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let differs = !witness::are_unanimous(&nodes, Family::CorosyncConf);
-    let shared = if differs { shared(&nodes) } else { None };
-    let mut found = Vec::from_iter(nodes.iter().filter_map(|node| drift(node, shared)));
+    let search = || {
+        let differs = !witness::are_unanimous(&nodes, Family::CorosyncConf);
+        let shared = if differs { shared(&nodes) } else { None };
+        Vec::from_iter(nodes.iter().filter_map(|node| drift(node, shared)))
+    };
+    let (cache, inputs) = (
+        &scene.cluster.cache,
+        [Family::Corosync, Family::CorosyncConf],
+    );
+    let mut found = cache.search(RULE.name, &nodes, &inputs, (), search);
     if !found.is_empty() {
         // A bad file is the reason why corosync did not reload it, and has its own finding.
         for outlook in rejoin::outlooks(scene).iter().filter(|it| it.is_certain) {

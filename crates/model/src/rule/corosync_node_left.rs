@@ -87,6 +87,9 @@ fn peers_that_miss<'a>(
     id: u32,
     name: &NodeName,
 ) -> Option<Vec<&'a NodeName>> {
+    if nodes.iter().all(|node| has_member(node, id) != Some(false)) {
+        return None;
+    }
     let is_peer = |node: &&FreshNode<'_>| node.name() != name && has_member(node, id).is_some();
     let is_any_quorate = quorate.iter().any(is_peer);
     let (mut missing, mut having) = (Vec::new(), 0);

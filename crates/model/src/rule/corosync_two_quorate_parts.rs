@@ -27,6 +27,13 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let cache = &scene.cluster.cache;
+    cache.search(RULE.name, &nodes, &[Family::Corosync], (), || {
+        search(scene, &nodes)
+    })
+}
+
+fn search(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Vec<Finding> {
     let parts: Vec<(&NodeName, BTreeSet<u32>)> = nodes.iter().filter_map(part).collect();
     // While a membership changes, an older report still lists the other side's members. So only
     // partitions without a common member count.

@@ -25,12 +25,11 @@ use quorum::config::{BadQuorumConfig, QuorumConfig};
 const SETTLES_MS: u64 = 15_000;
 /// The maximum number of problems that one finding names.
 const MAX_NAMED: usize = 4;
-/// The kinds of facts that the outlooks of reporting nodes follow from.
-const INPUTS: [Family; 5] = [
+/// The kinds of facts that the outlooks of reporting nodes follow from, besides their addresses.
+const INPUTS: [Family; 4] = [
     Family::Corosync,
     Family::CorosyncConf,
     Family::Cmap,
-    Family::Links,
     Family::Interfaces,
 ];
 /// The default `knet_transport`.
@@ -229,10 +228,9 @@ pub(super) fn outlooks<'a>(scene: &'a Scene<'_>) -> Vec<Outlook<'a>> {
     if nodes.len() < scene.cluster.nodes.len() {
         return search();
     }
-    scene
-        .cluster
-        .cache
-        .search("rejoin", &nodes, &INPUTS, search)
+    let addresses = Vec::from_iter(nodes.iter().map(addresses));
+    let cache = &scene.cluster.cache;
+    cache.search("rejoin", &nodes, &INPUTS, addresses, search)
 }
 
 /// Whether pmxcfs would exit at its next start, because it cannot resolve the host name.
@@ -375,13 +373,23 @@ impl<'a> Running<'a> {
 
 /// Returns a value that the witnesses report instead of `file`, unless enough of them confirm `file`.
 fn instead<'a, T: PartialEq>(file: &T, reports: &'a [T]) -> Option<&'a T> {
-    let confirming = reports.iter().filter(|it| *it == file).count();
-    let other = reports.iter().find(|it| *it != file);
-    other.filter(|_| witness::is_fault(reports.len() - confirming, confirming))
+    let confirming = reports.iter().filter(|it| *it == file);
+    let is_confirmed = confirming.take(witness::NEEDED).count() == witness::NEEDED;
+    (!is_confirmed).then(|| reports.iter().find(|it| *it != file))?
 }
 
 fn is_whole(fact: &Fact) -> bool {
     fact.standing().problems.is_empty()
+}
+
+/// Returns the addresses of all the node's interfaces, or `None` if any of them is unknown.
+fn addresses(node: &FreshNode<'_>) -> Option<Vec<IpAddr>> {
+    node.fact(Family::Links).filter(|it| is_whole(it))?;
+    let mut all = Vec::new();
+    for link in node.links()? {
+        all.extend(link.addresses.as_ref()?.iter().map(|it| it.address));
+    }
+    Some(all)
 }
 
 /// Whether the address is known to be neither on an interface nor in the network configuration. The
@@ -391,14 +399,7 @@ fn lacks_address(node: &FreshNode<'_>, address: IpAddr) -> bool {
         .interfaces()
         .and_then(|it| it.pending.as_ref().or(it.current.as_ref()));
     let mut declared = next.into_iter().flat_map(|it| &it.interfaces);
-    let is_elsewhere = |link: &facts::link::Link| {
-        let addresses = link.addresses.as_ref();
-        addresses.is_some_and(|all| all.iter().all(|it| it.address != address))
-    };
-    node.fact(Family::Links).is_some_and(is_whole)
-        && node
-            .links()
-            .is_some_and(|links| links.iter().all(is_elsewhere))
+    addresses(node).is_some_and(|all| !all.contains(&address))
         && !declared.any(|it| it.addresses.contains(&address))
 }
 

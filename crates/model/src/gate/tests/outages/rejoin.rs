@@ -138,6 +138,22 @@ fn interfaces_file_was_readdressed_without_corosync() {
     expect(&verdict, Answer::NoGo, ReasonKind::WouldNotReturn);
 }
 
+/// A good result is cached, and most changes of the interfaces keep it.
+#[test]
+fn ring_addresses_were_removed_while_all_other_facts_stayed() {
+    let mut fixture = cluster();
+    let changed = with_second(|report| {
+        let links = value(&mut report.links).iter_mut();
+        links.for_each(|link| link.addresses = Some(Vec::new()));
+    });
+    let (node, family) = (name("pve-02"), facts::report::Family::Links);
+    let mut seen = fixture.cluster.nodes[&node].seen.clone();
+    let links = changed.cluster.nodes[&node].seen.facts[&family].clone();
+    std::sync::Arc::make_mut(&mut seen.facts).insert(family, links);
+    fixture.cluster.apply(&node, seen, fixture.now);
+    check_second(&fixture, Answer::NoGo, "no interface has 10.0.0.2");
+}
+
 #[test]
 fn nodes_moved_to_a_new_vlan_and_lost_their_ring_addresses() {
     let mut fixture = cluster();
