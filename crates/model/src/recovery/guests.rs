@@ -66,15 +66,13 @@ pub(super) fn signs(scene: &Scene<'_>, node: &FreshNode<'_>) -> Vec<Sign> {
     signs
 }
 
-/// Returns the node's storages that its own guests use, or HA guests that can come here.
+/// Returns the node's storages that a guest on any node uses. Guests move here during a rollout, and
+/// an update that breaks a storage here would break it on their nodes too.
 fn wanted_storages(scene: &Scene<'_>, node: &FreshNode<'_>) -> BTreeSet<String> {
     let configured = node.storage().and_then(|it| it.configured.as_ref());
     let mut wanted = BTreeSet::new();
     for other in scene.nodes() {
-        let counts = |guest: &&Guest| match other.name() == node.name() {
-            true => guest.running == Some(true) || is_meant_to_run(node, guest),
-            false => service(&other, &guest.service_id()).is_some_and(is_kept_running),
-        };
+        let counts = |it: &&Guest| it.running == Some(true) || is_meant_to_run(&other, it);
         let used = BTreeSet::from_iter(guests(&other).filter(counts).flat_map(storages));
         wanted.extend(used.into_iter().map(str::to_owned));
     }

@@ -278,6 +278,17 @@ fn storage_stays_inactive_after_the_reboot() {
 }
 
 #[test]
+fn node_is_not_back_without_a_storage_that_only_guests_elsewhere_use() {
+    let mut fixture = migrating(stock(3));
+    fixture.edit("pve-01", |report| value(&mut report.guests).here.clear());
+    plain_guest(&mut fixture, "pve-02", "vm:110", "scsi0: lvm:vm-110-disk-0");
+    let lease = held(&fixture, "pve-01");
+    fixture.reboot("pve-01");
+    network::set_inactive(&mut fixture, "pve-01", "lvm");
+    expect!["storage lvm is not reported active on pve-01 yet"].assert_eq(&not_back(&fixture, &lease));
+}
+
+#[test]
 fn evacuated_node_is_not_back_without_the_storage_of_the_ha_guests() {
     let mut fixture = migrating(stock(3));
     fixture.edit("pve-01", |report| value(&mut report.guests).here.clear());
