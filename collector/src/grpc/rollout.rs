@@ -186,7 +186,7 @@ fn node(
         }
         _ => Vec::new(),
     };
-    let lease = progress.rollout.and(leases.in_rollout(&node.name));
+    let lease = progress.rollout.and(leases.in_rollout(&node.name).next());
     let mut differences = lease.map(|it| known.differences(it)).unwrap_or_default();
     differences.retain(|it| it.node == node.name.as_str());
     let updates = node.work.updates;

@@ -1130,7 +1130,8 @@ pub struct ChangeRolloutRequest {
     /// Required.
     #[prost(string, tag = "4")]
     pub reason: ::prost::alloc::string::String,
-    /// For START: a node is done only after a reboot, even if its updates need none.
+    /// For START: a node is done only after a reboot, even if its updates need none. Without nodes, this also applies to an
+    /// open rollout.
     #[prost(bool, tag = "5")]
     pub must_reboot: bool,
 }

@@ -281,7 +281,11 @@ fn ansible_restarts_one_node_after_the_other(cluster: &mut TestCluster) {
     write_node_wrappers(&cluster.rack, dir.path());
     // The inventory has more nodes than the rollout. They must stay untouched after its end.
     let names = nodes.iter().map(String::as_str);
-    let start = Vec::from_iter(["rollout", "start"].into_iter().chain(names));
+    let start = Vec::from_iter(
+        ["rollout", "start", "--must-reboot"]
+            .into_iter()
+            .chain(names),
+    );
     assert_eq!(ask(cluster, &start).status.code(), Some(0));
     let inventory = Vec::from_iter(cluster.rack.nodes().map(str::to_owned));
     let by_ansible = ansible(dir.path(), &inventory);

@@ -51,6 +51,9 @@ enum RolloutCommand {
         /// The reason, shown to your colleagues
         #[arg(long, default_value = "updates")]
         reason: String,
+        /// Count a node as done only after a reboot, even without a new kernel
+        #[arg(long)]
+        must_reboot: bool,
     },
     Run(run::RunArgs),
     /// Leave nodes out of the open rollout
@@ -74,7 +77,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     use v1::RolloutChange::{Cancel, Skip, Start};
     match &args.what {
         None => show(args),
-        Some(RolloutCommand::Start { nodes, reason }) => change(args, Start, nodes, reason),
+        Some(RolloutCommand::Start { nodes, reason, .. }) => change(args, Start, nodes, reason),
         Some(RolloutCommand::Run(options)) => run::run(args, options),
         Some(RolloutCommand::Skip { nodes, reason }) => change(args, Skip, nodes, reason),
         Some(RolloutCommand::Cancel { reason }) => change(args, Cancel, &[], reason),
@@ -100,7 +103,13 @@ fn change(args: &Args, change: v1::RolloutChange, nodes: &[String], reason: &str
         change: change.into(),
         nodes: nodes.to_vec(),
         reason: reason.to_owned(),
-        must_reboot: false,
+        must_reboot: matches!(
+            args.what,
+            Some(RolloutCommand::Start {
+                must_reboot: true,
+                ..
+            })
+        ),
     };
     let client = Client::new(&args.client_args);
     let response = client.and_then(|client| client.change_rollout(&request));

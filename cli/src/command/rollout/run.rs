@@ -192,13 +192,17 @@ impl<'a> Runner<'a> {
         if !self.options.yes && !terminal::confirm("Start?") {
             return Err(Stop::new(DECLINED, "it was not confirmed"));
         }
-        if rollout.state() == v1::RolloutState::Open {
-            return Ok(rollout.number);
+        let is_new = rollout.state() != v1::RolloutState::Open;
+        if !is_new && self.rollout(true)?.number != rollout.number {
+            return Err(Stop::new(DECLINED, "it was closed meanwhile"));
         }
+        // An open rollout keeps its nodes. They must reboot too, or a stop after an upgrade without a
+        // kernel would leave a node done.
+        let nodes = own.iter().chain(&last).filter(|_| is_new);
         let response = self.client.change_rollout(&v1::ChangeRolloutRequest {
             cluster: self.args.cluster.name.clone(),
             change: v1::RolloutChange::Start.into(),
-            nodes: own.iter().chain(&last).map(|it| it.name.clone()).collect(),
+            nodes: nodes.map(|it| it.name.clone()).collect(),
             reason: "updates".to_owned(),
             must_reboot: true,
         })?;

@@ -8,9 +8,10 @@ use crate::cluster::FreshNode;
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
 use crate::lease::CardState;
-use crate::lease::canary::{Damage, Regression};
+use crate::lease::canary::{Damage, Regression, is_kernel};
 use crate::purpose::Purpose;
 use crate::recovery::{cards, is_unbooted, kernels};
+use crate::request::Action;
 use crate::rule::boot_problems::is_configured;
 use crate::text::Text;
 use facts::kernel::version_numbers;
@@ -18,31 +19,43 @@ use facts::name::IfaceName;
 use facts::name_list::listed;
 use facts::report::Facts as _;
 
-/// The beginnings of the names of packages that bring a kernel.
-const KERNEL_PACKAGES: [&str; 4] = [
-    "proxmox-kernel-",
-    "proxmox-default-kernel",
-    "pve-kernel-",
-    "linux-image-",
-];
+/// The maximum number of packages that a remedy names. The next verdict names the rest.
+const MAX_HELD: usize = 20;
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     let leases = case.scene.leases;
     let leases = leases.filter(|_| case.request.action.stops_guests());
     for regression in leases.into_iter().flat_map(|it| it.regressions()) {
-        let damage = case.targets().find_map(|node| threat(regression, node));
-        reasons.extend(damage.map(|damage| reason(case, regression, damage)));
+        let of_node = |node| Some((node, threat(case, regression, node)?));
+        let found = case.targets().find_map(of_node);
+        reasons.extend(found.map(|(node, damage)| reason(case, regression, damage, node)));
     }
 }
 
 /// Returns a damage that the node's next upgrade or boot would repeat.
-fn threat<'a>(regression: &'a Regression, node: &FreshNode<'_>) -> Option<&'a Damage> {
-    let mut packages = regression.packages.iter();
-    let gets_update = regression.kernel.iter().any(|it| gets_kernel(node, it))
-        || packages.any(|(package, version)| gets_package(regression, node, package, version));
-    let cards = gets_update.then(|| cards(node))??;
+fn threat<'a>(
+    case: &Case<'_>,
+    regression: &'a Regression,
+    node: &FreshNode<'_>,
+) -> Option<&'a Damage> {
+    let gets_kernel = regression
+        .kernel
+        .iter()
+        .any(|it| gets_kernel(case, node, it));
     let mut damages = regression.damages.iter();
-    damages.find(|damage| is_exposed(regression, damage, node, &cards))
+    damages.find(|damage| {
+        let mut suspects = regression.suspects(damage);
+        (gets_kernel || suspects.any(|it| gets_package(case, regression, node, it)))
+            && cards(node).is_some_and(|cards| is_exposed(regression, damage, node, &cards))
+    })
+}
+
+/// Whether the node can install such a package. Its list of updates is up to a day old, so an upgrade
+/// can bring any.
+fn can_install(case: &Case<'_>, node: &FreshNode<'_>, is_it: impl Fn(&str) -> bool) -> bool {
+    let updates = node.packages().and_then(|it| it.updates.as_ref());
+    case.request.action == Action::Upgrade
+        || updates.is_none_or(|all| all.keys().any(|name| is_it(name)))
 }
 
 fn is_older(one: &str, other: &str) -> bool {
@@ -50,7 +63,7 @@ fn is_older(one: &str, other: &str) -> bool {
 }
 
 /// Whether the node is about to move to this kernel or past it. It is if that cannot be told.
-fn gets_kernel(node: &FreshNode<'_>, kernel: &str) -> bool {
+fn gets_kernel(case: &Case<'_>, node: &FreshNode<'_>, kernel: &str) -> bool {
     let Some(kernels) = kernels(node) else {
         return true;
     };
@@ -58,18 +71,17 @@ fn gets_kernel(node: &FreshNode<'_>, kernel: &str) -> bool {
     if !is_older(&kernels.running, kernel) {
         return kernels.running != kernel && next == Some(kernel);
     }
-    // The helper is named like a kernel, but brings none.
-    let is_kernel = |package: &String| {
-        let mut starts = KERNEL_PACKAGES.iter();
-        starts.any(|start| package.starts_with(start)) && !package.ends_with("-helper")
-    };
-    let updates = node.packages().and_then(|it| it.updates.as_ref());
-    let is_waiting = updates.is_none_or(|all| all.keys().any(is_kernel));
+    let is_waiting = can_install(case, node, is_kernel);
     next.is_none_or(|next| !is_older(next, kernel)) || (is_waiting && kernels.pinned.is_none())
 }
 
 /// Whether the node is about to install this version or a later one, or has not booted with it yet.
-fn gets_package(regression: &Regression, node: &FreshNode<'_>, name: &str, version: &str) -> bool {
+fn gets_package(
+    case: &Case<'_>,
+    regression: &Regression,
+    node: &FreshNode<'_>,
+    (name, version): (&String, &String),
+) -> bool {
     let Some(packages) = node.packages() else {
         return true;
     };
@@ -77,9 +89,7 @@ fn gets_package(regression: &Regression, node: &FreshNode<'_>, name: &str, versi
         return false;
     };
     if is_older(installed, version) {
-        let updates = packages.updates.as_ref();
-        return !packages.on_hold.contains(name)
-            && updates.is_none_or(|all| all.contains_key(name));
+        return !packages.on_hold.contains(name) && can_install(case, node, |it| it == name);
     }
     let booted_at = node.power().and_then(|power| power.booted_at);
     let is_old_boot = booted_at.is_none_or(|at| at.as_millisecond() < regression.since_unix_ms);
@@ -102,8 +112,15 @@ fn is_exposed(
             && regression.drivers.get(damaged) == Some(&card.driver)
             && (card.name == *damaged || is_other_slot)
     };
-    let drivers = BTreeSet::from_iter(cards.iter().map(|card| &card.driver));
-    let has_same_drivers = drivers == BTreeSet::from_iter(regression.drivers.values());
+    // One of the two nodes can have more cards.
+    let own = cards.iter().filter(|card| card.is_in_service());
+    let own = BTreeSet::from_iter(own.map(|card| &card.driver));
+    let theirs = regression
+        .drivers
+        .iter()
+        .filter(|(name, _)| !regression.spare.contains(*name));
+    let theirs = BTreeSet::from_iter(theirs.map(|(_, driver)| driver));
+    let has_same_drivers = own.is_subset(&theirs) || theirs.is_subset(&own);
     match damage {
         Damage::Renamed { card: old, to } => cards.iter().any(|card| {
             let has_new_name = card.name == *old && is_configured(node, to.as_str());
@@ -127,36 +144,45 @@ fn needs(node: &FreshNode<'_>, purpose: &Purpose) -> bool {
         })
 }
 
-fn reason(case: &Case<'_>, regression: &Regression, damage: &Damage) -> Reason {
+fn reason(
+    case: &Case<'_>,
+    regression: &Regression,
+    damage: &Damage,
+    target: &FreshNode<'_>,
+) -> Reason {
     let nodes = case.fresh_nodes.iter();
-    let exposed = nodes.filter(|node| threat(regression, node).is_some());
+    let exposed = nodes.filter(|node| threat(case, regression, node).is_some());
     let exposed = Vec::from_iter(exposed.map(FreshNode::name));
     let have = if exposed.len() == 1 { "has" } else { "have" };
     let same = damage.card().map_or("hardware", |_| "card");
     let kernel = regression.kernel.iter().map(|it| format!("kernel {it}"));
-    let packages = regression.packages.iter().take(3);
+    let packages = regression.suspects(damage).take(3);
     let update = kernel.chain(packages.map(|(name, version)| format!("{name} {version}")));
     let detail = format!(
         "{} {have} the same {same} and the same update ({})",
         listed(exposed),
         Vec::from_iter(update).join(", ")
     );
-    let prepare = match (damage, &regression.kernel) {
-        (Damage::Renamed { .. }, _) => {
-            "Pin the names of the cards with link files first: see `quorate explain boot-at-risk`."
-        }
-        (_, Some(_)) => {
-            "Keep the running kernel with `proxmox-boot-tool kernel pin VERSION`, and hold back the named packages."
-        }
-        (_, None) => "Hold back the update with `apt-mark hold PACKAGE`.",
-    };
+    let mut steps = Vec::new();
+    if let Damage::Renamed { .. } = damage {
+        let pin =
+            "Pin the names of the cards with link files first: see `quorate explain boot-at-risk`.";
+        steps.push(pin.to_owned());
+    } else {
+        let pin = "Keep the running kernel with `proxmox-boot-tool kernel pin VERSION`.";
+        steps.extend(regression.kernel.as_ref().map(|_| pin.to_owned()));
+        let suspects = regression.suspects(damage);
+        let due = suspects.filter(|it| gets_package(case, regression, target, *it));
+        let due = Vec::from_iter(due.take(MAX_HELD).map(|(name, _)| name.as_str())).join(" ");
+        let hold = format!("Hold back the update with `apt-mark hold {due}`.");
+        steps.extend((!due.is_empty()).then_some(hold));
+    }
     let kind = ReasonKind::CanaryFailed;
-    let accept = format!(
+    steps.push(format!(
         "If the cause is fixed in another way: `quorate accept {} {} --until 30d --reason TEXT`.",
         kind.name(),
         regression.node
-    );
+    ));
     let text = Text::new(regression.headline(damage), detail);
-    Reason::blocker(kind, Thing::Node(regression.node.clone()), text)
-        .remedy_in_steps([prepare.to_owned(), accept])
+    Reason::blocker(kind, Thing::Node(regression.node.clone()), text).remedy_in_steps(steps)
 }

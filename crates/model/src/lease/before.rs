@@ -52,6 +52,12 @@ pub struct CardState {
     pub errors: u64,
 }
 
+impl CardState {
+    pub(crate) fn is_in_service(&self) -> bool {
+        self.is_used && self.is_up
+    }
+}
+
 /// One difference between a node before and after its maintenance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Difference {

@@ -506,11 +506,11 @@ impl Leases {
         self.rollout.as_ref()
     }
 
-    /// The node's latest lease since the latest rollout began.
-    pub fn in_rollout(&self, node: &NodeName) -> Option<&Lease> {
-        let first = self.rollout.as_ref()?.first_lease;
-        let mut all = self.current.iter().chain(self.over.iter().rev());
-        all.find(|lease| lease.number >= first && lease.holds(node))
+    /// The node's leases since the latest rollout began, newest first.
+    pub fn in_rollout(&self, node: &NodeName) -> impl Iterator<Item = &Lease> {
+        let first = self.rollout.as_ref().map(|it| it.first_lease);
+        let all = self.current.iter().chain(self.over.iter().rev());
+        all.filter(move |it| first.is_some_and(|first| it.number >= first) && it.holds(node))
     }
 
     pub fn next_number(&self) -> Number {

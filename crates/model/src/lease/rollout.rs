@@ -65,6 +65,8 @@ pub enum RolloutStep {
         nodes: Vec<NodeName>,
         finish: Finish,
     },
+    /// From now on, only a reboot can finish a node.
+    RebootsRequired,
     Cancelled(Decision),
     Announced(Text),
 }
@@ -86,6 +88,12 @@ impl Rollout {
                     }
                 }
                 rollout.news = None;
+            }
+            (RolloutStep::RebootsRequired, Some(rollout)) if is_open => {
+                rollout
+                    .nodes
+                    .iter_mut()
+                    .for_each(|it| it.must_reboot = true);
             }
             (RolloutStep::Cancelled(decision), Some(rollout)) if is_open => {
                 (rollout.cancelled, rollout.news) = (Some(decision.clone()), None);

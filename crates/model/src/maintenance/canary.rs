@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::lease::canary::{Damage, MAX_DAMAGES};
+use crate::lease::canary::{Damage, MAX_DAMAGES, Regression};
 use crate::lease::{Lease, LeaseState, LeaseStep, LeaseTransition, Leases, Number};
 use crate::recovery::{altname_of, differences, is_accepted, regression};
 use crate::scene::Scene;
@@ -20,8 +20,12 @@ const RESUMES_MS: i64 = 7 * 86_400_000;
 #[derive(Debug, Clone, Default)]
 pub(super) struct CanaryWatch {
     has_started: bool,
-    /// The latest lease, until its comparison is saved.
-    lease: Option<Number>,
+    /// The leases whose comparison is not saved yet. The node of an earlier one can still be down.
+    leases: BTreeMap<Number, Timers>,
+}
+
+#[derive(Debug, Clone, Default)]
+struct Timers {
     /// The time since which each damage has been seen.
     seen_ms: BTreeMap<(NodeName, Damage), u64>,
     /// The time since which all nodes of the lease have been running.
@@ -30,28 +34,35 @@ pub(super) struct CanaryWatch {
 
 impl CanaryWatch {
     pub(super) fn update(&mut self, leases: &Leases, scene: &Scene<'_>) -> Vec<LeaseTransition> {
-        let current = leases.current().map(|lease| lease.number);
-        if !self.has_started && current.is_none() {
-            self.lease = uncompared(leases, scene);
+        let is_resumed = |it: &&Lease| !self.has_started && is_uncompared(leases, it, scene);
+        for lease in leases.over().filter(is_resumed).chain(leases.current()) {
+            self.leases.entry(lease.number).or_default();
         }
+        self.has_started = true;
         let mut transitions = Vec::new();
-        if let Some(lease) = self.lease.and_then(|number| leases.numbered(number)) {
-            let mut steps = self.regressions(leases, lease, scene);
-            if lease.state.is_over() && (current.is_some() || self.is_final(lease, scene)) {
+        self.leases.retain(|number, timers| {
+            let Some(lease) = leases.numbered(*number) else {
+                return false;
+            };
+            let mut steps = timers.regressions(leases, lease, scene);
+            let is_final = lease.state.is_over()
+                && (is_superseded(leases, lease) || timers.is_final(lease, scene));
+            if is_final {
                 let found = differences(scene, lease);
                 steps.extend((!found.is_empty()).then_some(LeaseStep::Compared(found)));
-                *self = Self::default();
             }
             transitions.extend(steps.into_iter().map(|step| LeaseTransition {
                 number: lease.number,
                 at_unix_ms: scene.now.unix_ms,
                 step,
             }));
-        }
-        (self.lease, self.has_started) = (current.or(self.lease), true);
+            !is_final
+        });
         transitions
     }
+}
 
+impl Timers {
     /// Whether a lease that is over can be compared. After an end by force its nodes can still be
     /// down, and what they come back with matters most.
     fn is_final(&mut self, lease: &Lease, scene: &Scene<'_>) -> bool {
@@ -70,7 +81,8 @@ impl CanaryWatch {
                 continue;
             };
             let is_running = is_running(scene, name);
-            found.damages.retain(|damage| {
+            let mut seen = std::mem::take(&mut found.damages);
+            seen.retain(|damage| {
                 let key = (name.clone(), damage.clone());
                 let since = earlier.get(&key).copied().unwrap_or(now_ms);
                 let (counts, lasts_ms) = match damage {
@@ -79,27 +91,29 @@ impl CanaryWatch {
                 };
                 self.seen_ms.extend(counts.then_some((key, since)));
                 let has_lasted = counts && now_ms.saturating_sub(since) >= lasts_ms;
-                has_lasted || is_certain(scene, name, damage)
+                has_lasted || is_certain(scene, &found, damage)
             });
             let mut all = leases.regressions();
             let known = all.find(|it| it.lease == lease.number && it.node == *name);
             let mut damages: BTreeSet<Damage> =
                 known.map(|it| it.damages.clone()).unwrap_or_default();
             let count = damages.len();
-            let new = found.damages.difference(&damages).cloned();
+            let new = seen.difference(&damages).cloned();
             let new = Vec::from_iter(new.take(MAX_DAMAGES.saturating_sub(count)));
             if !new.is_empty() {
                 // A rename explains the absence, and the other nodes can be prepared for it.
-                if new.iter().any(|it| matches!(it, Damage::Renamed { .. })) {
+                let mut needed = new.iter().filter(|it| !found.is_to_spare(it));
+                if needed.any(|it| matches!(it, Damage::Renamed { .. })) {
                     damages.remove(&Damage::StayedDown);
                 }
                 damages.extend(new);
                 found.damages = damages;
                 // The repair can have been to boot the old kernel.
                 found.kernel = found.kernel.or_else(|| known?.kernel.clone());
-                found
-                    .drivers
-                    .extend(known.into_iter().flat_map(|it| it.drivers.clone()));
+                if let Some(known) = known {
+                    found.drivers.extend(known.drivers.clone());
+                    found.spare.extend(known.spare.clone());
+                }
                 steps.push(LeaseStep::Regressed(Box::new(found)));
             }
         }
@@ -109,12 +123,13 @@ impl CanaryWatch {
 
 /// Whether the damage counts at once. A card that still answers to its old name, or whose new name is
 /// accepted, may only be waiting for its link.
-fn is_certain(scene: &Scene<'_>, name: &NodeName, damage: &Damage) -> bool {
+fn is_certain(scene: &Scene<'_>, found: &Regression, damage: &Damage) -> bool {
     let Damage::Renamed { card, .. } = damage else {
         return false;
     };
-    let node = scene.node(name);
-    node.is_some_and(|node| altname_of(&node, card).is_none()) && !is_accepted(scene, damage)
+    let node = scene.node(&found.node);
+    let lacks_old_name = node.is_some_and(|node| altname_of(&node, card).is_none());
+    found.is_to_spare(damage) || (lacks_old_name && !is_accepted(scene, damage))
 }
 
 /// The absence that counts as a failed boot. A long maintenance can include work on the hardware.
@@ -123,12 +138,26 @@ fn longest_absence_ms(lease: &Lease) -> u64 {
     u64::from(planned_s.min(REBOOT_S).max(planned_s / 3)) * 1_000
 }
 
-/// Returns the last lease if it was ended by force, and its nodes may not have returned since.
-fn uncompared(leases: &Leases, scene: &Scene<'_>) -> Option<Number> {
-    let last = leases.over().next_back()?;
-    let is_recent = scene.now.unix_ms.saturating_sub(last.since_unix_ms) < RESUMES_MS;
-    let is_open = last.state == LeaseState::Broken && last.differences.is_empty();
-    (is_open && is_recent).then_some(last.number)
+/// Whether the lease was ended by force, and its nodes may not have returned since.
+fn is_uncompared(leases: &Leases, lease: &Lease, scene: &Scene<'_>) -> bool {
+    let is_recent = scene.now.unix_ms.saturating_sub(lease.since_unix_ms) < RESUMES_MS;
+    let is_open = lease.state == LeaseState::Broken && lease.differences.is_empty();
+    is_open && is_recent && !is_superseded(leases, lease)
+}
+
+/// Whether a later lease has found all the lease's nodes reporting. Changes since then belong to it.
+fn is_superseded(leases: &Leases, lease: &Lease) -> bool {
+    let all = leases.over().chain(leases.current());
+    all.filter(|it| it.number > lease.number).any(|later| {
+        let has_inventory = |name| {
+            later
+                .grant
+                .before
+                .get(name)
+                .is_some_and(|it| it.inventory.is_some())
+        };
+        lease.grant.nodes.iter().all(has_inventory)
+    })
 }
 
 fn is_running(scene: &Scene<'_>, name: &NodeName) -> bool {

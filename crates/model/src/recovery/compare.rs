@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::inventory::{altname_of, inventory, last_versions, matched};
+use super::inventory::{altname_of, cards, inventory, last_versions, matched};
 use super::{expected_signs, has_rebooted, is_member, signs};
 use crate::cluster::FreshNode;
 use crate::finding::Thing;
@@ -21,14 +21,6 @@ use facts::text::counted;
 
 /// The maximum number of differences per node. Losses come first.
 const MAX_DIFFERENCES: usize = 30;
-/// The packages that name, drive or configure cards. They are suspected before all others.
-const NETWORK_PACKAGES: [&str; 5] = [
-    "udev",
-    "pve-firmware",
-    "ifupdown2",
-    "openvswitch-switch",
-    "frr",
-];
 
 /// Returns the differences of all nodes of the lease that report.
 pub fn differences(scene: &Scene<'_>, lease: &Lease) -> Vec<Difference> {
@@ -75,16 +67,15 @@ fn blame(
     let versions = now.versions.iter();
     let earlier = versions.filter(|(it, _)| has_rebooted && old.unbooted.contains(*it));
     packages.extend(earlier.map(|(it, version)| (it.clone(), version.clone())));
-    let is_suspect = |package: &String| NETWORK_PACKAGES.contains(&package.as_str());
-    if kernel.is_some() || packages.keys().any(is_suspect) {
-        packages.retain(|package, _| is_suspect(package));
-    }
     // The files of a network change are the admin's own work.
     let is_update =
         lease.grant.action != Action::Network && (kernel.is_some() || !packages.is_empty());
     let damages = is_update.then(damages)?;
     let cards = now.cards.iter().chain(&old.cards);
     let drivers = cards.map(|card| (card.name.clone(), card.driver.clone()));
+    let found = matched(&old.cards, &now.cards);
+    let spare = old.cards.iter().filter(|it| !it.is_in_service());
+    let spare = spare.flat_map(|it| [Some(it), found.get(&it.name).copied()]);
     let rollout = scene.leases.and_then(|leases| leases.rollout());
     let rollout = rollout.filter(|it| it.is_open());
     let regression = Regression {
@@ -94,6 +85,7 @@ fn blame(
         kernel,
         packages,
         drivers: drivers.collect(),
+        spare: spare.flatten().map(|it| it.name.clone()).collect(),
         damages,
     };
     Some(regression).filter(|it| !it.damages.is_empty())
@@ -114,6 +106,14 @@ fn old_versions<'a>(
     let mut past = past.filter_map(|it| it.inventory.as_ref());
     let first = past.find(|it| !it.versions.is_empty());
     Some(&first.or(before.inventory.as_ref())?.versions)
+}
+
+/// Whether a package of the node has changed since the lease was taken.
+pub(super) fn has_upgraded(lease: &Lease, node: &FreshNode<'_>) -> bool {
+    let before = lease.grant.before.get(node.name());
+    let old = before.and_then(|it| it.inventory.as_ref());
+    let both = old.zip(inventory(node));
+    both.is_some_and(|(old, now)| upgraded(&old.versions, &now).next().is_some())
 }
 
 /// The old and the new kernel, if they differ.
@@ -193,10 +193,13 @@ impl<'a> Comparison<'a> {
     /// Returns the causes only, so that a node that is prepared for them is not held back by effects.
     fn damages(&self) -> BTreeSet<Damage> {
         let found = matched(&self.old.cards, &self.now.cards);
-        let (mut damages, mut impaired) = (BTreeSet::new(), BTreeSet::new());
+        let spare = self.old.cards.iter().filter(|it| !it.is_in_service());
+        let spare =
+            spare.filter_map(|old| self.damage_to_spare(old, found.get(&old.name).copied()));
+        let (mut damages, mut impaired) = (BTreeSet::from_iter(spare), BTreeSet::new());
         // A card that is gone, or that fails under its new name, explains all other losses.
         let mut is_explained = false;
-        for old in self.old.cards.iter().filter(|it| it.is_used && it.is_up) {
+        for old in self.old.cards.iter().filter(|it| it.is_in_service()) {
             let card = old.name.clone();
             match found.get(&old.name) {
                 None => {
@@ -232,6 +235,33 @@ impl<'a> Comparison<'a> {
         damages
     }
 
+    /// Returns the damage to a card that this node does not need, if another node needs one like it.
+    fn damage_to_spare(&self, old: &CardState, new: Option<&CardState>) -> Option<Damage> {
+        let card = old.name.clone();
+        let damage = match new {
+            None => Damage::CardLost(card),
+            Some(new) => {
+                let resolves = self.node.packages().and_then(Packages::resolves_altnames);
+                let has_old_name = new.name == card
+                    || (resolves == Some(true) && altname_of(&self.node, &card) == Some(&new.name));
+                let to = new.name.clone();
+                (!has_old_name && !new.is_pinned).then_some(Damage::Renamed { card, to })?
+            }
+        };
+        let is_other_slot = |card: &CardState| {
+            let mut own = self.old.cards.iter().chain(&self.now.cards);
+            own.all(|it| it.name != card.name)
+        };
+        let others = self
+            .scene
+            .nodes()
+            .filter(|it| it.name() != self.node.name());
+        let is_needed = others.filter_map(|it| cards(&it)).flatten().any(|it| {
+            it.is_used && it.driver == old.driver && (it.name == old.name || is_other_slot(&it))
+        });
+        (is_needed && !is_accepted(self.scene, &damage)).then_some(damage)
+    }
+
     /// Whether files with the card's old name work. If ifupdown2 does not resolve alternative names,
     /// files that have the new name can be a repair.
     fn uses_altname(&self, old: &CardState, new: &CardState) -> bool {
@@ -249,7 +279,7 @@ impl<'a> Comparison<'a> {
         let found = matched(&self.old.cards, &self.now.cards);
         for old in &self.old.cards {
             let new = found.get(&old.name).copied();
-            let list = match old.is_used && old.is_up && new.is_none_or(|new| !serves(old, new)) {
+            let list = match old.is_in_service() && new.is_none_or(|new| !serves(old, new)) {
                 true => &mut losses,
                 false => &mut notes,
             };

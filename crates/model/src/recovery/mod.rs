@@ -349,9 +349,10 @@ fn of_node(scene: &Scene<'_>, lease: &Lease, name: &NodeName, reboot: Reboot) ->
             "{name} does not report if it is running or shutting down"
         )),
     }
-    // A node that never left was not worked on, so the work cannot have broken anything.
+    // If the node never left and installed nothing, the work cannot have broken anything.
     let is_untouched = reboot == Reboot::NotDone
-        && matches!(lease.state, LeaseState::Granted | LeaseState::Withdrawn);
+        && matches!(lease.state, LeaseState::Granted | LeaseState::Withdrawn)
+        && !compare::has_upgraded(lease, &node);
     if !is_untouched {
         sentences.extend(not_as_before(scene, lease, &node));
     }

@@ -270,8 +270,8 @@ fn trouble(
     }
     // A lease ends in the normal way only when its nodes are healthy. An end by force proves nothing.
     let is_broken = |lease: &&Lease| lease.state == LeaseState::Broken;
-    let broken = leases.in_rollout(name).filter(is_broken);
-    let lacking = broken.and_then(|it| missing(scene, it, Reboot::NotDone).into_iter().next());
+    let mut broken = leases.in_rollout(name).filter(is_broken);
+    let lacking = broken.find_map(|it| missing(scene, it, Reboot::NotDone).into_iter().next());
     let mut critical = found.iter().filter(|it| it.severity == Severity::Critical);
     let own = critical.find(|it| it.subject.nodes() == [name]);
     let lacking = lacking.map(|it| it.sentence);

@@ -23,6 +23,7 @@ pub struct RolloutRequest {
     /// The nodes to skip, or to start with. A start without any takes those that need it.
     pub nodes: Vec<NodeName>,
     /// For a start: whether every node will be rebooted, even if its updates do not need that.
+    /// This also applies to the remaining nodes of a rollout that is already open.
     pub must_reboot: bool,
     pub decision: Decision,
 }
@@ -37,6 +38,10 @@ pub fn decide(
     let progress = Progress::new(scene, found, leases);
     let decided = match (request.change, progress.rollout) {
         (RolloutChange::Start, None) => start(scene, leases, &progress, request),
+        (RolloutChange::Start, Some(_)) if request.must_reboot && request.nodes.is_empty() => Ok((
+            "the open rollout now waits for a reboot of each remaining node".to_owned(),
+            RolloutStep::RebootsRequired,
+        )),
         (RolloutChange::Start, Some(open)) => Err(format!(
             "{} started a rollout at {}, and it is still open; `quorate rollout` shows it",
             short_name(&open.owner),

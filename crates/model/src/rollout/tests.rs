@@ -13,6 +13,7 @@ use crate::lease::rollout::Decision;
 use crate::lease::testing::{granted, step, take};
 use crate::lease::{LeaseStep, LeaseTransition, Leases};
 use crate::maintenance::LeaseWatch;
+use crate::recovery::{Reboot, missing};
 use crate::rule;
 use crate::rule::boot_problems::testing::{healthy_kernels, install, kernels, next};
 use crate::topology::{Dependency, ServicePlace, SharedService};
@@ -21,7 +22,7 @@ use facts::boot::RequiredMount;
 use facts::guests::Passthrough;
 use facts::interfaces::Interface;
 use facts::kernel::Naming;
-use facts::link::Statistics;
+use facts::link::{Link, Statistics};
 use facts::packages::Packages;
 use facts::report::NodeReport;
 
@@ -82,10 +83,19 @@ impl Site {
     }
 
     fn ask(&mut self, change: RolloutChange, nodes: &[&str]) -> RequestOutcome {
+        self.ask_with(change, nodes, false)
+    }
+
+    fn ask_with(
+        &mut self,
+        change: RolloutChange,
+        nodes: &[&str],
+        must_reboot: bool,
+    ) -> RequestOutcome {
         let request = RolloutRequest {
             change,
             nodes: nodes.iter().map(|it| name(it)).collect(),
-            must_reboot: false,
+            must_reboot,
             decision: Decision {
                 by: "anna".to_owned(),
                 reason: "a reason".to_owned(),
@@ -142,6 +152,11 @@ impl Site {
         Some(reason.clone())
     }
 
+    fn end_by_force(&mut self) {
+        let (by, reason) = ("anna".to_owned(), "no time".to_owned());
+        step(&mut self.fixture, LeaseStep::Broken { by, reason });
+    }
+
     fn accept_canary(&mut self, node: &str) {
         let request = AcceptRequest {
             kind: "canary-failed".to_owned(),
@@ -175,6 +190,24 @@ fn set_eno2(report: &mut NodeReport, is_up: bool) {
         MiiStatus::Down
     };
     value(&mut report.bonds)[0].slaves[1].mii_status = Some(status);
+}
+
+/// Adds the card eno4, which nothing uses.
+fn add_spare(report: &mut NodeReport, driver: &str) {
+    let links = value(&mut report.links);
+    links.push(Link {
+        name: iface("eno4"),
+        master: None,
+        driver: Some(driver.to_owned()),
+        ..links[0].clone()
+    });
+}
+
+fn cut_link_1(report: &mut NodeReport) {
+    let links = value(&mut report.corosync).links.as_mut().unwrap();
+    for peer in links[1].peers.iter_mut().flatten() {
+        peer.connected = Some(false);
+    }
 }
 
 #[test]
@@ -276,8 +309,7 @@ fn end_by_force_does_not_finish_an_unhealthy_node() {
     let mut site = Site::new();
     site.ask(RolloutChange::Start, &[]);
     site.update("pve-01", |report| set_eno2(report, false));
-    let (by, reason) = ("anna".to_owned(), "no time".to_owned());
-    step(&mut site.fixture, LeaseStep::Broken { by, reason });
+    site.end_by_force();
     site.wait(60);
     assert_eq!(site.status("pve-01"), Status::Recovering);
     assert!(site.differences().starts_with("eno2 is down"));
@@ -392,8 +424,7 @@ fn node_that_returns_after_an_end_by_force_is_still_compared() {
     let mut site = Site::new();
     site.update("pve-01", |_| ());
     site.fixture.hearing("pve-01", Hearing::NeverHeard);
-    let (by, reason) = ("anna".to_owned(), "it stays down".to_owned());
-    step(&mut site.fixture, LeaseStep::Broken { by, reason });
+    site.end_by_force();
     site.wait(3_600);
     site.watch = LeaseWatch::default();
     site.wait(60);
@@ -567,6 +598,159 @@ fn corosync_link_counts_only_if_it_reaches_no_peer() {
         site.wait(30);
         assert_eq!(site.canary("pve-02").is_some(), blocks);
     }
+}
+
+#[test]
+fn kernel_does_not_clear_a_package_that_can_break_corosync() {
+    let mut site = Site::new();
+    let versions = |report: &mut NodeReport, version| {
+        install(report, "libknet1", version);
+        install(report, "proxmox-kernel-6.8", version);
+    };
+    site.fixture.edit_all(|_, report| versions(report, "1.28"));
+    site.update("pve-01", |report| {
+        versions(report, "1.30");
+        cut_link_1(report);
+    });
+    site.wait(30);
+    site.fixture.edit("pve-02", |report| {
+        kernels(report).pinned = Some(OLD.to_owned())
+    });
+    let reason = site.canary("pve-02").unwrap();
+    expect!["on pve-01 this update broke corosync link 1: pve-02..08 have the same hardware and the same update (kernel 6.8.12-10-pve, libknet1 1.30)"].assert_eq(&reason.text.to_string());
+    assert!(format!("{reason:?}").contains("`apt-mark hold libknet1`"));
+    site.fixture.edit("pve-02", |report| {
+        value(&mut report.packages)
+            .on_hold
+            .insert("libknet1".to_owned());
+    });
+    assert_eq!(site.canary("pve-02"), None);
+}
+
+#[test]
+fn upgrade_can_bring_what_the_nightly_list_lacks() {
+    let mut site = Site::new();
+    site.fixture.edit("pve-02", |report| {
+        value(&mut report.packages).updates = Some(Default::default());
+    });
+    site.update("pve-01", rename);
+    site.wait(30);
+    assert!(site.canary("pve-02").is_some());
+    let reboot = Request::of_nodes([name("pve-02")], Action::Reboot);
+    let verdict = gate::check(&site.fixture.scene(), &[], &reboot);
+    assert_eq!(verdict.answer, Answer::Go);
+}
+
+#[test]
+fn damage_to_a_spare_card_counts_only_for_nodes_that_use_it() {
+    for (is_used, is_gone) in [(false, false), (true, false), (true, true)] {
+        let mut site = Site::new();
+        site.fixture.edit_all(|node, report| {
+            add_spare(report, "ixgbe");
+            let is_in_bond = is_used && *node == name("pve-02");
+            value(&mut report.links).last_mut().unwrap().master =
+                is_in_bond.then(|| iface("bond0"));
+        });
+        site.update("pve-01", |report| {
+            let links = value(&mut report.links);
+            let (name, card) = (iface("eno4np3"), links.pop().unwrap());
+            links.extend((!is_gone).then_some(Link { name, ..card }));
+        });
+        site.wait(30);
+        assert_eq!(site.leases().regressions().count(), usize::from(is_used));
+        assert_eq!(site.canary("pve-02").is_some(), is_used);
+        assert_eq!(site.canary("pve-03"), None);
+    }
+}
+
+#[test]
+fn extra_cards_do_not_make_the_hardware_different() {
+    let mut site = Site::new();
+    site.fixture.edit("pve-01", |it| add_spare(it, "igb"));
+    site.fixture.edit("pve-02", |it| add_spare(it, "cdc_ether"));
+    site.fixture.edit("pve-03", |report| {
+        value(&mut report.links)[2].driver = Some("mlx5_core".to_owned());
+    });
+    site.fixture.edit("pve-04", |report| {
+        let cards = value(&mut report.links).iter_mut().take(3);
+        cards.for_each(|it| it.driver = Some("igb".to_owned()));
+    });
+    site.update("pve-01", cut_link_1);
+    site.wait(30);
+    let blocked = ["pve-02", "pve-03", "pve-04"].map(|it| site.canary(it).is_some());
+    assert_eq!(blocked, [true, true, false]);
+}
+
+#[test]
+fn lease_for_the_repair_does_not_end_the_watch_on_a_node_that_is_down() {
+    for restarts in [false, true] {
+        let mut site = Site::new();
+        site.update("pve-01", |_| ());
+        site.fixture.hearing("pve-01", Hearing::NeverHeard);
+        site.end_by_force();
+        take(&mut site.fixture, "pve-01");
+        site.wait(60);
+        if restarts {
+            site.watch = LeaseWatch::default();
+        }
+        site.fixture
+            .hearing("pve-01", Hearing::Connected)
+            .edit("pve-01", rename);
+        site.wait(30);
+        assert!(site.canary("pve-02").is_some());
+    }
+}
+
+#[test]
+fn later_lease_does_not_hide_a_loss_from_one_that_was_ended_by_force() {
+    let mut site = Site::new();
+    site.ask(RolloutChange::Start, &[]);
+    take(&mut site.fixture, "pve-01");
+    site.fixture.edit("pve-01", |it| set_eno2(it, false));
+    site.end_by_force();
+    site.update("pve-01", |_| ());
+    site.wait(60);
+    site.wait(60);
+    assert!(site.leases().current().is_none());
+    assert_eq!(site.status("pve-01"), Status::Recovering);
+    site.fixture.edit("pve-01", |it| set_eno2(it, true));
+    site.wait(30);
+    assert_eq!(site.status("pve-01"), Status::Done);
+}
+
+#[test]
+fn end_without_a_reboot_checks_a_node_that_has_installed_something() {
+    let mut site = Site::new();
+    take(&mut site.fixture, "pve-01");
+    let can_end = |site: &Site| {
+        let lease = site.leases().current().unwrap();
+        missing(&site.fixture.scene(), lease, Reboot::NotDone).is_empty()
+    };
+    site.fixture.edit("pve-01", |it| set_eno2(it, false));
+    assert!(can_end(&site));
+    site.fixture
+        .edit("pve-01", |it| install(it, "grub-efi-amd64", "2.12-9"));
+    assert!(!can_end(&site));
+}
+
+#[test]
+fn open_rollout_can_be_made_to_wait_for_reboots() {
+    let mut site = Site::new();
+    site.ask(RolloutChange::Start, &[]);
+    assert!(
+        !site
+            .ask_with(RolloutChange::Start, &["pve-02"], true)
+            .is_done()
+    );
+    assert!(site.ask_with(RolloutChange::Start, &[], true).is_done());
+    site.fixture.edit("pve-01", |report| {
+        value(&mut report.packages).updates = Some(Default::default());
+    });
+    site.wait(60);
+    assert_eq!(site.status("pve-01"), Status::Waiting);
+    site.fixture.reboot("pve-01");
+    site.wait(30);
+    assert_eq!(site.status("pve-01"), Status::Done);
 }
 
 #[test]
