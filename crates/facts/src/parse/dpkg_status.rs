@@ -15,7 +15,7 @@ const MAX_UNSETTLED: usize = 100;
 /// The maximum number of relevant packages.
 const MAX_VERSIONS: usize = 1000;
 
-/// The packages that are relevant to quorum, the network and reboots. `*` matches any suffix.
+/// The packages that are relevant to quorum, the network, storage and reboots. `*` matches any suffix.
 pub const MATTERS: &[&str] = &[
     "proxmox-ve",
     "pve-manager",
@@ -44,6 +44,8 @@ pub const MATTERS: &[&str] = &[
     "proxmox-network-interface-pinning",
     "pve-firmware",
     "grub-*",
+    "shim-signed",
+    "initramfs-tools",
     "systemd*",
     "udev",
     "ifupdown*",
@@ -57,6 +59,12 @@ pub const MATTERS: &[&str] = &[
     "ceph*",
     "librados2",
     "zfsutils-linux",
+    "libpve-storage-perl",
+    "lvm2",
+    "open-iscsi",
+    "multipath-tools",
+    "nfs-common",
+    "cifs-utils",
     "chrony",
     "systemd-timesyncd",
     "ntpsec",

@@ -20,7 +20,7 @@ use facts::name_list::listed;
 use facts::report::Facts as _;
 
 /// The maximum number of packages that a remedy names. The next verdict names the rest.
-const MAX_HELD: usize = 20;
+const MAX_NAMED: usize = 20;
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     let leases = case.scene.leases;
@@ -173,9 +173,18 @@ fn reason(
         steps.extend(regression.kernel.as_ref().map(|_| pin.to_owned()));
         let suspects = regression.suspects(damage);
         let due = suspects.filter(|it| gets_package(case, regression, target, *it));
-        let due = Vec::from_iter(due.take(MAX_HELD).map(|(name, _)| name.as_str())).join(" ");
-        let hold = format!("Hold back the update with `apt-mark hold {due}`.");
-        steps.extend((!due.is_empty()).then_some(hold));
+        let (waiting, installed): (Vec<_>, Vec<_>) = due.partition(|(name, version)| {
+            let own = target.packages().and_then(|it| it.versions.get(*name));
+            own.is_none_or(|own| is_older(own, version))
+        });
+        let names = |all: &[(&String, &String)]| {
+            let names = all.iter().take(MAX_NAMED).map(|(name, _)| name.as_str());
+            (!all.is_empty()).then(|| Vec::from_iter(names).join(" "))
+        };
+        let hold = |names| format!("Hold back the update with `apt-mark hold {names}`.");
+        let downgrade = |names| format!("Downgrade and hold what is already installed: `{names}`.");
+        steps.extend(names(&waiting).map(hold));
+        steps.extend(names(&installed).map(downgrade));
     }
     let kind = ReasonKind::CanaryFailed;
     steps.push(format!(

@@ -49,7 +49,7 @@ pub struct Regression {
     pub packages: BTreeMap<String, String>,
     /// The driver of each of the node's cards, under its old and its new name.
     pub drivers: BTreeMap<IfaceName, Option<String>>,
-    /// The cards that were unused or down before, under both names.
+    /// The cards that were not in service before, under both names.
     #[serde(default)]
     pub spare: BTreeSet<IfaceName>,
     pub damages: BTreeSet<Damage>,

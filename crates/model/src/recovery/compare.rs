@@ -72,10 +72,14 @@ fn blame(
         lease.grant.action != Action::Network && (kernel.is_some() || !packages.is_empty());
     let damages = is_update.then(damages)?;
     let cards = now.cards.iter().chain(&old.cards);
-    let drivers = cards.map(|card| (card.name.clone(), card.driver.clone()));
+    let drivers = cards
+        .clone()
+        .map(|card| (card.name.clone(), card.driver.clone()));
     let found = matched(&old.cards, &now.cards);
-    let spare = old.cards.iter().filter(|it| !it.is_in_service());
-    let spare = spare.flat_map(|it| [Some(it), found.get(&it.name).copied()]);
+    let needed = old.cards.iter().filter(|it| it.is_in_service());
+    let needed = needed.flat_map(|it| [Some(it), found.get(&it.name).copied()]);
+    let needed = BTreeSet::from_iter(needed.flatten().map(|it| &it.name));
+    let spare = cards.map(|it| &it.name).filter(|it| !needed.contains(it));
     let rollout = scene.leases.and_then(|leases| leases.rollout());
     let rollout = rollout.filter(|it| it.is_open());
     let regression = Regression {
@@ -85,7 +89,7 @@ fn blame(
         kernel,
         packages,
         drivers: drivers.collect(),
-        spare: spare.flatten().map(|it| it.name.clone()).collect(),
+        spare: spare.cloned().collect(),
         damages,
     };
     Some(regression).filter(|it| !it.damages.is_empty())
@@ -239,7 +243,9 @@ impl<'a> Comparison<'a> {
     fn damage_to_spare(&self, old: &CardState, new: Option<&CardState>) -> Option<Damage> {
         let card = old.name.clone();
         let damage = match new {
-            None => Damage::CardLost(card),
+            None => self
+                .has_lost_driver(old)
+                .then_some(Damage::CardLost(card))?,
             Some(new) => {
                 let resolves = self.node.packages().and_then(Packages::resolves_altnames);
                 let has_old_name = new.name == card
@@ -260,6 +266,16 @@ impl<'a> Comparison<'a> {
             it.is_used && it.driver == old.driver && (it.name == old.name || is_other_slot(&it))
         });
         (is_needed && !is_accepted(self.scene, &damage)).then_some(damage)
+    }
+
+    /// Whether a spare card is gone for lack of a driver. It can also have been removed, or be passed
+    /// through to a guest now.
+    fn has_lost_driver(&self, old: &CardState) -> bool {
+        let guests = self.node.guests().into_iter().flat_map(|it| &it.here);
+        let running = guests.filter(|it| it.running != Some(false));
+        let mut configs = running.filter_map(|it| it.config.as_ref());
+        self.now.cards.iter().all(|it| it.driver != old.driver)
+            && configs.all(|it| it.passthrough.is_empty())
     }
 
     /// Whether files with the card's old name work. If ifupdown2 does not resolve alternative names,

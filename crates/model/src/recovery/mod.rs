@@ -354,7 +354,7 @@ fn of_node(scene: &Scene<'_>, lease: &Lease, name: &NodeName, reboot: Reboot) ->
         && matches!(lease.state, LeaseState::Granted | LeaseState::Withdrawn)
         && !compare::has_upgraded(lease, &node);
     if !is_untouched {
-        sentences.extend(not_as_before(scene, lease, &node));
+        sentences.extend(not_as_before(scene, lease, &node, reboot));
     }
     sentences.into_iter().map(missing).collect()
 }
@@ -391,7 +391,12 @@ fn missing_for_switch(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<M
     all
 }
 
-fn not_as_before(scene: &Scene<'_>, lease: &Lease, node: &FreshNode<'_>) -> Vec<String> {
+fn not_as_before(
+    scene: &Scene<'_>,
+    lease: &Lease,
+    node: &FreshNode<'_>,
+    reboot: Reboot,
+) -> Vec<String> {
     let name = node.name();
     let mut sentences = Vec::new();
     let tasks = node.tasks().into_iter().flat_map(|tasks| &tasks.running);
@@ -408,7 +413,10 @@ fn not_as_before(scene: &Scene<'_>, lease: &Lease, node: &FreshNode<'_>) -> Vec<
     let has_given_up = |id: &String| {
         services(node).any(|(one, service)| one == id && service.state == Some(ServiceState::Error))
     };
+    let is_given_up = reboot == Reboot::NotDone && lease.state == LeaseState::Withdrawn;
     let is_demanded = |sign: &&Sign| match sign {
+        // These count the whole cluster, whose fault has withdrawn the lease.
+        Sign::CephOsds(_) | Sign::CephUnclean(_) if is_given_up => false,
         // The HA service can be on another node by now, so only its error state counts.
         Sign::Service(id) => has_given_up(id),
         sign => sign.is_demanded(scene, name, lease.grant.action, &now),
@@ -568,6 +576,7 @@ mod tests {
     use expect_test::expect;
     use facts::ceph::OsdMap;
     use facts::ha::ManagerStatus;
+    use facts::packages::Packages;
     use facts::power::Power;
 
     fn sentences(fixture: &ClusterFixture, lease: &Lease) -> Vec<String> {
@@ -688,6 +697,34 @@ mod tests {
         fixture.leave(3);
         let unused = missing(&fixture.scene(), &lease, Reboot::NotDone);
         assert_eq!(unused, []);
+    }
+
+    #[test]
+    fn withdrawn_upgrade_ends_although_osds_elsewhere_are_down() {
+        let mut fixture = fixture();
+        let set = |fixture: &mut ClusterFixture, osds_up, version: &str| {
+            fixture.edit_all(|_, report| {
+                let osdmap = Some(OsdMap {
+                    num_up_osds: Some(osds_up),
+                    ..OsdMap::default()
+                });
+                report.ceph = known(Ceph {
+                    osdmap,
+                    ..Ceph::default()
+                });
+                let versions = [("corosync".to_owned(), version.to_owned())].into();
+                report.packages = known(Packages {
+                    versions,
+                    ..Packages::default()
+                });
+            });
+        };
+        set(&mut fixture, 6, "3.1.8");
+        let mut lease = held(&fixture, "pve-02");
+        set(&mut fixture, 4, "3.1.9");
+        assert_eq!(missing(&fixture.scene(), &lease, Reboot::NotDone).len(), 1);
+        lease.state = LeaseState::Withdrawn;
+        assert_eq!(missing(&fixture.scene(), &lease, Reboot::NotDone), []);
     }
 
     #[test]

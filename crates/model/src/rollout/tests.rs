@@ -619,6 +619,9 @@ fn kernel_does_not_clear_a_package_that_can_break_corosync() {
     let reason = site.canary("pve-02").unwrap();
     expect!["on pve-01 this update broke corosync link 1: pve-02..08 have the same hardware and the same update (kernel 6.8.12-10-pve, libknet1 1.30)"].assert_eq(&reason.text.to_string());
     assert!(format!("{reason:?}").contains("`apt-mark hold libknet1`"));
+    site.fixture.edit("pve-03", |it| versions(it, "1.30"));
+    let reason = site.canary("pve-03").unwrap();
+    assert!(format!("{reason:?}").contains("already installed: `libknet1`"));
     site.fixture.edit("pve-02", |report| {
         value(&mut report.packages)
             .on_hold
@@ -643,10 +646,15 @@ fn upgrade_can_bring_what_the_nightly_list_lacks() {
 
 #[test]
 fn damage_to_a_spare_card_counts_only_for_nodes_that_use_it() {
-    for (is_used, is_gone) in [(false, false), (true, false), (true, true)] {
+    for (driver, is_used, is_gone, blocks) in [
+        ("ixgbe", false, false, false),
+        ("ixgbe", true, false, true),
+        ("ixgbe", true, true, false),
+        ("igb", true, true, true),
+    ] {
         let mut site = Site::new();
         site.fixture.edit_all(|node, report| {
-            add_spare(report, "ixgbe");
+            add_spare(report, driver);
             let is_in_bond = is_used && *node == name("pve-02");
             value(&mut report.links).last_mut().unwrap().master =
                 is_in_bond.then(|| iface("bond0"));
@@ -657,8 +665,8 @@ fn damage_to_a_spare_card_counts_only_for_nodes_that_use_it() {
             links.extend((!is_gone).then_some(Link { name, ..card }));
         });
         site.wait(30);
-        assert_eq!(site.leases().regressions().count(), usize::from(is_used));
-        assert_eq!(site.canary("pve-02").is_some(), is_used);
+        assert_eq!(site.leases().regressions().count(), usize::from(blocks));
+        assert_eq!(site.canary("pve-02").is_some(), blocks);
         assert_eq!(site.canary("pve-03"), None);
     }
 }
@@ -675,7 +683,11 @@ fn extra_cards_do_not_make_the_hardware_different() {
         let cards = value(&mut report.links).iter_mut().take(3);
         cards.for_each(|it| it.driver = Some("igb".to_owned()));
     });
-    site.update("pve-01", cut_link_1);
+    site.update("pve-01", |report| {
+        cut_link_1(report);
+        add_spare(report, "iavf");
+        value(&mut report.links).last_mut().unwrap().name = iface("eno1v0");
+    });
     site.wait(30);
     let blocked = ["pve-02", "pve-03", "pve-04"].map(|it| site.canary(it).is_some());
     assert_eq!(blocked, [true, true, false]);
@@ -685,6 +697,7 @@ fn extra_cards_do_not_make_the_hardware_different() {
 fn lease_for_the_repair_does_not_end_the_watch_on_a_node_that_is_down() {
     for restarts in [false, true] {
         let mut site = Site::new();
+        site.ask(RolloutChange::Start, &[]);
         site.update("pve-01", |_| ());
         site.fixture.hearing("pve-01", Hearing::NeverHeard);
         site.end_by_force();
@@ -696,8 +709,9 @@ fn lease_for_the_repair_does_not_end_the_watch_on_a_node_that_is_down() {
         site.fixture
             .hearing("pve-01", Hearing::Connected)
             .edit("pve-01", rename);
-        site.wait(30);
+        site.wait(0);
         assert!(site.canary("pve-02").is_some());
+        assert!(site.news().ends_with("renamed eno2 to eno2np1"));
     }
 }
 

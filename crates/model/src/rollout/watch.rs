@@ -75,9 +75,18 @@ fn news(scene: &Scene<'_>, found: &[Finding], leases: &Leases, rollout: &Rollout
         }
         Some(verdict) => Some(verdict.summary.clone()),
         None => {
-            let lease = leases.current().map(|it| it.number);
-            let regression = leases.regressions().find(|it| Some(it.lease) == lease);
-            regression.and_then(|it| Some(it.headline(it.damages.first()?)))
+            let node = progress.next().map(|it| &it.name);
+            let all = leases
+                .regressions()
+                .filter(|it| it.lease >= rollout.first_lease);
+            let regression = all.filter(|it| Some(&it.node) == node).last();
+            regression.and_then(|it| {
+                let worst = it
+                    .damages
+                    .iter()
+                    .min_by_key(|damage| it.is_to_spare(damage));
+                Some(it.headline(worst?))
+            })
         }
     };
     Text::new(

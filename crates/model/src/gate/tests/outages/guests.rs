@@ -285,7 +285,8 @@ fn node_is_not_back_without_a_storage_that_only_guests_elsewhere_use() {
     let lease = held(&fixture, "pve-01");
     fixture.reboot("pve-01");
     network::set_inactive(&mut fixture, "pve-01", "lvm");
-    expect!["storage lvm is not reported active on pve-01 yet"].assert_eq(&not_back(&fixture, &lease));
+    expect!["storage lvm is not reported active on pve-01 yet"]
+        .assert_eq(&not_back(&fixture, &lease));
 }
 
 #[test]
