@@ -7,6 +7,8 @@ use crate::site::{Node, Site};
 
 const FSID: &str = "83f47701-ffb3-4d14-a4c2-03221d0eb9db";
 const CEPH: &str = "timeout 120 ceph";
+/// A copy of the configuration for probes. Like running guests, they must work while /etc/pve hangs.
+pub(super) const PROBE_CONFIG: &str = "/var/lib/ceph/probe.conf";
 
 impl Rig {
     /// Creates the Ceph cluster, if the site has one, and waits until it is healthy.
@@ -18,7 +20,9 @@ impl Rig {
         let add = |node| format!("--addv {node} [v2:{}:3300]", site.fill(&address, node));
         let monitors = Vec::from_iter(site.nodes().map(add)).join(" ");
         for (node, machine) in &self.nodes {
-            machine.write("/etc/pve/ceph.conf", config(&site, &address))?;
+            for path in ["/etc/pve/ceph.conf", PROBE_CONFIG] {
+                machine.write(path, config(&site, &address))?;
+            }
             machine.run(&format!(
                 "set -f
                  ln -sf /etc/pve/ceph.conf /etc/ceph/ceph.conf

@@ -5,6 +5,7 @@ use anyhow::Result;
 use quorate_tests::Membership;
 
 use super::Rig;
+use super::ceph::PROBE_CONFIG;
 use super::machine::output_of;
 use super::proxmox::PMXCFS_RUNS;
 use crate::record::{Need, Truth};
@@ -108,7 +109,7 @@ impl Rig {
         if site.ceph.is_some() {
             // Ceph is created after the network has come up.
             let write = format!(
-                "[ ! -d /var/lib/ceph/mon/ceph-{node} ] || timeout 20 rados -p rbd put {node} /etc/hostname"
+                "[ ! -d /var/lib/ceph/mon/ceph-{node} ] || timeout 20 rados -c {PROBE_CONFIG} -p rbd put {node} /etc/hostname"
             );
             probes.push((Need::CephWrite(node), format!("{{ {write}; }}")));
         }
