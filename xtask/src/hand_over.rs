@@ -27,7 +27,8 @@ pub(crate) fn to_lab(command: &Command) -> Result<()> {
         _ => "quorate-lab",
     });
     if !lab.is_file() {
-        println!("Building Quorate first. This takes about 5 minutes, once.");
+        let minutes = if measures { 25 } else { 5 };
+        println!("Building Quorate first. On two cores this takes about {minutes} minutes, once.");
     }
     let real_demo = matches!(command, Command::Demo(demo) if demo.real);
     let needs_agent = match command {
