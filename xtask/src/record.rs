@@ -1,10 +1,10 @@
 //! Stores the latest result of a measurement in docs/measured, with the command, the commit and the
 //! machine.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 
 use crate::shell;
 
@@ -33,4 +33,68 @@ pub fn commit_and_date() -> Result<String> {
     };
     let date = shell::output(Command::new("date").args(["-u", "+%Y-%m-%d"]))?;
     Ok(format!("commit {}{state}, {}", commit.trim(), date.trim()))
+}
+
+/// Returns the commit that the repository at `root` is a clean copy of.
+///
+/// The files in `results` are ignored, so neither writing nor committing them changes the answer.
+pub fn clean_commit(root: &Path, results: &[&str]) -> Result<String> {
+    let changed = git(root, "status --porcelain --untracked-files=normal", results)?;
+    ensure!(
+        changed.is_empty(),
+        "cannot record with uncommitted changes; commit or remove them:\n{changed}"
+    );
+
+    let commit = git(root, "log -1 --abbrev=12 --format=%h", results)?;
+    Ok(commit.trim().to_owned())
+}
+
+/// Runs a git command on all files except the `ignored` ones.
+fn git(root: &Path, words: &str, ignored: &[&str]) -> Result<String> {
+    let mut git = Command::new("git");
+    git.current_dir(root).args(words.split(' '));
+    git.args(["--", "."]);
+    for path in ignored {
+        git.arg(format!(":(exclude){path}"));
+    }
+    shell::output(&mut git)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    fn commit_all(root: &Path) {
+        let commit = "-c user.name=a -c user.email=a@b -c commit.gpgsign=false commit -m test";
+        git(root, "add", &[]).unwrap();
+        git(root, commit, &[]).unwrap();
+    }
+
+    #[test]
+    fn only_results_may_be_uncommitted() {
+        // A plain Debian has no git.
+        if !shell::have("git") {
+            return;
+        }
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path();
+        git(root, "init", &[]).unwrap();
+        fs::write(root.join("code"), "1").unwrap();
+        commit_all(root);
+        let first = clean_commit(root, &["page"]).unwrap();
+
+        fs::write(root.join("page"), "1").unwrap();
+        assert_eq!(clean_commit(root, &["page"]).unwrap(), first);
+        commit_all(root);
+        assert_eq!(clean_commit(root, &["page"]).unwrap(), first);
+
+        for file in ["code", "untracked"] {
+            fs::write(root.join(file), "2").unwrap();
+            assert!(clean_commit(root, &["page"]).is_err());
+            commit_all(root);
+            assert_ne!(clean_commit(root, &["page"]).unwrap(), first);
+        }
+    }
 }

@@ -15,10 +15,10 @@ use crate::action::Action;
 use crate::event::{Event, variant_name};
 use crate::plan::{Case, FailureKind, Trial};
 use crate::record::Record;
+use crate::run::{Entry, Outcome, Run, Score};
 use crate::score::broken_by_action;
-use crate::scoreboard::{self, Entry};
 use crate::site::Site;
-use crate::{ceph_cost, network_tests, regression, rollout, sandbox};
+use crate::{ceph_cost, network_tests, regression, rollout, sandbox, scoreboard};
 
 const OUTPUT: &str = "target/trial";
 /// The pause between the starts of the first trials. Building a site is what needs the processor.
@@ -38,7 +38,16 @@ impl Job {
         Path::new(OUTPUT).join(&self.trial.id)
     }
 
-    /// Returns the record of an earlier run of the same trial.
+    fn entry(&self, outcome: Outcome) -> Entry {
+        Entry::new(&self.trial, self.known.is_none(), outcome)
+    }
+
+    fn print_title(&self) {
+        let trial = &self.trial;
+        println!("\n== {} on {}: {trial}", trial.id, trial.site.name);
+    }
+
+    /// Returns the record that the same trial left in [`OUTPUT`], with whatever code.
     fn earlier_record(&self) -> Option<Record> {
         let record: Record = sandbox::read_record(&self.output()).ok()?;
         let json = |trial: &Trial| serde_json::to_value(trial).ok();
@@ -59,8 +68,12 @@ pub(crate) fn run(args: &trial::Trial) -> Result<()> {
     if let Some(troubles) = &args.rollout {
         return rollout::run(troubles, &Path::new(OUTPUT).join("rollout"));
     }
+
+    let recorded = args.record.then(|| scoreboard::open(args.resume));
+    let recorded = recorded.transpose()?;
     let mut report = Report {
         args,
+        commit: recorded.as_ref().map(|run| run.commit.clone()),
         entries: Vec::new(),
         failed: Vec::new(),
     };
@@ -69,19 +82,25 @@ pub(crate) fn run(args: &trial::Trial) -> Result<()> {
         if args.frame_tests || args.hidden_faults {
             job.trial.enable_frame_tests();
         }
-        match job.earlier_record().filter(|_| args.resume) {
-            Some(record) => report.add(&job, Ok(record))?,
-            None => waiting.push(job),
+        let is_done = args.resume && report.resume(&job, recorded.as_ref())?;
+        if !is_done {
+            waiting.push(job);
         }
     }
+
     if !waiting.is_empty() {
         ensure!(
             shell::is_root(),
             "a trial creates namespaces and mounts: run it as root"
         );
         shell::need(&[("ip", "iproute2"), ("nsenter", "util-linux")])?;
+
+        // Record all trials first, so that they count as unfinished however this command ends.
+        let pending = waiting.iter().map(|job| job.entry(Outcome::Pending));
+        report.record(pending.collect())?;
         run_all(&waiting, &mut report)?;
     }
+
     println!("\n{}", scoreboard::table_by_site(&report.entries));
     print!("{}", scoreboard::located_line(&report.entries));
     ensure!(
@@ -101,9 +120,9 @@ fn judge_hidden_faults(entries: &[Entry]) -> Result<()> {
         all > 0 && 100 * located >= MIN_LOCATED_PERCENT * all,
         "fewer than {MIN_LOCATED_PERCENT} % of the faults were located"
     );
-    let mut failures = entries.iter().flat_map(|entry| &entry.failures);
+    let mut scores = entries.iter().filter_map(Entry::score);
     ensure!(
-        failures.all(|failure| failure.kind != FailureKind::WrongGo),
+        !scores.any(|score| score.has(FailureKind::WrongGo)),
         "a switch got a wrong GO"
     );
     Ok(())
@@ -205,8 +224,10 @@ fn run_all(jobs: &[Job], report: &mut Report<'_>) -> Result<()> {
         .minutes
         .map(|minutes| Instant::now() + Duration::from_secs(60 * minutes));
     let has_time = || deadline.is_none_or(|deadline| Instant::now() < deadline);
-    let version =
-        xtask::record::commit_and_date().unwrap_or_else(|_| "an unknown commit".to_owned());
+    let version = match &report.commit {
+        Some(commit) => format!("commit {commit}"),
+        None => xtask::record::commit_and_date().unwrap_or_else(|_| "an unknown commit".to_owned()),
+    };
     let task = sandbox::Task::Conduct { version };
     let next = AtomicUsize::new(0);
     thread::scope(|scope| {
@@ -239,61 +260,55 @@ fn run_all(jobs: &[Job], report: &mut Report<'_>) -> Result<()> {
 
 struct Report<'a> {
     args: &'a trial::Trial,
+    /// With `--record`, the commit that the results describe.
+    commit: Option<String>,
     entries: Vec<Entry>,
     /// The trials that did not finish, and the fixed cases with a failure that is not known.
     failed: Vec<String>,
 }
 
 impl Report<'_> {
+    /// Reports the earlier results of a trial. Returns whether it is done.
+    ///
+    /// A `recorded` run never uses the records in [`OUTPUT`], which any code can have written.
+    fn resume(&mut self, job: &Job, recorded: Option<&Run>) -> Result<bool> {
+        if let Some(run) = recorded {
+            for entry in run.attempts(&job.trial) {
+                if !entry.is_pending() {
+                    job.print_title();
+                    self.judge(job, entry.clone());
+                }
+            }
+            return Ok(run.is_done(&job.trial));
+        }
+
+        let Some(record) = job.earlier_record() else {
+            return Ok(false);
+        };
+        self.add(job, Ok(record))?;
+        Ok(true)
+    }
+
     fn add(&mut self, job: &Job, result: Result<Record>) -> Result<()> {
-        let trial = &job.trial;
-        println!("\n== {} on {}: {trial}", trial.id, trial.site.name);
-        let record = match result {
-            Ok(record) => record,
+        job.print_title();
+        let outcome = match &result {
+            Ok(record) => {
+                print_story(record);
+                Outcome::Finished(Score::new(record))
+            }
             Err(error) => {
-                println!("ERROR: {error:#}\nlogs: {}", job.output().display());
-                self.failed.push(trial.id.clone());
-                return Ok(());
+                println!("{error:#}");
+                Outcome::from_error(&format!("{error:#}"))
             }
         };
-        print_story(&record);
-        let entry = Entry::new(&record, job.known.is_none());
-        for failure in &entry.failures {
-            let is_known = job
-                .known
-                .as_ref()
-                .is_some_and(|known| known.contains(&failure.kind));
-            println!(
-                "{} {}",
-                if is_known { "known" } else { "FAILURE" },
-                scoreboard::describe(failure)
-            );
-        }
-        if entry.located.contains(&false) {
-            println!("a hidden fault was not located");
-        }
-        let kinds = BTreeSet::from_iter(entry.failures.iter().map(|failure| failure.kind));
-        if let Some(known) = &job.known {
-            self.failed
-                .extend((!kinds.is_subset(known)).then(|| trial.id.clone()));
-            for kind in known.difference(&kinds) {
-                println!(
-                    "the known failure {} did not occur; if it is fixed, remove it from cases.toml",
-                    variant_name(kind)
-                );
-            }
-        }
-        if !kinds.is_empty() {
-            println!(
-                "replay: cargo xtask trial {}\nlogs: {}",
-                trial.replay,
-                job.output().display()
-            );
-        }
-        if self.args.record {
-            scoreboard::record(&entry)?;
-        }
-        if self.args.save {
+
+        let entry = job.entry(outcome);
+        self.judge(job, entry.clone());
+        self.record(vec![entry])?;
+
+        if self.args.save
+            && let Ok(record) = result
+        {
             let (path, known) = regression::save(&record)?;
             let known = Vec::from_iter(known.iter().map(variant_name));
             println!(
@@ -301,9 +316,61 @@ impl Report<'_> {
                 path.display()
             );
         }
-        self.entries.push(entry);
         Ok(())
     }
+
+    /// Prints the failures of an attempt, and notes whether it fails the command.
+    fn judge(&mut self, job: &Job, entry: Entry) {
+        let is_accepted = match entry.score() {
+            Some(score) => judge_score(job, score),
+            None => {
+                println!("ERROR: unfinished\nlogs: {}", job.output().display());
+                false
+            }
+        };
+
+        if !is_accepted {
+            self.failed.push(entry.id.clone());
+        }
+        self.entries.push(entry);
+    }
+
+    /// With `--record`, adds the entries to the scoreboard.
+    fn record(&self, entries: Vec<Entry>) -> Result<()> {
+        match &self.commit {
+            Some(commit) => scoreboard::record(commit, entries),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Prints the failures of a trial. Returns false if a fixed case has one that is not known.
+fn judge_score(job: &Job, score: &Score) -> bool {
+    let known = job.known.clone().unwrap_or_default();
+    for failure in &score.failures {
+        let is_known = known.contains(&failure.kind);
+        let label = if is_known { "known" } else { "FAILURE" };
+        println!("{label} {}", scoreboard::describe(failure));
+    }
+    if score.located.contains(&false) {
+        println!("a hidden fault was not located");
+    }
+
+    let kinds = BTreeSet::from_iter(score.failures.iter().map(|failure| failure.kind));
+    for kind in known.difference(&kinds) {
+        println!(
+            "the known failure {} did not occur; if it is fixed, remove it from cases.toml",
+            variant_name(kind)
+        );
+    }
+    if !kinds.is_empty() {
+        println!(
+            "replay: cargo xtask trial {}\nlogs: {}",
+            job.trial.replay,
+            job.output().display()
+        );
+    }
+    job.known.is_none() || kinds.is_subset(&known)
 }
 
 fn print_story(record: &Record) {

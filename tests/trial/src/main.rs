@@ -20,6 +20,7 @@ mod record;
 mod regression;
 mod rig;
 mod rollout;
+mod run;
 mod sandbox;
 mod score;
 mod scoreboard;

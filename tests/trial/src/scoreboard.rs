@@ -1,20 +1,21 @@
-//! Writes docs/scoreboard.md from the results in docs/measured/trials.jsonl.
+//! Stores one [`Run`] in docs/measured/trials.json, and writes docs/scoreboard.md from it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::ErrorKind;
+use std::path::PathBuf;
 
-use anyhow::Result;
-use serde::{Deserialize, Serialize};
+use anyhow::{Context as _, Result, ensure};
 
 use crate::event::variant_name;
 use crate::plan::{FailureKind, SEED_PREFIX};
-use crate::record::{Answer, Record, Verdict};
-use crate::score::{Failure, located, score, score_verdict};
+use crate::record::Answer;
+use crate::run::{Entry, Outcome, Run, Score};
+use crate::score::Failure;
 use crate::site::crate_path;
 
-const RESULTS: &str = "../../docs/measured/trials.jsonl";
-const PAGE: &str = "../../docs/scoreboard.md";
+const RESULTS: &str = "docs/measured/trials.json";
+const PAGE: &str = "docs/scoreboard.md";
 const COLUMNS: [(FailureKind, &str); 7] = [
     (FailureKind::WrongGo, "wrong GO"),
     (FailureKind::NeedlessRefusal, "needless refusal"),
@@ -33,113 +34,116 @@ field rates.
 **Simulated:** /etc/pve, HA and systemd. Switches are Linux bridges, cards are veth pairs, guests are network namespaces, and a storage server
 only answers pings. There is no journal and no watchdog.
 ";
+const NO_RUN: &str = "
+No run of one commit is recorded yet. The [earlier results](trials.md#earlier-results) mix many commits.
+";
 
-/// The result of one trial.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Entry {
-    id: String,
-    site: String,
-    description: String,
-    replay: String,
-    is_random: bool,
-    /// The commit and date of the run.
-    version: String,
-    faults: usize,
-    pub(crate) failures: Vec<Failure>,
-    /// With frame tests, whether each hidden fault was located.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) located: Vec<bool>,
-    /// How a gate that always gives the same answer would have failed.
-    constant_gates: BTreeMap<Answer, FailureKind>,
+/// Returns the run of the current commit. Fails if the tree has uncommitted changes.
+pub(crate) fn open(resume: bool) -> Result<Run> {
+    let commit = xtask::record::clean_commit(&root(), &[RESULTS, PAGE])?;
+    Run::open(load()?, commit, resume)
 }
 
-impl Entry {
-    pub(crate) fn new(record: &Record, is_random: bool) -> Self {
-        let constant = |answer| {
-            let verdict = Verdict {
-                answer,
-                sentence: String::new(),
-                reasons: Vec::new(),
-            };
-            Some((answer, score_verdict(record, &verdict)?.kind))
-        };
-        let trial = &record.trial;
-        Self {
-            id: trial.id.clone(),
-            site: trial.site.name.clone(),
-            description: trial.to_string(),
-            replay: trial.replay.clone(),
-            is_random,
-            version: record.version.clone(),
-            faults: trial.events.iter().filter(|event| event.is_fault()).count(),
-            failures: score(record),
-            located: located(record),
-            constant_gates: [Answer::Go, Answer::Warn, Answer::Unknown]
-                .into_iter()
-                .filter_map(constant)
-                .collect(),
-        }
+/// Adds entries to the run of this commit, and writes the page. A run of another commit is replaced.
+pub(crate) fn record(commit: &str, entries: Vec<Entry>) -> Result<()> {
+    // Trials take hours, and use the scripts and programs that the tree has at that time.
+    let mut run = open(false)?;
+    ensure!(
+        run.commit == commit,
+        "cannot record: the commit changed from {commit} to {} during the run",
+        run.commit
+    );
+    for entry in entries {
+        run.add(entry);
     }
+
+    // The rename keeps Ctrl-C from leaving half a file.
+    let path = root().join(RESULTS);
+    let new = path.with_extension("new");
+    fs::write(&new, serde_json::to_string_pretty(&run)? + "\n")?;
+    fs::rename(new, path)?;
+    Ok(fs::write(root().join(PAGE), page(Some(&run)))?)
 }
 
-/// Adds a result, or replaces the earlier one of the same trial, and writes the page.
-pub(crate) fn record(entry: &Entry) -> Result<()> {
-    let mut entries = load()?;
-    entries.retain(|other| other.id != entry.id);
-    entries.push(entry.clone());
-    entries.sort_by_cached_key(|entry| (entry.site.clone(), entry.id.clone()));
-    let mut lines = String::new();
-    for entry in &entries {
-        lines += &(serde_json::to_string(entry)? + "\n");
-    }
-    fs::write(crate_path(RESULTS), lines)?;
-    Ok(fs::write(crate_path(PAGE), page(&entries))?)
+fn root() -> PathBuf {
+    crate_path("../..")
 }
 
-fn load() -> Result<Vec<Entry>> {
-    let text = match fs::read_to_string(crate_path(RESULTS)) {
-        Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
+fn load() -> Result<Option<Run>> {
+    let text = match fs::read_to_string(root().join(RESULTS)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         text => text?,
     };
-    Ok(text
-        .lines()
-        .map(serde_json::from_str)
-        .collect::<Result<_, _>>()?)
+    serde_json::from_str(&text).with_context(|| format!("{RESULTS} is invalid"))
 }
 
-fn page(entries: &[Entry]) -> String {
+fn page(run: Option<&Run>) -> String {
     let mut page = INTRODUCTION.to_owned();
-    page += "\nMeasured on:\n\n";
-    for (version, entries) in grouped(entries, |entry| &entry.version) {
-        page += &format!("- {version}: {} trials\n", entries.len());
-    }
+    let Some(run) = run else {
+        return page + NO_RUN;
+    };
+
+    let entries = &run.entries;
+    page += &format!("\n## Commit {}\n\n", run.commit);
+    page += &summary(entries);
     page += "\n## By site\n\nThe numbers are failures. Those in brackets come on top, from faults that are hidden in a switch.\n\n";
     page += &table_by_site(entries);
     page += &located_line(entries);
     page += "\n## Compared with a constant answer\n\n";
     page += &table_of_gates(entries);
-    page += "\n## Failures\n\nTo run a trial again, pass its arguments to `cargo xtask trial`.\n";
-    for (site, entries) in grouped(entries, |entry| &entry.site) {
-        let failed = Vec::from_iter(entries.iter().filter(|entry| !entry.failures.is_empty()));
-        if !failed.is_empty() {
-            page += &format!("\n### {site}\n\n");
-        }
-        for entry in failed {
-            let (replay, description) = (&entry.replay, &entry.description);
-            page += &if entry.is_random {
-                format!("- `{replay}`\n")
-            } else {
-                format!("- `{replay}`: {description}\n")
-            };
-            page.extend(
-                entry
-                    .failures
-                    .iter()
-                    .map(|failure| format!("  - {}\n", describe(failure))),
-            );
+    page += "\n## Failures and unfinished trials\n\nTo run a trial again, pass its arguments to `cargo xtask trial`.\n";
+    for (site, entries) in by_site(entries) {
+        let items = String::from_iter(entries.into_iter().map(list_item));
+        if !items.is_empty() {
+            page += &format!("\n### {site}\n\n{items}");
         }
     }
     page
+}
+
+fn summary(entries: &[Entry]) -> String {
+    let scores = Vec::from_iter(entries.iter().filter_map(Entry::score));
+    let all = entries.len();
+    let unfinished = all - scores.len();
+    let repeats = all - BTreeSet::from_iter(entries.iter().map(Entry::key)).len();
+
+    let (mut harmful, mut allowed, mut wrong, mut needless) = (0, 0, 0, 0);
+    for score in &scores {
+        let is_allowed = matches!(score.answer, Answer::Go | Answer::Warn);
+        harmful += usize::from(score.is_harmful);
+        allowed += usize::from(score.is_harmful && is_allowed);
+        wrong += usize::from(score.has(FailureKind::WrongGo));
+        needless += usize::from(score.has(FailureKind::NeedlessRefusal));
+    }
+    let harmless = scores.len() - harmful;
+
+    format!(
+        "- {allowed} of {harmful} harmful actions got GO or WARN. Wrong GOs: {wrong} of {harmful}.\n\
+         - {needless} of {harmless} harmless actions got a needless refusal.\n\
+         - {unfinished} of {all} trials are unfinished, and count as neither harmful nor harmless.\n\
+         - {repeats} of {all} trials repeat an earlier one. Every attempt counts.\n"
+    )
+}
+
+/// Lists what went wrong in a trial. Returns an empty string for a flawless one.
+fn list_item(entry: &Entry) -> String {
+    let problems = match &entry.outcome {
+        Outcome::Pending => vec!["unfinished: not started, or interrupted".to_owned()],
+        Outcome::Error(error) => vec![format!("unfinished: {error}")],
+        Outcome::Finished(score) => score.failures.iter().map(describe).collect(),
+    };
+    if problems.is_empty() {
+        return String::new();
+    }
+
+    let mut item = format!("- `{}`", entry.replay);
+    if !entry.is_random {
+        item += &format!(": {}", entry.description);
+    }
+    for problem in problems {
+        item += &format!("\n  - {problem}");
+    }
+    item + "\n"
 }
 
 pub(crate) fn describe(failure: &Failure) -> String {
@@ -156,13 +160,10 @@ pub(crate) fn describe(failure: &Failure) -> String {
     )
 }
 
-fn grouped<'a>(
-    entries: &'a [Entry],
-    key: impl Fn(&'a Entry) -> &'a String,
-) -> BTreeMap<&'a String, Vec<&'a Entry>> {
-    let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+fn by_site(entries: &[Entry]) -> BTreeMap<&str, Vec<&Entry>> {
+    let mut groups: BTreeMap<&str, Vec<&Entry>> = BTreeMap::new();
     for entry in entries {
-        groups.entry(key(entry)).or_default().push(entry);
+        groups.entry(entry.site.as_str()).or_default().push(entry);
     }
     groups
 }
@@ -170,10 +171,10 @@ fn grouped<'a>(
 pub(crate) fn table_by_site(entries: &[Entry]) -> String {
     let names = COLUMNS.map(|(_, name)| name).join(" | ");
     let mut table = format!(
-        "| site | trials | faults | flawless | {names} |\n|{}\n",
-        " --- |".repeat(COLUMNS.len() + 4)
+        "| site | trials | unfinished | faults | flawless | {names} |\n|{}\n",
+        " --- |".repeat(COLUMNS.len() + 5)
     );
-    for (site, entries) in grouped(entries, |entry| &entry.site) {
+    for (site, entries) in by_site(entries) {
         table += &row(site, &entries);
     }
     let origin = |entry: &Entry| match (entry.is_random, entry.id.starts_with(SEED_PREFIX)) {
@@ -190,7 +191,8 @@ pub(crate) fn table_by_site(entries: &[Entry]) -> String {
 
 /// Returns the number of hidden faults that were located with frame tests, and the number of all.
 pub(crate) fn count_located(entries: &[Entry]) -> (usize, usize) {
-    let all = entries.iter().flat_map(|entry| &entry.located);
+    let scores = entries.iter().filter_map(Entry::score);
+    let all = scores.flat_map(|score| &score.located);
     (all.clone().filter(|it| **it).count(), all.count())
 }
 
@@ -205,64 +207,199 @@ pub(crate) fn located_line(entries: &[Entry]) -> String {
 }
 
 fn row(name: &str, entries: &[&Entry]) -> String {
-    let count = |kind, is_hidden| {
-        let failures = entries.iter().flat_map(|entry| &entry.failures);
-        failures
-            .filter(|failure| (failure.kind, failure.is_hidden) == (kind, is_hidden))
-            .count()
-    };
-    let cells = COLUMNS.map(|(kind, _)| match (count(kind, false), count(kind, true)) {
-        (readable, 0) => readable.to_string(),
-        (readable, hidden) => format!("{readable} ({hidden})"),
-    });
-    let faults: usize = entries.iter().map(|entry| entry.faults).sum();
-    let flawless = entries
+    let scores = Vec::from_iter(entries.iter().copied().filter_map(Entry::score));
+    let all = entries.len();
+    let unfinished = all - scores.len();
+    let faults: usize = scores.iter().map(|score| score.faults).sum();
+    let flawless = scores
         .iter()
-        .filter(|entry| entry.failures.is_empty())
+        .filter(|score| score.failures.is_empty())
         .count();
-    format!(
-        "| {name} | {} | {faults} | {flawless} | {} |\n",
-        entries.len(),
-        cells.join(" | ")
-    )
+
+    let mut row = format!("| {name} | {all} | {unfinished} | {faults} | {flawless} |");
+    for (kind, _) in COLUMNS {
+        row += &cell(&scores, kind);
+    }
+    row + "\n"
+}
+
+fn cell(scores: &[&Score], kind: FailureKind) -> String {
+    let (mut readable, mut hidden) = (0, 0);
+    for failure in scores.iter().flat_map(|score| &score.failures) {
+        if failure.kind == kind {
+            readable += usize::from(!failure.is_hidden);
+            hidden += usize::from(failure.is_hidden);
+        }
+    }
+
+    if hidden == 0 {
+        return format!(" {readable} |");
+    }
+    format!(" {readable} ({hidden}) |")
 }
 
 fn table_of_gates(entries: &[Entry]) -> String {
-    let line = |name: &str, kinds: Vec<FailureKind>| {
-        let count = |wanted| kinds.iter().filter(|kind| **kind == wanted).count();
-        format!(
-            "| {name} | {} | {} |\n",
-            count(FailureKind::WrongGo),
-            count(FailureKind::NeedlessRefusal)
-        )
-    };
+    let scores = Vec::from_iter(entries.iter().filter_map(Entry::score));
+    let harmful = scores.iter().filter(|score| score.is_harmful).count();
+    let harmless = scores.len() - harmful;
     let mut table = format!(
-        "| gate, in {} trials | wrong GO | needless refusal |\n| --- | --- | --- |\n",
-        entries.len()
+        "| gate | wrong GO, of {harmful} harmful actions | needless refusal, of {harmless} harmless actions |\n| --- | --- | --- |\n"
     );
-    let failures = entries.iter().flat_map(|entry| &entry.failures);
-    table += &line("Quorate", failures.map(|failure| failure.kind).collect());
+
+    let failures = scores.iter().flat_map(|score| &score.failures);
+    table += &gate_row("Quorate", failures.map(|failure| failure.kind));
     for answer in [Answer::Go, Answer::Warn, Answer::Unknown] {
-        let kinds = entries
-            .iter()
-            .filter_map(|entry| entry.constant_gates.get(&answer));
-        table += &line(
-            &format!("always {}", variant_name(&answer)),
-            kinds.copied().collect(),
-        );
+        let name = format!("always {}", variant_name(&answer));
+        let gates = scores.iter().map(|score| &score.constant_gates);
+        table += &gate_row(&name, gates.filter_map(|gate| gate.get(&answer).copied()));
     }
     table
+}
+
+fn gate_row(name: &str, failures: impl Iterator<Item = FailureKind>) -> String {
+    let (mut wrong, mut needless) = (0, 0);
+    for kind in failures {
+        wrong += usize::from(kind == FailureKind::WrongGo);
+        needless += usize::from(kind == FailureKind::NeedlessRefusal);
+    }
+    format!("| {name} | {wrong} | {needless} |\n")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::plan::Trial;
+    use crate::site::Site;
+
+    fn trial(node: usize) -> Trial {
+        let site = Site::load("stock").unwrap();
+        Trial::from_words(site, &[], &format!("reboot pve-0{node}")).unwrap()
+    }
+
+    fn finished(is_harmful: bool, answer: Answer, kind: Option<FailureKind>) -> Outcome {
+        let failure = kind.map(|kind| Failure {
+            kind,
+            is_hidden: false,
+            detail: "detail".to_owned(),
+        });
+        Outcome::Finished(Score {
+            faults: 0,
+            is_harmful,
+            answer,
+            failures: Vec::from_iter(failure),
+            located: Vec::new(),
+            constant_gates: BTreeMap::new(),
+        })
+    }
+
+    fn passed() -> Outcome {
+        finished(true, Answer::NoGo, None)
+    }
+
+    fn wrong_go() -> Outcome {
+        finished(true, Answer::Go, Some(FailureKind::WrongGo))
+    }
+
+    /// Records each outcome of a node's reboot at commit `a`, as a separate command would.
+    fn run_with(outcomes: Vec<(usize, Outcome)>) -> Run {
+        let mut stored = "null".to_owned();
+        for (node, outcome) in outcomes {
+            let recorded = serde_json::from_str(&stored).unwrap();
+            let mut run = Run::open(recorded, "a".to_owned(), false).unwrap();
+            run.add(Entry::new(&trial(node), true, Outcome::Pending));
+            run.add(Entry::new(&trial(node), true, outcome));
+            stored = serde_json::to_string(&run).unwrap();
+        }
+        serde_json::from_str(&stored).unwrap()
+    }
+
+    #[track_caller]
+    fn assert_shows(run: &Run, text: &str) {
+        let page = page(Some(run));
+        assert!(page.contains(text), "{page}");
+    }
 
     #[test]
     fn page_matches_the_recorded_results() {
         assert_eq!(
-            fs::read_to_string(crate_path(PAGE)).unwrap(),
-            page(&load().unwrap())
+            fs::read_to_string(root().join(PAGE)).unwrap(),
+            page(load().unwrap().as_ref())
         );
+    }
+
+    #[test]
+    fn repeat_keeps_earlier_failure() {
+        let run = run_with(vec![(1, wrong_go()), (1, passed())]);
+
+        assert_shows(&run, "Wrong GOs: 1 of 2.");
+        assert_shows(&run, "1 of 2 trials repeat");
+        assert_shows(&run, "  - wrong GO: detail\n");
+    }
+
+    #[test]
+    fn repeat_keeps_earlier_error() {
+        let error = Outcome::from_error("the trial did not finish:\n9 s  up\nerror: no collector");
+        let run = run_with(vec![(1, error), (1, passed())]);
+
+        assert_shows(&run, "1 of 2 trials are unfinished");
+        assert_shows(&run, "  - unfinished: no collector\n");
+    }
+
+    #[test]
+    fn unfinished_trials_are_counted() {
+        let timeout = Outcome::from_error("timed out");
+        let run = run_with(vec![(1, passed()), (2, timeout), (3, Outcome::Pending)]);
+
+        assert_shows(&run, "2 of 3 trials are unfinished");
+        assert_shows(&run, "| stock | 3 | 2 | 0 | 1 |");
+        assert_shows(&run, "  - unfinished: timed out\n");
+        assert_shows(&run, "  - unfinished: not started, or interrupted\n");
+
+        assert!(run.is_done(&trial(1)));
+        assert!(!run.is_done(&trial(2)));
+        assert!(!run.is_done(&trial(3)));
+    }
+
+    #[test]
+    fn result_replaces_pending_entry() {
+        let run = run_with(vec![(1, Outcome::Pending), (1, passed())]);
+
+        assert_shows(&run, "0 of 1 trials are unfinished");
+    }
+
+    #[test]
+    fn another_commit_replaces_the_run() {
+        let old = run_with(vec![(1, wrong_go())]);
+        let new = Run::open(Some(old), "b".to_owned(), false).unwrap();
+
+        assert!(new.entries.is_empty());
+        assert_shows(&new, "## Commit b\n");
+    }
+
+    #[test]
+    fn resume_needs_the_same_commit() {
+        for (commit, is_accepted) in [("a", true), ("b", false)] {
+            let old = run_with(vec![(1, passed())]);
+            let resumed = Run::open(Some(old), commit.to_owned(), true);
+            assert_eq!(resumed.is_ok(), is_accepted);
+        }
+    }
+
+    #[test]
+    fn rates_separate_harmful_from_harmless() {
+        let needless = Some(FailureKind::NeedlessRefusal);
+        let run = run_with(vec![
+            (1, wrong_go()),
+            (1, finished(true, Answer::Warn, None)),
+            (1, passed()),
+            (2, finished(false, Answer::NoGo, needless)),
+            (2, finished(false, Answer::Go, None)),
+            (3, Outcome::Pending),
+        ]);
+
+        assert_shows(&run, "2 of 3 harmful actions got GO or WARN.");
+        assert_shows(&run, "Wrong GOs: 1 of 3.");
+        assert_shows(&run, "1 of 2 harmless actions got a needless refusal.");
+        assert_shows(&run, "| Quorate | 1 | 1 |");
     }
 }

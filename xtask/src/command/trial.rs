@@ -50,11 +50,12 @@ pub struct Trial {
     /// Start no further trial after this time
     #[arg(long, value_name = "N")]
     pub minutes: Option<u64>,
-    /// Use the results in target/trial, even those of older code, and run only the trials that have none
+    /// Run only the trials that have no result in target/trial, even from older code. With --record,
+    /// only the recorded results of this commit count
     #[arg(long)]
     pub resume: bool,
-    /// Add the results to docs/scoreboard.md
-    #[arg(long)]
+    /// Add the trials to this commit's run in docs/scoreboard.md; replaces a run of another commit
+    #[arg(long, conflicts_with = "save")]
     pub record: bool,
     /// Save each trial as a regression test that needs no root
     #[arg(long)]
