@@ -10,9 +10,6 @@ pub struct Bench {
     /// Write the results to docs
     #[arg(long)]
     pub record: bool,
-    /// fleet: the numbers of agents, in ascending order
-    #[arg(long, value_delimiter = ',', default_value = "8,808,9200,10000")]
-    pub agents: Vec<usize>,
     /// footprint: the duration of the measurement
     #[arg(long, default_value_t = 240)]
     pub seconds: u64,
@@ -35,7 +32,7 @@ pub enum BenchPart {
     Busy,
     /// Events written to disk per second, compared with two other sinks (5 min)
     Ingest,
-    /// Memory and CPU usage of a collector with 8 to 10,000 agents (18 min)
+    /// Memory and CPU usage of a collector with 808 agents; fails above its limits (6 min)
     Fleet,
     /// Disk writes of a collector with three quiet nodes (64 min)
     Writes,

@@ -8,7 +8,6 @@ mod detect;
 mod fleet;
 mod footprint;
 mod ingest;
-mod plot;
 mod simulated;
 mod sink;
 mod uplink;
@@ -32,7 +31,7 @@ pub(crate) fn run(args: &Bench) -> Result<()> {
             BenchPart::Footprint => footprint::run(args)?,
             BenchPart::Busy => busy::run(args)?,
             BenchPart::Ingest => ingest::run()?,
-            BenchPart::Fleet => fleet::run(args)?,
+            BenchPart::Fleet => fleet::run()?,
             BenchPart::Writes => writes::run()?,
             BenchPart::Commands => {
                 commands::run(args)?;
