@@ -14,6 +14,7 @@ const LAYERS: &[&[&str]] = &[
     &["quorate-facts"],
     &[
         "quorate-model",
+        "quorate-site",
         "quorate-config-file",
         "quorate-systemd-service",
     ],
@@ -110,6 +111,14 @@ fn check_dependency(name: &str, used: &str, is_for_tests: bool) -> Result<()> {
     if is_for_tests && is_pure(name) {
         return Ok(());
     }
+    // The collector's simulation runs the agent's session.
+    if is_for_tests && (name, used) == ("quorate-collector", "quorate-agent") {
+        return Ok(());
+    }
+    ensure!(
+        used != "quorate-site" || is_for_tests || own > layer("quorate-collector"),
+        "{name} depends on {used}, which is only for tests"
+    );
     ensure!(
         layer(used).is_none() || layer(used) < own,
         "{name} depends on {used}: dependencies flow quorum <- facts <- model <- proto <- web-ui <- agent, collector, cli <- tests <- lab, trial"

@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use site::Site;
 use xtask::shell;
 
 use crate::plan::Trial;
 use crate::rig::{Quorate, Rig};
 use crate::sandbox::{self, Task};
-use crate::site::Site;
 
 const CHECKS: usize = 200;
 const MAX_CPU_PERCENT: f64 = 0.5;

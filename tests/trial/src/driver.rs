@@ -8,16 +8,15 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use site::{Event, Site, variant_name};
 use xtask::command::trial::{self, CaseSet};
 use xtask::shell;
 
 use crate::action::Action;
-use crate::event::{Event, variant_name};
 use crate::plan::{Case, FailureKind, Trial};
 use crate::record::Record;
 use crate::run::{Entry, Outcome, Run, Score};
 use crate::score::broken_by_action;
-use crate::site::Site;
 use crate::{ceph_cost, network_tests, regression, rollout, sandbox, scoreboard};
 
 const OUTPUT: &str = "target/trial";

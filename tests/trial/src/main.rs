@@ -13,7 +13,6 @@
 mod action;
 mod ceph_cost;
 mod driver;
-mod event;
 mod network_tests;
 mod plan;
 mod record;
@@ -24,8 +23,6 @@ mod run;
 mod sandbox;
 mod score;
 mod scoreboard;
-mod site;
-mod unit_edit;
 mod worker;
 
 use std::process::ExitCode;

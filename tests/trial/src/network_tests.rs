@@ -3,12 +3,12 @@
 use std::path::Path;
 
 use anyhow::{Result, ensure};
+use site::{Card, GuestGroup, Site};
 use xtask::shell;
 
 use crate::plan::Trial;
 use crate::record::Figure;
 use crate::sandbox::{self, Task};
-use crate::site::{Card, GuestGroup, Site};
 
 const VLANS: u16 = 50;
 const TRUNK: &str = "

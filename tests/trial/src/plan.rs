@@ -1,15 +1,20 @@
 //! Chooses trials: at random from a seed, or from the fixed cases in `tests/trial/cases.toml`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 use std::{fmt, fs};
 
 use anyhow::{Context as _, Result};
 use fastrand::Rng;
 use serde::{Deserialize, Serialize};
+use site::{Event, NodeFault, Site, SwitchFault};
 
 use crate::action::Action;
-use crate::event::{Event, NodeFault, SwitchFault};
-use crate::site::{Site, crate_path};
+
+/// Returns a path below `tests/trial`.
+pub(crate) fn crate_path(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
+}
 
 /// The start of the id of every trial that comes from a seed.
 pub(crate) const SEED_PREFIX: &str = "seed-";

@@ -5,9 +5,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use site::Node;
 
 use crate::plan::Trial;
-use crate::site::Node;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Record {

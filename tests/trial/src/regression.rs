@@ -16,12 +16,12 @@ use model::scene::Scene;
 use proto::v1;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use site::Event;
 
-use crate::event::Event;
 use crate::plan::FailureKind;
+use crate::plan::crate_path;
 use crate::record::{Record, Subject};
 use crate::score::{before_action, is_about, score_verdict};
-use crate::site::crate_path;
 
 const DIRECTORY: &str = "regressions";
 
@@ -94,6 +94,9 @@ fn convert<T: DeserializeOwned>(message: &impl Serialize) -> Result<T> {
 
 #[cfg(test)]
 mod tests {
+    use facts::report::NodeReport;
+    use site::Simulator;
+
     use super::*;
 
     #[derive(serde::Deserialize)]
@@ -103,18 +106,92 @@ mod tests {
         record: Record,
     }
 
+    fn saved_trials() -> Vec<Regression> {
+        let mut trials = Vec::new();
+        for entry in fs::read_dir(crate_path(DIRECTORY)).unwrap() {
+            let text = fs::read(entry.unwrap().path()).unwrap();
+            trials.push(serde_json::from_slice(&text).unwrap());
+        }
+        assert!(!trials.is_empty());
+        trials
+    }
+
     #[test]
     fn saved_trials_have_exactly_their_known_failures() {
-        let files = Vec::from_iter(fs::read_dir(crate_path(DIRECTORY)).unwrap());
-        assert!(!files.is_empty());
-        for path in files.into_iter().map(|entry| entry.unwrap().path()) {
-            let saved: Regression = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
-            assert_eq!(
-                replay(&saved.record).unwrap(),
-                saved.known,
-                "{}",
-                path.display()
-            );
+        for Regression { known, record } in saved_trials() {
+            assert_eq!(replay(&record).unwrap(), known, "{}", record.trial.id);
+        }
+    }
+
+    /// Describes the parts of a report that depend only on the site and its events.
+    fn outline(report: &NodeReport) -> BTreeSet<String> {
+        let mut lines = BTreeSet::new();
+        for link in report.links.known().unwrap() {
+            let addresses = link.addresses.iter().flatten();
+            let global = addresses.filter(|own| own.scope.as_deref() == Some("global"));
+            let global = Vec::from_iter(global.map(|own| own.address));
+            let state = (link.carrier, link.mtu_bytes, &link.master, link.vlan);
+            lines.insert(format!("{}: {state:?} {global:?}", link.name));
+        }
+        for bond in report.bonds.known().into_iter().flatten() {
+            for port in &bond.slaves {
+                let state = (&bond.mode, &bond.lacp, &port.mii_status);
+                lines.insert(format!("{} in {}: {state:?}", port.name, bond.name));
+            }
+        }
+        for port in report
+            .bridges
+            .known()
+            .unwrap()
+            .iter()
+            .flat_map(|bridge| &bridge.ports)
+        {
+            let vlans = port.vlans.iter().flatten();
+            let tagged = Vec::from_iter(vlans.filter(|range| !range.untagged));
+            lines.insert(format!("{} has {tagged:?}", port.name));
+        }
+
+        let routes = report.routes.known().unwrap();
+        lines.extend(routes.table.iter().map(|route| format!("{route:?}")));
+        for neighbour in report.lldp.known().into_iter().flatten() {
+            let heard = (&neighbour.chassis.name, &neighbour.vlans);
+            lines.insert(format!("{:?} hears {heard:?}", neighbour.interface));
+        }
+        let corosync = report.corosync.known().unwrap();
+        let votes = (corosync.quorate, corosync.total_votes, corosync.quorum);
+        lines.insert(format!("votes {votes:?}, links {:?}", corosync.links));
+        for storage in report.storage.known().unwrap().inactive.iter().flatten() {
+            lines.insert(format!("{storage} is inactive"));
+        }
+        lines
+    }
+
+    #[test]
+    fn simulator_agrees_with_real_nodes() {
+        for Regression { record, .. } in saved_trials() {
+            let trial = &record.trial;
+            let mut simulator = Simulator::new(trial.site.clone(), "trial", 0).unwrap();
+            for event in &trial.events {
+                simulator.inject(event).unwrap();
+            }
+            simulator.advance_to(120_000).unwrap();
+
+            let saved = &record.saved_verdict.as_ref().unwrap()["basis"];
+            let basis = Basis::from_json(saved.clone()).unwrap();
+            for (node, real) in trial.site.nodes().zip(basis.cluster.nodes.values()) {
+                let mut report = NodeReport::never_heard();
+                for held in real.seen.facts.values() {
+                    report.replace((*held.fact).clone());
+                }
+                let (real, simulated) =
+                    (outline(&report), outline(&simulator.report(node).unwrap()));
+                let (missing, invented) = (&real - &simulated, &simulated - &real);
+                assert!(
+                    missing.is_empty() && invented.is_empty(),
+                    "{}, {node}: missing {missing:#?}, invented {invented:#?}",
+                    trial.id
+                );
+            }
         }
     }
 }

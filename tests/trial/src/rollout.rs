@@ -4,13 +4,12 @@ use std::path::Path;
 
 use anyhow::{Result, anyhow, ensure};
 use clap::ValueEnum as _;
+use site::{Site, variant_name};
 use xtask::shell;
 
-use crate::event::variant_name;
 use crate::plan::Trial;
 use crate::record::{Figure, Trouble};
 use crate::sandbox::{self, Task};
-use crate::site::Site;
 
 /// Runs a rollout for each named trouble, or for all. Fails if a figure misses its target.
 pub(crate) fn run(names: &[String], output: &Path) -> Result<()> {

@@ -14,11 +14,12 @@ use anyhow::{Context as _, Result, ensure};
 use quorate_tests::{Container, agent_binary, collector_binary, terminal_binary, wait_until};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use site::Site;
 use xtask::shell;
 
 use crate::plan::Trial;
+use crate::plan::crate_path;
 use crate::record::Trouble;
-use crate::site::{Site, crate_path};
 
 /// The trial's output directory, as the worker sees it.
 pub(crate) const OUTPUT: &str = "/trial/output";

@@ -3,15 +3,14 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use site::{Edit, Event, Harmless, Node, NodeFault, Port, PortFault, Site, SwitchFault};
 
 use crate::action::Action;
-use crate::event::{Edit, Event, Harmless, NodeFault, PortFault, SwitchFault};
 use crate::plan::FailureKind;
 use crate::record::{
     Answer, Forecast, Incident, Message, MessageKind, Need, Phase, Record, Severity, Subject,
     Truth, Verdict, Weight,
 };
-use crate::site::{Node, Port, Site};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Failure {

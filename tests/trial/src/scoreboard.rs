@@ -6,13 +6,13 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, ensure};
+use site::variant_name;
 
-use crate::event::variant_name;
+use crate::plan::crate_path;
 use crate::plan::{FailureKind, SEED_PREFIX};
 use crate::record::Answer;
 use crate::run::{Entry, Outcome, Run, Score};
 use crate::score::Failure;
-use crate::site::crate_path;
 
 const RESULTS: &str = "docs/measured/trials.json";
 const PAGE: &str = "docs/scoreboard.md";
@@ -269,7 +269,7 @@ fn gate_row(name: &str, failures: impl Iterator<Item = FailureKind>) -> String {
 mod tests {
     use super::*;
     use crate::plan::Trial;
-    use crate::site::Site;
+    use site::Site;
 
     fn trial(node: usize) -> Trial {
         let site = Site::load("stock").unwrap();

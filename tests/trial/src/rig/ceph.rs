@@ -1,9 +1,9 @@
 //! A real Ceph with a monitor, a manager and an OSD on each node, one RBD pool and no CephFS.
 
 use anyhow::Result;
+use site::{Node, Site};
 
 use super::Rig;
-use crate::site::{Node, Site};
 
 const FSID: &str = "83f47701-ffb3-4d14-a4c2-03221d0eb9db";
 const CEPH: &str = "timeout 120 ceph";

@@ -3,10 +3,9 @@
 use std::fs;
 
 use anyhow::Result;
+use site::{Edit, Node, Site};
 
 use super::{Rig, corosync};
-use crate::event::Edit;
-use crate::site::{Node, Site};
 
 const KEY: &str = "/etc/corosync/authkey";
 
@@ -55,7 +54,7 @@ fn edited_config(config: &str, edit: Edit, site: &Site, node: Node) -> String {
         Edit::NoBrace => config.replace("quorum {", "quorum"),
         Edit::HalfLink => config.replace(&name, &format!("{name}    {}", unused(site.rings.len()))),
         Edit::OtherAddresses => {
-            let rings = corosync::rings(site, node).enumerate();
+            let rings = site.ring_addresses(node).into_iter().enumerate();
             rings.fold(config.to_owned(), |text, (link, address)| {
                 text.replace(&format!("ring{link}_addr: {address}\n"), &unused(link))
             })

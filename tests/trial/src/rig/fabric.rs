@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use quorate_tests::Container;
+use site::{Host, Node, Port, Site};
 
 use super::machine::{Machine, ip_batch};
-use crate::site::{Host, Node, Port, Site};
 
 /// The MTU of all switch ports and hosts.
 const JUMBO: &str = "mtu 9000";

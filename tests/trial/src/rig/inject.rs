@@ -4,13 +4,12 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use quorate_tests::boot;
+use site::{Event, Harmless, Node, NodeFault, Port, PortFault, Site, SwitchFault};
 
 use super::fabric::{far_end, link_end};
 use super::node::PENDING_INTERFACES;
 use super::{Rig, quorate};
 use crate::action::Action;
-use crate::event::{Event, Harmless, NodeFault, PortFault, SwitchFault};
-use crate::site::{Node, Port, Site};
 
 const SWITCH_BOOT_TIME: Duration = Duration::from_secs(75);
 /// Mounts a FUSE file system on /etc/pve whose server never answers.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+use site::{Node, Site};
 
 use super::fabric::far_end;
 use super::machine::output_of;
@@ -12,7 +13,6 @@ use super::{POLL_INTERVAL, Rig};
 use crate::action::Action;
 use crate::record::Figure;
 use crate::sandbox::OUTPUT;
-use crate::site::{Node, Site};
 
 /// The first two bytes of the source address of every test frame, as text and as a capture filter.
 const TEST_PREFIX: &str = "0e:71:";

@@ -24,11 +24,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 
-use crate::site::{Guest, Node, Site};
 use fabric::Fabric;
 use machine::Machine;
 use proxmox::Proxmox;
 pub(crate) use quorate::Quorate;
+use site::{Guest, Node, Site};
 
 /// The limit for anything that takes seconds on an idle machine.
 const TIMEOUT: Duration = Duration::from_secs(300);

@@ -5,11 +5,11 @@ use std::os::unix::net::{SocketAddr, UnixListener};
 
 use anyhow::{Context as _, Result};
 use quorate_tests::{boot, in_network_of};
+use site::{Guest, Node, Site, without_prefix};
 
 use super::machine::Machine;
 use super::proxmox::Proxmox;
 use super::{Rig, corosync, quorate, units};
-use crate::site::{Guest, Node, Site, without_prefix};
 
 pub(super) const PENDING_INTERFACES: &str = "/etc/network/interfaces.new";
 /// Proxmox VE's kernel settings, and ifupdown2's state after a boot.
@@ -120,7 +120,7 @@ impl Rig {
         self.guest_mut(id)?.is_running = true;
         let guest = self.guest_mut(id)?.clone();
         let machine = self.node(guest.node)?;
-        let (address, mac) = (&guest.address, mac_address(id));
+        let (address, mac) = (&guest.address, guest.mac_address());
         machine.run(&format!(
             "ip netns add ct{id}
              ip link add veth{id}i0 up type veth peer name eth0 address {mac} netns ct{id}
@@ -174,10 +174,6 @@ impl Rig {
     }
 }
 
-pub(super) fn mac_address(guest: usize) -> String {
-    format!("BC:24:11:00:{:02}:{:02}", guest / 100, guest % 100)
-}
-
 /// Writes the files of a newly installed node.
 fn install(site: &Site, node: Node, machine: &Machine) -> Result<()> {
     for path in site.files.keys() {
@@ -187,11 +183,7 @@ fn install(site: &Site, node: Node, machine: &Machine) -> Result<()> {
     for other in site.nodes() {
         hosts += &format!("{} {other}\n", site.fill(&site.address, other));
         for (link, address) in site.rings.iter().enumerate().filter(|_| site.ring_names) {
-            hosts += &format!(
-                "{} {}\n",
-                site.fill(address, other),
-                corosync::ring_name(other, link)
-            );
+            hosts += &format!("{} {}\n", site.fill(address, other), other.ring_name(link));
         }
     }
     machine.write("/etc/hosts", hosts)?;

@@ -11,12 +11,11 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
+use site::{Guest, Node, Site};
 
 use super::machine::Machine;
-use super::node::mac_address;
 use super::{Rig, corosync};
 use crate::record::{Need, Truth};
-use crate::site::{Guest, Node, Site};
 
 const UPDATE_INTERVAL: Duration = Duration::from_secs(10);
 /// Proxmox VE considers an HA status of this age stale.
@@ -209,7 +208,7 @@ impl Rig {
         let mut ids = serde_json::Map::new();
         for guest in self.guests.values() {
             let (id, node) = (guest.id, guest.node);
-            files.insert(format!("nodes/{node}/lxc/{id}.conf"), guest_config(guest));
+            files.insert(format!("nodes/{node}/lxc/{id}.conf"), guest.config());
             ids.insert(
                 id.to_string(),
                 json!({"node": node.to_string(), "type": "lxc", "version": node.0}),
@@ -282,28 +281,10 @@ fn update_local_config(machine: &Machine) -> Result<()> {
 
 /// Returns the files that only an administrator changes.
 fn configuration(site: &Site) -> Files {
-    let mut storages =
-        "lvmthin: local-lvm\n\tthinpool data\n\tvgname pve\n\tcontent rootdir,images\n".to_owned();
-    for (name, storage) in &site.storages {
-        let server = &storage.server;
-        storages += &if storage.backup {
-            format!("\npbs: {name}\n\tdatastore main\n\tserver {server}\n\tcontent backup\n")
-        } else {
-            format!(
-                "\nnfs: {name}\n\texport /tank\n\tpath /mnt/pve/{name}\n\tserver {server}\n\tcontent rootdir,images\n"
-            )
-        };
-    }
-    if site.ceph.is_some() {
-        storages += "\nrbd: rbd\n\tpool rbd\n\tcontent rootdir,images\n";
-    }
     Files::from([
-        ("storage.cfg".into(), storages),
+        ("storage.cfg".into(), site.storage_cfg()),
         (COROSYNC_CONF.into(), corosync::config(site)),
-        (
-            "datacenter.cfg".into(),
-            "ha: shutdown_policy=migrate\n".into(),
-        ),
+        ("datacenter.cfg".into(), site.datacenter_cfg().to_owned()),
     ])
 }
 
@@ -326,24 +307,6 @@ fn members(site: &Site, node: Node, truth: &Truth) -> String {
         "nodelist": Value::from_iter(site.nodes().map(entry)),
     })
     .to_string()
-}
-
-fn guest_config(guest: &Guest) -> String {
-    let (id, group) = (guest.id, &guest.group);
-    let mut card = format!(
-        "name=eth0,bridge={},hwaddr={},ip={}",
-        group.bridge,
-        mac_address(id),
-        guest.address
-    );
-    card.extend(group.gateway.iter().map(|gateway| format!(",gw={gateway}")));
-    card.extend(group.tag.map(|tag| format!(",tag={tag}")));
-    let storage = group.storage.as_deref().unwrap_or("local-lvm");
-    format!(
-        "arch: amd64\ncores: 1\nhostname: ct{id}\nmemory: 16\nnet0: {card},type=veth\nonboot: {}\n\
-         ostype: debian\nrootfs: {storage}:vm-{id}-disk-0,size=8G\n",
-        u8::from(!group.stopped)
-    )
 }
 
 fn ha_state(guest: &Guest) -> &'static str {

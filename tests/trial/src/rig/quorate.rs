@@ -7,13 +7,12 @@ use quorate_tests::{Hook, Reply};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use site::{Event, Node, NodeFault, PortFault, SwitchFault};
 
 use super::Rig;
 use super::machine::{Machine, output_of};
 use crate::action::Action;
-use crate::event::{Event, NodeFault, PortFault, SwitchFault};
 use crate::record::{Answer, Forecast, Incident, Message, MessageKind, Verdict};
-use crate::site::{Node, Site};
 
 pub(super) const OPERATOR: &str = "/var/lib/quorate/operator.json";
 /// Exists on a node once its agent has joined.
@@ -101,7 +100,7 @@ impl Quorate {
 
         let config = [
             thresholds(events),
-            declarations(&rig.site),
+            rig.site.switch_declarations(),
             receiver.receiver(),
         ]
         .concat();
@@ -327,16 +326,4 @@ fn thresholds(events: &[Event]) -> String {
          cpu_pressure_percent = 101\nio_pressure_percent = 101\nmemory_pressure_percent = 101\n\
          clock_skew_ms = 60000\n{retransmits}"
     )
-}
-
-fn declarations(site: &Site) -> String {
-    let declare = |switch: &str| {
-        let ports = Vec::from_iter(site.ports_of(switch).iter().map(ToString::to_string));
-        format!("[[switch]]\nname = {switch:?}\nports = {ports:?}\n")
-    };
-    site.switches()
-        .into_iter()
-        .filter(|_| site.declared)
-        .map(declare)
-        .collect()
 }

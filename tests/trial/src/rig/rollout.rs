@@ -8,13 +8,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::json;
+use site::{Node, Site, UnitEdit};
 
 use super::quorate::{OPERATOR, Quorate, ask};
 use super::{POLL_INTERVAL, Rig};
 use crate::record::{Figure, Trouble, Truth};
 use crate::sandbox::OUTPUT;
-use crate::site::{Node, Site};
-use crate::unit_edit::UnitEdit;
 
 const RUN: &str = "quorate rollout run --yes --for 4m --reboot 'touch /run/reboot-{node}' \
     --upgrade 'touch /run/upgrade-{node}; while [ -e /run/upgrade-{node} ]; do sleep 1; done'";

@@ -3,13 +3,13 @@
 
 use anyhow::Result;
 use quorate_tests::Membership;
+use site::Node;
 
 use super::Rig;
 use super::ceph::PROBE_CONFIG;
 use super::machine::output_of;
 use super::proxmox::PMXCFS_RUNS;
 use crate::record::{Need, Truth};
-use crate::site::Node;
 
 /// The largest payload of an echo request at an MTU of 1500 bytes, with IPv4 or IPv6.
 const STANDARD_PAYLOAD: u32 = 1452;

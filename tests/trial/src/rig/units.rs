@@ -1,11 +1,10 @@
 //! Lets real systemd decide which services a node with edited units starts.
 
 use anyhow::{Result, ensure};
+use site::{Node, Site, UnitEdit};
 
 use super::Rig;
 use super::machine::Machine;
-use crate::site::{Node, Site};
-use crate::unit_edit::UnitEdit;
 
 /// Exists once a node's units were edited. Other nodes start everything, which saves seconds.
 const EDITED: &str = "/etc/units-edited";

@@ -1,147 +1,160 @@
 //! The description of a site: its nodes, cables, switches, guests and storage.
 //!
-//! Each site is a TOML file in `tests/trial/sites`. `extends = "NAME"` starts from another site;
+//! Each site is a TOML file in `tests/site/sites`. `extends = "NAME"` starts from another site;
 //! tables are merged and other values replaced. In text that describes a node, `{n}` is its number,
 //! and `{next}` and `{previous}` are those of its neighbours in a ring.
+//!
+//! Trials build the sites at the top of that directory. Those in `simulated` are too large for a
+//! trial, or use a key that is marked "simulator only".
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
 use std::{fmt, fs};
 
 use anyhow::{Context as _, Result, ensure};
 use serde::{Deserialize, Serialize};
 
+const SITES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/sites");
+
 /// Pairs of a text and its replacement.
-pub(crate) type Edits = Vec<(String, String)>;
+pub type Edits = Vec<(String, String)>;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct Site {
+pub struct Site {
     /// The name of the file, without `.toml`.
-    pub(crate) name: String,
-    pub(crate) description: String,
-    pub(crate) nodes: usize,
+    pub name: String,
+    pub description: String,
+    pub nodes: usize,
     /// Whether the site needs user-mode Linux: for bonds, VLANs, spanning tree or Open vSwitch.
-    pub(crate) user_mode: bool,
+    pub user_mode: bool,
     /// Whether nodes and switches run lldpd.
-    pub(crate) lldp: bool,
+    pub lldp: bool,
+    /// The switches that send no LLDP although the nodes listen. Simulator only.
+    pub without_lldp: Vec<String>,
     /// Whether collector.toml declares the switches.
-    pub(crate) declared: bool,
+    pub declared: bool,
     /// Whether all nodes have periodic frame tests. Cases and `--frame-tests` set this.
-    pub(crate) frame_tests: bool,
+    pub frame_tests: bool,
 
-    pub(crate) cards: BTreeMap<String, Card>,
+    pub cards: BTreeMap<String, Card>,
     /// Switches that act as one. Each node's bond runs LACP with them.
-    pub(crate) mlag: Vec<String>,
+    pub mlag: Vec<String>,
     /// Cables between two switches.
-    pub(crate) switch_links: Vec<(String, String)>,
+    pub switch_links: Vec<(String, String)>,
     /// Machines outside the cluster. There must be a `collector`.
-    pub(crate) hosts: BTreeMap<String, Host>,
+    pub hosts: BTreeMap<String, Host>,
 
     /// A node's files by path, including /etc/network/interfaces.
-    pub(crate) files: BTreeMap<String, String>,
+    pub files: BTreeMap<String, String>,
     /// Edits to those files, for a site that extends another.
-    pub(crate) edits: Edits,
+    pub edits: Edits,
     /// Edits to those files on single nodes, by node number.
-    pub(crate) node_edits: BTreeMap<String, Edits>,
+    pub node_edits: BTreeMap<String, Edits>,
     /// Shell commands that a node runs before and after `ifup -a`.
-    pub(crate) before_network: String,
-    pub(crate) after_network: String,
+    pub before_network: String,
+    pub after_network: String,
     /// The address that a node's name resolves to.
-    pub(crate) address: String,
-    pub(crate) gateway: Option<String>,
+    pub address: String,
+    pub gateway: Option<String>,
 
     /// A node's address on each corosync link.
-    pub(crate) rings: Vec<String>,
+    pub rings: Vec<String>,
     /// Whether corosync.conf has host names instead of those addresses.
-    pub(crate) ring_names: bool,
+    pub ring_names: bool,
     /// Extra statements for the quorum section of corosync.conf.
-    pub(crate) quorum: Vec<String>,
+    pub quorum: Vec<String>,
     /// The address of the host or guest that runs corosync-qnetd.
-    pub(crate) qnetd: Option<String>,
+    pub qnetd: Option<String>,
 
-    pub(crate) guests: BTreeMap<String, GuestGroup>,
-    pub(crate) storages: BTreeMap<String, Storage>,
+    pub guests: BTreeMap<String, GuestGroup>,
+    pub storages: BTreeMap<String, Storage>,
     /// A node's address in the Ceph network. Each node then runs a monitor, a manager and an OSD.
-    pub(crate) ceph: Option<String>,
+    pub ceph: Option<String>,
 
     /// The rules that rightly call this layout weak. Their incidents are no false alarms unless
     /// they are sent.
-    pub(crate) weak_points: Vec<String>,
+    pub weak_points: Vec<String>,
     /// Mistakes that an administrator can make on a running node, by name.
-    pub(crate) mistakes: BTreeMap<String, Mistake>,
+    pub mistakes: BTreeMap<String, Mistake>,
     /// Good and bad changes to /etc/network/interfaces, by name.
-    pub(crate) changes: BTreeMap<String, Edits>,
+    pub changes: BTreeMap<String, Edits>,
 }
 
 /// A network card of every node.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct Card {
+pub struct Card {
     /// The switch at the other end. If there are several, the nodes are divided evenly among them.
-    pub(crate) switches: Vec<String>,
+    pub switches: Vec<String>,
     /// In a mesh, the card of the next node at the other end.
-    pub(crate) next: Option<String>,
-    pub(crate) bond: Option<String>,
+    pub next: Option<String>,
+    pub bond: Option<String>,
     /// The tagged VLANs of the switch port.
-    pub(crate) vlans: Vec<u16>,
+    pub vlans: Vec<u16>,
     /// Whether the card carries corosync traffic.
-    pub(crate) corosync: bool,
+    pub corosync: bool,
     /// Whether the card carries jumbo frames.
-    pub(crate) jumbo: bool,
+    pub jumbo: bool,
     /// Whether the card has a cable but no purpose.
-    pub(crate) spare: bool,
+    pub spare: bool,
+    /// The VLAN of the port's untagged frames, unless it is the switch's default. Simulator only.
+    pub access: Option<u16>,
+    /// The speed, unless it is 10 Gbit/s. Simulator only.
+    pub mbps: Option<u32>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct Host {
+pub struct Host {
     /// The host has a cable to each of these switches, and uses the first that works.
-    pub(crate) switches: Vec<String>,
+    pub switches: Vec<String>,
     /// Addresses with prefix length, by VLAN. VLAN 0 is untagged.
-    pub(crate) addresses: Vec<(u16, String)>,
+    pub addresses: Vec<(u16, String)>,
     /// Shell commands that complete the host's network.
-    pub(crate) command: String,
+    pub command: String,
 }
 
-/// One container on each of some nodes.
+/// One guest on each of some nodes.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct GuestGroup {
+pub struct GuestGroup {
     /// The guest on node `n` has the id `id + n`.
-    pub(crate) id: usize,
+    pub id: usize,
     /// The node numbers. Empty means all nodes.
-    pub(crate) nodes: Vec<usize>,
-    pub(crate) bridge: String,
-    pub(crate) tag: Option<u16>,
+    pub nodes: Vec<usize>,
+    /// Without a bridge, the guests have no network card. Simulator only.
+    pub bridge: String,
+    pub tag: Option<u16>,
     /// The address, with prefix length.
-    pub(crate) address: String,
-    pub(crate) gateway: Option<String>,
-    pub(crate) storage: Option<String>,
-    pub(crate) ha: bool,
-    pub(crate) stopped: bool,
+    pub address: String,
+    pub gateway: Option<String>,
+    pub storage: Option<String>,
+    pub ha: bool,
+    pub stopped: bool,
+    /// Whether the guests are virtual machines instead of containers. Simulator only.
+    pub vm: bool,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct Storage {
-    pub(crate) server: String,
+pub struct Storage {
+    pub server: String,
     /// Whether this is a backup server, which no running guest needs. Otherwise it is NFS.
-    pub(crate) backup: bool,
-    pub(crate) jumbo: bool,
+    pub backup: bool,
+    pub jumbo: bool,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct Mistake {
-    pub(crate) command: String,
+pub struct Mistake {
+    pub command: String,
     /// The interfaces that a right incident may be about.
-    pub(crate) interfaces: Vec<String>,
+    pub interfaces: Vec<String>,
 }
 
 /// A node, by its number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Node(pub(crate) usize);
+pub struct Node(pub usize);
 
 impl fmt::Display for Node {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -151,9 +164,9 @@ impl fmt::Display for Node {
 
 /// One card of one node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Port {
-    pub(crate) node: Node,
-    pub(crate) card: String,
+pub struct Port {
+    pub node: Node,
+    pub card: String,
 }
 
 impl fmt::Display for Port {
@@ -164,64 +177,82 @@ impl fmt::Display for Port {
 
 /// One guest of a [`GuestGroup`].
 #[derive(Debug, Clone)]
-pub(crate) struct Guest {
-    pub(crate) id: usize,
-    pub(crate) node: Node,
-    pub(crate) address: String,
-    pub(crate) is_running: bool,
-    pub(crate) group: GuestGroup,
-}
-
-/// Returns a path below `tests/trial`.
-pub(crate) fn crate_path(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
+pub struct Guest {
+    pub id: usize,
+    pub name: String,
+    pub node: Node,
+    pub address: String,
+    pub is_running: bool,
+    pub group: GuestGroup,
 }
 
 /// Returns an address without its prefix length.
-pub(crate) fn without_prefix(address: &str) -> &str {
+pub fn without_prefix(address: &str) -> &str {
     address.split('/').next().unwrap_or(address)
 }
 
 /// Applies edits to a text.
-pub(crate) fn edited(text: &str, edits: &[(String, String)]) -> String {
+pub fn edited(text: &str, edits: &[(String, String)]) -> String {
     edits
         .iter()
         .fold(text.to_owned(), |text, (old, new)| text.replace(old, new))
 }
 
 impl Site {
-    pub(crate) const INTERFACES: &str = "/etc/network/interfaces";
+    pub const INTERFACES: &str = "/etc/network/interfaces";
 
-    /// Loads all sites, ordered by name.
-    pub(crate) fn load_all() -> Result<Vec<Self>> {
+    /// Loads all sites that a trial can build, ordered by name.
+    pub fn load_all() -> Result<Vec<Self>> {
         let mut sites = Vec::new();
-        for entry in fs::read_dir(crate_path("sites"))? {
+        for entry in fs::read_dir(SITES)? {
             let path = entry?.path();
-            let name = path.file_stem().unwrap_or_default();
-            sites.push(Self::load(&name.to_string_lossy())?);
+            if path.is_file() {
+                let name = path.file_stem().unwrap_or_default();
+                sites.push(Self::load(&name.to_string_lossy())?);
+            }
         }
         sites.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(sites)
     }
 
-    pub(crate) fn load(name: &str) -> Result<Self> {
-        let site = read_table(name)?.try_into();
-        let mut site: Self = site.with_context(|| format!("the site {name} is invalid"))?;
+    /// Loads a site that a trial can build.
+    pub fn load(name: &str) -> Result<Self> {
+        let site = Self::parse(&read(name)?);
+        let mut site = site.with_context(|| format!("the site {name} is invalid"))?;
         name.clone_into(&mut site.name);
+
         // Addresses end in the node's number.
         ensure!((2..=9).contains(&site.nodes), "{name} needs 2 to 9 nodes");
         ensure!(
-            site.hosts.contains_key("collector"),
-            "{name} needs a collector"
+            !site.needs_simulator(),
+            "{name} has a key that only the simulator knows"
         );
         Ok(site)
     }
 
-    pub(crate) fn nodes(&self) -> impl Iterator<Item = Node> + use<> {
+    /// Parses a description. It reads no file unless it extends another site.
+    pub fn parse(text: &str) -> Result<Self> {
+        let site: Self = parse_table(text)?.try_into()?;
+        ensure!(
+            site.hosts.contains_key("collector"),
+            "the site needs a collector"
+        );
+        Ok(site)
+    }
+
+    fn needs_simulator(&self) -> bool {
+        let mut cards = self.cards.values();
+        let mut groups = self.guests.values();
+        !self.without_lldp.is_empty()
+            || cards.any(|card| card.access.is_some() || card.mbps.is_some())
+            || groups.any(|group| group.vm || group.bridge.is_empty())
+    }
+
+    pub fn nodes(&self) -> impl Iterator<Item = Node> + use<> {
         (1..=self.nodes).map(Node)
     }
 
-    pub(crate) fn next(&self, node: Node) -> Node {
+    pub fn next(&self, node: Node) -> Node {
         Node(node.0 % self.nodes + 1)
     }
 
@@ -230,21 +261,21 @@ impl Site {
     }
 
     /// Fills in the placeholders of a text that describes a node.
-    pub(crate) fn fill(&self, text: &str, node: Node) -> String {
+    pub fn fill(&self, text: &str, node: Node) -> String {
         text.replace("{n}", &node.0.to_string())
             .replace("{next}", &self.next(node).0.to_string())
             .replace("{previous}", &self.previous(node).0.to_string())
     }
 
     /// Returns a node's version of one of the `files`, after these further edits.
-    pub(crate) fn file(&self, path: &str, node: Node, edits: &[(String, String)]) -> String {
+    pub fn file(&self, path: &str, node: Node, edits: &[(String, String)]) -> String {
         let text = self.files.get(path).map_or("", String::as_str);
         let own = self.node_edits.get(&node.0.to_string());
         let text = edited(&edited(text, &self.edits), own.map_or(&[], Vec::as_slice));
         self.fill(&edited(&text, edits), node)
     }
 
-    pub(crate) fn ports(&self) -> impl Iterator<Item = (Port, &Card)> {
+    pub fn ports(&self) -> impl Iterator<Item = (Port, &Card)> {
         self.nodes().flat_map(|node| {
             self.cards.iter().map(move |(name, card)| {
                 let port = Port {
@@ -256,14 +287,14 @@ impl Site {
         })
     }
 
-    pub(crate) fn switch_of(&self, port: &Port) -> Option<&str> {
+    pub fn switch_of(&self, port: &Port) -> Option<&str> {
         let switches = &self.cards.get(&port.card)?.switches;
         let index = (port.node.0 - 1) * switches.len() / self.nodes;
         switches.get(index).map(String::as_str)
     }
 
     /// Returns the other end of a mesh cable.
-    pub(crate) fn peer_of(&self, port: &Port) -> Option<Port> {
+    pub fn peer_of(&self, port: &Port) -> Option<Port> {
         if let Some(card) = &self.cards.get(&port.card)?.next {
             let (node, card) = (self.next(port.node), card.clone());
             return Some(Port { node, card });
@@ -274,43 +305,46 @@ impl Site {
         Some(Port { node, card })
     }
 
-    pub(crate) fn switches(&self) -> BTreeSet<&str> {
+    pub fn switches(&self) -> BTreeSet<&str> {
         let switches = self.cards.values().flat_map(|card| &card.switches);
         switches.map(String::as_str).collect()
     }
 
-    pub(crate) fn ports_of(&self, switch: &str) -> Vec<Port> {
+    pub fn ports_of(&self, switch: &str) -> Vec<Port> {
         let ports = self.ports().map(|(port, _)| port);
         ports
             .filter(|port| self.switch_of(port) == Some(switch))
             .collect()
     }
 
-    pub(crate) fn is_in_mlag(&self, switch: &str) -> bool {
+    pub fn is_in_mlag(&self, switch: &str) -> bool {
         self.mlag.iter().any(|name| name == switch)
     }
 
-    pub(crate) fn has_lacp(&self, port: &Port) -> bool {
-        self.switch_of(port)
-            .is_some_and(|switch| self.is_in_mlag(switch))
+    pub fn has_lacp(&self, port: &Port) -> bool {
+        let card = self.cards.get(&port.card);
+        let switch = self.switch_of(port);
+        card.is_some_and(|card| card.bond.is_some())
+            && switch.is_some_and(|switch| self.is_in_mlag(switch))
     }
 
     /// Whether Quorate can know which switch a port is connected to.
-    pub(crate) fn names_switches(&self) -> bool {
+    pub fn names_switches(&self) -> bool {
         self.lldp || self.declared
     }
 
-    pub(crate) fn vlans(&self) -> BTreeSet<u16> {
+    pub fn vlans(&self) -> BTreeSet<u16> {
         let vlans = self.cards.values().flat_map(|card| &card.vlans);
         vlans.copied().collect()
     }
 
-    pub(crate) fn guests(&self) -> Vec<Guest> {
+    pub fn guests(&self) -> Vec<Guest> {
         let mut guests = Vec::new();
-        for group in self.guests.values() {
+        for (name, group) in &self.guests {
             let has_guest = |node: &Node| group.nodes.is_empty() || group.nodes.contains(&node.0);
             guests.extend(self.nodes().filter(has_guest).map(|node| Guest {
                 id: group.id + node.0,
+                name: format!("{name}-{}", node.0),
                 node,
                 address: self.fill(&group.address, node),
                 is_running: !group.stopped,
@@ -321,7 +355,7 @@ impl Site {
     }
 
     /// Returns the host that has this address.
-    pub(crate) fn host_with(&self, address: &str) -> Option<&str> {
+    pub fn host_with(&self, address: &str) -> Option<&str> {
         let has_it = |host: &Host| {
             host.addresses
                 .iter()
@@ -331,7 +365,7 @@ impl Site {
         Some(name)
     }
 
-    pub(crate) fn collector_address(&self) -> &str {
+    pub fn collector_address(&self) -> &str {
         let first = self
             .hosts
             .get("collector")
@@ -340,21 +374,22 @@ impl Site {
     }
 }
 
-fn read_table(name: &str) -> Result<toml::Table> {
-    let text =
-        fs::read_to_string(crate_path(&format!("sites/{name}.toml"))).with_context(|| {
-            format!("there is no site {name}; `cargo xtask trial --list` shows all")
-        })?;
-    let mut table: toml::Table = text
-        .parse()
-        .with_context(|| format!("the site {name} is invalid"))?;
+fn read(name: &str) -> Result<String> {
+    fs::read_to_string(format!("{SITES}/{name}.toml"))
+        .with_context(|| format!("there is no site {name}; `cargo xtask trial --list` shows all"))
+}
+
+fn parse_table(text: &str) -> Result<toml::Table> {
+    let mut table: toml::Table = text.parse()?;
     let Some(base) = table.remove("extends") else {
         return Ok(table);
     };
-    let mut base = read_table(
-        base.as_str()
-            .context("`extends` must be the name of a site")?,
-    )?;
+
+    let name = base
+        .as_str()
+        .context("`extends` must be the name of a site")?;
+    let base = parse_table(&read(name)?);
+    let mut base = base.with_context(|| format!("the site {name} is invalid"))?;
     merge(&mut base, table);
     Ok(base)
 }
@@ -384,6 +419,12 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn trials_refuse_keys_of_the_simulator() {
+        let error = Site::load("simulated/demo").unwrap_err();
+        assert!(error.to_string().contains("only the simulator"), "{error}");
     }
 
     #[test]

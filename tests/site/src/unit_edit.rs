@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum UnitEdit {
+pub enum UnitEdit {
     NetworkingDisabled,
     CorosyncMasked,
     /// An override adds a start command without clearing the first.
@@ -28,7 +28,7 @@ late_mount() { add srv.mount "[Unit]\nAfter=corosync.service\n[Mount]\nWhat=tmpf
 "#;
 
 impl UnitEdit {
-    pub(crate) const ALL: [Self; 9] = [
+    pub const ALL: [Self; 9] = [
         Self::NetworkingDisabled,
         Self::CorosyncMasked,
         Self::SecondCommand,
@@ -40,7 +40,7 @@ impl UnitEdit {
         Self::LateMount,
     ];
 
-    pub(crate) fn is_fault(self) -> bool {
+    pub fn is_fault(self) -> bool {
         !matches!(
             self,
             Self::ReplacedCommand
@@ -50,7 +50,7 @@ impl UnitEdit {
         )
     }
 
-    pub(crate) fn script(self) -> String {
+    pub fn script(self) -> String {
         let edit = match self {
             Self::NetworkingDisabled => "rm *.wants/networking.service",
             Self::CorosyncMasked => "ln -s /dev/null corosync.service",

@@ -4,14 +4,14 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::site::{Card, Node, Port, Site};
+use crate::description::{Card, Node, Port, Site};
 use crate::unit_edit::UnitEdit;
 
 /// User-mode Linux has one processor. With eight nodes, a site takes over ten minutes to start.
 const MAX_USER_MODE_NODES: usize = 4;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Event {
+pub enum Event {
     Port(PortFault, Port),
     /// The switch port no longer carries this VLAN.
     VlanOffTrunk(Port, u16),
@@ -34,7 +34,7 @@ pub(crate) enum Event {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum PortFault {
+pub enum PortFault {
     CableCut,
     /// The port keeps its link and passes nothing.
     PortMute,
@@ -52,7 +52,7 @@ pub(crate) enum PortFault {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum SwitchFault {
+pub enum SwitchFault {
     Dies,
     /// The switch keeps its links and passes nothing.
     Hangs,
@@ -64,7 +64,7 @@ pub(crate) enum SwitchFault {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum NodeFault {
+pub enum NodeFault {
     PowerOff,
     CorosyncKilled,
     CorosyncFrozen,
@@ -78,7 +78,7 @@ pub(crate) enum NodeFault {
 
 /// The first word of a name is the file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Edit {
+pub enum Edit {
     #[serde(rename = "corosync-conf typo")]
     Typo,
     #[serde(rename = "corosync-conf no-brace")]
@@ -155,7 +155,7 @@ impl Edit {
     }
 
     /// Whether it changes `/etc/pve/corosync.conf`, and so all nodes.
-    pub(crate) fn is_cluster_wide(self) -> bool {
+    pub fn is_cluster_wide(self) -> bool {
         matches!(
             self,
             Self::Typo
@@ -170,7 +170,7 @@ impl Edit {
 
 /// Ordinary life, which must raise no alarm.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Harmless {
+pub enum Harmless {
     GuestStarts(usize),
     GuestStops(usize),
     /// The guest migrates to the next node.
@@ -184,7 +184,7 @@ pub(crate) enum Harmless {
 }
 
 /// Returns the serialized name of a unit variant.
-pub(crate) fn variant_name(variant: &impl Serialize) -> String {
+pub fn variant_name(variant: &impl Serialize) -> String {
     let value = serde_json::to_value(variant).unwrap_or_default();
     value.as_str().unwrap_or_default().to_owned()
 }
@@ -223,7 +223,7 @@ impl fmt::Display for Event {
 
 impl Event {
     /// Returns every event that the site allows.
-    pub(crate) fn all(site: &Site) -> Vec<Self> {
+    pub fn all(site: &Site) -> Vec<Self> {
         let mut all = vec![Self::AllPoweredOff, Self::CollectorCutOff];
         for (port, card) in site.ports() {
             all.extend(of_port(site, &port, card));
@@ -262,7 +262,7 @@ impl Event {
         all
     }
 
-    pub(crate) fn is_fault(&self) -> bool {
+    pub fn is_fault(&self) -> bool {
         match self {
             Self::Edit(edit, _) => !edit.is_harmless(),
             Self::Units(edit, _) => edit.is_fault(),
@@ -271,19 +271,19 @@ impl Event {
     }
 
     /// Whether a node can see the fault, but not whether it does harm. Agents never read the key.
-    pub(crate) fn is_only_a_risk(&self) -> bool {
+    pub fn is_only_a_risk(&self) -> bool {
         matches!(self, Self::Edit(Edit::KeyRegenerated, _))
     }
 
     /// Whether chance decides what the fault does to a reboot of this node.
-    pub(crate) fn is_gamble_for(&self, node: Node) -> bool {
+    pub fn is_gamble_for(&self, node: Node) -> bool {
         *self == Self::Units(UnitEdit::OrderingCycle, node)
     }
 
     /// Whether the fault is inside a switch, where no node can read it.
     ///
     /// A port that drops traffic counts as readable if corosync or LACP keeps testing it.
-    pub(crate) fn is_hidden(&self, site: &Site) -> bool {
+    pub fn is_hidden(&self, site: &Site) -> bool {
         let is_tested = |port: &Port| {
             let card = site.cards.get(&port.card);
             site.has_lacp(port) || card.is_some_and(|card| card.corosync && card.bond.is_none())
@@ -301,7 +301,7 @@ impl Event {
     }
 
     /// Whether injecting the event needs traffic control that the host's kernel may lack.
-    pub(crate) fn needs_user_mode(&self) -> bool {
+    pub fn needs_user_mode(&self) -> bool {
         use PortFault::{Delay, JumboDropped, PacketLoss};
         matches!(
             self,
@@ -310,7 +310,7 @@ impl Event {
     }
 
     /// Returns the node that the event happens on, if there is exactly one.
-    pub(crate) fn node(&self, site: &Site) -> Option<Node> {
+    pub fn node(&self, site: &Site) -> Option<Node> {
         match self {
             Self::Port(_, port)
             | Self::VlanOffTrunk(port, _)
@@ -333,7 +333,7 @@ impl Event {
     }
 
     /// Returns the switches at which the event happens.
-    pub(crate) fn switches<'a>(&'a self, site: &'a Site) -> Vec<&'a str> {
+    pub fn switches<'a>(&'a self, site: &'a Site) -> Vec<&'a str> {
         match self {
             Self::Port(_, port) | Self::VlanOffTrunk(port, _) => {
                 site.switch_of(port).into_iter().collect()
@@ -345,7 +345,7 @@ impl Event {
     }
 
     /// Whether the event can follow `first` and still have an effect of its own.
-    pub(crate) fn can_follow(&self, first: &Self, site: &Site) -> bool {
+    pub fn can_follow(&self, first: &Self, site: &Site) -> bool {
         let ends_everything =
             |event: &Self| matches!(event, Self::AllPoweredOff | Self::CollectorCutOff);
         let same_node = self.node(site).is_some() && self.node(site) == first.node(site);

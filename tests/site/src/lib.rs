@@ -1,0 +1,19 @@
+//! Test sites: their description, their events, and a simulator.
+//!
+//! A trial builds a [`Site`] from real kernels and programs. The [`Simulator`] plays the same site in
+//! virtual time, and gives the reports that its agents would send. Scenarios, the demo, the fleet
+//! benchmark and the fixtures of the rules get their facts from it, so a new fact is added once.
+
+mod description;
+mod event;
+mod files;
+mod simulator;
+mod unit_edit;
+
+pub use description::{
+    Card, Edits, Guest, GuestGroup, Host, Mistake, Node, Port, Site, Storage, edited,
+    without_prefix,
+};
+pub use event::{Edit, Event, Harmless, NodeFault, PortFault, SwitchFault, variant_name};
+pub use simulator::{MLAG_SYSTEM, NotSimulated, Simulator, parse_duration};
+pub use unit_edit::UnitEdit;

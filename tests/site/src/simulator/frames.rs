@@ -1,0 +1,367 @@
+//! Floods a frame through interfaces, cables and switches, and finds who receives it.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use facts::bond::{Bond, BondMode};
+use facts::bridge::{Bridge, BridgePort, VlanRange};
+use facts::name::IfaceName;
+use facts::ovs::{OvsBridge, OvsPort};
+
+use super::Simulator;
+use super::machine::{Card, Machine};
+use super::network::Network;
+use crate::description::{Guest, Node, Port};
+
+/// A frame's VLAN tag. In a bridge or a switch it is the frame's VLAN, and `None` the default one.
+pub(super) type Tag = Option<u16>;
+
+/// Something that has an address.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Station {
+    Node(Node),
+    /// The interface of a machine outside the cluster in one VLAN.
+    Host(String, Tag),
+    Guest(usize),
+}
+
+/// A place that a frame passes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Hop<'a> {
+    /// An interface sends the frame towards the cable.
+    Down(Node, &'a str, Tag),
+    /// An interface receives the frame from below.
+    Up(Node, &'a str, Tag),
+    Switch(&'a str, Tag),
+}
+
+/// The stations that receive a frame, each with the largest packet that gets there.
+pub(super) type Receivers = BTreeMap<Station, u32>;
+
+struct Flood<'a> {
+    simulator: &'a Simulator,
+    /// Selects the port of a bond that spreads its traffic.
+    flow: usize,
+    visited: BTreeSet<Hop<'a>>,
+    queue: VecDeque<(Hop<'a>, u32)>,
+    receivers: Receivers,
+}
+
+impl Simulator {
+    pub(super) fn flood<'a>(&'a self, start: Hop<'a>, flow: usize) -> Receivers {
+        let mut flood = Flood {
+            simulator: self,
+            flow,
+            visited: BTreeSet::new(),
+            queue: VecDeque::new(),
+            receivers: Receivers::new(),
+        };
+        flood.pass(start, u32::MAX);
+
+        while let Some((hop, bytes)) = flood.queue.pop_front() {
+            match hop {
+                Hop::Down(node, name, tag) => flood.down(node, name, tag, bytes),
+                Hop::Up(node, name, tag) => flood.up(node, name, tag, bytes),
+                Hop::Switch(name, vlan) => flood.switch(name, vlan, bytes),
+            };
+        }
+        flood.receivers
+    }
+
+    /// Returns the switch that a machine outside the cluster uses: the first that works.
+    pub(super) fn switch_of_host(&self, name: &str) -> Option<&str> {
+        let host = self.site.hosts.get(name)?;
+        let mut switches = host.switches.iter().map(String::as_str);
+        let switch = switches.find(|switch| self.fabric.works(switch));
+        switch.filter(|_| !self.stopped_hosts.contains(name))
+    }
+}
+
+// The steps return `None` where the frame is dropped.
+impl<'a> Flood<'a> {
+    fn pass(&mut self, hop: Hop<'a>, bytes: u32) {
+        if self.visited.insert(hop) {
+            self.queue.push_back((hop, bytes));
+        }
+    }
+
+    fn machine(&self, node: Node) -> Option<&'a Machine> {
+        let machine = self.simulator.machines.get(&node);
+        machine.filter(|machine| machine.is_up())
+    }
+
+    fn down(&mut self, node: Node, name: &'a str, tag: Tag, bytes: u32) -> Option<()> {
+        let machine = self.machine(node)?;
+        let link = machine.network.link(name)?;
+        let bytes = bytes.min(link.mtu_bytes?);
+
+        if let Some(card) = machine.card_named(name) {
+            self.transmit(card, tag, bytes)?;
+        } else if let Some(bond) = machine.network.bond(name) {
+            let mut ports = usable_ports(machine, bond);
+            if bond.mode != Some(BondMode::Broadcast) {
+                ports = vec![*ports.get(self.flow.checked_rem(ports.len())?)?];
+            }
+            for port in ports {
+                self.pass(Hop::Down(node, port, tag), bytes);
+            }
+        } else if let Some(bridge) = machine.network.bridge(name) {
+            let vlan = admit(bridge, bridge.vlans.as_deref(), tag)?;
+            self.bridge(node, bridge, name, vlan, bytes);
+        } else if let (Some(parent), Some(vlan)) = (&link.link, link.vlan) {
+            self.pass(Hop::Down(node, parent.as_str(), Some(vlan.get())), bytes);
+        } else {
+            self.open_vswitch(node, machine, name, tag, bytes)?;
+        }
+        Some(())
+    }
+
+    fn up(&mut self, node: Node, name: &'a str, tag: Tag, bytes: u32) -> Option<()> {
+        let machine = self.machine(node)?;
+        let link = machine.network.link(name)?;
+        let is_card = machine.card_named(name).is_some();
+        // Only the hardware refuses a frame for its size.
+        let bytes = match is_card {
+            true => bytes.min(link.mtu_bytes?),
+            false => bytes,
+        };
+
+        // A VLAN interface takes its frames before a bridge sees them.
+        if let Some(upper) = vlan_interface(&machine.network, name, tag) {
+            self.pass(Hop::Up(node, upper, None), bytes);
+            return Some(());
+        }
+
+        let Some(master) = link.master.as_ref().map(IfaceName::as_str) else {
+            if tag.is_none() {
+                self.receivers.entry(Station::Node(node)).or_insert(bytes);
+            }
+            return Some(());
+        };
+        if let Some(bond) = machine.network.bond(master) {
+            if usable_ports(machine, bond).contains(&name) {
+                self.pass(Hop::Up(node, master, tag), bytes);
+            }
+        } else if let Some(bridge) = machine.network.bridge(master) {
+            let port = bridge.ports.iter().find(|port| port.name == link.name)?;
+            let vlan = admit(bridge, port.vlans.as_deref(), tag)?;
+            self.bridge(node, bridge, name, vlan, bytes);
+        } else {
+            self.open_vswitch(node, machine, name, tag, bytes)?;
+        }
+        Some(())
+    }
+
+    fn transmit(&mut self, card: &'a Card, tag: Tag, bytes: u32) -> Option<()> {
+        if !card.has_carrier || card.is_hung {
+            return None;
+        }
+        let Some((port, _)) = self.simulator.fabric.far_end(card) else {
+            let peer = self.simulator.site.peer_of(&card.plugged_into)?;
+            return self.receive(&peer, tag, bytes);
+        };
+
+        let is_allowed = tag.is_none_or(|tag| port.vlans.contains(&tag));
+        if port.receives && is_allowed {
+            let hop = Hop::Switch(&port.switch, tag.or(port.access));
+            self.pass(hop, bytes.min(port.max_bytes));
+        }
+        Some(())
+    }
+
+    fn receive(&mut self, port: &Port, tag: Tag, bytes: u32) -> Option<()> {
+        let card = self.machine(port.node)?.cards.get(&port.card)?;
+        if card.has_carrier {
+            self.pass(Hop::Up(port.node, &card.name, tag), bytes);
+        }
+        Some(())
+    }
+
+    fn switch(&mut self, name: &'a str, vlan: Tag, bytes: u32) -> Option<()> {
+        let simulator = self.simulator;
+        if !simulator.fabric.works(name) {
+            return None;
+        }
+
+        for port in simulator.fabric.ports.values() {
+            if port.switch != name || !port.sends {
+                continue;
+            }
+            let bytes = bytes.min(port.max_bytes);
+            if vlan == port.access {
+                self.receive(&port.card, None, bytes);
+            } else if vlan.is_some_and(|vlan| port.vlans.contains(&vlan)) {
+                self.receive(&port.card, vlan, bytes);
+            }
+        }
+        for (one, other) in &simulator.fabric.links {
+            if one == name {
+                self.pass(Hop::Switch(other, vlan), bytes);
+            } else if other == name {
+                self.pass(Hop::Switch(one, vlan), bytes);
+            }
+        }
+        for (host, description) in &simulator.site.hosts {
+            let mut addresses = description.addresses.iter();
+            if addresses.any(|(own, _)| *own == vlan.unwrap_or_default())
+                && simulator.switch_of_host(host) == Some(name)
+            {
+                let station = Station::Host(host.clone(), vlan);
+                self.receivers.entry(station).or_insert(bytes);
+            }
+        }
+        Some(())
+    }
+
+    /// Forwards a frame that has entered a Linux bridge through the interface `from`.
+    fn bridge(&mut self, node: Node, bridge: &'a Bridge, from: &str, vlan: Tag, bytes: u32) {
+        let Some(name) = &bridge.name else {
+            return;
+        };
+        for port in bridge
+            .ports
+            .iter()
+            .filter(|port| port.name.as_str() != from)
+        {
+            if let Some(tag) = release(bridge, port.vlans.as_deref(), vlan) {
+                self.pass(Hop::Down(node, port.name.as_str(), tag), bytes);
+            }
+        }
+        if let Some(tag) = release(bridge, bridge.vlans.as_deref(), vlan) {
+            self.pass(Hop::Up(node, name.as_str(), tag), bytes);
+        }
+        self.deliver_to_guests(node, name.as_str(), vlan, bytes);
+    }
+
+    /// Forwards a frame that the interface `from` has given to Open vSwitch.
+    fn open_vswitch(
+        &mut self,
+        node: Node,
+        machine: &'a Machine,
+        from: &str,
+        tag: Tag,
+        bytes: u32,
+    ) -> Option<()> {
+        let (bridge, entry) = ovs_port(machine, from)?;
+        let vlan = tag.or(entry.tag);
+
+        for port in bridge.ports.iter().filter(|port| port.name != entry.name) {
+            let is_trunk = !port.is_access
+                && (port.trunks.is_empty() || vlan.is_some_and(|id| port.trunks.contains(&id)));
+            let tag = match vlan {
+                _ if vlan == port.tag => None,
+                Some(_) if is_trunk => vlan,
+                _ => continue,
+            };
+            let Some(name) = active_interface(machine, port) else {
+                continue;
+            };
+            match machine.card_named(name) {
+                Some(_) => self.pass(Hop::Down(node, name, tag), bytes),
+                None => self.pass(Hop::Up(node, name, tag), bytes),
+            }
+        }
+        self.deliver_to_guests(node, bridge.name.as_deref()?, vlan, bytes);
+        Some(())
+    }
+
+    fn deliver_to_guests(&mut self, node: Node, bridge: &str, vlan: Tag, bytes: u32) {
+        for guest in self.simulator.ha.guests_on(node) {
+            if guest.is_running && is_plugged_into(guest, bridge, vlan) {
+                let station = Station::Guest(guest.id);
+                self.receivers.entry(station).or_insert(bytes);
+            }
+        }
+    }
+}
+
+/// Returns whether a bridge learns the senders of frames that arrive on this port with this tag.
+pub(super) fn learns(network: &Network, bridge: &Bridge, port: &BridgePort, tag: Tag) -> bool {
+    vlan_interface(network, port.name.as_str(), tag).is_none()
+        && admit(bridge, port.vlans.as_deref(), tag).is_some()
+}
+
+/// Returns the VLAN interface on `parent` that receives frames with this tag.
+fn vlan_interface<'a>(network: &'a Network, parent: &str, tag: Tag) -> Option<&'a str> {
+    let tag = tag?;
+    for link in &network.state.links {
+        if link.vlan.is_some_and(|vlan| vlan.get() == tag)
+            && link.link.as_ref().map(IfaceName::as_str) == Some(parent)
+        {
+            return Some(link.name.as_str());
+        }
+    }
+    None
+}
+
+fn is_plugged_into(guest: &Guest, bridge: &str, vlan: Tag) -> bool {
+    guest.group.tag == vlan && guest.group.bridge == bridge
+}
+
+/// Returns the ports of a bond that carry frames.
+fn usable_ports<'a>(machine: &Machine, bond: &'a Bond) -> Vec<&'a str> {
+    if bond.mode == Some(BondMode::ActiveBackup) {
+        return Vec::from_iter(bond.active_slave.as_ref().map(IfaceName::as_str));
+    }
+
+    let ports = bond.slaves.iter().filter(|port| port.is_up());
+    let mut ports = Vec::from_iter(ports.map(|port| port.name.as_str()));
+    if bond.mode == Some(BondMode::Ieee8023ad) {
+        let mut agreed = ports.clone();
+        agreed.retain(|port| {
+            let card = machine.card_named(port);
+            card.is_some_and(|card| card.has_partner.value)
+        });
+        if !agreed.is_empty() {
+            return agreed;
+        }
+        // Without a partner, the bond uses a single port.
+        ports.truncate(1);
+    }
+    ports
+}
+
+/// Returns the VLAN of a frame that enters a bridge through a port with this table.
+fn admit(bridge: &Bridge, table: Option<&[VlanRange]>, tag: Tag) -> Option<Tag> {
+    if bridge.vlan_filtering != Some(true) {
+        return Some(tag);
+    }
+    let id = match tag {
+        Some(id) => range_of(table?, id).map(|_| id)?,
+        None => table?.iter().find(|range| range.pvid)?.first.get(),
+    };
+    Some(Some(id).filter(|id| *id != 1))
+}
+
+/// Returns the tag of a frame that leaves a bridge through a port with this table.
+fn release(bridge: &Bridge, table: Option<&[VlanRange]>, vlan: Tag) -> Option<Tag> {
+    if bridge.vlan_filtering != Some(true) {
+        return Some(vlan);
+    }
+    let id = vlan.unwrap_or(1);
+    let range = range_of(table?, id)?;
+    Some(Some(id).filter(|_| !range.untagged))
+}
+
+fn range_of(table: &[VlanRange], id: u16) -> Option<&VlanRange> {
+    let mut ranges = table.iter();
+    ranges.find(|range| (range.first.get()..=range.last.get()).contains(&id))
+}
+
+/// Returns the Open vSwitch port that sends and receives through this interface.
+fn ovs_port<'a>(machine: &'a Machine, name: &str) -> Option<(&'a OvsBridge, &'a OvsPort)> {
+    for bridge in &machine.network.state.ovs.as_ref()?.bridges {
+        for port in &bridge.ports {
+            if active_interface(machine, port) == Some(name) {
+                return Some((bridge, port));
+            }
+        }
+    }
+    None
+}
+
+/// Returns the interface of an Open vSwitch port. A bond uses the first that has a link.
+fn active_interface<'a>(machine: &Machine, port: &'a OvsPort) -> Option<&'a str> {
+    let interfaces = port.interfaces.iter();
+    let mut names = interfaces.filter_map(|interface| interface.name.as_deref());
+    names.find(|name| machine.card_named(name).is_none_or(|card| card.has_carrier))
+}

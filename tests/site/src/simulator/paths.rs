@@ -1,0 +1,246 @@
+//! Routes packets, and finds which addresses each node reaches.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use super::Simulator;
+use super::clock::{Clock, Delayed};
+use super::frames::{self, Hop, Receivers, Station, Tag};
+use crate::description::{Node, without_prefix};
+
+/// The time until neighbour entries, echo tests and pvestatd show that a path has changed.
+const NOTICES_LOSS_MS: u64 = 30_000;
+const NOTICES_RETURN_MS: u64 = 5_000;
+/// Bonds spread the pairs of stations over their ports in this many ways.
+const FLOWS: usize = 2;
+/// The packets' time to live.
+const MAX_ROUTERS: usize = 8;
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Paths {
+    /// Who has each address.
+    pub(super) owners: BTreeMap<IpAddr, Station>,
+    /// The nodes whose packets to an address are dropped, for a reason outside the simulation.
+    pub(super) blocked: BTreeSet<(Node, IpAddr)>,
+    paths: BTreeMap<(Node, IpAddr), Path>,
+    /// The number of stations whose frames arrive on a bridge port in a VLAN.
+    pub(super) learnt: BTreeMap<Node, BTreeMap<(String, Tag), u32>>,
+}
+
+/// The largest packet to which a node gets an answer, or 0.
+#[derive(Debug, Clone)]
+struct Path {
+    bytes: u32,
+    noticed_bytes: Delayed<u32>,
+}
+
+impl Paths {
+    pub(super) fn bytes(&self, node: Node, address: IpAddr) -> u32 {
+        let path = self.paths.get(&(node, address));
+        path.map_or(0, |path| path.bytes)
+    }
+
+    pub(super) fn passes(&self, node: Node, address: IpAddr) -> bool {
+        self.bytes(node, address) > 0
+    }
+
+    /// Returns what the node's slower tests know of the path, or `None` if nobody has the address.
+    pub(super) fn noticed_bytes(&self, node: Node, address: IpAddr) -> Option<u32> {
+        Some(self.paths.get(&(node, address))?.noticed_bytes.value)
+    }
+
+    pub(super) fn notice(&mut self, clock: &mut Clock) {
+        for path in self.paths.values_mut() {
+            let delay_ms = match path.bytes < path.noticed_bytes.value {
+                true => NOTICES_LOSS_MS,
+                false => NOTICES_RETURN_MS,
+            };
+            path.noticed_bytes.follow(path.bytes, delay_ms, clock);
+        }
+    }
+}
+
+/// Sends packets through the site as it is now. It floods each frame only once.
+struct Router<'a> {
+    simulator: &'a Simulator,
+    floods: BTreeMap<(Hop<'a>, usize), Receivers>,
+}
+
+impl Simulator {
+    pub(super) fn find_paths(&mut self) {
+        self.paths.owners = self.owners();
+        let mut router = Router {
+            simulator: self,
+            floods: BTreeMap::new(),
+        };
+
+        let mut found = Vec::new();
+        let mut learnt = BTreeMap::new();
+        for node in self.site.nodes() {
+            for address in self.paths.owners.keys() {
+                let bytes = router.round_trip(node, *address).unwrap_or_default();
+                found.push(((node, *address), bytes));
+            }
+            learnt.insert(node, router.learnt_addresses(node));
+        }
+
+        self.paths.learnt = learnt;
+        for path in self.paths.paths.values_mut() {
+            path.bytes = 0;
+        }
+        for (key, bytes) in found {
+            let worked_before = Path {
+                bytes,
+                noticed_bytes: Delayed::new(if bytes > 0 { bytes } else { u32::MAX }),
+            };
+            self.paths.paths.entry(key).or_insert(worked_before).bytes = bytes;
+        }
+    }
+
+    /// Returns the addresses of nodes and hosts, and those of guests that serve the nodes.
+    fn owners(&self) -> BTreeMap<IpAddr, Station> {
+        let mut owners = BTreeMap::new();
+        for (node, machine) in &self.machines {
+            for address in machine.network.addresses() {
+                owners.insert(address.addr(), Station::Node(*node));
+            }
+        }
+        for (name, host) in &self.site.hosts {
+            for (vlan, address) in &host.addresses {
+                let station = Station::Host(name.clone(), Some(*vlan).filter(|vlan| *vlan > 0));
+                owners.extend(parse(address).map(|address| (address, station)));
+            }
+        }
+        for guest in self.ha.guests() {
+            let address = parse(&guest.address);
+            if let Some(address) = address.filter(|own| self.files.servers.contains(own)) {
+                owners.insert(address, Station::Guest(guest.id));
+            }
+        }
+        owners
+    }
+}
+
+impl<'a> Router<'a> {
+    fn flood(&mut self, start: Hop<'a>, flow: usize) -> &Receivers {
+        let (simulator, flow) = (self.simulator, flow % FLOWS);
+        let receivers = self.floods.entry((start, flow));
+        receivers.or_insert_with(|| simulator.flood(start, flow))
+    }
+
+    /// Returns the largest packet from `node` to `address` that gets a small answer.
+    fn round_trip(&mut self, node: Node, address: IpAddr) -> Option<u32> {
+        let simulator = self.simulator;
+        let own = Station::Node(node);
+        let owner = simulator.paths.owners.get(&address)?;
+        if *owner == own {
+            return simulator.has_power(node).then_some(u32::MAX);
+        }
+        let flow = match owner {
+            Station::Node(peer) => node.0 + peer.0,
+            Station::Host(..) | Station::Guest(_) => node.0,
+        };
+
+        let (bytes, last) = self.send(node, address, flow)?;
+        match last {
+            Station::Node(peer) => {
+                self.send(*peer, simulator.source_address(node, address)?, flow)?;
+            }
+            Station::Host(name, vlan) => {
+                let switch = simulator.switch_of_host(name)?;
+                self.flood(Hop::Switch(switch, *vlan), flow).get(&own)?;
+            }
+            // A guest answers the way that the packet came.
+            Station::Guest(_) => {}
+        }
+        Some(bytes)
+    }
+
+    /// Returns the largest packet that arrives, and the last station on the way that is simulated.
+    fn send(&mut self, mut node: Node, to: IpAddr, flow: usize) -> Option<(u32, &'a Station)> {
+        let simulator = self.simulator;
+        let owner = simulator.paths.owners.get(&to)?;
+        let mut bytes = u32::MAX;
+        for _ in 0..MAX_ROUTERS {
+            let hop = simulator.machines.get(&node)?.network.next_hop(to)?;
+            let neighbour = hop.gateway.unwrap_or(to);
+            if simulator.paths.blocked.contains(&(node, neighbour)) {
+                return None;
+            }
+
+            let next = simulator.paths.owners.get(&neighbour)?;
+            let receivers = self.flood(Hop::Down(node, hop.interface.as_str(), None), flow);
+            bytes = bytes.min(*receivers.get(next)?);
+            match (next, owner) {
+                _ if next == owner => return Some((bytes, next)),
+                (Station::Node(router), _)
+                    if simulator.machines.get(router)?.network.is_router() =>
+                {
+                    node = *router;
+                }
+                // A gateway reaches every machine outside the cluster that runs.
+                (Station::Host(..) | Station::Guest(_), Station::Host(name, _)) => {
+                    return simulator.switch_of_host(name).map(|_| (bytes, next));
+                }
+                _ => return None,
+            }
+        }
+        None
+    }
+
+    /// Counts the stations behind each port of the node's bridges, in each VLAN of its switch ports.
+    fn learnt_addresses(&mut self, node: Node) -> BTreeMap<(String, Tag), u32> {
+        let simulator = self.simulator;
+        let mut learnt = BTreeMap::new();
+        let Some(machine) = simulator.machines.get(&node) else {
+            return learnt;
+        };
+
+        let tags = Vec::from_iter(simulator.site.vlans().into_iter().map(Some).chain([None]));
+        for bridge in &machine.network.state.bridges {
+            for port in &bridge.ports {
+                for &tag in &tags {
+                    if !frames::learns(&machine.network, bridge, port, tag) {
+                        continue;
+                    }
+                    let stations = self.flood(Hop::Down(node, port.name.as_str(), tag), 0);
+                    let others = stations.keys().filter(|one| !simulator.is_on(one, node));
+                    let count = u32::try_from(others.count()).unwrap_or(u32::MAX);
+                    if count > 0 {
+                        learnt.insert((port.name.to_string(), tag), count);
+                    }
+                }
+            }
+        }
+        learnt
+    }
+}
+
+impl Simulator {
+    /// Returns the address from which a node sends to `to`.
+    pub(super) fn source_address(&self, node: Node, to: IpAddr) -> Option<IpAddr> {
+        let network = &self.machines.get(&node)?.network;
+        let interface = network.next_hop(to)?.interface.as_str();
+        // An interface without an address borrows that of the loopback.
+        for name in [interface, "lo"] {
+            for own in network.link(name)?.addresses.iter().flatten() {
+                if own.address.is_ipv4() == to.is_ipv4() && !own.address.is_loopback() {
+                    return Some(own.address);
+                }
+            }
+        }
+        None
+    }
+
+    pub(super) fn is_on(&self, station: &Station, node: Node) -> bool {
+        match station {
+            Station::Node(own) => *own == node,
+            Station::Guest(id) => self.ha.guests_on(node).any(|guest| guest.id == *id),
+            Station::Host(..) => false,
+        }
+    }
+}
+
+fn parse(address: &str) -> Option<IpAddr> {
+    without_prefix(address).parse().ok()
+}

@@ -1,0 +1,350 @@
+//! The facts about a node's network.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use anyhow::Result;
+use facts::bond::{Bond, BondPort, Churn};
+use facts::bridge::{Bridge, LearntAddresses};
+use facts::hardware_address::HardwareAddress;
+use facts::interfaces::Interfaces;
+use facts::link::{Link, Statistics};
+use facts::lldp::{Chassis, Neighbour};
+use facts::name::{IfaceName, VlanId};
+use facts::network_tests::{Delivery, Echo, NetworkTests};
+use facts::routes::{Lookup, NeighbourEntry, NextHop, Routes};
+
+use super::{Sources, node_name};
+use crate::simulator::frames::Station;
+use crate::simulator::machine::{Card, Machine};
+
+const NO_PARTNER: &str = "00:00:00:00:00:00";
+/// The LACP states of a port that passes frames, and of one that hears no partner.
+const LACP_PASSING: u32 = 63;
+const LACP_DEFAULTED: u32 = 71;
+/// The number of peers that an agent sends echo tests to, in each network.
+const ECHO_PARTNERS: usize = 2;
+
+impl Sources<'_> {
+    pub(super) fn links(&self) -> Vec<Link> {
+        let mut links = self.machine.network.state.links.clone();
+        for (index, link) in (1..).zip(&mut links) {
+            let card = self.machine.card_named(link.name.as_str());
+            link.ifindex = Some(index);
+            link.mac = self.machine.mac_of(link.name.as_str());
+            link.statistics = Some(Statistics {
+                rx_errors: Some(0),
+                rx_crc_errors: Some(0),
+                tx_errors: Some(0),
+                carrier_changes: Some(card.map_or(0, |card| card.carrier_changes)),
+            });
+        }
+        links
+    }
+
+    /// Returns the bonds. Without any, the kernel's module is not loaded.
+    pub(super) fn bonds(&self) -> Result<Option<Vec<Bond>>> {
+        let mut bonds = self.machine.network.state.bonds.clone();
+        for bond in &mut bonds {
+            bond.arp_polling_ms.get_or_insert(0);
+            for port in &mut bond.slaves {
+                let card = self.machine.card_named(port.name.as_str());
+                port.speed_unknown = port.speed_mbps.is_none();
+                port.failures = card.map(|card| card.carrier_changes.div_ceil(2));
+            }
+            if bond.lacp.is_some() {
+                self.negotiate(bond)?;
+            }
+        }
+        Ok(Some(bonds).filter(|bonds| !bonds.is_empty()))
+    }
+
+    /// Adds the state of LACP. The ports that have the same partner as the first form the active
+    /// aggregator.
+    fn negotiate(&self, bond: &mut Bond) -> Result<()> {
+        let partner = bond.slaves.iter().find_map(|port| self.partner_of(port));
+        bond.partner_mac = Some(partner.unwrap_or(NO_PARTNER).parse()?);
+        if let Some(lacp) = &mut bond.lacp {
+            lacp.active_aggregator = Some(1);
+        }
+
+        for (index, port) in (0..).zip(&mut bond.slaves) {
+            let own = self.partner_of(port);
+            let card = self.machine.card_named(port.name.as_str());
+            let is_active = own == partner && (own.is_some() || index == 0);
+            let (churn, state) = match own {
+                Some(_) => (Churn::None, LACP_PASSING),
+                None if card.is_some_and(|card| card.is_churned.value) => {
+                    (Churn::Churned, LACP_DEFAULTED)
+                }
+                None => (Churn::Monitoring, LACP_DEFAULTED),
+            };
+
+            port.aggregator_id = Some(if is_active { 1 } else { index + 2 });
+            port.partner_mac = Some(own.unwrap_or(NO_PARTNER).parse()?);
+            port.actor_churn = Some(churn.clone());
+            port.partner_churn = Some(churn);
+            port.actor_port_state = Some(state);
+            port.partner_port_state = own.map(|_| LACP_PASSING);
+        }
+        Ok(())
+    }
+
+    fn partner_of(&self, port: &BondPort) -> Option<&str> {
+        let card = self.machine.card_named(port.name.as_str())?;
+        let (far_end, _) = self.simulator.fabric.far_end(card)?;
+        card.has_partner.value.then_some(&far_end.lacp_system)
+    }
+
+    pub(super) fn bridges(&self) -> Result<Vec<Bridge>> {
+        let learnt = self.simulator.paths.learnt.get(&self.node);
+        let mut bridges = self.machine.network.state.bridges.clone();
+        for bridge in &mut bridges {
+            // A bridge that ignores tags counts all frames together.
+            let is_aware = bridge.vlan_filtering == Some(true);
+            let mut counts: BTreeMap<(&IfaceName, Option<u16>), u32> = BTreeMap::new();
+            for ((name, tag), count) in learnt.into_iter().flatten() {
+                if let Some(port) = bridge.ports.iter().find(|port| port.name.as_str() == name) {
+                    let vlan = is_aware.then_some(tag.unwrap_or(1));
+                    *counts.entry((&port.name, vlan)).or_default() += count;
+                }
+            }
+
+            let mut seen = Vec::new();
+            for ((port, vlan), addresses) in counts {
+                seen.push(LearntAddresses {
+                    port: port.clone(),
+                    vlan: vlan.map(|id| VlanId::new(id.into())).transpose()?,
+                    addresses,
+                });
+            }
+            bridge.seen = Some(seen);
+        }
+        Ok(bridges)
+    }
+
+    pub(super) fn interfaces(&self) -> Interfaces {
+        Interfaces {
+            current: Some(self.machine.network.file.clone()),
+            pending: None,
+        }
+    }
+
+    pub(super) fn routes(&self) -> Result<Routes> {
+        let network = &self.machine.network;
+        let mut by_hop: BTreeMap<Option<&NextHop>, Vec<IpAddr>> = BTreeMap::new();
+        let mut neighbours = BTreeMap::new();
+        for destination in self.destinations()? {
+            let hop = network.next_hop(destination);
+            by_hop.entry(hop).or_default().push(destination);
+            if let Some(hop) = hop {
+                neighbours.insert(hop.gateway.unwrap_or(destination), &hop.interface);
+            }
+        }
+        for hop in network
+            .state
+            .routes
+            .table
+            .iter()
+            .flat_map(|route| &route.next_hops)
+        {
+            neighbours.extend(hop.gateway.map(|gateway| (gateway, &hop.interface)));
+        }
+
+        let mut routes = Routes {
+            table: network.state.routes.table.clone(),
+            names: self.ring_names()?,
+            collector: Some(self.simulator.files.collector),
+            forwards: Some(network.is_router()),
+            ..Routes::default()
+        };
+        for (hop, destinations) in by_hop {
+            let next_hop = hop.cloned();
+            routes.lookups.push(Lookup {
+                destinations,
+                next_hop,
+            });
+        }
+        for (address, interface) in neighbours {
+            routes.neighbours.extend(self.neighbour(address, interface));
+        }
+        Ok(routes)
+    }
+
+    /// Returns the addresses whose routes an agent looks up.
+    fn destinations(&self) -> Result<BTreeSet<IpAddr>> {
+        let mut destinations = self.simulator.files.servers.clone();
+        if let Some(gateway) = &self.site.gateway {
+            destinations.remove(&gateway.parse()?);
+        }
+        let patterns = self.site.rings.iter().chain(&self.site.ceph);
+        for pattern in patterns.chain([&self.site.address]) {
+            for peer in self.peers() {
+                destinations.insert(self.address(pattern, peer)?);
+            }
+        }
+        Ok(destinations)
+    }
+
+    pub(super) fn ring_names(&self) -> Result<BTreeMap<String, IpAddr>> {
+        let mut names = BTreeMap::new();
+        if !self.site.ring_names {
+            return Ok(names);
+        }
+        for (link, ring) in self.site.rings.iter().enumerate() {
+            for node in self.site.nodes() {
+                names.insert(node.ring_name(link), self.address(ring, node)?);
+            }
+        }
+        Ok(names)
+    }
+
+    fn neighbour(&self, address: IpAddr, interface: &IfaceName) -> Option<NeighbourEntry> {
+        let simulator = self.simulator;
+        let mac = match simulator.paths.owners.get(&address)? {
+            Station::Node(peer) => {
+                let machine = simulator.machines.get(peer)?;
+                let back = machine
+                    .network
+                    .next_hop(simulator.source_address(self.node, address)?);
+                machine.mac_of(back?.interface.as_str())
+            }
+            Station::Host(name, _) => {
+                let number = self.site.hosts.keys().position(|host| host == name)?;
+                format!("52:54:00:00:00:{number:02x}").parse().ok()
+            }
+            Station::Guest(id) => {
+                let guest = simulator.ha.guests().find(|guest| guest.id == *id)?;
+                guest.mac_address().parse().ok()
+            }
+        };
+        Some(NeighbourEntry {
+            address,
+            interface: interface.clone(),
+            mac,
+            has_failed: self.misses(address),
+            rivals: Vec::new(),
+            bridge_port: self.bridge_port_towards(address, interface),
+        })
+    }
+
+    /// Returns the port on which a bridge has learnt a neighbour, if it has only one uplink.
+    fn bridge_port_towards(&self, address: IpAddr, interface: &IfaceName) -> Option<IfaceName> {
+        let bridge = self.machine.network.bridge(interface.as_str())?;
+        let owner = self.simulator.paths.owners.get(&address)?;
+        match bridge.ports.as_slice() {
+            [uplink] if !self.simulator.is_on(owner, self.node) => Some(uplink.name.clone()),
+            _ => None,
+        }
+    }
+
+    /// Returns the LLDP neighbours, unless the site has no lldpd.
+    pub(super) fn lldp(&self) -> Result<Option<Vec<Neighbour>>> {
+        let mut neighbours = Vec::new();
+        for card in self.machine.cards.values().filter(|card| card.has_carrier) {
+            neighbours.extend(self.switch_neighbour(card)?);
+            if let Some(peer) = self.site.peer_of(&card.plugged_into) {
+                let mut cards = self.simulator.machine(peer.node)?.cards.values();
+                neighbours.push(Neighbour {
+                    interface: Some(IfaceName::new(&card.name)?),
+                    chassis: Chassis {
+                        id: cards.next().map(|card| card.mac.clone()),
+                        name: Some(peer.node.to_string()),
+                        is_switch: false,
+                    },
+                    port: Some(peer.card),
+                    vlans: Vec::new(),
+                });
+            }
+        }
+        Ok(self.site.lldp.then_some(neighbours))
+    }
+
+    fn switch_neighbour(&self, card: &Card) -> Result<Option<Neighbour>> {
+        let far_end = self.simulator.fabric.far_end(card);
+        let Some((port, switch)) = far_end.filter(|_| card.hears_lldp.value) else {
+            return Ok(None);
+        };
+        if self.site.without_lldp.contains(&port.switch) {
+            return Ok(None);
+        }
+
+        // A trunk announces its VLANs, with the untagged one.
+        let mut vlans = Vec::new();
+        if !port.vlans.is_empty() {
+            for id in [port.access.unwrap_or(1)].iter().chain(&port.vlans) {
+                vlans.push(VlanId::new((*id).into())?);
+            }
+        }
+        Ok(Some(Neighbour {
+            interface: Some(IfaceName::new(&card.name)?),
+            chassis: Chassis {
+                id: Some(switch.chassis.clone()),
+                name: Some(port.switch.clone()),
+                is_switch: true,
+            },
+            port: Some(port.label.clone()),
+            vlans,
+        }))
+    }
+
+    /// Returns the results of echo tests: in each of the node's networks, to the next peers.
+    pub(super) fn tests(&self) -> Result<NetworkTests> {
+        let mut peers = Vec::from_iter(self.peers());
+        peers.rotate_left(self.node.0 - 1);
+
+        let mut echoes = BTreeMap::new();
+        for own in self.machine.network.addresses() {
+            let mut partners = Vec::new();
+            for peer in &peers {
+                let addresses = self.simulator.machine(*peer)?.network.addresses();
+                let near = addresses.iter().find(|other| own.contains(&other.addr()));
+                partners.extend(near.map(|near| (*peer, near.addr())));
+            }
+
+            for (peer, destination) in partners.into_iter().take(ECHO_PARTNERS) {
+                let bytes = self.mtu_towards(destination);
+                let delivery = match self.simulator.paths.noticed_bytes(self.node, destination) {
+                    None | Some(0) => Delivery::Lost,
+                    Some(passing) if passing < bytes => Delivery::SmallOnly,
+                    Some(_) => Delivery::Passed,
+                };
+                let source = self.simulator.source_address(self.node, destination);
+                let echo = Echo {
+                    peer: node_name(peer)?,
+                    source: source.unwrap_or(own.addr()),
+                    destination,
+                    bytes,
+                    delivery: Some(delivery),
+                };
+                echoes.insert((peer, destination), echo);
+            }
+        }
+        Ok(NetworkTests {
+            echoes: echoes.into_values().collect(),
+            frames: None,
+        })
+    }
+
+    /// Returns the MTU of the interface through which the node sends to an address.
+    pub(super) fn mtu_towards(&self, address: IpAddr) -> u32 {
+        let network = &self.machine.network;
+        let hop = network.next_hop(address);
+        let link = hop.and_then(|hop| network.link(hop.interface.as_str()));
+        link.and_then(|link| link.mtu_bytes).unwrap_or(1_500)
+    }
+}
+
+impl Machine {
+    /// Returns an interface's hardware address. A virtual one has that of the first card below it.
+    fn mac_of(&self, name: &str) -> Option<HardwareAddress> {
+        if let Some(card) = self.card_named(name) {
+            return card.mac.parse().ok();
+        }
+        let link = self.network.link(name)?;
+        let mut links = self.network.state.links.iter();
+        let port = links.find(|port| port.master.as_ref() == Some(&link.name));
+        let lower = port.map(|port| &port.name).or(link.link.as_ref())?;
+        self.mac_of(lower.as_str())
+    }
+}

@@ -1,0 +1,145 @@
+use facts::network_tests::Delivery;
+use facts::report::Family;
+
+use super::*;
+use crate::event::Event;
+
+fn simulate(description: &str) -> Simulator {
+    Simulator::new(Site::parse(description).unwrap(), "lab", 0).unwrap()
+}
+
+fn advance(simulator: &mut Simulator, seconds: u64) {
+    let end_ms = simulator.now_ms() + seconds * 1_000;
+    simulator.advance_to(end_ms).unwrap();
+}
+
+fn quorate_nodes(simulator: &Simulator) -> Vec<usize> {
+    let nodes = simulator.site.nodes();
+    Vec::from_iter(
+        nodes
+            .filter(|node| simulator.is_quorate(*node))
+            .map(|node| node.0),
+    )
+}
+
+#[test]
+fn every_site_works() {
+    for site in Site::load_all().unwrap() {
+        let name = site.name.clone();
+        let mut simulator = Simulator::new(site, "lab", 0).unwrap();
+        advance(&mut simulator, 300);
+        assert_eq!(simulator.next_change_ms(), u64::MAX, "{name}");
+
+        let mut links = simulator.ring.links.values();
+        assert!(links.all(|knet| knet.is_up.value), "{name}");
+        for node in simulator.site.nodes() {
+            assert!(simulator.is_quorate(node), "{name}: {node}");
+            for server in &simulator.files.servers {
+                assert!(simulator.paths.passes(node, *server), "{name}: {server}");
+            }
+        }
+    }
+}
+
+#[test]
+fn reports_are_complete() {
+    let optional = [Family::Bonds, Family::Lldp, Family::Ovs, Family::Ceph];
+    for site in Site::load_all().unwrap() {
+        let simulator = Simulator::new(site, "lab", 0).unwrap();
+        for (family, state) in simulator.report(Node(2)).unwrap().standings() {
+            let is_missing = state.is_absent() && optional.contains(&family);
+            assert!(state.known || is_missing, "{family:?}");
+        }
+    }
+}
+
+#[test]
+fn trial_events_are_played_or_refused() {
+    for name in ["mlag", "separate", "sdn", "qdevice", "halves"] {
+        let healthy = Simulator::new(Site::load(name).unwrap(), "lab", 0).unwrap();
+        let site = healthy.site();
+        for event in Event::all(site) {
+            if event.node(site).is_some_and(|node| node != Node(1)) {
+                continue;
+            }
+            let mut simulator = healthy.clone();
+            match simulator.inject(&event) {
+                Ok(()) => advance(&mut simulator, 400),
+                Err(error) => assert!(error.is::<NotSimulated>(), "{name}: {error:#}"),
+            }
+        }
+    }
+}
+
+#[test]
+fn active_backup_stays_on_a_mute_port() {
+    let mut simulator = simulate("extends = 'active-backup'");
+    simulator.play("switch sw-b goes mute").unwrap();
+    advance(&mut simulator, 30);
+    assert_eq!(quorate_nodes(&simulator), [1, 2]);
+
+    simulator.play("switch sw-b loses power").unwrap();
+    advance(&mut simulator, 10);
+    assert_eq!(quorate_nodes(&simulator), [1, 2, 3]);
+}
+
+#[test]
+fn only_a_routing_daemon_repairs_a_mesh() {
+    for (site, passes) in [("mesh-routed", false), ("mesh-fabric", true)] {
+        let mut simulator = simulate(&format!("extends = '{site}'"));
+        simulator.play("cable pve-01/nic1 cut").unwrap();
+        let peer = "10.15.0.12".parse().unwrap();
+        assert_eq!(simulator.paths.passes(Node(1), peer), passes, "{site}");
+    }
+}
+
+#[test]
+fn watchdog_resets_and_ha_recovers() {
+    let mut simulator = simulate("extends = 'separate'");
+    let boot_id = simulator.boot_id(Node(2));
+    simulator.play("cable pve-02/nic0 cut").unwrap();
+    simulator.play("cable pve-02/nic1 cut").unwrap();
+
+    advance(&mut simulator, 60);
+    assert_eq!(simulator.boot_id(Node(2)), boot_id);
+    advance(&mut simulator, 15);
+    assert_ne!(simulator.boot_id(Node(2)), boot_id);
+
+    advance(&mut simulator, 150);
+    let guest = simulator.ha.guests().find(|guest| guest.id == 102).unwrap();
+    assert_eq!((guest.node, guest.is_running), (Node(3), true));
+}
+
+#[test]
+fn dropped_jumbo_frames_fail_echo_tests() {
+    let mut simulator = simulate("extends = 'separate'");
+    simulator.play("frames over 1500 dropped by sw-s").unwrap();
+    advance(&mut simulator, 60);
+
+    let report = simulator.report(Node(1)).unwrap();
+    let echoes = &report.tests.known().unwrap().echoes;
+    assert_eq!(echoes.len(), 6);
+    for echo in echoes {
+        let expected = match echo.bytes {
+            9_000 => Delivery::SmallOnly,
+            _ => Delivery::Passed,
+        };
+        assert_eq!(echo.delivery, Some(expected), "{echo:?}");
+    }
+}
+
+#[test]
+fn invalid_events_say_why() {
+    let mut simulator = simulate("extends = 'stock'");
+    for (line, why) in [
+        ("switch sw-a explodes", "no such event"),
+        ("frobnicate", "no such event"),
+        ("switch sw-x loses power", "no switch \"sw-x\""),
+        ("cable pve-04/nic0 cut", "no node \"pve-04\""),
+        ("cable pve-01/nic9 cut", "no card pve-01/nic9"),
+        ("switch sw-a reboots for ever", "no duration"),
+    ] {
+        let error = format!("{:#}", simulator.play(line).unwrap_err());
+        assert!(error.contains(line) && error.contains(why), "{error}");
+    }
+}
