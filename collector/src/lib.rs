@@ -28,6 +28,7 @@ pub mod sql_backend;
 pub mod tls_listener;
 mod trends;
 pub mod verdicts;
+mod wall_clock;
 mod web;
 
 use std::panic::catch_unwind;

@@ -89,13 +89,15 @@ const FIGURES: [Figure; 11] = [
         name: "simulation",
         unit: "seeds",
         part: 300,
-        command: "QUORATE_SEEDS={many} QUORATE_SEED={seed} cargo test -p quorate-tests --test simulation invariants_hold -- --nocapture",
+        command: "QUORATE_SEEDS={many} QUORATE_SEED={seed} \
+            cargo test -p quorate-collector --lib simulation::events::invariants_hold_under_faults -- --nocapture",
     },
     Figure {
         name: "alerts",
         unit: "seeds",
         part: 1_000,
-        command: "QUORATE_SEEDS={many} QUORATE_SEED={seed} cargo test -p quorate-collector --lib simulation::alert_always -- --nocapture",
+        command: "QUORATE_SEEDS={many} QUORATE_SEED={seed} \
+            cargo test -p quorate-collector --lib simulation::alerts::alert_always_arrives_and_is_resolved -- --nocapture",
     },
     Figure {
         name: "journal",

@@ -11,7 +11,6 @@ use anyhow::{Context as _, bail};
 use facts::identity::ClusterId;
 use facts::text::error_chain;
 use jiff::Timestamp;
-use model::topology::Site;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use systemd_service::Systemd;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -328,15 +327,9 @@ fn keepers(config: &Config, collector: &Collector, ledger: Arc<LedgerStore>) -> 
 /// Returns the network layout and thresholds from the configuration, plus the identity of this
 /// machine.
 fn declared(config: &Config) -> Declarations {
-    let site = Site {
-        machine: machine::this(),
-        ..config.site()
-    };
-    Declarations {
-        site: Arc::new(site),
-        thresholds: Arc::new(config.thresholds()),
-        window_ms: u64::from(config.alerts_settle_ms),
-    }
+    let mut declarations = config.declarations();
+    Arc::make_mut(&mut declarations.site).machine = machine::this();
+    declarations
 }
 
 /// Reloads the receivers, routes and heartbeat on each SIGHUP. An invalid file changes nothing.

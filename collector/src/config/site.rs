@@ -4,6 +4,7 @@
 //! Both apply to all clusters of this collector: patterns and overrides match nodes in any cluster.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use config_file::value::{refused, text, texts, whole_number};
 use config_file::{KeyConflict, Settings, Taken, Value};
@@ -13,6 +14,7 @@ use model::topology::{DeclaredSwitch, Dependency, PortPattern, ServicePlace, Sha
 
 use super::Config;
 use super::value::node;
+use crate::declarations::Declarations;
 
 /// The maximum length of a switch name, which appears in messages.
 const MAX_NAME_CHARS: usize = 100;
@@ -99,6 +101,14 @@ impl Settings for OverrideRow {
 }
 
 impl Config {
+    pub(crate) fn declarations(&self) -> Declarations {
+        Declarations {
+            site: Arc::new(self.site()),
+            thresholds: Arc::new(self.thresholds()),
+            window_ms: u64::from(self.alerts_settle_ms),
+        }
+    }
+
     /// Returns the network layout that the configuration declares.
     pub(crate) fn site(&self) -> Site {
         let switches = self.switches.iter().map(|row| DeclaredSwitch {

@@ -160,13 +160,16 @@ impl Actor {
         // Reuse one timer, because moving its deadline later is almost free.
         let mut timer = std::pin::pin!(sleep_until(self.clock.start));
         loop {
-            let (mut is_busy, mut is_routine, mut permit) = (false, false, None);
+            let (mut first_stream, mut permit) = (None, None);
             let wake = self.wake_at();
             if let Some(wake) = wake {
                 timer.as_mut().reset(wake);
             }
+            // The order is fixed, so that a simulation repeats exactly. No queue starves, because
+            // each round also serves the ledger and the agents.
             tokio::select! {
-                Some(answer) = answers.recv() => self.ledger_answered(answer),
+                biased;
+                Some(granted) = self.tick_queue.permit() => permit = Some(granted),
                 command = to_do.recv() => match command {
                     Some(KeeperCommand::Stop(unsaved)) => {
                         // Sending fails only if the caller does not want them.
@@ -176,19 +179,26 @@ impl Actor {
                     None => break,
                     Some(command) => self.command(command),
                 },
-                Some(stream) = line.recv() => {
-                    is_routine = self.message(stream);
-                    for _ in 1..MESSAGES_PER_ROUND {
-                        match line.try_recv() {
-                            Ok(stream) => is_routine &= self.message(stream),
-                            Err(_) => break,
-                        }
-                        is_busy = true;
-                    }
-                }
-                Some(granted) = self.tick_queue.permit() => permit = Some(granted),
+                Some(answer) = answers.recv() => self.ledger_answered(answer),
+                Some(stream) = line.recv() => first_stream = Some(stream),
                 () = &mut timer, if wake.is_some() => {}
             }
+
+            let mut is_routine = first_stream.is_some();
+            if let Ok(answer) = answers.try_recv() {
+                self.ledger_answered(answer);
+                is_routine = false;
+            }
+
+            let mut is_busy = false;
+            for handled in 0..MESSAGES_PER_ROUND {
+                let Some(stream) = first_stream.take().or_else(|| line.try_recv().ok()) else {
+                    break;
+                };
+                is_routine &= self.message(stream);
+                is_busy = handled > 0;
+            }
+
             // Handle queued messages before timeouts, so that their nodes are not mistaken for
             // silent. Under a flood the queue never empties, so the timeouts wait at most
             // `TICK_LATE_MS`.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use facts::identity::ClusterId;
 use facts::name::NodeName;
@@ -24,6 +24,7 @@ use super::view::ClusterView;
 use super::{CollectorRole, Now};
 use crate::declarations::Declarations;
 use crate::ledger::{Ledger, Snapshot};
+use crate::wall_clock;
 
 /// The limit of unsent messages per agent. Exceeding it ends the stream.
 const MAX_UNSENT: usize = 64;
@@ -33,15 +34,6 @@ const MAX_COMMANDS: usize = 256;
 const LEASE_TIMEOUT: Duration = Duration::from_secs(8);
 /// A message to an agent, or the status that ends its stream.
 pub type ToAgent = Result<Box<v1::CollectorMessage>, Status>;
-
-#[cfg(test)]
-type WallClock = Box<dyn Fn() -> i64>;
-
-#[cfg(test)]
-thread_local! {
-    /// Replaces the wall clock of the keepers on this thread.
-    pub(crate) static SIMULATED_WALL_CLOCK: std::cell::RefCell<Option<WallClock>> = const { std::cell::RefCell::new(None) };
-}
 
 /// The collector's monotonic and wall clocks. All copies show the same time.
 #[derive(Debug, Clone, Copy)]
@@ -57,16 +49,9 @@ impl CollectorClock {
     }
 
     pub fn now(&self) -> Now {
-        let unix = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or_default();
-        let unix_ms = i64::try_from(unix.as_millis()).unwrap_or(i64::MAX);
-        #[cfg(test)]
-        let unix_ms =
-            SIMULATED_WALL_CLOCK.with_borrow(|clock| clock.as_ref().map_or(unix_ms, |now| now()));
         Now {
             mono_ms: u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX),
-            unix_ms,
+            unix_ms: wall_clock::unix_ms(),
         }
     }
 

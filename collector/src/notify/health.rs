@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use jiff::Timestamp;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::own_faults::OwnFaults;
 use crate::grpc::receivers::ReceiverHealth;
+use crate::wall_clock;
 
 /// The state that the workers share with the code that monitors and displays them.
 #[derive(Debug, Default)]
@@ -119,7 +119,7 @@ impl DeliveryHealth {
 fn renew<'a>(failure: &'a mut Option<ReceiverFailure>, why: &str) -> &'a mut ReceiverFailure {
     let failure = failure.get_or_insert_with(|| ReceiverFailure {
         since: Instant::now(),
-        since_unix_ms: Timestamp::now().as_millisecond(),
+        since_unix_ms: wall_clock::unix_ms(),
         why: String::new(),
         is_disabled: false,
         is_critical: false,

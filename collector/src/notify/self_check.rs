@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use jiff::Timestamp;
 use model::alert::Policy;
 use model::finding::Severity;
 use tokio::sync::watch;
@@ -18,6 +17,7 @@ use super::own_faults::{Audience, Observation, OwnFault, OwnFaults, OwnInput};
 use crate::clusters::keepers::Keepers;
 use crate::clusters::placement::ClusterPlacement;
 use crate::keeper::view::ClusterView;
+use crate::wall_clock;
 
 const EVERY: Duration = Duration::from_secs(5);
 /// The file with the open faults, relative to the state directory.
@@ -62,7 +62,7 @@ impl SelfCheck {
                 policy: &policy,
                 sender: [name.trim_end(), &id],
                 elapsed_ms: u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX),
-                unix_ms: Timestamp::now().as_millisecond(),
+                unix_ms: wall_clock::unix_ms(),
             };
             let own = &self.health.own_faults;
             let adopted = self.keepers.take_stand_in_alerts().await;
@@ -210,7 +210,7 @@ impl FaultsFile {
         let reading = spawn_blocking(move || std::fs::read(path).unwrap_or_default());
         let json = tokio::time::timeout(EVERY, reading).await;
         let json = json.ok().and_then(Result::ok).unwrap_or_default();
-        let own = OwnFaults::from_json(&json, Timestamp::now().as_millisecond());
+        let own = OwnFaults::from_json(&json, wall_clock::unix_ms());
         self.saved = own.to_json();
         own
     }
@@ -247,7 +247,6 @@ mod tests {
     use crate::clusters::placement::{MemberState, PlacedCluster};
     use crate::identity::member::CollectorMember;
     use crate::keeper::CollectorRole;
-    use crate::keeper::handle::SIMULATED_WALL_CLOCK;
     use crate::ledger::testing::Memory;
     use crate::notify::testing::policy;
 
@@ -279,9 +278,9 @@ mod tests {
 
     /// Starts a member that stands in for a cluster whose nodes do not report.
     async fn stand_in(cluster: &ClusterId) -> SelfCheck {
-        let (start, unix_ms) = (Instant::now(), Timestamp::now().as_millisecond());
+        let (start, unix_ms) = (Instant::now(), wall_clock::unix_ms());
         let clock = move || unix_ms + i64::try_from(start.elapsed().as_millis()).unwrap();
-        SIMULATED_WALL_CLOCK.set(Some(Box::new(clock)));
+        wall_clock::SIMULATED.set(Some(Box::new(clock)));
         let role = |_: &ClusterId| CollectorRole {
             collector: "collector".to_owned(),
             epoch: 1,
@@ -347,6 +346,6 @@ mod tests {
             .await;
         sleep(EVERY * 3).await;
         assert_eq!(pending(), [vec![Opened, Joined], vec![Joined]]);
-        SIMULATED_WALL_CLOCK.set(None);
+        wall_clock::SIMULATED.set(None);
     }
 }

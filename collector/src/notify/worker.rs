@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use facts::identity::ClusterId;
-use jiff::Timestamp;
 use model::alert::{AlertInput, AlertStep, Message, MessageId, MessageKind, Owed};
 use model::finding::Severity;
 use model::glance;
@@ -26,6 +25,7 @@ use crate::clusters::keepers::Keepers;
 
 use crate::keeper::handle::ClustersWithPendingAlerts;
 use crate::keeper::view::ClusterView;
+use crate::wall_clock;
 
 /// The most messages delivered between two scans of all clusters with pending alerts.
 const BATCH: usize = 32;
@@ -176,7 +176,7 @@ impl<S: RequestSender> Worker<S> {
         let Some(cluster) = &next.cluster else {
             // Nothing can confirm the message of a former stand-in.
             if next.message.incident != 0 {
-                next.message.state_age(Timestamp::now().as_millisecond());
+                next.message.state_age(wall_clock::unix_ms());
             }
             return;
         };
@@ -251,7 +251,7 @@ impl<S: RequestSender> Worker<S> {
                 thread: &thread,
                 first,
                 is_recorded: next.is_recorded,
-                now_unix_ms: Timestamp::now().as_millisecond(),
+                now_unix_ms: wall_clock::unix_ms(),
             };
             outcome = self.carry(&sending).await;
             if !matches!(outcome, Some(DeliveryOutcome::Delivered { .. })) {
@@ -426,7 +426,7 @@ impl<S: RequestSender> Worker<S> {
     /// Resends the open alerts, for services whose alerts expire. After a failure, returns the pause
     /// before the next attempt.
     async fn repeat(&self, views: &[Arc<ClusterView>]) -> Option<Duration> {
-        let now_unix_ms = Timestamp::now().as_millisecond();
+        let now_unix_ms = wall_clock::unix_ms();
         let own = self.health.own_faults.borrow().alerts();
         let sending = views.iter().filter(|view| view.sends_alerts());
         let clusters = sending.map(|view| (&view.alerts, view.are_alerts_kept));
@@ -481,7 +481,7 @@ impl<S: RequestSender> Worker<S> {
 
     async fn record(&self, cluster: &Origin, step: AlertStep) {
         let Some(cluster) = cluster else {
-            let now_unix_ms = Timestamp::now().as_millisecond();
+            let now_unix_ms = wall_clock::unix_ms();
             let own = &self.health.own_faults;
             return own.send_modify(|own| own.record(step, now_unix_ms));
         };

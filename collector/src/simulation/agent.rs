@@ -1,247 +1,359 @@
-//! A simulated agent, which reports corosync's state and sends heartbeats.
+//! A simulated agent: it reads its node in the simulated site, and speaks through the real session.
 
-use facts::corosync::{Corosync, LinkPeer, LinkStatus, Member};
-use facts::corosync_conf::{ConfNode, CorosyncConf, CorosyncConfFiles};
-use facts::identity::ClusterId;
-use facts::name::NodeName;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use facts::corosync_conf::{CorosyncConf, CorosyncConfFiles};
+use facts::reading::Reading;
+use facts::report::{Fact, Family};
+use proto::fact::ReadFact;
 use proto::v1;
-use serde_json::json;
-use v1::agent_message::Message;
+use quorate_agent::spool::{Record, RecordKind, SpoolItem};
+use quorate_agent::uplink::{ClockReading, Effect, Session};
+use site::{Node, Simulator};
 
-use super::scenario::{Lie, Scenario, Timeline};
-use crate::keeper::handle::{Keeper, agent_channel};
-use crate::keeper::intake::Intake;
-use crate::keeper::{HEARTBEAT_MS, hello};
+use super::collector::{Collector, Connection};
+use super::wire::Wire;
+use super::{CLUSTER_ID, CLUSTER_NAME, START_UNIX_MS, VERSION};
 
-pub(super) const VERSION: &str = "0.1.0";
-const OTHER_COLLECTOR: &str = "22222222-6a36-4d0a-9f3c-0c6f7f1e2d3c";
-/// The nodes' uptime at the start of the scenario.
-const UPTIME_MS: u64 = 100_000_000;
-/// The time between the nodes' reports of one event.
-const STAGGER_MS: u64 = 37;
-
-pub(super) fn node_name(id: u32) -> NodeName {
-    NodeName::new(format!("pve-{id:02}")).unwrap()
-}
+/// The kernel and systemd announce changes of these. The agent finds all others by polling.
+const ANNOUNCED: [Family; 8] = [
+    Family::Links,
+    Family::Bonds,
+    Family::Bridges,
+    Family::Routes,
+    Family::Interfaces,
+    Family::Lldp,
+    Family::Journal,
+    Family::Power,
+];
+const POLL_MS: u64 = 1_000;
+/// The time between the polls of two nodes.
+const POLL_OFFSET_MS: u64 = 200;
+const DIAL_AGAIN_MS: u64 = 100;
+/// The time for which a connection stays open at the collector after its node has vanished.
+const HALF_OPEN_MS: u64 = 60_000;
+/// The number of records read from the spool at once.
+const READ_AT_ONCE: usize = 40;
+/// The number of acknowledged records that stay in the spool, because they share a segment with later
+/// ones.
+const RETAINED_AFTER_ACK: u64 = 5;
 
 pub(super) struct Agent {
-    pub(super) id: u32,
-    pub(super) cluster: ClusterId,
-    pub(super) scenario: Scenario,
-    pub(super) timeline: Timeline,
-    pub(super) keeper: Keeper,
+    pub(super) node: Node,
+    /// The latest readings, each with the simulation's time.
+    pub(super) facts: BTreeMap<Family, (Arc<ReadFact>, u64)>,
+    /// The facts that are sent in place of the node's own.
+    forged: BTreeMap<Family, Arc<Fact>>,
+    read_at_ms: BTreeMap<Family, u64>,
+    site_revision: u64,
+    /// The spool's events, numbered from 1.
+    pub(super) events: Vec<String>,
+    acknowledged: u64,
+    instance: u64,
+    stream: Option<(Session, Wire)>,
+    /// The collector's ends of lost connections, each until the collector notices the loss.
+    half_open: Vec<(u64, Connection)>,
+    pub(super) streams: u64,
+    pub(super) dials_at_ms: u64,
+    /// The limits of the random pause before a new connection, and of a message's delay.
+    pub(super) max_pause_ms: u64,
+    pub(super) max_delay_ms: u64,
+    pub(super) clock_error_ms: i64,
+    /// Another collector that the agent says it has obeyed.
+    pub(super) rival: Option<v1::Authority>,
 }
 
 impl Agent {
-    pub(super) async fn run(self) {
-        loop {
-            self.timeline
-                .sleep_until(self.timeline.now_ms() + self.delay_ms())
-                .await;
-            if self.is_dead() {
-                self.timeline.sleep_until(self.scenario.loss.end).await;
-            } else {
-                self.stream().await;
-            }
+    pub(super) fn new(node: Node) -> Self {
+        Self {
+            node,
+            facts: BTreeMap::new(),
+            forged: BTreeMap::new(),
+            read_at_ms: Family::ALL.iter().map(|family| (*family, 0)).collect(),
+            site_revision: 0,
+            events: Vec::new(),
+            acknowledged: 0,
+            instance: 0,
+            stream: None,
+            half_open: Vec::new(),
+            streams: 0,
+            dials_at_ms: 0,
+            max_pause_ms: 0,
+            max_delay_ms: 0,
+            clock_error_ms: 0,
+            rival: None,
         }
     }
 
-    fn delay_ms(&self) -> u64 {
-        STAGGER_MS * u64::from(self.id)
+    /// Sends this fact from now on, whatever the node has.
+    pub(super) fn forge(&mut self, fact: Fact) {
+        self.read_at_ms.insert(fact.family(), 0);
+        self.forged.insert(fact.family(), Arc::new(fact));
     }
 
-    fn lie(&self) -> Option<Lie> {
-        self.scenario.lie.filter(|_| self.id == self.scenario.nodes)
+    pub(super) fn stop_forging(&mut self, family: Family) {
+        self.read_at_ms.insert(family, 0);
+        self.forged.remove(&family);
     }
 
-    fn is_alone(&self) -> bool {
-        self.scenario.loss.contains(&self.timeline.now_ms())
-            && self.lie() != Some(Lie::RepeatsHealthyReport)
-    }
-
-    fn is_dead(&self) -> bool {
-        self.scenario.nodes_die && self.id > 1 && self.lie().is_none() && self.is_alone()
-    }
-
-    fn message(&self, message: Message) -> v1::AgentMessage {
-        v1::AgentMessage {
-            boottime_ms: UPTIME_MS + self.timeline.now_ms(),
-            message: Some(message),
-        }
-    }
-
-    /// Runs one stream until the node dies. The collector is not told of that.
-    async fn stream(&self) {
-        let hello = self.message(Message::Hello(self.hello()));
-        let greeting = hello::check(hello, &self.cluster, &node_name(self.id), VERSION).unwrap();
-        let mut intake = Intake::new(greeting.version.clone(), greeting.spool);
-        let (to_agent, mut answers) = agent_channel();
-        let sender = self.keeper.open(greeting, to_agent).await.unwrap();
-        let (mut number, mut revision, mut reported) = (0, 0, None);
-        let loss = &self.scenario.loss;
-        while !self.is_dead() {
-            while let Ok(answer) = answers.try_recv() {
-                answer.unwrap();
-            }
-            let mut messages = Vec::new();
-            if reported.replace(self.is_alone()) != Some(self.is_alone()) {
-                revision += 1;
-                let facts = self.facts();
-                messages.push(Message::Report(v1::Report { revision, facts }));
-            }
-            number += 1;
-            messages.push(Message::Heartbeat(self.heartbeat(number, revision)));
-            for message in messages {
-                let arrived = intake.take(self.message(message), self.keeper.now());
-                sender.send(arrived.unwrap(), 100).await;
-            }
-            let now_ms = self.timeline.now_ms();
-            let changes = [loss.start, loss.end].map(|at_ms| at_ms + self.delay_ms());
-            let changes = changes.into_iter().filter(|at_ms| *at_ms > now_ms);
-            let next_ms = changes.fold(now_ms + u64::from(HEARTBEAT_MS), u64::min);
-            self.timeline.sleep_until(next_ms).await;
-        }
-        self.timeline.sleep_until(loss.end).await;
-    }
-
-    fn hello(&self) -> v1::Hello {
-        let rival = v1::Authority {
-            collector: OTHER_COLLECTOR.to_owned(),
-            epoch: 9,
+    /// Sends this corosync.conf from now on, with a higher version than the real one.
+    pub(super) fn forge_nodelist(&mut self, mut conf: CorosyncConf) {
+        conf.totem.config_version = Some(99);
+        let files = CorosyncConfFiles {
+            cluster: Some(conf.clone()),
+            local: Some(conf),
+            start: None,
         };
-        v1::Hello {
+        self.forge(Fact::CorosyncConf(Reading::Known {
+            value: Box::new(files),
+            at: jiff::Timestamp::UNIX_EPOCH,
+            problems: Vec::new(),
+        }));
+    }
+
+    /// Keeps sending what the node has now.
+    pub(super) fn repeat_report(&mut self, site: &Simulator) {
+        for family in Family::ALL {
+            self.forge(site.read(self.node, *family).unwrap());
+        }
+    }
+
+    pub(super) fn add_events(&mut self, count: u64) {
+        for _ in 0..count {
+            let text = format!("{} event {}", self.node, self.events.len() + 1);
+            self.events.push(text);
+        }
+        let next = self.next_number();
+        if let Some((session, _)) = &mut self.stream {
+            session.spool_grew(next);
+        }
+    }
+
+    /// Breaks the connection. Messages in flight are lost, and each end notices at its own time.
+    pub(super) fn break_connection(&mut self, agent_knows_ms: u64, collector_knows_ms: u64) {
+        if let Some((_, wire)) = &mut self.stream
+            && let Some(connection) = wire.cut()
+        {
+            wire.ends_at_ms = agent_knows_ms;
+            self.half_open.push((collector_knows_ms, connection));
+        }
+    }
+
+    /// Starts a new process, which reads all facts again and keeps the spool.
+    pub(super) fn restart(&mut self, now_ms: u64, collector_knows_ms: u64) {
+        self.hang_up(now_ms, collector_knows_ms);
+        self.instance += 1;
+        self.facts.clear();
+        for at_ms in self.read_at_ms.values_mut() {
+            *at_ms = 0;
+        }
+    }
+
+    fn hang_up(&mut self, now_ms: u64, collector_knows_ms: u64) {
+        self.break_connection(now_ms, collector_knows_ms);
+        self.stream = None;
+        let pause_ms = fastrand::u64(0..=self.max_pause_ms);
+        self.dials_at_ms = self.dials_at_ms.max(now_ms + pause_ms);
+    }
+
+    /// Does all that is due. Returns when there will be more to do, unless the site changes before.
+    pub(super) fn step(&mut self, site: &Simulator, collector: &Collector) -> u64 {
+        let now_ms = site.now_ms();
+        let is_reachable = site.has_power(self.node) && site.reaches_collector(self.node);
+        let collector_knows_ms = now_ms + if is_reachable { 0 } else { HALF_OPEN_MS };
+
+        let mut next_ms = u64::MAX;
+        if site.runs_agent(self.node) {
+            next_ms = self.read(site);
+            let now = self.clock(site);
+            if self.has_lost_stream(now, now_ms) {
+                self.hang_up(now_ms, collector_knows_ms);
+            }
+            if is_reachable {
+                next_ms = next_ms.min(self.talk(site, collector));
+            }
+        } else if !self.facts.is_empty() {
+            self.restart(now_ms, collector_knows_ms);
+        }
+
+        self.half_open.retain(|(until_ms, _)| *until_ms > now_ms);
+        next_ms
+    }
+
+    fn clock(&self, site: &Simulator) -> ClockReading {
+        ClockReading {
+            monotonic: Duration::from_millis(site.now_ms()),
+            boottime_ms: site.uptime_ms(self.node),
+            unix_ms: START_UNIX_MS + site.now_ms().cast_signed() + self.clock_error_ms,
+        }
+    }
+
+    /// Reads the sources that are due. Returns when the next one is.
+    fn read(&mut self, site: &Simulator) -> u64 {
+        let now_ms = site.now_ms();
+        if std::mem::replace(&mut self.site_revision, site.revision()) != site.revision() {
+            let offset_ms = self.node.0 as u64 * POLL_OFFSET_MS;
+            let poll_ms = (now_ms + offset_ms).next_multiple_of(POLL_MS) - offset_ms;
+            for (family, at_ms) in &mut self.read_at_ms {
+                let notices_ms = if ANNOUNCED.contains(family) {
+                    0
+                } else {
+                    poll_ms
+                };
+                *at_ms = notices_ms.min(*at_ms);
+            }
+        }
+
+        let mut next_ms = u64::MAX;
+        for (family, at_ms) in &mut self.read_at_ms {
+            if *at_ms <= now_ms {
+                // On the full second, so that idle nodes share their wake-ups.
+                *at_ms = now_ms - now_ms % 1_000 + family.read_every_s() * 1_000;
+                let fact = match self.forged.get(family) {
+                    Some(forged) => Arc::clone(forged),
+                    None => Arc::new(site.read(self.node, *family).unwrap()),
+                };
+                let read = Arc::new(ReadFact {
+                    fact,
+                    read_at_boottime_ms: site.uptime_ms(self.node),
+                });
+                if let Some((session, _)) = &mut self.stream {
+                    session.update_fact(Arc::clone(&read));
+                }
+                self.facts.insert(*family, (read, now_ms));
+            }
+            next_ms = next_ms.min(*at_ms);
+        }
+        next_ms
+    }
+
+    fn has_lost_stream(&self, now: ClockReading, now_ms: u64) -> bool {
+        let Some((session, wire)) = &self.stream else {
+            return false;
+        };
+        wire.ends_at_ms <= now_ms || session.silent_for(now).is_some()
+    }
+
+    /// Exchanges messages with the collector. Returns when to do so again.
+    fn talk(&mut self, site: &Simulator, collector: &Collector) -> u64 {
+        let (now, now_ms) = (self.clock(site), site.now_ms());
+        if self.stream.is_none() && self.dials_at_ms <= now_ms {
+            self.dial(site, collector);
+        }
+        let Some((mut session, mut wire)) = self.stream.take() else {
+            return self.dials_at_ms.max(now_ms + DIAL_AGAIN_MS);
+        };
+
+        while let Some(message) = wire.receive(now_ms) {
+            let effect = session.take(message, now);
+            self.check(effect.unwrap_or_else(|error| panic!("{}: {error}", self.node)));
+        }
+        while wire.has_room() {
+            if let Some(from) = session.wants_events(now) {
+                session.add_items(self.records(from));
+            }
+            let Some(message) = session.next(now) else {
+                break;
+            };
+            wire.send(message, now_ms);
+        }
+
+        // The collector answers at once.
+        let mut next_ms = if wire.deliver(now_ms) {
+            now_ms + 1
+        } else {
+            let wakes_ms = u64::try_from(session.wakes_at().as_millis()).unwrap();
+            let wakes_ms = wakes_ms.min(wire.next_arrival_ms());
+            // What is overdue waits for room on the wire.
+            if wakes_ms > now_ms {
+                wakes_ms
+            } else {
+                now_ms + DIAL_AGAIN_MS
+            }
+        };
+        next_ms = next_ms.min(wire.ends_at_ms);
+        self.stream = Some((session, wire));
+        next_ms
+    }
+
+    fn dial(&mut self, site: &Simulator, collector: &Collector) {
+        let Some(connection) = collector.connect(self.node) else {
+            return;
+        };
+        let hello = v1::Hello {
             cluster: Some(v1::Cluster {
-                id: self.cluster.to_string(),
-                name: "lab".to_owned(),
+                id: CLUSTER_ID.to_owned(),
+                name: CLUSTER_NAME.to_owned(),
             }),
-            node: node_name(self.id).to_string(),
+            node: self.node.to_string(),
             agent: Some(v1::Software {
                 version: VERSION.to_owned(),
                 capabilities: Vec::new(),
             }),
-            boot_id: format!("00000000-0000-4000-8000-{:012}", self.id),
-            spool_id: vec![1; 16],
-            spool_first: 1,
-            spool_next: 1,
-            authority: (self.id <= self.scenario.contesting_nodes).then_some(rival),
-            instance: vec![1],
-            ..v1::Hello::default()
+            boot_id: site.boot_id(self.node),
+            spool_id: vec![u8::try_from(self.node.0).unwrap(); 16],
+            spool_first: self.first_number(),
+            spool_next: self.next_number(),
+            authority: self.rival.clone(),
+            instance: self.instance.to_le_bytes().to_vec(),
+            trust: Vec::new(),
+        };
+
+        let mut session = Session::new(hello, self.clock(site));
+        for (fact, _) in self.facts.values() {
+            session.update_fact(Arc::clone(fact));
+        }
+        self.stream = Some((session, Wire::new(connection, self.max_delay_ms)));
+        self.streams += 1;
+    }
+
+    /// Checks that the collector never acknowledges too much, and never forgets what it has.
+    fn check(&mut self, effect: Option<Effect>) {
+        match effect {
+            Some(Effect::Kept { up_to }) => {
+                assert!(up_to < self.next_number());
+                self.acknowledged = self.acknowledged.max(up_to);
+            }
+            Some(Effect::Welcomed(welcome)) => {
+                let (node, acknowledged) = (self.node, self.acknowledged);
+                let kept = welcome.events_kept_up_to;
+                assert!(
+                    kept >= acknowledged,
+                    "{node}: {acknowledged} were acknowledged, and {kept} are kept"
+                );
+            }
+            _ => {}
         }
     }
 
-    fn heartbeat(&self, number: u64, revision: u64) -> v1::Heartbeat {
-        let families = [
-            v1::Family::Corosync,
-            v1::Family::CorosyncConf,
-            v1::Family::Bonds,
-        ];
-        // Like a real agent, only every fifth heartbeat says that the facts were read again.
-        let families = families.into_iter().filter(|_| number.is_multiple_of(5));
-        let (aged, age_s) = families.map(|family| (i32::from(family), 0)).unzip();
-        v1::Heartbeat {
-            number,
-            revision,
-            unix_ms: self.timeline.unix_ms(),
-            round_trip_us: 500,
-            aged,
-            age_s,
-            ..v1::Heartbeat::default()
+    fn next_number(&self) -> u64 {
+        self.events.len() as u64 + 1
+    }
+
+    fn first_number(&self) -> u64 {
+        1 + self.acknowledged.saturating_sub(RETAINED_AFTER_ACK)
+    }
+
+    fn records(&self, from: u64) -> Vec<SpoolItem> {
+        let first = self.first_number();
+        let mut items = Vec::new();
+        if from < first {
+            items.push(SpoolItem::Missing {
+                from,
+                to: first - 1,
+                count: first - from,
+            });
         }
-    }
-
-    fn facts(&self) -> Vec<v1::Fact> {
-        let fact = |family: v1::Family, json: serde_json::Result<String>| v1::Fact {
-            family: family.into(),
-            read_at_boottime_ms: UPTIME_MS + self.timeline.now_ms(),
-            state: Some(v1::fact::State::Known(v1::Known {
-                json: json.unwrap(),
-                at_unix_ms: self.timeline.unix_ms(),
-                problems: Vec::new(),
-            })),
-        };
-        vec![
-            fact(
-                v1::Family::Corosync,
-                serde_json::to_string(&self.corosync()),
-            ),
-            fact(
-                v1::Family::CorosyncConf,
-                serde_json::to_string(&self.conf()),
-            ),
-            fact(v1::Family::Bonds, serde_json::to_string(&self.bonds())),
-        ]
-    }
-
-    fn corosync(&self) -> Corosync {
-        let (nodes, is_alone) = (self.scenario.nodes, self.is_alone());
-        let member = |id: u32| Member {
-            node_id: id,
-            votes: Some(1),
-            name: Some(node_name(id).to_string()),
-            local: Some(id == self.id),
-            ..Member::default()
-        };
-        let peer = |node_id| LinkPeer {
-            node_id,
-            connected: Some(!is_alone),
-            ..LinkPeer::default()
-        };
-        let members = (1..=nodes).filter(|id| *id == self.id || !is_alone);
-        Corosync {
-            cluster_name: Some("lab".to_owned()),
-            config_version: Some(8),
-            quorate: Some(!is_alone),
-            node_id: Some(self.id),
-            expected_votes: Some(nodes),
-            highest_expected: Some(nodes),
-            total_votes: Some(if is_alone { 1 } else { nodes }),
-            quorum: Some(nodes / 2 + 1),
-            members: Some(members.map(member).collect()),
-            links: Some(vec![LinkStatus {
-                link: 0,
-                address: Some(format!("10.0.0.{}", self.id)),
-                peers: Some((1..=nodes).filter(|id| *id != self.id).map(peer).collect()),
-            }]),
-            ..Corosync::default()
+        for number in (from.max(first)..self.next_number()).take(READ_AT_ONCE) {
+            items.push(SpoolItem::Record(Record {
+                number,
+                kind: RecordKind::Change,
+                cursor: None,
+                json: self.events[number as usize - 1].clone(),
+            }));
         }
-    }
-
-    fn conf(&self) -> CorosyncConfFiles {
-        let (version, ids) = match self.lie() {
-            Some(Lie::BogusNodelist) => (99, self.id..=self.id + 5),
-            _ => (8, 1..=self.scenario.nodes),
-        };
-        let node = |id| ConfNode {
-            name: Some(node_name(id).to_string()),
-            node_id: Some(id),
-            votes: Some(1),
-            addresses: [(0, format!("10.0.0.{id}"))].into(),
-        };
-        let mut conf = CorosyncConf {
-            nodes: ids.map(node).collect(),
-            ..CorosyncConf::default()
-        };
-        conf.totem.cluster_name = Some("lab".to_owned());
-        conf.totem.config_version = Some(version);
-        conf.quorum.provider = Some("corosync_votequorum".to_owned());
-        CorosyncConfFiles {
-            cluster: Some(conf.clone()),
-            local: Some(conf),
-            start: Some(facts::corosync_conf::NextStart::default()),
-        }
-    }
-
-    /// Returns bonds without link monitoring, each of which is a weak point.
-    fn bonds(&self) -> Vec<serde_json::Value> {
-        let count = match self.lie() {
-            Some(Lie::Flood) => 2_100,
-            _ => 0,
-        };
-        let port = |name: String| json!({"name": name, "speed_unknown": false});
-        let bond = |number| {
-            let ports = ["a", "b"].map(|side| port(format!("{side}{number}")));
-            json!({"name": format!("bond{number}"), "mii_polling_ms": 0, "slaves": ports})
-        };
-        (0..count).map(bond).collect()
+        items
     }
 }

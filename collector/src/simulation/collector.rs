@@ -1,169 +1,242 @@
-//! Runs the collector's keeper and delivery against a simulated webhook.
+//! The simulated collector: the real keeper and delivery, on a runtime whose clock is paused.
 
-use std::cell::RefCell;
-use std::ops::Range;
 use std::path::Path;
-use std::rc::Rc;
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Duration;
 
 use facts::identity::ClusterId;
-use model::rule::corosync_quorum_lost::RULE;
+use facts::name::NodeName;
+use prost::Message as _;
+use proto::v1;
 use serde_json::Value;
+use site::{Node, Site, without_prefix};
+use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, watch};
 
-use super::agent::{Agent, VERSION, node_name};
-use super::scenario::{ReceiverFault, Scenario, Timeline};
-use super::store::FailingStore;
+use super::faults::{Faults, ReceiverFault, Timeline};
+use super::store::{FailingStore, Log, Observation};
+use super::{CLUSTER_ID, CLUSTER_NAME, VERSION};
 use crate::clusters::keepers::Keepers;
 use crate::config::Config;
-use crate::keeper::CollectorRole;
-use crate::keeper::handle::SIMULATED_WALL_CLOCK;
-use crate::ledger::testing::{Faults, Memory};
+use crate::declarations::Declarations;
+use crate::keeper::handle::{Keeper, ToAgent, agent_channel};
+use crate::keeper::intake::Intake;
+use crate::keeper::{CollectorRole, hello};
+use crate::ledger::testing::Memory;
 use crate::notify::{ChatAnswer, DeliveryService, HttpRequest, SIMULATED_SERVER, Transport};
+use crate::wall_clock;
 
-const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
-const CONFIG: &str = "[[receiver.webhook]]\nname = 'ops'\nurl = 'http://ops.example/hook'\n";
+const COLLECTOR_ID: &str = "11111111-6a36-4d0a-9f3c-0c6f7f1e2d3c";
+const CONFIG: &str = "
+alerts.weekly = false
+[[receiver.webhook]]
+name = 'chat'
+url = 'http://chat.example/hook'
+changes = true
+";
+const HTTP_TIME: Duration = Duration::from_millis(53);
 const HTTP_TIMEOUT: Duration = Duration::from_secs(10);
+/// The number of messages that the collector's socket holds.
+const SOCKET_MESSAGES: usize = 4;
 
 /// Shared, because loading the CA certificates takes longer than a scenario.
 static TRANSPORT: LazyLock<Transport> = LazyLock::new(|| Transport::new().unwrap());
 
-/// A message that the webhook accepted.
-#[derive(Debug, Clone)]
-pub(super) struct Received {
-    pub(super) at_ms: u64,
-    pub(super) thread: String,
-    pub(super) is_about_quorum: bool,
-    pub(super) is_end: bool,
-    pub(super) is_recorded: bool,
-    #[expect(dead_code, reason = "shown when a seed fails")]
-    summary: String,
+pub(super) struct Collector {
+    config: Arc<Config>,
+    nodes: Vec<NodeName>,
+    faults: Faults,
+    /// The content of the store, which outlives a crash.
+    pub(super) ledger: Arc<Memory>,
+    pub(super) log: Log,
+    run: Option<Run>,
 }
 
-impl Received {
-    fn parse(at_ms: u64, body: &str) -> Self {
-        let body: Value = serde_json::from_str(body).unwrap();
+/// The collector's process, from a start to a crash.
+struct Run {
+    runtime: Runtime,
+    timeline: Timeline,
+    /// Set once the start is complete, which can wait for the store.
+    keeper: Arc<OnceLock<Keeper>>,
+}
+
+/// The agent's end of a stream.
+pub(super) struct Connection {
+    pub(super) to_collector: mpsc::Sender<v1::AgentMessage>,
+    pub(super) from_collector: mpsc::Receiver<ToAgent>,
+}
+
+pub(super) fn cluster_id() -> ClusterId {
+    ClusterId::new(CLUSTER_ID).unwrap()
+}
+
+pub(super) fn node_name(node: Node) -> NodeName {
+    NodeName::new(node.to_string()).unwrap()
+}
+
+impl Collector {
+    pub(super) fn new(site: &Site, faults: Faults, seed: u64) -> Self {
+        let text = CONFIG.to_owned() + &site.switch_declarations() + &qdevice_declaration(site);
+        let config = config_file::parse(Path::new("collector.toml"), &text).unwrap();
         Self {
-            at_ms,
-            thread: body["thread"].to_string(),
-            is_about_quorum: body["incident"]["rule"] == RULE.name,
-            is_end: body["kind"] == "over" || body["kind"] == "joined",
-            is_recorded: body["recorded"] == true,
-            summary: body["summary"].to_string(),
+            config: Arc::new(config),
+            nodes: site.nodes().map(node_name).collect(),
+            faults,
+            ledger: Arc::new(Memory::nasty(seed, Default::default())),
+            log: Log::default(),
+            run: None,
         }
     }
 
-    pub(super) fn is_resolution(&self) -> bool {
-        self.is_about_quorum && self.is_end
+    pub(super) fn declarations(&self) -> Declarations {
+        self.config.declarations()
     }
-}
 
-type Inbox = Rc<RefCell<Vec<Received>>>;
-
-/// Runs a scenario until `end_ms`, or until `is_done` for the time and the messages so far.
-pub(super) fn simulate(
-    scenario: &Scenario,
-    end_ms: u64,
-    is_done: impl Fn(u64, &[Received]) -> bool,
-) -> Vec<Received> {
-    // For the jitter of retries.
-    fastrand::seed(scenario.seed);
-    let origin_unix_ms = jiff::Timestamp::now().as_millisecond();
-    let content = Arc::new(Memory::nasty(scenario.seed, Faults::default()));
-    let inbox = Inbox::default();
-    for Range { start, end } in scenario.runs() {
-        // Dropping the runtime kills all of the collector's tasks, as a crash does.
-        let mut runtime = tokio::runtime::Builder::new_current_thread();
-        let runtime = runtime.enable_time().start_paused(true).build().unwrap();
-        runtime.block_on(async {
-            let timeline = Timeline {
-                start: tokio::time::Instant::now(),
-                start_ms: start,
-                origin_unix_ms,
-            };
-            install(scenario, timeline, &inbox);
-            tokio::spawn(collector(scenario.clone(), timeline, Arc::clone(&content)));
-            let end_ms = end.min(end_ms);
-            while timeline.now_ms() < end_ms && !is_done(timeline.now_ms(), &inbox.borrow()) {
-                let next_ms = end_ms.min(timeline.now_ms() + 1_000);
-                timeline.sleep_until(next_ms).await;
-            }
-        });
-        content.power_cut();
+    pub(super) fn is_running(&self) -> bool {
+        self.run.is_some()
     }
-    SIMULATED_WALL_CLOCK.set(None);
-    SIMULATED_SERVER.set(None);
-    inbox.take()
-}
 
-/// Replaces the wall clock and the network of this thread.
-fn install(scenario: &Scenario, timeline: Timeline, inbox: &Inbox) {
-    let (receiver, scenario) = (scenario.receiver.clone(), scenario.clone());
-    SIMULATED_WALL_CLOCK.set(Some(Box::new(move || {
-        timeline.unix_ms() + scenario.clock_error_ms(timeline.now_ms())
-    })));
-    let inbox = Rc::clone(inbox);
-    SIMULATED_SERVER.set(Some(Box::new(move |request: &HttpRequest| {
-        let now_ms = timeline.now_ms();
-        let fault = receiver.as_ref();
-        let fault = fault.filter(|(_, during)| during.contains(&now_ms));
-        let mut answer = ChatAnswer::default();
-        let status = match fault.map(|(fault, _)| *fault) {
-            None => {
-                let message = Received::parse(now_ms, &request.body);
-                inbox.borrow_mut().push(message);
-                200
-            }
-            Some(ReceiverFault::RateLimited(seconds)) => {
-                answer
-                    .headers
-                    .insert("retry-after".to_owned(), seconds.to_string());
-                429
-            }
-            Some(ReceiverFault::Unavailable) => 503,
-            Some(ReceiverFault::ConnectionRefused) => {
-                return (Duration::ZERO, Err("no connection".to_owned()));
-            }
-            Some(ReceiverFault::Hangs) => return (HTTP_TIMEOUT, Err("timed out".to_owned())),
+    pub(super) fn start(&mut self, now_ms: u64) {
+        let mut builder = Builder::new_current_thread();
+        let runtime = builder.enable_time().start_paused(true).build().unwrap();
+        let timeline = Timeline {
+            start: runtime.block_on(async { tokio::time::Instant::now() }),
+            start_ms: now_ms,
         };
-        (
-            Duration::from_millis(53),
-            Ok(ChatAnswer { status, ..answer }),
-        )
-    })));
+        self.replace_clock_and_network(timeline);
+
+        let store = FailingStore {
+            fault: self.faults.store.clone(),
+            timeline,
+            content: Arc::clone(&self.ledger),
+            replacement: Memory::new(),
+            log: self.log.clone(),
+        };
+        let keeper = Arc::new(OnceLock::new());
+        let (config, nodes) = (Arc::clone(&self.config), self.nodes.clone());
+        runtime.spawn(serve(store, config, nodes, Arc::clone(&keeper)));
+        self.run = Some(Run {
+            runtime,
+            timeline,
+            keeper,
+        });
+    }
+
+    /// Kills all of the collector's tasks at once.
+    pub(super) fn crash(&mut self) {
+        self.run = None;
+        wall_clock::SIMULATED.set(None);
+        SIMULATED_SERVER.set(None);
+    }
+
+    pub(super) fn run_until(&self, at_ms: u64) {
+        if let Some(run) = &self.run {
+            run.runtime.block_on(run.timeline.sleep_until(at_ms));
+        }
+    }
+
+    pub(super) fn keeper(&self) -> Option<&Keeper> {
+        self.run.as_ref()?.keeper.get()
+    }
+
+    /// Waits for a request to the keeper that takes no time.
+    pub(super) fn ask<T>(&self, request: impl AsyncFnOnce(&Keeper) -> T) -> T {
+        let run = self.run.as_ref().unwrap();
+        run.runtime.block_on(request(run.keeper.get().unwrap()))
+    }
+
+    /// Runs a task beside the keeper, until it ends or the collector crashes.
+    pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.run.as_ref().unwrap().runtime.spawn(task);
+    }
+
+    /// Accepts a connection from a node, unless the collector is down.
+    pub(super) fn connect(&self, node: Node) -> Option<Connection> {
+        let keeper = self.keeper()?.clone();
+        let (to_collector, messages) = mpsc::channel(SOCKET_MESSAGES);
+        let (to_agent, from_collector) = agent_channel();
+        self.spawn(read_stream(keeper, node_name(node), messages, to_agent));
+        Some(Connection {
+            to_collector,
+            from_collector,
+        })
+    }
+
+    fn replace_clock_and_network(&self, timeline: Timeline) {
+        let faults = self.faults.clone();
+        wall_clock::SIMULATED.set(Some(Box::new(move || faults.unix_ms(timeline.now_ms()))));
+
+        let (faults, log) = (self.faults.clone(), self.log.clone());
+        SIMULATED_SERVER.set(Some(Box::new(move |request: &HttpRequest| {
+            let now_ms = timeline.now_ms();
+            let fault = faults.of_receiver(now_ms);
+            if fault.is_none() {
+                let body: Value = serde_json::from_str(&request.body).unwrap();
+                log.push(now_ms, Observation::Message(body));
+            }
+            answer_of_receiver(fault)
+        })));
+    }
 }
 
-/// Starts the parts in the order of `quorate-collector run`, and then the agents.
-async fn collector(scenario: Scenario, timeline: Timeline, content: Arc<Memory>) {
-    let store = FailingStore {
-        scenario: scenario.clone(),
-        timeline,
-        content,
-        replacement: Memory::new(),
+impl Drop for Collector {
+    fn drop(&mut self) {
+        self.crash();
+    }
+}
+
+/// Declares where corosync-qnetd runs, as an administrator would.
+fn qdevice_declaration(site: &Site) -> String {
+    let Some(qnetd) = &site.qnetd else {
+        return String::new();
     };
-    let own = |_: &ClusterId| CollectorRole {
-        collector: "11111111-6a36-4d0a-9f3c-0c6f7f1e2d3c".to_owned(),
+    let mut guests = site.guests().into_iter();
+    let guest = guests.find(|guest| without_prefix(&guest.address) == qnetd);
+    let place = guest.map_or("external".to_owned(), |guest| guest.node.to_string());
+    format!("[[dependency]]\nservice = 'qdevice'\non = '{place}'\n")
+}
+
+fn answer_of_receiver(fault: Option<ReceiverFault>) -> (Duration, Result<ChatAnswer, String>) {
+    let mut answer = ChatAnswer::default();
+    answer.status = match fault {
+        None => 200,
+        Some(ReceiverFault::RateLimited(seconds)) => {
+            let name = "retry-after".to_owned();
+            answer.headers.insert(name, seconds.to_string());
+            429
+        }
+        Some(ReceiverFault::Unavailable) => 503,
+        Some(ReceiverFault::ConnectionRefused) => {
+            return (Duration::ZERO, Err("no connection".to_owned()));
+        }
+        Some(ReceiverFault::Hangs) => return (HTTP_TIMEOUT, Err("timed out".to_owned())),
+    };
+    (HTTP_TIME, Ok(answer))
+}
+
+/// Starts the parts in the order of `quorate-collector run`.
+async fn serve(
+    store: FailingStore,
+    config: Arc<Config>,
+    nodes: Vec<NodeName>,
+    started: Arc<OnceLock<Keeper>>,
+) {
+    let role = |_: &ClusterId| CollectorRole {
+        collector: COLLECTOR_ID.to_owned(),
         epoch: 1,
         member_epoch: None,
     };
     let writer = fastrand::u64(1..);
-    let keepers = Arc::new(Keepers::new(Arc::new(store), None, VERSION, writer, own));
-    let cluster = ClusterId::new(CLUSTER).unwrap();
-    let keeper = keepers.keeper(&cluster).await.unwrap();
-    keeper.called("lab".to_owned()).await;
-    for id in 1..=scenario.nodes {
-        keeper.enrolled(node_name(id)).await;
-        let agent = Agent {
-            id,
-            cluster: cluster.clone(),
-            scenario: scenario.clone(),
-            timeline,
-            keeper: keeper.clone(),
-        };
-        tokio::spawn(agent.run());
+    let keepers = Keepers::new(Arc::new(store), None, VERSION, writer, role);
+    let keepers = Arc::new(keepers.declaring(config.declarations()));
+
+    let keeper = keepers.keeper(&cluster_id()).await.unwrap();
+    keeper.called(CLUSTER_NAME.to_owned()).await;
+    for node in nodes {
+        keeper.enrolled(node).await;
     }
-    let config: Config = config_file::parse(Path::new("collector.toml"), CONFIG).unwrap();
+    started.set(keeper).unwrap();
+
     let (configs, configured) = mpsc::channel(1);
     configs.send(config.orders()).await.unwrap();
     let can_write = watch::Sender::new(true);
@@ -174,8 +247,36 @@ async fn collector(scenario: Scenario, timeline: Timeline, content: Arc<Memory>)
         can_write: can_write.subscribe(),
         has_reload_failed: watch::channel(false).1,
         state_dir: None,
-        collector_id: own(&cluster).collector,
+        collector_id: COLLECTOR_ID.to_owned(),
         member: String::new(),
     };
     delivery.run(configured).await;
+}
+
+/// Passes an agent's messages to the keeper, like the gRPC service.
+async fn read_stream(
+    keeper: Keeper,
+    node: NodeName,
+    mut messages: mpsc::Receiver<v1::AgentMessage>,
+    to_agent: mpsc::Sender<ToAgent>,
+) {
+    let Some(first) = messages.recv().await else {
+        return;
+    };
+    let greeting = hello::check(first, &cluster_id(), &node, VERSION).unwrap();
+    let mut intake = Intake::new(greeting.version.clone(), greeting.spool);
+    let Some(mailbox) = keeper.open(greeting, to_agent).await else {
+        return;
+    };
+
+    while let Some(message) = messages.recv().await {
+        let bytes = message.encoded_len();
+        let arrived = match intake.take(message, keeper.now()) {
+            Ok(arrived) => arrived,
+            Err(refusal) => return mailbox.end((&refusal).into()).await,
+        };
+        if !mailbox.send(arrived, bytes).await {
+            return;
+        }
+    }
 }

@@ -1,165 +1,102 @@
-//! Simulates a loss of quorum while store, clock, receiver and agents fail, and checks that the alert
-//! arrives and is resolved.
+//! A simulated site with its agents and its collector, in virtual time.
 //!
-//! Keeper, rules, alert logic and delivery are the real ones, in virtual time. A seed decides the
-//! [`Scenario`]. `QUORATE_SEEDS=1 QUORATE_SEED=N cargo test -p quorate-collector --lib alert_always`
-//! reruns one seed; `cargo xtask gather alerts` runs more.
+//! The agents' sessions, the keeper, the rules, the alerts and their delivery are the real ones. The
+//! nodes (`site::Simulator`), the connections, the store and the receiver are simulated, and can fail.
+//! Three kinds of test use this:
+//!
+//! - [`stories`] play scripted faults, and compare all that Quorate says with a transcript;
+//! - [`alerts`] checks that an alert arrives while store, clock, receiver and agents fail;
+//! - [`events`] checks that no event, incident or lease is lost while programs and connections fail.
 
 mod agent;
+mod alerts;
 mod collector;
-mod scenario;
+mod events;
+mod faults;
 mod store;
+mod stories;
+mod wire;
 
-use std::collections::{BTreeMap, BTreeSet};
+use facts::corosync_conf::CorosyncConf;
+use site::{Node, Simulator, Site};
 
-use collector::{Received, simulate};
-use scenario::{Lie, Scenario, StoreFault};
+use self::agent::Agent;
+use self::collector::Collector;
+use self::faults::Faults;
 
-/// The time from a report, or from the receiver's return, to the alert.
-const ALERT_WITHIN_MS: u64 = 15_000;
-/// An incident closes after 30 s of calm.
-const RESOLVED_WITHIN_MS: u64 = 30_000 + ALERT_WITHIN_MS;
+const CLUSTER_ID: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
+const CLUSTER_NAME: &str = "pve";
+const VERSION: &str = "0.1.0";
+/// The true time at the start: 2027-01-15 08:00 UTC.
+const START_UNIX_MS: i64 = 1_800_000_000_000;
 
-fn setting(variable: &str, default: u64) -> u64 {
-    std::env::var(variable).map_or(default, |number| number.parse().unwrap())
+struct Simulation {
+    site: Simulator,
+    agents: Vec<Agent>,
+    collector: Collector,
 }
 
-/// The latest time for the first message: that of the first collector run which lasts long enough.
-fn alert_deadline_ms(scenario: &Scenario) -> u64 {
-    let deadline = |run: &std::ops::Range<u64>| {
-        let due_ms = scenario.loss.start.max(run.start);
-        let deadline_ms = scenario.deadline_ms(due_ms, ALERT_WITHIN_MS);
-        (deadline_ms < run.end).then_some(deadline_ms)
+impl Simulation {
+    /// Starts the collector of a site. `seed` decides all that is random.
+    fn new(site: Site, faults: Faults, seed: u64) -> Self {
+        // The store's delays and the jitter of retries use the thread's generator too.
+        fastrand::seed(seed);
+        let mut collector = Collector::new(&site, faults, seed);
+        collector.start(0);
+        Self {
+            agents: site.nodes().map(Agent::new).collect(),
+            site: Simulator::new(site, CLUSTER_NAME, START_UNIX_MS).unwrap(),
+            collector,
+        }
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.site.now_ms()
+    }
+
+    fn agent(&mut self, node: Node) -> &mut Agent {
+        &mut self.agents[node.0 - 1]
+    }
+
+    fn advance(&mut self, ms: u64) {
+        self.advance_to(self.now_ms() + ms);
+    }
+
+    /// Goes from each moment at which the site or an agent has something to do to the next.
+    fn advance_to(&mut self, end_ms: u64) {
+        while self.now_ms() < end_ms {
+            let mut next_ms = end_ms.min(self.site.next_change_ms());
+            for agent in &mut self.agents {
+                next_ms = next_ms.min(agent.step(&self.site, &self.collector));
+            }
+
+            let next_ms = next_ms.max(self.now_ms() + 1);
+            self.collector.run_until(next_ms);
+            self.site.advance_to(next_ms).unwrap();
+        }
+    }
+}
+
+fn corosync_conf(site: &Simulator, node: Node) -> CorosyncConf {
+    let report = site.report(node).unwrap();
+    report
+        .corosync_conf
+        .known()
+        .unwrap()
+        .cluster
+        .clone()
+        .unwrap()
+}
+
+/// Returns the seeds that `QUORATE_SEED` and `QUORATE_SEEDS` name. By default there are `few`, or
+/// `many` with `QUORATE_LONG`.
+fn seeds(few: u64, many: u64) -> std::ops::Range<u64> {
+    let number = |variable| {
+        std::env::var(variable)
+            .ok()
+            .map(|text| text.parse().unwrap())
     };
-    scenario.runs().iter().find_map(deadline).unwrap()
-}
-
-fn resolved_deadline_ms(scenario: &Scenario) -> u64 {
-    let mut over_ms = scenario.loss.end.max(scenario.last_start_ms());
-    // A restarted collector learns of earlier alerts only from the store.
-    if let (Some(_), Some(back_ms)) = (&scenario.downtime, scenario.store_back_ms()) {
-        over_ms = over_ms.max(back_ms);
-    }
-    scenario.deadline_ms(over_ms, RESOLVED_WITHIN_MS)
-}
-
-/// Returns the threads about the loss of quorum that the collector still has to resolve, or `None` if
-/// there was no alert. It cannot resolve a thread that a restart has wiped out.
-fn unresolved<'a>(scenario: &Scenario, received: &'a [Received]) -> Option<BTreeSet<&'a str>> {
-    received.iter().find(|message| message.is_about_quorum)?;
-    let is_stored = scenario.store.is_none() || scenario.store_back_ms().is_some();
-    let mut open = BTreeSet::new();
-    for message in received {
-        let is_known =
-            message.at_ms >= scenario.last_start_ms() || (message.is_recorded && is_stored);
-        if message.is_end {
-            open.remove(message.thread.as_str());
-        } else if message.is_about_quorum && is_known {
-            open.insert(message.thread.as_str());
-        }
-    }
-    Some(open)
-}
-
-fn run(scenario: &Scenario) -> Vec<Received> {
-    let end_ms = resolved_deadline_ms(scenario);
-    simulate(scenario, end_ms, |now_ms, received| {
-        now_ms > scenario.loss.end
-            && received.iter().any(Received::is_resolution)
-            && unresolved(scenario, received).is_some_and(|open| open.is_empty())
-    })
-}
-
-fn check(scenario: &Scenario, received: &[Received]) -> Result<(), String> {
-    let deadline_ms = alert_deadline_ms(scenario);
-    let first = received.iter().find(|message| message.is_about_quorum);
-    if first.is_none_or(|first| !(scenario.loss.start..=deadline_ms).contains(&first.at_ms)) {
-        return Err(format!("no alert between the loss and {deadline_ms} ms"));
-    }
-    let Some(resolution) = received.iter().find(|message| message.is_resolution()) else {
-        return Err("no RESOLVED".to_owned());
-    };
-    if resolution.at_ms < scenario.loss.end {
-        return Err("RESOLVED before quorum was back".to_owned());
-    }
-    match unresolved(scenario, received).unwrap_or_default() {
-        open if open.is_empty() => Ok(()),
-        open => Err(format!("no RESOLVED in {open:?}")),
-    }
-}
-
-#[track_caller]
-fn assert_holds(scenarios: impl Iterator<Item = Scenario>) {
-    let mut failures = Vec::new();
-    for scenario in scenarios {
-        let received = run(&scenario);
-        if let Err(why) = check(&scenario, &received) {
-            let lines = received.iter().map(|message| format!("\n  {message:?}"));
-            failures.push(format!("{why}: {scenario:?}{}", String::from_iter(lines)));
-        }
-    }
-    let count = failures.len();
-    failures.truncate(10);
-    assert!(count == 0, "{count} seeds fail:\n{}", failures.join("\n"));
-}
-
-#[test]
-fn alert_always_arrives_and_is_resolved() {
-    let default_seeds = std::env::var_os("QUORATE_QUICK").map_or(200, |_| 100);
-    let (first, count) = (
-        setting("QUORATE_SEED", 1),
-        setting("QUORATE_SEEDS", default_seeds),
-    );
-    let mut counts = BTreeMap::<&str, u64>::new();
-    assert_holds((first..first + count).map(Scenario::new).inspect(|one| {
-        let is_lost = matches!(one.store, Some((StoreFault::Lost, _)));
-        for (fault, is_drawn) in [
-            ("failing stores", one.store.is_some() && !is_lost),
-            ("lost ledgers", is_lost),
-            ("clock jumps", !one.jumps.is_empty()),
-            ("failing receivers", one.receiver.is_some()),
-            ("lying agents", one.lie.is_some()),
-            ("second collectors", one.contesting_nodes > 0),
-            ("restarts", one.downtime.is_some()),
-        ] {
-            *counts.entry(fault).or_default() += u64::from(is_drawn);
-        }
-    }));
-    assert!(count < 100 || counts.values().all(|count| *count > 0));
-    let counts = counts
-        .iter()
-        .map(|(fault, count)| format!("{count} {fault}"));
-    println!("{count} seeds: {}", Vec::from_iter(counts).join(", "));
-}
-
-/// A flood is expensive, so few seeds have one.
-#[test]
-fn alert_arrives_despite_a_flood() {
-    let scenarios = (1..).map(Scenario::new);
-    let floods = scenarios.filter(|scenario| scenario.lie == Some(Lie::Flood));
-    assert_holds(floods.take(1));
-}
-
-#[test]
-fn same_seed_gives_same_messages() {
-    for seed in 1..=10 {
-        let times = || {
-            let received = run(&Scenario::new(seed));
-            Vec::from_iter(received.into_iter().map(|one| (one.at_ms, one.is_end)))
-        };
-        let (one, other) = (times(), times());
-        // The seed does not reach `select!`, which takes simultaneous events in random order. The
-        // rules then run one turn earlier or later, a millisecond or two.
-        let is_alike = |(a, b): (&(u64, bool), &(u64, bool))| a.0.abs_diff(b.0) <= 2 && a.1 == b.1;
-        let is_same = one.len() == other.len() && one.iter().zip(&other).all(is_alike);
-        assert!(is_same, "seed {seed}: {one:?} and {other:?}");
-    }
-}
-
-/// The loss is first reported for one node, and for the cluster once the dead node is silent.
-#[test]
-fn stale_report_beside_a_dead_node_does_not_delay_the_alert() {
-    let scenario = Scenario::new(2570);
-    assert!(scenario.nodes_die && scenario.lie == Some(Lie::RepeatsHealthyReport));
-    assert_holds([scenario].into_iter());
+    let usual = std::env::var_os("QUORATE_LONG").map_or(few, |_| many);
+    let first = number("QUORATE_SEED").unwrap_or(1);
+    first..first + number("QUORATE_SEEDS").unwrap_or(usual)
 }

@@ -1,10 +1,11 @@
-//! A ledger in memory that fails as the scenario says.
+//! A ledger in memory that can fail, and the log of what the collector has stored and sent.
 
-use std::sync::Arc;
+use std::ops::Range;
+use std::sync::{Arc, Mutex};
 
 use facts::identity::ClusterId;
 
-use super::scenario::{Scenario, StoreFault, Timeline};
+use super::faults::{StoreFault, Timeline};
 use crate::ledger::decision::{Decision, KeptEvent, KeptStep, LedgerRecord, Revision};
 use crate::ledger::testing::{Faults, Memory};
 use crate::ledger::{
@@ -21,13 +22,45 @@ const FLAKY: Faults = Faults {
     unreadable: 200,
 };
 
+const ERRATIC: Faults = Faults {
+    conflict: 50,
+    unknown_done: 80,
+    unknown_lost: 80,
+    unknown_late: 80,
+    not_leader: 0,
+    unreadable: 80,
+};
+const SLOWEST_ERRATIC_MS: u64 = 2_000;
+
+pub(super) enum Observation {
+    /// The store has confirmed a decision.
+    Stored(Arc<Decision>),
+    /// The receiver has accepted a message.
+    Message(serde_json::Value),
+}
+
+/// The observations that nobody has taken yet, with their times. Clones share them.
+#[derive(Clone, Default)]
+pub(super) struct Log(Arc<Mutex<Vec<(u64, Observation)>>>);
+
+impl Log {
+    pub(super) fn push(&self, at_ms: u64, observation: Observation) {
+        self.0.lock().unwrap().push((at_ms, observation));
+    }
+
+    pub(super) fn take(&self) -> Vec<(u64, Observation)> {
+        std::mem::take(&mut self.0.lock().unwrap())
+    }
+}
+
 pub(super) struct FailingStore {
-    pub(super) scenario: Scenario,
+    pub(super) fault: Option<(StoreFault, Range<u64>)>,
     pub(super) timeline: Timeline,
     /// Outlives the collector.
     pub(super) content: Arc<Memory>,
     /// Takes the place of a ledger that is lost.
     pub(super) replacement: Memory,
+    pub(super) log: Log,
 }
 
 impl FailingStore {
@@ -35,7 +68,7 @@ impl FailingStore {
     async fn reach(&self, is_write: bool) -> Result<&Memory, LedgerError> {
         let now_ms = self.timeline.now_ms();
         self.content.set_faults(Faults::default());
-        let store = self.scenario.store.as_ref();
+        let store = self.fault.as_ref();
         let Some((fault, during)) = store.filter(|(_, during)| during.start <= now_ms) else {
             return Ok(&self.content);
         };
@@ -50,6 +83,12 @@ impl FailingStore {
             StoreFault::Hangs => self.timeline.sleep_until(during.end).await,
             StoreFault::Slow(delay_ms) => self.timeline.sleep_until(now_ms + delay_ms).await,
             StoreFault::Flaky => self.content.set_faults(FLAKY),
+            StoreFault::Erratic if now_ms == self.timeline.start_ms => {}
+            StoreFault::Erratic => {
+                let delay_ms = fastrand::u64(0..=SLOWEST_ERRATIC_MS);
+                self.timeline.sleep_until(now_ms + delay_ms).await;
+                self.content.set_faults(ERRATIC);
+            }
         }
         Ok(&self.content)
     }
@@ -64,12 +103,17 @@ impl Ledger for FailingStore {
         epoch: u64,
         decision: Arc<Decision>,
     ) -> AppendOutcome {
-        match self.reach(true).await {
+        let outcome = match self.reach(true).await {
             Ok(ledger) => ledger.append_now(cluster, expected, epoch, &decision),
             Err(error) => AppendOutcome::Unknown {
                 why: error.to_string(),
             },
+        };
+        if matches!(outcome, AppendOutcome::Ok(_)) {
+            let now_ms = self.timeline.now_ms();
+            self.log.push(now_ms, Observation::Stored(decision));
         }
+        outcome
     }
 
     async fn read(

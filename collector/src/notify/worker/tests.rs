@@ -159,7 +159,7 @@ fn step(id: MessageId, (_, incident, kind, severity): Pending) -> AlertStep {
             incident,
             severity,
             text: format!("text {id}").into(),
-            at_unix_ms: Timestamp::now().as_millisecond() - 1_000 + id.cast_signed(),
+            at_unix_ms: wall_clock::unix_ms() - 1_000 + id.cast_signed(),
             ..sample::quorum_lost()
         },
     }))
@@ -168,7 +168,7 @@ fn step(id: MessageId, (_, incident, kind, severity): Pending) -> AlertStep {
 /// Creates keepers with these pending messages.
 async fn keepers(messages: &[Pending]) -> Arc<Keepers> {
     let ledger = Memory::new();
-    let at_unix_ms = Timestamp::now().as_millisecond();
+    let at_unix_ms = wall_clock::unix_ms();
     let mut pending = BTreeMap::<ClusterId, Vec<AlertTransition>>::new();
     for (id, message) in (1..).zip(messages) {
         let cluster = format!("00000000-0000-4000-8000-{:012}", message.0);

@@ -382,7 +382,7 @@ mod tests {
         // The examples of `late-history` and `corosync-node-left` come from these files.
         let other_snapshots = concat!(
             include_str!("../incident/late.rs"),
-            include_str!("../../testdata/scenarios/node-loses-power/expect.txt"),
+            include_str!("../../../../collector/testdata/scenarios/node-loses-power/expect.txt"),
         );
         for (rule, _, source) in FILES {
             let lines = rule.page.lines();
