@@ -152,7 +152,8 @@ mod tests {
 
     use super::*;
 
-    const HEALTHY: &str = include_str!("../../crates/model/testdata/verdicts/healthy.json");
+    const HEALTHY: &str =
+        include_str!("../../crates/model/testdata/verdicts/healthy-without-boot-facts.json");
     const MIGRATING: &str = include_str!("../../crates/model/testdata/verdicts/migrating.json");
 
     fn judged(saved: &str) -> v1::Verdict {

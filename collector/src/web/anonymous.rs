@@ -66,7 +66,8 @@ mod tests {
     /// Builds a request to reboot pve-01 in a healthy cluster, after a forced maintenance of pve-02
     /// went through `steps`.
     fn basis(steps: &[LeaseStep]) -> Basis {
-        let saved = include_str!("../../../crates/model/testdata/verdicts/healthy.json");
+        let saved =
+            include_str!("../../../crates/model/testdata/verdicts/healthy-without-boot-facts.json");
         let mut saved: serde_json::Value = serde_json::from_str(saved).unwrap();
         let mut basis = Basis::from_json(saved["basis"].take()).unwrap();
         let granted = LeaseStep::Granted(Box::new(Grant {

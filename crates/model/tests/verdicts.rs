@@ -2,6 +2,9 @@
 //!
 //! `crates/model/testdata/verdicts/STATE.json` holds the nodes' facts at the time of a `quorate check`, as
 //! saved by `quorate replay ID --save`. `expect.txt` holds the findings and the verdict.
+//!
+//! Only `healthy.json` is from the simulated site: the real cluster ran in containers, with an agent
+//! that reported less than today's.
 #![allow(
     clippy::unwrap_used,
     clippy::disallowed_methods,
@@ -13,6 +16,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use facts::report::Family;
 use model::gate::Basis;
 use model::rule;
 use model::scene::Scene;
@@ -35,12 +39,32 @@ fn real_clusters_are_judged_as_expected() {
     expect_test::expect_file![folder.join("expect.txt")].assert_eq(&out);
 }
 
+#[test]
+fn healthy_cluster_has_every_fact() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/verdicts");
+    let basis = load(&folder.join("healthy.json"));
+    for (name, node) in &basis.cluster.nodes {
+        for family in Family::ALL {
+            let state = node.seen.facts.get(family).map(|held| held.fact.standing());
+            let is_read = state.is_some_and(|state| state.known || state.is_absent());
+            assert!(
+                is_read,
+                "{name} lacks {family:?}; docs/testing.md says how to renew the file"
+            );
+        }
+    }
+}
+
+fn load(state: &Path) -> Basis {
+    let text = fs::read_to_string(state).unwrap();
+    let kept: Kept = serde_json::from_str(&text).unwrap();
+    Basis::from_json(kept.basis).unwrap()
+}
+
 /// Loads a saved cluster state, and returns the findings and the verdict of the current code as
 /// text.
 fn judged(state: &Path) -> String {
-    let text = fs::read_to_string(state).unwrap();
-    let kept: Kept = serde_json::from_str(&text).unwrap();
-    let mut basis = Basis::from_json(kept.basis).unwrap();
+    let mut basis = load(state);
     let scene = Scene::new(&basis.cluster, basis.now, &basis.thresholds, &basis.site)
         .with_leases(basis.leases.as_deref());
     let found = rule::findings(&scene);

@@ -18,7 +18,7 @@ use crate::{checks, sample};
 const BASE: &str = "/healthy";
 
 fn captured() -> v1::GetNetworkResponse {
-    let file = "../model/testdata/verdicts/healthy.json";
+    let file = "../model/testdata/verdicts/healthy-without-boot-facts.json";
     let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(file)).unwrap();
     let mut record: serde_json::Value = serde_json::from_str(&text).unwrap();
     let basis = Basis::from_json(record["basis"].take()).unwrap();
