@@ -16,15 +16,9 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use facts::guests::{Guest, GuestKind, Guests};
-use facts::ha::Ha;
-use facts::ha_config::{HaConfig, HaResource};
-use facts::interfaces::Interfaces;
 use facts::name::NodeName;
-use facts::parse;
 use facts::report::NodeReport;
-use facts::storage::Storage;
-use model::cluster::testing::{ClusterFixture, iface, known, name, value};
+use model::cluster::testing::{ClusterFixture, START_UNIX_MS, iface, name, value};
 use model::cluster::{Cache, NodeFacts};
 use model::gate::{self, Action, Request};
 use model::incident::{IncidentWatch, Incidents};
@@ -105,7 +99,7 @@ fn median(runs: usize, mut run: impl FnMut(usize) -> Duration) -> Duration {
 
 /// Toggles a port of one node. After each change, evaluates all rules and updates the incidents.
 fn rules(nodes: u32, limit: Duration) -> Figure {
-    let mut fixture = ClusterFixture::with_nodes(nodes);
+    let mut fixture = simulated(&format!("nodes = {nodes}"));
     let node = name("pve-03");
     let up = seen(&fixture, &node);
     fixture.edit("pve-03", |report: &mut NodeReport| {
@@ -145,7 +139,7 @@ fn seen(fixture: &ClusterFixture, node: &NodeName) -> NodeFacts {
 /// Measures simulating every failure in a cluster of 32 nodes with four ports each. Two switches
 /// form an MLAG pair, and two more are declared in the configuration.
 fn failures(depth: Depth, runs: usize, limit: Duration) -> Figure {
-    let mut fixture = ClusterFixture::with_nodes(32);
+    let mut fixture = simulated("nodes = 32");
     fixture.edit_all(|_, report| {
         let links = value(&mut report.links);
         let mut fourth = links[2].clone();
@@ -185,68 +179,24 @@ fn check(fixture: &ClusterFixture, request: &Request) {
 
 /// Creates 32 nodes with 3,008 HA guests in 50 VLANs and on NFS.
 fn cluster_with_guests() -> ClusterFixture {
-    const PER_NODE: u32 = 94;
-    let guest = |id: u32| {
-        let text = format!(
-            "scsi0: nas:vm-{id}-disk-0\nnet0: virtio=02:00:00:00:{:02x}:{:02x},bridge=vmbr0,tag={}\n",
-            id / 256,
-            id % 256,
-            100 + id % 50
+    let mut keys = "nodes = 32\nstorages.nas.server = '10.0.0.200'\n".to_owned();
+    keys += "hosts.nas = { switches = ['sw-a'], addresses = [[0, '10.0.0.200/24']] }\n";
+    let vlans = Vec::from_iter(100..150);
+    keys += &format!("cards.eno1.vlans = {vlans:?}\ncards.eno2.vlans = {vlans:?}\n");
+    for group in 1..=94 {
+        let (id, tag) = (100 * group, 100 + group % 50);
+        keys += &format!(
+            "guests.g{group} = {{ id = {id}, vm = true, bridge = 'vmbr0', tag = {tag}, storage = 'nas', ha = true }}\n"
         );
-        let config = parse::guests::config::parse(&GuestKind::Machine, &text).value;
-        Guest {
-            id,
-            kind: GuestKind::Machine,
-            running: Some(true),
-            config: Some(config),
-        }
-    };
-    let resource = |id| HaResource {
-        id: format!("vm:{id}"),
-        group: None,
-        state: None,
-    };
-    let resources = Some((0..32 * PER_NODE).map(resource).collect());
-    let ha = Ha {
-        config: HaConfig {
-            resources,
-            ..HaConfig::default()
-        },
-        ..Ha::default()
-    };
-    let mut fixture = ClusterFixture::with_nodes(32);
-    fixture.edit_all(|node, report| {
-        let number: u32 = node.as_str()["pve-".len()..].parse().unwrap();
-        let here = ((number - 1) * PER_NODE..number * PER_NODE)
-            .map(guest)
-            .collect();
-        report.guests = known(Guests {
-            here,
-            ..Guests::default()
-        });
-        report.ha = known(ha.clone());
-        let configured = Some(
-            parse::storage::parse("nfs: nas\n\tserver 10.0.0.200\n")
-                .unwrap()
-                .value,
-        );
-        report.storage = known(Storage {
-            configured,
-            ..Storage::default()
-        });
-        let file = format!(
-            "auto bond0\niface bond0\n bond-slaves eno1 eno2\n bond-mode 802.3ad\n\
-             auto vmbr0\niface vmbr0\n address 10.0.0.{number}/24\n bridge-ports bond0\n \
-             bridge-vlan-aware yes\n bridge-vids 2-4094\n\
-             auto eno3\niface eno3\n address 10.1.0.{number}/24\n"
-        );
-        let current = Some(parse::interfaces::parse("interfaces", &file).unwrap().value);
-        report.interfaces = known(Interfaces {
-            current,
-            pending: None,
-        });
-    });
-    fixture
+    }
+    simulated(&keys)
+}
+
+/// Creates the healthy cluster of the usual site, with some of its keys replaced.
+fn simulated(keys: &str) -> ClusterFixture {
+    let site = site::Site::parse(&format!("extends = 'simulated/mlag-pair'\n{keys}")).unwrap();
+    let simulator = site::Simulator::new(site, "lab", START_UNIX_MS).unwrap();
+    ClusterFixture::new(simulator.reports().unwrap())
 }
 
 /// Measures `ask` on [`cluster_with_guests`]. Each run includes building the graph.

@@ -704,7 +704,8 @@ fn check_order(harness: &AlertHarness, seed: u64, received: &mut BTreeMap<(Strin
 
 #[test]
 fn messages_stay_in_order_under_random_incident_changes() {
-    for seed in 1..=400_u64 {
+    let seeds: u64 = std::env::var_os("QUORATE_LONG").map_or(40, |_| 400);
+    for seed in 1..=seeds {
         let mut dice = Dice(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1);
         let grouped = Route {
             grouping: Grouping::Node,

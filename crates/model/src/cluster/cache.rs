@@ -104,7 +104,9 @@ impl Cache {
                 && addresses.eq(input.facts.iter().map(address))
         });
         if is_known {
-            debug_assert!(search().is_empty(), "{name} reads more than it declares");
+            if cfg!(test) {
+                assert!(search().is_empty(), "{name} reads more than it declares");
+            }
             return Vec::new();
         }
         let found = search();

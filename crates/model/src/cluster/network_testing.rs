@@ -1,13 +1,12 @@
-//! Clusters that are built from the text of `/etc/network/interfaces`. `{n}` is the node's number.
+//! Simulated sites that are built from the text of `/etc/network/interfaces`. `{n}` is the node's number.
 
 use core::net::IpAddr;
 
 pub(crate) use crate::cluster::testing::{ClusterFixture, iface, known, mac, value};
 use crate::finding::Severity;
-use crate::gate::tests::ordinary;
 use crate::incident::Causes;
 use crate::rule;
-use facts::guests::{GuestDisk, GuestNet};
+use facts::guests::GuestNet;
 use facts::ha::{HaService, ServiceState};
 use facts::ha_config::HaResource;
 use facts::ha_config::{Datacenter, ShutdownPolicy};
@@ -16,11 +15,9 @@ use facts::link::Link;
 use facts::lldp::{Chassis, Neighbour};
 use facts::name::NodeName;
 use facts::name::VlanId;
-use facts::planned::{Running, plan};
-use facts::reading::Reading;
 pub(crate) use facts::report::NodeReport;
-use facts::routes::{NeighbourEntry, NextHop};
-use facts::storage::{Storage, StorageConfig, StorageKind, StorageSeen};
+use facts::routes::{Lookup, NeighbourEntry, NextHop};
+use facts::storage::StorageConfig;
 
 pub(crate) const GATEWAY: &str = "10.10.0.254";
 pub(crate) const NAS: &str = "10.40.0.200";
@@ -102,70 +99,56 @@ pub(crate) fn stock(nodes: u32) -> ClusterFixture {
 
 /// One card and one switch each for management, corosync, storage and guests.
 pub(crate) fn separate() -> ClusterFixture {
-    let (text, switches) = (
-        format!("{STOCK}{SEPARATE}"),
-        ["sw-m", "sw-c", "sw-s", "sw-g"],
-    );
-    let mut fixture = layout(3, &text, &["10.20.0", "10.10.0"], &switches);
-    fixture.edit_all(|_, report| card(report).bridge = Some("vmbr1".to_owned()));
-    fixture
+    let switches = ["sw-m", "sw-c", "sw-s", "sw-g"];
+    let text = format!("{STOCK}{SEPARATE}");
+    let site = description(3, &text, &["10.20.0", "10.10.0"], &switches);
+    ClusterFixture::of_site(&(site + "guests.web.bridge = 'vmbr1'"))
 }
 
 /// One bond over two switches carries everything.
 pub(crate) fn trunk(mode: &str) -> ClusterFixture {
-    let text = TRUNK.replace("{mode}", mode);
-    let mut fixture = layout(3, &text, &["10.20.0"], &["sw-a", "sw-b"]);
+    let mut site = bonded(&TRUNK.replace("{mode}", mode));
+    site += "hosts.nas.addresses = [[40, '10.40.0.200/24']]\n";
+    if mode == LACP {
+        site += "mlag = ['sw-a', 'sw-b']";
+    }
+    let mut fixture = ClusterFixture::of_site(&site);
     crate::whatif::tests::token(&mut fixture, 7_000, 8_400);
-    fixture.edit_all(|_, report| {
-        card(report).vlan = Some(vlan(30));
-        let bond = &mut value(&mut report.bonds)[0];
-        match mode {
-            LACP => bond.partner_mac = Some(mac(crate::cluster::testing::MLAG)),
-            _ => bond.active_slave = Some(iface("nic0")),
-        }
-    });
     fixture
 }
 
 pub(crate) fn open_vswitch() -> ClusterFixture {
-    let mut fixture = layout(3, OPEN_VSWITCH, &["10.20.0"], &["sw-a", "sw-b"]);
-    fixture.edit_all(|_, report| card(report).vlan = Some(vlan(30)));
-    fixture
+    ClusterFixture::of_site(&bonded(OPEN_VSWITCH))
 }
 
-/// Builds a cluster with four cards per node, and one guest on vmbr0 with its disk on the NAS.
-/// `rings` are the networks of corosync's links, and `switches` the LLDP neighbours of the cards.
+fn bonded(text: &str) -> String {
+    let mut site = description(3, text, &["10.20.0"], &["sw-a", "sw-b"]);
+    for card in ["nic0", "nic1"] {
+        site += &format!("cards.{card}.bond = 'bond0'\ncards.{card}.vlans = [20, 30, 31, 40]\n");
+    }
+    site + "guests.web.tag = 30\n"
+}
+
+/// Builds the site `simulated/four-cards` with this interfaces file. `rings` are the networks of
+/// corosync's links, and `switches` the LLDP neighbours of the first cards.
 pub(crate) fn layout(nodes: u32, text: &str, rings: &[&str], switches: &[&str]) -> ClusterFixture {
-    let mut fixture = ordinary(nodes);
-    fixture.cluster.nodes.values_mut().for_each(|node| {
-        std::sync::Arc::make_mut(node).past = std::sync::Arc::default();
-    });
-    fixture.edit_all(|node, report| {
-        let number = number_of(node);
-        set_network(report, &configuration(text, number));
-        set_rings(report, number, rings);
-        let neighbours = switches.iter().enumerate();
-        report.lldp = known(
-            neighbours
-                .map(|(card, it)| lldp(&format!("nic{card}"), it))
-                .collect(),
-        );
-        report.storage = known(storage(nodes));
-        let guest = &mut value(&mut report.guests).here[0];
-        guest.id = 100 + number;
-        let config = guest.config.as_mut().unwrap();
-        config.nets = vec![GuestNet {
-            bridge: Some("vmbr0".to_owned()),
-            ..GuestNet::default()
-        }];
-        let (slot, storage) = ("scsi0".to_owned(), Some("nas".to_owned()));
-        config.disks = vec![GuestDisk {
-            slot,
-            storage,
-            ..GuestDisk::default()
-        }];
-    });
-    fixture
+    ClusterFixture::of_site(&description(nodes, text, rings, switches))
+}
+
+fn description(nodes: u32, text: &str, rings: &[&str], switches: &[&str]) -> String {
+    let rings = Vec::from_iter(rings.iter().map(|network| format!("{network}.{{n}}")));
+    let mut site = format!(
+        "extends = 'simulated/four-cards'\nnodes = {nodes}\nrings = {rings:?}\n\
+         files.'/etc/network/interfaces' = '''{text}'''\n"
+    );
+
+    // The other cards and the hosts are at a switch without LLDP, which has a cable to each of these.
+    let links = Vec::from_iter(switches.iter().map(|switch| ["unmanaged", switch]));
+    site += &format!("lldp = true\nswitch_links = {links:?}\n");
+    for (number, switch) in switches.iter().enumerate() {
+        site += &format!("cards.nic{number}.switches = ['{switch}']\n");
+    }
+    site
 }
 
 pub(crate) fn number_of(node: &NodeName) -> u32 {
@@ -180,84 +163,6 @@ pub(crate) fn configuration(text: &str, number: u32) -> Configuration {
     facts::parse::interfaces::parse("etc/network/interfaces", &text)
         .unwrap()
         .value
-}
-
-fn set_network(report: &mut NodeReport, configuration: &Configuration) {
-    let template = value(&mut report.links)[0].clone();
-    let card = |number| Link {
-        name: iface(&format!("nic{number}")),
-        master: None,
-        ..template.clone()
-    };
-    let mut links = Vec::from_iter((0..4).map(card));
-    links.push(Link {
-        name: iface("vmbr0"),
-        kind: Some("bridge".to_owned()),
-        ..card(0)
-    });
-    let running = Running {
-        links: &links,
-        bonds: &[],
-        bridges: &[],
-        ovs: None,
-        routes: None,
-    };
-    let mut state = plan(configuration, configuration, &running).unwrap();
-    state.routes.collector = Some(ip("10.10.0.253"));
-    report.links = known(state.links);
-    report.bonds = known(state.bonds);
-    report.bridges = known(state.bridges);
-    report.ovs = state.ovs.map_or(Reading::Absent, known);
-    report.routes = known(state.routes);
-    value(&mut report.interfaces).current = Some(configuration.clone());
-}
-
-fn set_rings(report: &mut NodeReport, number: u32, rings: &[&str]) {
-    let links = value(&mut report.corosync).links.as_mut().unwrap();
-    links.truncate(rings.len());
-    for (link, ring) in links.iter_mut().zip(rings) {
-        link.address = Some(format!("{ring}.{number}"));
-    }
-    let files = value(&mut report.corosync_conf);
-    for conf in [&mut files.local, &mut files.cluster] {
-        for node in &mut conf.as_mut().unwrap().nodes {
-            let id = node.node_id.unwrap();
-            node.addresses = (0..)
-                .zip(rings)
-                .map(|(link, it)| (link, format!("{it}.{id}")))
-                .collect();
-        }
-    }
-}
-
-fn storage(nodes: u32) -> Storage {
-    let remote = |id: &str, kind, server: &str| StorageConfig {
-        base: None,
-        content_dirs: Vec::new(),
-        id: id.to_owned(),
-        kind,
-        nodes: None,
-        disabled: false,
-        shared: None,
-        server: Some(server.to_owned()),
-        path: None,
-    };
-    let seen = |id| StorageSeen {
-        node: crate::cluster::testing::node_name(id),
-        storage: "nas".to_owned(),
-        at: None,
-    };
-    Storage {
-        configured: Some(vec![
-            remote("nas", StorageKind::Nfs, NAS),
-            remote("pbs", StorageKind::BackupServer, "10.10.0.252"),
-        ]),
-        seen: Some((1..=nodes).map(seen).collect()),
-        inactive: Some(Vec::new()),
-        replication: Some(Vec::new()),
-        iscsi_portals: Vec::new(),
-        local_ceph: None,
-    }
 }
 
 pub(crate) fn lldp(port: &str, device: &str) -> Neighbour {
@@ -310,6 +215,24 @@ pub(crate) fn link<'a>(report: &'a mut NodeReport, name: &str) -> &'a mut Link {
     links.find(|link| link.name.as_str() == name).unwrap()
 }
 
+pub(crate) fn storage_config<'a>(report: &'a mut NodeReport, id: &str) -> &'a mut StorageConfig {
+    let mut storages = value(&mut report.storage).configured.iter_mut().flatten();
+    storages.find(|storage| storage.id == id).unwrap()
+}
+
+/// Replaces the kernel's answer for a destination.
+pub(crate) fn set_lookup(report: &mut NodeReport, destination: &str, next_hop: NextHop) {
+    let destination = ip(destination);
+    let lookups = &mut value(&mut report.routes).lookups;
+    for lookup in &mut *lookups {
+        lookup.destinations.retain(|other| *other != destination);
+    }
+    lookups.push(Lookup {
+        destinations: vec![destination],
+        next_hop: Some(next_hop),
+    });
+}
+
 /// Returns the card of the node's guest.
 pub(crate) fn card(report: &mut NodeReport) -> &mut GuestNet {
     &mut value(&mut report.guests).here[0]
@@ -323,6 +246,10 @@ pub(crate) fn pull(fixture: &mut ClusterFixture, node: &str, port: &str) {
     fixture.edit(node, |report| {
         link(report, port).carrier = Some(false);
         value(&mut report.lldp).retain(|it| it.interface != Some(iface(port)));
+        if report.bonds.known().is_none() {
+            return;
+        }
+
         let slaves = value(&mut report.bonds)
             .iter_mut()
             .flat_map(|bond| &mut bond.slaves);

@@ -17,6 +17,7 @@ const VLANS: [(u64, u32); 5] = [
 pub(crate) type Card = (u32, u32);
 
 /// Runs frame tests between all ports of different nodes. `delivery` gets sender, receiver and VLAN.
+/// The echoes of the healthy site would contradict lost frames, so they go. [`test_echoes`] adds new ones.
 pub(crate) fn test_frames(
     fixture: &mut ClusterFixture,
     aggregate: Option<&str>,
@@ -50,6 +51,7 @@ pub(crate) fn test_frames(
         }
         let mut tests = report.tests.known().cloned().unwrap_or_default();
         tests.frames = Some(frames);
+        tests.echoes.clear();
         report.tests = known(tests);
     });
 }

@@ -1,9 +1,9 @@
-//! A test cluster of eight healthy nodes for rules and failure simulations, with methods to inject
-//! faults.
+//! A cluster for the tests of rules and verdicts: the reports of a simulated site, and methods to edit
+//! them.
 //!
-//! Each node has eno1 and eno2 in bond0 (LACP, to the MLAG pair sw-a and sw-b), vmbr0 on bond0 with
-//! the address 10.0.0.N, and eno3 with 10.1.0.N at sw-b. Corosync uses the first network as link 0
-//! and the second as link 1.
+//! The usual site is `tests/site/sites/simulated/mlag-pair.toml`. Each node has eno1 and eno2 in bond0
+//! (LACP, to the MLAG pair sw-a and sw-b), vmbr0 on bond0 with the address 10.0.0.N, and eno3 with
+//! 10.1.0.N at sw-b. Corosync uses the first network as link 0 and the second as link 1.
 
 #![allow(
     clippy::unwrap_used,
@@ -27,17 +27,16 @@ use crate::rule::RuleId;
 use crate::scene::{Scene, Thresholds};
 use crate::text::Text;
 use crate::topology::Site;
-use facts::bond::{Bond, BondMode, BondPort, Churn, Duplex, Lacp, LacpRate, MiiStatus};
-use facts::bridge::{Bridge, BridgePort, VlanRange};
-use facts::corosync::{Corosync, LinkPeer, LinkStatus, Member};
-use facts::corosync_conf::{ConfNode, CorosyncConf, CorosyncConfFiles};
+use facts::cmap::CmapValue;
+use facts::corosync::Corosync;
 use facts::guests::{Guest, GuestConfig, GuestKind, GuestNet};
 use facts::hardware_address::HardwareAddress;
-use facts::link::{Address, Link, OperState};
-use facts::lldp::{Chassis, Neighbour};
-use facts::name::{IfaceName, LinkNumber, NodeName, VlanId};
+use facts::name::{IfaceName, NodeId, NodeName, VlanId};
 use facts::reading::Reading;
 use facts::report::{Fact, Family, NodeReport};
+
+/// The time at which a fixture begins.
+pub const START_UNIX_MS: i64 = 1_800_000_000_000;
 
 #[derive(Debug, Clone)]
 pub struct ClusterFixture {
@@ -89,6 +88,61 @@ pub fn value<T>(reading: &mut Reading<T>) -> &mut T {
     }
 }
 
+/// Sets keys of a node's cmap, and keeps the others.
+pub fn set_cmap<K: AsRef<str>>(
+    report: &mut NodeReport,
+    keys: impl IntoIterator<Item = (K, CmapValue)>,
+) {
+    let mut all: BTreeMap<Box<str>, CmapValue> = BTreeMap::new();
+    if let Some(cmap) = report.cmap.known() {
+        all = cmap
+            .entries()
+            .map(|(key, value)| (key.into(), value.clone()))
+            .collect();
+    }
+    for (key, value) in keys {
+        all.insert(key.as_ref().into(), value);
+    }
+    report.cmap = known(all.into());
+}
+
+/// Changes a report. `corosync-quorumtool` and pmxcfs get their view from corosync, so they follow a
+/// change of it, unless the change also sets them.
+fn change_report(report: &mut NodeReport, change: impl FnOnce(&mut NodeReport)) {
+    let corosync_before = report.corosync.clone();
+    let (tool_before, members_before) = (report.quorumtool.clone(), report.members.clone());
+    change(report);
+
+    let Some(corosync) = report.corosync.known() else {
+        return;
+    };
+    if report.corosync == corosync_before {
+        return;
+    }
+
+    if report.quorumtool == tool_before && tool_before.known().is_some() {
+        *value(&mut report.quorumtool) = Corosync {
+            cluster_name: None,
+            config_version: None,
+            not_members: None,
+            links: None,
+            ..corosync.clone()
+        };
+    }
+
+    if report.members == members_before && members_before.known().is_some() {
+        let pmxcfs = value(&mut report.members);
+        if let Some(cluster) = &mut pmxcfs.cluster {
+            cluster.quorate = corosync.quorate;
+        }
+        for node in &mut pmxcfs.nodes {
+            let id = node.id.map(NodeId::get);
+            let mut members = corosync.members.iter().flatten();
+            node.online = Some(members.any(|member| Some(member.node_id) == id));
+        }
+    }
+}
+
 /// Adds a guest with one network card to a node's report.
 pub fn add_guest(report: &mut NodeReport, bridge: &str, tag: Option<u64>, running: bool) {
     let mut guests = report.guests.known().cloned().unwrap_or_default();
@@ -111,19 +165,15 @@ pub fn add_guest(report: &mut NodeReport, bridge: &str, tag: Option<u64>, runnin
 }
 
 impl ClusterFixture {
-    /// Creates the healthy nodes pve-01 to pve-08.
-    pub fn healthy() -> Self {
-        Self::with_nodes(8)
-    }
-
-    pub fn with_nodes(nodes: u32) -> Self {
+    /// Creates a cluster of pve-01, pve-02 and so on, which have sent these reports.
+    pub fn new(reports: Vec<NodeReport>) -> Self {
         let mut fixture = Self {
             cluster: Cluster::default(),
             thresholds: Thresholds::default(),
             site: Site::default(),
             now: Now {
                 mono_ms: 3_600_000,
-                unix_ms: 1_800_000_000_000,
+                unix_ms: START_UNIX_MS,
             },
             leases: Some(Leases::default()),
             ceph_answers: Vec::new(),
@@ -132,8 +182,7 @@ impl ClusterFixture {
             hearing: BTreeMap::new(),
             boot_ids: BTreeMap::new(),
         };
-        for id in 1..=nodes {
-            let report = report(id, nodes);
+        for (id, report) in (1..).zip(reports) {
             let name = node_name(id);
             fixture.hearing.insert(name.clone(), Hearing::Connected);
             fixture.reports.insert(name.clone(), report);
@@ -145,17 +194,16 @@ impl ClusterFixture {
     /// Changes a node's report and applies it to the cluster.
     pub fn edit(&mut self, node: &str, change: impl FnOnce(&mut NodeReport)) -> &mut Self {
         let node = name(node);
-        change(self.reports.get_mut(&node).unwrap());
+        change_report(self.reports.get_mut(&node).unwrap(), change);
         self.send_report(&node);
         self
     }
 
     pub fn edit_all(&mut self, change: impl Fn(&NodeName, &mut NodeReport)) -> &mut Self {
-        let mut reports = std::mem::take(&mut self.reports);
-        reports
-            .iter_mut()
-            .for_each(|(name, report)| change(name, report));
-        self.reports = reports;
+        for (name, report) in &mut self.reports {
+            change_report(report, |report| change(name, report));
+        }
+
         let names: Vec<NodeName> = self.reports.keys().cloned().collect();
         names.iter().for_each(|name| self.send_report(name));
         self
@@ -192,17 +240,6 @@ impl ClusterFixture {
             if is_gone {
                 corosync.quorate = Some(false);
             }
-        })
-    }
-
-    /// Puts all nodes back into one quorate membership.
-    pub fn all_are_members(&mut self) -> &mut Self {
-        let nodes = u32::try_from(self.reports.len()).unwrap();
-        let whole = value(&mut report(1, nodes).corosync).members.clone();
-        self.edit_all(|_, report| {
-            let corosync = value(&mut report.corosync);
-            corosync.members.clone_from(&whole);
-            corosync.quorate = Some(true);
         })
     }
 
@@ -296,206 +333,71 @@ impl ClusterFixture {
     }
 }
 
+#[cfg(test)]
+impl ClusterFixture {
+    /// Creates the healthy nodes pve-01 to pve-08.
+    pub fn healthy() -> Self {
+        Self::with_nodes(8)
+    }
+
+    pub fn with_nodes(nodes: u32) -> Self {
+        Self::of_site(&usual_site(nodes as usize))
+    }
+
+    /// Creates the cluster of a site's description.
+    pub fn of_site(description: &str) -> Self {
+        Self::new(simulated_reports(description))
+    }
+
+    /// Forgets the history, so that the current reports are the first that the collector sees.
+    pub fn restart_collector(&mut self) -> &mut Self {
+        self.cluster = Cluster::default();
+        self.advance_s(0)
+    }
+
+    /// Puts all nodes back into one quorate membership.
+    pub fn all_are_members(&mut self) -> &mut Self {
+        let healthy = simulated_reports(&usual_site(self.reports.len()));
+        let whole = healthy[0].corosync.known().unwrap().members.clone();
+        self.edit_all(|_, report| {
+            let corosync = value(&mut report.corosync);
+            corosync.members.clone_from(&whole);
+            corosync.quorate = Some(true);
+        })
+    }
+}
+
+#[cfg(test)]
+fn usual_site(nodes: usize) -> String {
+    format!("extends = 'simulated/mlag-pair'\nnodes = {nodes}")
+}
+
+/// Returns the reports of a site's nodes. Each site is simulated once, for all tests.
+#[cfg(test)]
+fn simulated_reports(description: &str) -> Vec<NodeReport> {
+    use std::sync::Mutex;
+
+    static KNOWN: Mutex<BTreeMap<String, Vec<NodeReport>>> = Mutex::new(BTreeMap::new());
+    if let Some(reports) = KNOWN.lock().unwrap().get(description) {
+        return reports.clone();
+    }
+
+    let site = site::Site::parse(description).unwrap();
+    let simulator = site::Simulator::new(site, "lab", START_UNIX_MS).unwrap();
+    let reports = simulator.reports().unwrap();
+    KNOWN
+        .lock()
+        .unwrap()
+        .insert(description.to_owned(), reports.clone());
+    reports
+}
+
 pub fn node_name(id: u32) -> NodeName {
     name(&format!("pve-{id:02}"))
 }
 
-fn report(id: u32, nodes: u32) -> NodeReport {
-    let mut report = NodeReport::never_heard();
-    report.bonds = known(vec![bond()]);
-    report.links = known(links(id));
-    report.bridges = known(vec![bridge()]);
-    report.routes = known(facts::routes::Routes::default());
-    report.corosync = known(corosync(id, nodes));
-    report.members = known(facts::members::Members::default());
-    report.corosync_conf = known(corosync_conf(nodes));
-    report.lldp = known(vec![
-        neighbour("eno1", "sw-a", "00:1c:73:aa:01:10"),
-        neighbour("eno2", "sw-b", "00:1c:73:aa:01:11"),
-        neighbour("eno3", "sw-b", "00:1c:73:aa:01:11"),
-    ]);
-    report
-}
-
-/// The LACP system id that both switches of the MLAG pair use.
-pub const MLAG: &str = "02:1c:73:aa:01:00";
-
 pub fn mac(text: &str) -> HardwareAddress {
     text.parse().unwrap()
-}
-
-fn bond() -> Bond {
-    let port = |name: &str| BondPort {
-        name: iface(name),
-        mii_status: Some(MiiStatus::Up),
-        speed_mbps: Some(10_000),
-        speed_unknown: false,
-        duplex: Some(Duplex::Full),
-        failures: Some(0),
-        aggregator_id: Some(1),
-        partner_mac: Some(mac(MLAG)),
-        actor_churn: Some(Churn::None),
-        partner_churn: Some(Churn::None),
-        actor_port_state: None,
-        partner_port_state: None,
-    };
-    Bond {
-        name: iface("bond0"),
-        mode: Some(BondMode::Ieee8023ad),
-        active_slave: None,
-        mii_status: Some(MiiStatus::Up),
-        mii_polling_ms: Some(100),
-        arp_polling_ms: None,
-        lacp: Some(Lacp {
-            rate: Some(LacpRate::Fast),
-            ..Lacp::default()
-        }),
-        partner_mac: Some(mac(MLAG)),
-        slaves: vec![port("eno1"), port("eno2")],
-    }
-}
-
-fn links(id: u32) -> Vec<Link> {
-    let up = |name: &str| Link {
-        admin_up: Some(true),
-        carrier: Some(true),
-        operstate: Some(OperState::Up),
-        mtu_bytes: Some(1_500),
-        link_type: Some("ether".to_owned()),
-        addresses: Some(Vec::new()),
-        ..Link::named(iface(name))
-    };
-    let port = |name: &str, master: Option<&str>| Link {
-        speed_mbps: Some(10_000),
-        duplex: Some(Duplex::Full),
-        master: master.map(iface),
-        driver: Some("ixgbe".to_owned()),
-        ..up(name)
-    };
-    let address = |text: String| Address {
-        address: text.parse().unwrap(),
-        prefix_len: Some(24),
-        peer: None,
-        scope: Some("global".to_owned()),
-    };
-    vec![
-        port("eno1", Some("bond0")),
-        port("eno2", Some("bond0")),
-        Link {
-            addresses: Some(vec![address(format!("10.1.0.{id}"))]),
-            ..port("eno3", None)
-        },
-        Link {
-            kind: Some("bond".to_owned()),
-            master: Some(iface("vmbr0")),
-            ..up("bond0")
-        },
-        Link {
-            kind: Some("bridge".to_owned()),
-            addresses: Some(vec![address(format!("10.0.0.{id}"))]),
-            ..up("vmbr0")
-        },
-    ]
-}
-
-fn bridge() -> Bridge {
-    let vlan = |id| VlanId::new(id).unwrap();
-    let all = vec![
-        VlanRange {
-            first: vlan(1),
-            last: vlan(1),
-            pvid: true,
-            untagged: true,
-        },
-        VlanRange {
-            first: vlan(2),
-            last: vlan(4094),
-            pvid: false,
-            untagged: false,
-        },
-    ];
-    Bridge {
-        name: Some(iface("vmbr0")),
-        operstate: Some(OperState::Up),
-        vlan_filtering: Some(true),
-        vlans: None,
-        ports: vec![BridgePort {
-            name: iface("bond0"),
-            state: Some(facts::link::BridgePortState::Forwarding),
-            vlans: Some(all),
-        }],
-        seen: None,
-    }
-}
-
-fn corosync(id: u32, nodes: u32) -> Corosync {
-    let member = |other: u32| Member {
-        node_id: other,
-        votes: Some(1),
-        name: Some(node_name(other).to_string()),
-        local: Some(other == id),
-        ..Member::default()
-    };
-    let link = |link: LinkNumber| LinkStatus {
-        link,
-        address: Some(format!("10.{link}.0.{id}")),
-        peers: Some((1..=nodes).filter(|other| *other != id).map(peer).collect()),
-    };
-    Corosync {
-        cluster_name: Some("lab".to_owned()),
-        config_version: Some(8),
-        quorate: Some(true),
-        node_id: Some(id),
-        ring_id: Some("1.19".to_owned()),
-        expected_votes: Some(nodes),
-        highest_expected: Some(nodes),
-        total_votes: Some(nodes),
-        quorum: Some(nodes / 2 + 1),
-        flags: Some(vec!["Quorate".to_owned()]),
-        members: Some((1..=nodes).map(member).collect()),
-        links: Some(vec![link(0), link(1)]),
-        ..Corosync::default()
-    }
-}
-
-fn peer(node_id: u32) -> LinkPeer {
-    LinkPeer {
-        node_id,
-        connected: Some(true),
-        ..LinkPeer::default()
-    }
-}
-
-fn corosync_conf(nodes: u32) -> Box<CorosyncConfFiles> {
-    let mut conf = CorosyncConf::default();
-    conf.totem.cluster_name = Some("lab".to_owned());
-    conf.totem.config_version = Some(8);
-    conf.quorum.provider = Some("corosync_votequorum".to_owned());
-    conf.nodes = (1..=nodes)
-        .map(|id| ConfNode {
-            name: Some(node_name(id).to_string()),
-            node_id: Some(id),
-            votes: Some(1),
-            addresses: [(0, format!("10.0.0.{id}")), (1, format!("10.1.0.{id}"))].into(),
-        })
-        .collect();
-    Box::new(CorosyncConfFiles {
-        cluster: Some(conf.clone()),
-        local: Some(conf),
-        start: Some(facts::corosync_conf::NextStart::default()),
-    })
-}
-
-fn neighbour(port: &str, switch: &str, chassis: &str) -> Neighbour {
-    Neighbour {
-        interface: Some(iface(port)),
-        chassis: Chassis {
-            id: Some(chassis.to_owned()),
-            name: Some(switch.to_owned()),
-            is_switch: true,
-        },
-        ..Neighbour::default()
-    }
 }
 
 /// Builds a finding of any rule, for tests that cover the whole registry. Its evidence is the

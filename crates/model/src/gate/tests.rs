@@ -10,16 +10,15 @@ use crate::fleet::Hearing;
 use crate::rule;
 use crate::topology::{Dependency, ServicePlace, SharedService};
 use crate::whatif::Part;
-use facts::boot::{Boot, FileSystem};
-use facts::guests::{Guest, GuestConfig, GuestKind, GuestLock, Guests, Passthrough};
+use facts::boot::FileSystem;
+use facts::guests::{Guest, GuestConfig, GuestKind, GuestLock, Passthrough};
 use facts::ha::{Ha, HaNodeState, HaService, ManagerStatus, ServiceState};
 use facts::ha_config::{Datacenter, HaConfig, ShutdownPolicy};
-use facts::host::{HostLoad, Memory};
-use facts::interfaces::{Configuration, Interfaces};
 use facts::name::NodeName;
-use facts::power::{AnnouncedShutdown, Power, PowerState};
+use facts::power::{AnnouncedShutdown, PowerState};
 use facts::reading::{Problem, Reading};
-use facts::tasks::{RunningTask, Task, TaskKind, Tasks};
+use facts::report::NodeReport;
+use facts::tasks::{RunningTask, Task, TaskKind};
 
 mod accepting;
 pub(crate) mod ceph;
@@ -33,44 +32,21 @@ mod outages;
 mod promises;
 mod properties;
 mod qdevice;
+mod sites;
 
 /// A healthy cluster with guests but no HA, no Ceph, and two switches.
 pub(crate) fn ordinary(nodes: u32) -> ClusterFixture {
     let mut fixture = ClusterFixture::with_nodes(nodes);
     fixture.edit_all(|_, report| {
-        report.power = known(Power {
-            state: PowerState::Running,
-            ..Power::default()
-        });
-        report.boot = known(Boot {
-            network_pending: Some(false),
-            ..Boot::default()
-        });
-        report.interfaces = known(Interfaces {
-            current: Some(Configuration::default()),
-            pending: None,
-        });
-        report.tasks = known(Tasks::default());
-        report.guests = known(Guests {
-            here: vec![guest(100)],
-            ..Guests::default()
-        });
-        report.host = known(free_memory(32));
-        report.storage = Reading::Absent;
-        report.ha = Reading::Absent;
-        report.ceph = Reading::Absent;
+        value(&mut report.guests).here = vec![guest(100)];
+        set_free_memory(report, 32);
     });
     fixture
 }
 
-fn free_memory(gib: u64) -> HostLoad {
-    HostLoad {
-        memory: Some(Memory {
-            available_bytes: gib << 30,
-            ..Memory::default()
-        }),
-        ..HostLoad::default()
-    }
+fn set_free_memory(report: &mut NodeReport, gib: u64) {
+    let memory = value(&mut report.host).memory.as_mut().unwrap();
+    memory.available_bytes = gib << 30;
 }
 
 fn guest(id: u32) -> Guest {
@@ -548,10 +524,13 @@ fn without_these(fixture: &ClusterFixture, things: &[Part]) -> Verdict {
 #[test]
 fn only_a_redundant_path_can_go_down() {
     let fixture = ordinary(8);
-    let verdict = without_these(&fixture, &[Part::Network(0)]);
+    let verdict = without_these(&fixture, &[Part::Network(1)]);
     expect(&verdict, Answer::Go, ReasonKind::PathsGone);
-    expect!["GO - safe to take down corosync network 0: 8 of 8 votes remain, 5 needed"]
+    expect!["GO - safe to take down corosync network 1: 8 of 8 votes remain, 5 needed"]
         .assert_eq(&verdict.sentence());
+    // Corosync can do without the first network too, but management has no other.
+    let first = without_these(&fixture, &[Part::Network(0)]);
+    expect(&first, Answer::Warn, ReasonKind::NetworkLost);
     let both = without_these(&fixture, &[Part::Network(0), Part::Network(1)]);
     expect(&both, Answer::NoGo, ReasonKind::VotesShort);
     let nowhere = without_these(&fixture, &[Part::Switch("sw-z".to_owned())]);

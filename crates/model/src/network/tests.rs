@@ -91,7 +91,7 @@ fn purposes_with_the_same_way_are_one_network() {
     let names = Vec::from_iter(overview.networks.iter().map(Network::name));
     let expected = [
         "corosync link 0",
-        "corosync link 1, the gateway, the collector and storage pbs",
+        "corosync link 1, the management network, the gateway, the collector and storage pbs",
         "storage nas",
         "guest network vmbr0",
         "guest network vmbr1",
@@ -160,9 +160,9 @@ fn failure_beyond_the_node_is_not_shown_as_working() {
     let mut fixture = separate();
     set_inactive(&mut fixture, "pve-01", "nas");
     fixture.edit("pve-02", |report| {
-        let mut entry = neighbour(GATEWAY, "vmbr0", OUTSIDE);
-        entry.has_failed = true;
-        value(&mut report.routes).neighbours.push(entry);
+        let mut entries = value(&mut report.routes).neighbours.iter_mut();
+        let gateway = entries.find(|entry| entry.address == ip(GATEWAY));
+        gateway.unwrap().has_failed = true;
     });
     disconnect(&mut fixture, 0, |one, other| one == 3 || other == 3);
     let cases = [
@@ -432,7 +432,7 @@ fn open_vswitch_is_traced_to_its_ports() {
 fn without_server(kind: &StorageKind) -> ClusterFixture {
     let mut fixture = separate();
     fixture.edit_all(|_, report| {
-        let storage = &mut value(&mut report.storage).configured.as_mut().unwrap()[0];
+        let storage = storage_config(report, "nas");
         (storage.kind, storage.server) = (kind.clone(), None);
     });
     fixture

@@ -618,8 +618,11 @@ mod tests {
             let bonds = crate::cluster::testing::value(&mut report.bonds);
             bonds[0].slaves[1].mii_status = Some(MiiStatus::Down);
         });
-        expect!["eno2 is not reported up in bond0 of pve-02 yet"]
-            .assert_eq(&sentences(&fixture, &lease).join("\n"));
+        expect![[r#"
+            eno2 is not reported up in bond0 of pve-02 yet
+            pve-02 has no path for the management network yet
+            pve-02 has no path for the collector yet"#]]
+        .assert_eq(&sentences(&fixture, &lease).join("\n"));
     }
 
     #[test]

@@ -37,7 +37,7 @@ fn eight_ordinary_nodes_survive_every_single_failure() {
     assert_eq!(actual.risks[0].worst, Rank::RedundancyLost);
     let actual = risks(&mut what_if, Depth::Pairs);
     assert_eq!(actual.risks[0].rank, Rank::QuorumLostEverywhere);
-    expect!["If switch sw-a dies and switch sw-b dies, all eight nodes lose corosync link 0, all eight nodes lose corosync link 1; quorum is lost everywhere: the largest of 8 parts has 1 of 8 votes, 5 needed; all eight nodes will keep running with a read-only /etc/pve."].assert_eq(&actual.risks[0].sentence);
+    expect!["If switch sw-a dies and switch sw-b dies, all eight nodes lose the management network and the collector; all eight nodes lose corosync link 0, all eight nodes lose corosync link 1; quorum is lost everywhere: the largest of 8 parts has 1 of 8 votes, 5 needed; all eight nodes will keep running with a read-only /etc/pve."].assert_eq(&actual.risks[0].sentence);
     assert_eq!(edge(&mut what_if).to_string(), "2");
 }
 

@@ -591,7 +591,8 @@ fn corosync_link_counts_only_if_it_reaches_no_peer() {
         let mut site = Site::new();
         site.update("pve-01", |report| {
             let links = value(&mut report.corosync).links.as_mut().unwrap();
-            for peer in links[1].peers.iter_mut().flatten().take(lost) {
+            let peers = links[1].peers.iter_mut().flatten();
+            for peer in peers.filter(|peer| peer.node_id != 1).take(lost) {
                 peer.connected = Some(false);
             }
         });

@@ -103,7 +103,7 @@ mod tests {
             }
         });
         expect![
-            "critical pve-03/bond0: all 2 ports of bond0 of pve-03 are down: corosync link 0 is down"
+            "critical pve-03/bond0: all 2 ports of bond0 of pve-03 are down: no path to the management network and the collector, corosync link 0 is down"
         ]
         .assert_eq(&fixture.sentences(RULE));
     }

@@ -219,6 +219,7 @@ mod tests {
     fn falls_back_to_history_without_configuration() {
         let mut fixture = ClusterFixture::healthy();
         fixture.edit("pve-03", |report| {
+            report.interfaces = facts::reading::Reading::NeverHeard;
             value(&mut report.bonds)[0].slaves.pop();
         });
         expect!["warning pve-03/bond0: bond0 of pve-03 has 1 port: it had 2 before"]

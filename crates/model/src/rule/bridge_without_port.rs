@@ -232,7 +232,10 @@ mod tests {
         });
         assert!(fixture.found(RULE).is_empty());
         let mut fixture = ClusterFixture::healthy();
-        fixture.edit_all(|_, report| value(&mut report.bridges)[0].ports.clear());
+        fixture.edit_all(|_, report| {
+            report.interfaces = facts::reading::Reading::NeverHeard;
+            value(&mut report.bridges)[0].ports.clear();
+        });
         assert!(fixture.found(RULE).is_empty());
     }
 }

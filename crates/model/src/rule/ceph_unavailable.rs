@@ -137,7 +137,7 @@ fn waits_for_ceph(node: &FreshNode<'_>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::network_testing::{ClusterFixture, alarms, pull, value};
+    use crate::cluster::network_testing::{ClusterFixture, alarms, pull, storage_config};
     use crate::fleet::Hearing;
     use crate::lease::testing::take;
     use crate::rule::ceph_testing::{causes, edit_ceph, stop, with_ceph};
@@ -170,7 +170,7 @@ mod tests {
     fn with_rbd() -> ClusterFixture {
         let mut fixture = with_ceph(false);
         fixture.edit_all(|_, report| {
-            let storage = &mut value(&mut report.storage).configured.as_mut().unwrap()[0];
+            let storage = storage_config(report, "nas");
             (storage.kind, storage.server) = (StorageKind::Rbd, None);
         });
         fixture

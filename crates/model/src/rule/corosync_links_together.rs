@@ -122,6 +122,7 @@ fn finding(common: &Common, nodes: &[NodeName]) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::RULE;
+    use crate::cluster::network_testing::{hop, set_lookup};
     use crate::cluster::testing::{ClusterFixture, iface, value};
     use expect_test::expect;
 
@@ -149,6 +150,12 @@ mod tests {
             let links = value(&mut report.links);
             let address = links[2].addresses.as_mut().unwrap().pop().unwrap();
             links[4].addresses.as_mut().unwrap().push(address);
+            for peer in ["10.1.0.1", "10.1.0.3"] {
+                set_lookup(report, peer, hop("vmbr0", None));
+            }
+            for route in &mut value(&mut report.routes).table {
+                route.next_hops = vec![hop("vmbr0", None)];
+            }
         });
         expect!["warning the cluster: all corosync links of pve-02 go over the same ports: one failure there cuts them all"].assert_eq(&fixture.sentences(RULE));
         let mut fixture = ClusterFixture::with_nodes(3);

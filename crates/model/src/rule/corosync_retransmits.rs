@@ -62,15 +62,13 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{ClusterFixture, known};
+    use crate::cluster::testing::{ClusterFixture, set_cmap};
     use expect_test::expect;
-    use facts::cmap::{Cmap, CmapValue};
+    use facts::cmap::CmapValue;
 
     fn sent_again(fixture: &mut ClusterFixture, count: u64) {
         let keys = [("stats.srp.mcast_retx".to_owned(), CmapValue::U64(count))];
-        fixture.edit("pve-01", |report| {
-            report.cmap = known(Cmap::from_iter(keys))
-        });
+        fixture.edit("pve-01", |report| set_cmap(report, keys));
         fixture.advance_s(60);
     }
 
@@ -78,6 +76,7 @@ mod tests {
     fn reports_rising_counter_but_not_a_high_one() {
         let mut fixture = ClusterFixture::with_nodes(3);
         sent_again(&mut fixture, 90_000);
+        fixture.restart_collector();
         sent_again(&mut fixture, 90_050);
         assert!(fixture.found(RULE).is_empty());
         sent_again(&mut fixture, 90_150);

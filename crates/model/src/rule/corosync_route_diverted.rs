@@ -89,12 +89,9 @@ mod tests {
         let mut fixture = separate();
         assert!(alarms(&fixture).is_empty());
         fixture.edit("pve-02", |report| {
-            value(&mut report.routes)
-                .lookups
-                .push(facts::routes::Lookup {
-                    destinations: vec![ip("10.20.0.1"), ip("10.20.0.3")],
-                    next_hop: Some(hop("nic2", None)),
-                });
+            for peer in ["10.20.0.1", "10.20.0.3"] {
+                set_lookup(report, peer, hop("nic2", None));
+            }
         });
         expect!["warning pve-02/nic2: a route on pve-02 diverts corosync to nic2: corosync link 0 reaches pve-01, pve-03 by nic2, which does not have its address"].assert_eq(&alarms(&fixture));
     }

@@ -91,6 +91,7 @@ mod tests {
             ..Statistics::default()
         };
         count(&mut fixture, &statistics);
+        fixture.restart_collector();
         assert!(
             fixture.found(RULE).is_empty(),
             "what was counted before is not news"
@@ -112,7 +113,7 @@ mod tests {
             ..Statistics::default()
         };
         count(&mut fixture, &statistics);
-        fixture.advance_s(120);
+        fixture.restart_collector().advance_s(120);
         statistics.tx_errors = Some(3);
         statistics.rx_crc_errors = Some(50);
         count(&mut fixture, &statistics);

@@ -104,6 +104,7 @@ mod tests {
             });
         };
         count(&mut fixture, 400);
+        fixture.restart_collector();
         assert!(fixture.found(RULE).is_empty());
         fixture.advance_s(30);
         count(&mut fixture, 420);

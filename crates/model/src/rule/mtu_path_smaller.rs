@@ -236,7 +236,8 @@ mod tests {
         });
         fixture.edit("pve-01", |report| {
             let links = value(&mut report.corosync).links.as_mut().unwrap();
-            links[1].peers.as_mut().unwrap()[1].mtu_bytes = Some(1_397);
+            let mut peers = links[1].peers.iter_mut().flatten();
+            peers.find(|peer| peer.node_id == 3).unwrap().mtu_bytes = Some(1_397);
         });
         assert!(fixture.found(RULE).is_empty());
     }

@@ -131,7 +131,9 @@ mod tests {
         assert!(fixture.found(RULE).is_empty());
         fixture.hearing("pve-04", Hearing::Silent);
         assert!(fixture.found(RULE).is_empty());
-        fixture.advance_s(15);
+        // Corosync needs 15 s to drop a dead node of eight, and the peers 5 s to report that.
+        assert!(fixture.advance_s(20).found(RULE).is_empty());
+        fixture.advance_s(1);
         expect!["warning pve-04: the agent on pve-04 stopped reporting: the node itself runs"]
             .assert_eq(&fixture.sentences(RULE));
         fixture.leave(4);
@@ -142,7 +144,7 @@ mod tests {
     fn finds_nothing_if_all_agents_are_silent() {
         let mut fixture = ClusterFixture::healthy();
         fixture.hearing("pve-04", Hearing::Silent);
-        fixture.now.mono_ms += 15_000;
+        fixture.now.mono_ms += 21_000;
         assert!(fixture.found(RULE).is_empty());
     }
 

@@ -174,10 +174,11 @@ fn file_systems(node: &FreshNode<'_>) -> Vec<Reason> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::{ClusterFixture, known};
+    use crate::cluster::testing::{ClusterFixture, known, value};
     use expect_test::expect;
     use facts::boot::{Boot, FileSystem};
     use facts::interfaces::Interfaces;
+    use facts::reading::{Problem, Reading};
 
     fn bridge_on(port: &str) -> Interfaces {
         let text = format!(
@@ -220,10 +221,13 @@ mod tests {
     fn reports_unreadable_pending_network_change() {
         let mut fixture = ClusterFixture::with_nodes(3);
         fixture.edit("pve-02", |report| {
-            report.boot = known(Boot {
-                network_pending: Some(true),
-                ..Boot::default()
-            });
+            value(&mut report.boot).network_pending = Some(true);
+            if let Reading::Known { problems, .. } = &mut report.interfaces {
+                problems.push(Problem::whole(
+                    "etc/network/interfaces.new",
+                    "it could not be read",
+                ));
+            }
         });
         expect!["warning pve-02: pve-02 would not come back from a reboot as it is: a pending network change cannot be read (interfaces.new)"].assert_eq(&fixture.sentences(RULE));
     }

@@ -358,7 +358,7 @@ mod tests {
     fn active_port_without_a_guest_vlan_is_critical() {
         let mut fixture = trunk(ACTIVE_BACKUP);
         test_frames(&mut fixture, None, bad_port((2, 0), Some(30), Lost));
-        expect!["critical pve-02/nic0: sw-a (pve-02 nic0) does not carry VLAN 30: no path to guest VLAN 30 on vmbr0, 1 guest affected"].assert_eq(&fixture.sentences(RULE));
+        expect!["critical pve-02/nic0: sw-a port Ethernet2 (pve-02 nic0) does not carry VLAN 30: no path to guest VLAN 30 on vmbr0, 1 guest affected"].assert_eq(&fixture.sentences(RULE));
         fixture.hearing("pve-02", Hearing::Silent);
         assert!(fixture.found(RULE).is_empty());
     }
@@ -465,7 +465,7 @@ mod tests {
                 Passed
             })
         });
-        expect!["warning pve-02/nic0: sw-a (pve-02 nic0) drops frames of 9000 bytes: small frames pass in VLAN 40"].assert_eq(&fixture.sentences(RULE));
+        expect!["warning pve-02/nic0: sw-a port Ethernet2 (pve-02 nic0) drops frames of 9000 bytes: small frames pass in VLAN 40"].assert_eq(&fixture.sentences(RULE));
         fixture.edit("pve-02", |report| {
             link(report, "bond0.40").mtu_bytes = Some(1_500)
         });

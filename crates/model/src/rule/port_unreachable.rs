@@ -119,7 +119,7 @@ mod tests {
         fixture.hearing("pve-03", Hearing::Silent).advance_s(60);
         assert!(fixture.found(RULE).is_empty());
         disconnect(&mut fixture, 1, |one, other| one == 3 || other == 3);
-        expect!["critical pve-03/nic0: pve-03 is unreachable over nic0: no path to storage pbs and the gateway, corosync link 1 is down; its agent is silent for the same reason; the node itself runs"].assert_eq(&alarms(&fixture));
+        expect!["critical pve-03/nic0: pve-03 is unreachable over nic0: no path to storage pbs, the gateway and the management network, corosync link 1 is down; its agent is silent for the same reason; the node itself runs"].assert_eq(&alarms(&fixture));
         disconnect(&mut fixture, 0, |one, other| one == 3 || other == 3);
         assert!(fixture.found(RULE).is_empty());
     }

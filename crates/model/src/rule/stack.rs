@@ -219,6 +219,8 @@ mod tests {
             "pve-01 to pve-02 over link 0",
             "pve-02 to pve-01 over link 0",
             "corosync link 0 on pve-01",
+            "the management network on pve-01",
+            "the collector on pve-01",
         ];
         assert_eq!(taken(&fixture, "eno1"), all);
     }

@@ -176,8 +176,7 @@ mod tests {
     fn storages_on_one_server_are_one_alarm() {
         let mut fixture = separate();
         fixture.edit_all(|_, report| {
-            value(&mut report.storage).configured.as_mut().unwrap()[1].server =
-                Some(NAS.to_owned());
+            storage_config(report, "pbs").server = Some(NAS.to_owned());
         });
         fixture.edit("pve-01", |report| {
             let disks = &mut value(&mut report.guests).here[0]
@@ -185,8 +184,9 @@ mod tests {
                 .as_mut()
                 .unwrap()
                 .disks;
-            disks.push(disks[0].clone());
-            disks[1].storage = Some("pbs".to_owned());
+            let mut second = disks.last().unwrap().clone();
+            second.storage = Some("pbs".to_owned());
+            disks.push(second);
         });
         set_inactive(&mut fixture, "pve-01", "nas");
         set_inactive(&mut fixture, "pve-01", "pbs");
@@ -211,7 +211,7 @@ mod tests {
     fn local_storage_counts_for_a_stopped_ha_guest() {
         let mut fixture = separate();
         fixture.edit_all(|_, report| {
-            let nas = &mut value(&mut report.storage).configured.as_mut().unwrap()[0];
+            let nas = storage_config(report, "nas");
             (nas.kind, nas.server) = (facts::storage::StorageKind::Zfs, None);
             value(&mut report.guests).here[0].running = Some(false);
         });

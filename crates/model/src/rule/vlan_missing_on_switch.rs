@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn reports_vlan_that_one_switch_port_does_not_announce() {
-        expect!["warning pve-02/eno1: sw-a does not announce VLAN 30 to eno1 of pve-02: 2 of 3 nodes hear it on eno1, so the switch port might not carry it"].assert_eq(&with_announcement(3, &[1, 40]).sentences(RULE));
+        expect!["warning pve-02/eno1: sw-a does not announce VLAN 30 to eno1 of pve-02 on its port Ethernet2: 2 of 3 nodes hear it on eno1, so the switch port might not carry it"].assert_eq(&with_announcement(3, &[1, 40]).sentences(RULE));
     }
 
     #[test]

@@ -110,7 +110,7 @@ fn down_port_keeps_its_lacp_system() {
         port.partner_mac = Some(crate::cluster::testing::mac("00:00:00:00:00:00"));
     });
     let topology = topology(&fixture);
-    let system = SwitchOf::System(SwitchId(crate::cluster::testing::MLAG.to_owned()));
+    let system = SwitchOf::System(SwitchId(::site::MLAG_SYSTEM.to_owned()));
     let (node, port) = (name("pve-01"), iface("eno1"));
     assert_eq!(
         topology.graph.nodes[&node].ports[&port].state,

@@ -50,6 +50,15 @@ impl Recording {
         points.map(|(at, value)| (at - START, *value)).collect()
     }
 
+    /// Like `points`, for eno1 only.
+    fn port_points(&self, metric: Metric) -> Vec<(Minutes, u32)> {
+        let origin = Origin::Port(iface("eno1"));
+        let mut all = self.node().series.iter();
+        let series = all.find(|series| series.metric == metric && series.origin == origin);
+        let points = series.unwrap().points.iter();
+        points.map(|(at, value)| (at - START, *value)).collect()
+    }
+
     fn changes(&self) -> Vec<String> {
         let line = |it: &SettingChange| {
             format!("{} {} {} → {}", it.subject, it.setting, it.before, it.after)
@@ -139,9 +148,9 @@ fn flap_counts_once_and_a_boot_not_at_all() {
     recording.fixture.reboot(NODE);
     recording.after(300, counters(20, 10, true));
     let flaps = [(0, 0), (5, 1), (10, 0), (15, 2), (20, 0)];
-    assert_eq!(recording.points(Metric::PortFlaps), flaps);
+    assert_eq!(recording.port_points(Metric::PortFlaps), flaps);
     let errors = [(0, 0), (5, 2), (10, 0), (15, 0), (20, 0)];
-    assert_eq!(recording.points(Metric::PortErrors), errors);
+    assert_eq!(recording.port_points(Metric::PortErrors), errors);
 }
 
 #[test]
@@ -152,7 +161,7 @@ fn silence_is_a_gap_and_its_flaps_count_afterwards() {
     recording.after(300, counters(0, 4, true));
     recording.fixture.hearing(NODE, Hearing::Connected);
     recording.after(300, |_| {});
-    assert_eq!(recording.points(Metric::PortFlaps), [(0, 0), (10, 1)]);
+    assert_eq!(recording.port_points(Metric::PortFlaps), [(0, 0), (10, 1)]);
 }
 
 #[test]
@@ -230,7 +239,9 @@ fn settings_are_changes_but_states_are_not() {
     recording.after(30, counters(5, 3, false));
     recording.after(30, |it| value(&mut it.links)[3].mtu_bytes = Some(9_000));
     recording.after(30, trunk(29));
-    recording.after(30, |it| value(&mut it.links).truncate(4));
+    recording.after(30, |it| {
+        value(&mut it.links).retain(|link| link.name != iface("vmbr0"));
+    });
     let changes = [
         "bond0 MTU 1500 → 9000",
         "bond0 VLANs 2-4094 → 2-29",

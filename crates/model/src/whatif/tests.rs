@@ -1,20 +1,19 @@
 //! Tests of failure simulations, on ordinary and unusual clusters.
 
-use std::collections::BTreeMap;
-
 use expect_test::expect;
 
 use super::*;
-use crate::cluster::testing::{ClusterFixture, iface, known, name, node_name, value};
+use crate::cluster::testing::{ClusterFixture, iface, known, name, node_name, set_cmap, value};
 use crate::fleet::Hearing;
 use crate::scene::Thresholds;
 use crate::topology::{DeclaredSwitch, Dependency, PortPattern};
 use facts::bond::{BondMode, LacpRate};
-use facts::cmap::{Cmap, CmapValue};
+use facts::cmap::CmapValue;
 use facts::corosync::{Corosync, Qdevice};
 use facts::corosync_conf::DeviceSection;
 use facts::ha::{Armed, Ha, LrmMode, LrmState, LrmStatus};
 use facts::reading::Reading;
+use facts::report::NodeReport;
 
 mod properties;
 
@@ -131,9 +130,18 @@ pub(crate) fn with_qdevice(fixture: &mut ClusterFixture) {
 }
 
 pub(crate) fn token(fixture: &mut ClusterFixture, token_ms: u64, consensus_ms: u64) {
-    let key = |name: &str, ms| (format!("runtime.config.totem.{name}"), CmapValue::U64(ms));
-    let keys = [key("token", token_ms), key("consensus", consensus_ms)].into();
-    fixture.edit_all(|_, report| report.cmap = known(Cmap::from_iter(BTreeMap::clone(&keys))));
+    fixture.edit_all(|_, report| set_token(report, token_ms, consensus_ms));
+}
+
+pub(crate) fn set_token(report: &mut NodeReport, token_ms: u64, consensus_ms: u64) {
+    let keys = [
+        ("runtime.config.totem.token", CmapValue::U64(token_ms)),
+        (
+            "runtime.config.totem.consensus",
+            CmapValue::U64(consensus_ms),
+        ),
+    ];
+    set_cmap(report, keys);
 }
 
 /// Disconnects two nodes from each other on one link.
@@ -187,14 +195,14 @@ fn losing_both_switches_fences_nodes_with_an_active_watchdog() {
     armed(&mut fixture, 6);
     let both = [Failure::dark(switch("sw-a")), Failure::dark(switch("sw-b"))];
     let outcome = play(&fixture, both);
-    expect!["If switch sw-a dies and switch sw-b dies, all eight nodes lose corosync link 0, all eight nodes lose corosync link 1; quorum is lost everywhere: the largest of 8 parts has 1 of 8 votes, 5 needed; pve-01..06 reset themselves (HA fencing) 45 s or more after corosync reports the loss; pve-07 and pve-08 will keep running with a read-only /etc/pve (only nodes with active HA are fenced)."].assert_eq(&outcome.sentence);
+    expect!["If switch sw-a dies and switch sw-b dies, all eight nodes lose the management network and the collector; all eight nodes lose corosync link 0, all eight nodes lose corosync link 1; quorum is lost everywhere: the largest of 8 parts has 1 of 8 votes, 5 needed; pve-01..06 reset themselves (HA fencing) 44 s or more after corosync reports the loss; pve-07 and pve-08 will keep running with a read-only /etc/pve (only nodes with active HA are fenced)."].assert_eq(&outcome.sentence);
     assert_eq!(outcome.rank, Rank::QuorumLostEverywhere);
     assert_eq!(outcome.fencing.len(), 6);
     assert!(
         outcome
             .fencing
             .iter()
-            .all(|it| it.is_certain && it.after_s == 45)
+            .all(|it| it.is_certain && it.after_s == 44)
     );
 }
 
@@ -221,7 +229,7 @@ fn losing_half_the_nodes_to_a_switch_costs_quorum() {
         ("right", &["pve-0[5-8]/eno[12]"]),
     ]);
     let outcome = play_at(&fixture, &site, [Failure::dark(switch("left"))]);
-    expect!["If switch left dies, pve-01, pve-02, pve-03 and pve-04 lose corosync link 0; quorum is lost everywhere: the largest of 5 parts has 4 of 8 votes, 5 needed; all eight nodes will keep running with a read-only /etc/pve."].assert_eq(&outcome.sentence);
+    expect!["If switch left dies, pve-01, pve-02, pve-03 and pve-04 lose the management network and the collector; pve-01, pve-02, pve-03 and pve-04 lose corosync link 0; quorum is lost everywhere: the largest of 5 parts has 4 of 8 votes, 5 needed; all eight nodes will keep running with a read-only /etc/pve."].assert_eq(&outcome.sentence);
     assert_eq!(outcome.rank, Rank::QuorumLostEverywhere);
 }
 
@@ -311,7 +319,7 @@ fn outcome_is_unknown_for_a_switch_known_only_by_lacp() {
     without_ha(&mut fixture);
     corosync_only_over_link_0(&mut fixture);
     fixture.edit_all(|_, report| value(&mut report.lldp).clear());
-    let system = crate::cluster::testing::MLAG;
+    let system = site::MLAG_SYSTEM;
     let outcome = play(&fixture, [Failure::dark(switch(system))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Unknown);
     expect!["The switch of 16 ports (pve-01/eno1, …) is unknown. LACP alone does not tell the two switches of a pair apart. Install lldpd on the nodes, or declare the ports as [[switch]] in collector.toml."].assert_eq(&outcome.unknown[0]);
@@ -440,11 +448,12 @@ fn node_that_is_down_is_not_ranked() {
 #[test]
 fn watchdog_in_unknown_state_counts_as_active() {
     let mut fixture = ClusterFixture::healthy();
+    fixture.edit_all(|_, report| report.ha = Reading::NeverHeard);
     corosync_only_over_link_0(&mut fixture);
     let outcome = play(&fixture, [Failure::dark(port("pve-01", "bond0"))]);
     let fencing = &outcome.fencing[0];
     assert_eq!((fencing.armed, fencing.is_certain), (Armed::Unknown, false));
-    expect!["If bond0 of pve-01 fails, pve-01 loses corosync link 0; quorum is kept: 7 of 8 votes, 5 needed; pve-01 is cut off without quorum: 1 of 8 votes, 5 needed; pve-01 might reset itself (HA fencing) 45 s or more after corosync reports the loss."].assert_eq(&outcome.sentence);
+    expect!["If bond0 of pve-01 fails, pve-01 loses the management network and the collector; pve-01 loses corosync link 0; quorum is kept: 7 of 8 votes, 5 needed; pve-01 is cut off without quorum: 1 of 8 votes, 5 needed; pve-01 might reset itself (HA fencing) 44 s or more after corosync reports the loss."].assert_eq(&outcome.sentence);
 }
 
 #[test]

@@ -531,15 +531,16 @@ fn stopping_a_manager_warns_only_if_it_is_the_last() {
 #[test]
 fn switch_can_go_down_if_ceph_networks_survive() {
     let (bond, card) = ("10.0.0.0/24", "10.1.0.0/24");
-    let judged = |networks: Option<(&str, &str)>, thing: Part| {
+    let on_networks = |networks: Option<(&str, &str)>| {
         let mut fixture = with_ceph();
         let networks = networks.map(|(public, cluster)| CephNetworks {
             public: vec![public.parse().unwrap()],
             cluster: vec![cluster.parse().unwrap()],
         });
         fixture.edit_all(|_, report| value(&mut report.ceph).networks = networks.clone());
-        without_these(&fixture, &[thing])
+        fixture
     };
+    let judged = |networks, thing: Part| without_these(&on_networks(networks), &[thing]);
     let switch = |name: &str| Part::Switch(name.to_owned());
     let on_bond = |thing| judged(Some((bond, bond)), thing);
     expect(
@@ -552,9 +553,16 @@ fn switch_can_go_down_if_ceph_networks_survive() {
         Answer::Go,
         ReasonKind::NetworkKept,
     );
-    // Corosync's second link uses sw-b, and the LACP failover time is unknown.
     expect(
         &on_bond(switch("sw-b")),
+        Answer::Go,
+        ReasonKind::NetworkKept,
+    );
+    // Corosync's second link uses sw-b. Without its token timeout, the LACP failover may be too slow.
+    let mut unknown_token = on_networks(Some((bond, bond)));
+    unknown_token.edit_all(|_, report| report.cmap = Reading::NeverHeard);
+    expect(
+        &without_these(&unknown_token, &[switch("sw-b")]),
         Answer::Warn,
         ReasonKind::NetworkKept,
     );

@@ -4,6 +4,7 @@ use super::*;
 use crate::cluster::network_testing::{migrate_by_ha, set_inactive, stock};
 use expect_test::expect;
 use facts::guests::DeviceKind;
+use facts::host::Memory;
 use facts::parse;
 
 pub(super) const VM: &str = "scsi0: nas:vm-101-disk-0\nnet0: virtio,bridge=vmbr0\n";
@@ -17,6 +18,7 @@ pub(super) fn migrating(mut fixture: ClusterFixture) -> ClusterFixture {
         let storages = value(&mut report.storage).configured.as_mut().unwrap();
         storages.extend(parse::storage::parse(STORAGES).unwrap().value);
         value(&mut report.host).cpu_threads = Some(16);
+        set_free_memory(report, 32);
     });
     fixture
 }
@@ -407,7 +409,7 @@ fn stopped_guest_does_not_keep_others_away() {
 fn basic_scheduler_ignores_memory() {
     let mut fixture = migrating(stock(3));
     ha_guest(&mut fixture, "pve-01", "vm:101", "memory: 20480");
-    fixture.edit("pve-03", |report| report.host = known(free_memory(1)));
+    fixture.edit("pve-03", |report| set_free_memory(report, 1));
     assert_eq!(told(&fixture, Action::Reboot), "GO 1 moves by HA");
     ha_guest(&mut fixture, "pve-01", "vm:105", "memory: 8192");
     expect!["WARN vm:105 might not work on pve-03: it needs 8.0 GiB, and pve-03 would have 1.0 GiB free; a failed migration holds up the shutdown | 1 moves by HA"].assert_eq(&told(&fixture, Action::Reboot));
@@ -418,7 +420,7 @@ fn basic_scheduler_ignores_memory() {
         Answer::Warn,
         ReasonKind::FitsNowhere,
     );
-    fixture.edit("pve-03", |report| report.host = known(free_memory(24)));
+    fixture.edit("pve-03", |report| set_free_memory(report, 24));
     assert_eq!(told(&fixture, Action::Reboot), "GO 2 move by HA");
     fixture.edit("pve-03", |report| report.host = Reading::NeverHeard);
     expect!["WARN vm:101 might not work on pve-03: pve-03 does not report its memory or processor; a failed migration holds up the shutdown; likewise vm:105"].assert_eq(&told(&fixture, Action::Reboot));
@@ -553,8 +555,8 @@ fn lost_node_finding_says_where_to_free_memory() {
         let guest = &mut value(&mut report.guests).here[0];
         guest.config.as_mut().unwrap().memory_mib = Some(64 << 10);
     });
-    fixture.edit_all(|_, report| report.host = known(free_memory(8)));
-    fixture.edit("pve-02", |report| report.host = known(free_memory(32)));
+    fixture.edit_all(|_, report| set_free_memory(report, 8));
+    fixture.edit("pve-02", |report| set_free_memory(report, 32));
     fixture.leave(3);
     let found = crate::rule::findings(&fixture.scene());
     let left = found
@@ -589,7 +591,7 @@ fn go_does_not_depend_on_the_choice_of_another_scheduler() {
         datacenter(&mut fixture, "ha: shutdown_policy=migrate\ncrs: ha=dynamic");
         ha_guest(&mut fixture, "pve-01", "vm:105", text);
         // vm:101 is expected on pve-02, but can go to pve-03.
-        fixture.edit("pve-03", |report| report.host = known(free_memory(24)));
+        fixture.edit("pve-03", |report| set_free_memory(report, 24));
         let rule = format!(
             "resource-affinity: a\n\taffinity {affinity}\n\tresources vm:101,vm:105\n\n{more}"
         );

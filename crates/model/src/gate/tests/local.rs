@@ -54,7 +54,7 @@ fn local_verdict_does_not_vouch_for_other_nodes_paths() {
         Quorum Ok: 7 of 8 votes remain, 5 needed
         Network NotChecked: the paths of some nodes are not known
         Guests Ok: 1 stops and will not start again by itself (vm:100)
-        Return NotChecked: too little is known about the kernel, network files, packages and disk space; nothing is wrong with the corosync files
+        Return Ok: kernel, network files, corosync files, packages and disk space are in order
           Warning None: only pve-03 itself was asked
         not checked: firmware; services that guests provide to other guests; the guests and storages of pve-01, pve-02, pve-04..08, which are not all known"#]].assert_eq(&promises::lines(&verdict));
 }

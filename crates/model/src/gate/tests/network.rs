@@ -97,8 +97,7 @@ fn switch_is_unknown_while_a_node_hides_its_needs() {
 fn storage_name_that_does_not_resolve_can_be_behind_any_switch() {
     let mut fixture = separate();
     fixture.edit_all(|_, report| {
-        value(&mut report.storage).configured.as_mut().unwrap()[0].server =
-            Some("nas.lan".to_owned());
+        storage_config(report, "nas").server = Some("nas.lan".to_owned());
     });
     expect(
         &take_down(&fixture, "sw-s"),
@@ -330,8 +329,7 @@ fn ha_guest_cannot_move_onto_a_storage_that_its_node_serves() {
     let mut fixture = separate();
     migrate_by_ha(&mut fixture);
     fixture.edit_all(|node, report| {
-        value(&mut report.storage).configured.as_mut().unwrap()[0].server =
-            Some("10.40.0.1".to_owned());
+        storage_config(report, "nas").server = Some("10.40.0.1".to_owned());
         if *node != name("pve-01") {
             value(&mut report.guests).here[0]
                 .config
@@ -372,12 +370,12 @@ fn shared_volume_group_depends_on_its_iscsi_target() {
     let verdict = |base: Option<&str>, switch| {
         let mut fixture = separate();
         fixture.edit_all(|_, report| {
-            let storages = value(&mut report.storage).configured.as_mut().unwrap();
-            let mut target = storages[0].clone();
+            let group = storage_config(report, "nas");
+            let mut target = group.clone();
             (target.id, target.kind) = ("san".to_owned(), StorageKind::Iscsi);
-            let group = &mut storages[0];
             (group.kind, group.server, group.shared) = (StorageKind::Lvm, None, Some(true));
             group.base = base.map(str::to_owned);
+            let storages = value(&mut report.storage).configured.as_mut().unwrap();
             storages.push(target);
         });
         take_down(&fixture, switch).answer
@@ -391,8 +389,7 @@ fn shared_volume_group_depends_on_its_iscsi_target() {
 fn iscsi_multipath_survives_one_switch_only() {
     let mut fixture = separate();
     fixture.edit_all(|_, report| {
-        let storage = value(&mut report.storage);
-        storage.configured.as_mut().unwrap()[0].kind = facts::storage::StorageKind::Iscsi;
+        storage_config(report, "nas").kind = facts::storage::StorageKind::Iscsi;
     });
     assert_eq!(take_down(&fixture, "sw-s").answer, Answer::NoGo);
     fixture.edit_all(|_, report| {
@@ -418,8 +415,7 @@ fn start_backup(fixture: &mut ClusterFixture, node: &str) {
 
 fn set_backup_server(fixture: &mut ClusterFixture, address: &str) {
     fixture.edit_all(|_, report| {
-        let storages = value(&mut report.storage).configured.as_mut().unwrap();
-        storages[1].server = Some(address.to_owned());
+        storage_config(report, "pbs").server = Some(address.to_owned());
     });
 }
 
@@ -535,8 +531,7 @@ fn node_that_serves_a_manual_mount_must_stay() {
     let mut fixture = with_manual_mount();
     for node in ["pve-02", "pve-03"] {
         fixture.edit(node, |report| {
-            let storages = value(&mut report.storage).configured.as_mut().unwrap();
-            storages[0].server = Some("10.40.0.1".to_owned());
+            storage_config(report, "nas").server = Some("10.40.0.1".to_owned());
         });
     }
     expect(
@@ -550,7 +545,7 @@ fn node_that_serves_a_manual_mount_must_stay() {
 fn with_manual_mount() -> ClusterFixture {
     let mut fixture = separate();
     fixture.edit_all(|_, report| {
-        let nas = &mut value(&mut report.storage).configured.as_mut().unwrap()[0];
+        let nas = storage_config(report, "nas");
         (nas.kind, nas.server, nas.shared) =
             (facts::storage::StorageKind::Directory, None, Some(true));
     });

@@ -2,9 +2,7 @@
 
 use super::*;
 use crate::cluster::network_testing::{ACTIVE_BACKUP, disconnect, separate, stock, trunk};
-use crate::rule::boot_problems::testing::{healthy_kernels, install};
-use facts::packages::Packages;
-use facts::report::{Family, NodeReport};
+use facts::report::Family;
 
 /// Checks that the lines agree with the answer and the reasons, and that no objection is hidden.
 #[track_caller]
@@ -40,21 +38,6 @@ pub(super) fn lines(verdict: &Verdict) -> String {
     lines.join("\n")
 }
 
-/// Adds the facts that the return line speaks of.
-fn complete(mut fixture: ClusterFixture) -> ClusterFixture {
-    fixture.edit_all(|_, report| {
-        let boot = value(&mut report.boot);
-        boot.file_systems = Some(Vec::new());
-        boot.kernels = Some(Box::new(healthy_kernels()));
-        report.packages = known(Packages {
-            unsettled: Some(Vec::new()),
-            ..Packages::default()
-        });
-        install(report, "grub-efi-amd64", "2.06-13+pmx7");
-    });
-    fixture
-}
-
 fn good(verdict: &Verdict) -> Vec<Promise> {
     let lines = verdict.promises.iter();
     let good = lines.filter(|line| line.state == PromiseState::Ok);
@@ -66,9 +49,9 @@ fn healthy_go_has_only_the_four_lines() {
     expect![[r#"
         Quorum Ok: 2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
         Network Ok: no other node depends on pve-02
-        Guests Ok: 1 stops and will not start again by itself (vm:102)
+        Guests Ok: 1 stops and starts again at boot (vm:102)
         Return Ok: kernel, network files, corosync files, packages and disk space are in order
-        not checked: firmware; whether quorate-collector runs on pve-02; services that guests provide to other guests"#]].assert_eq(&lines(&reboot(&complete(stock(3)), "pve-02")));
+        not checked: firmware; whether quorate-collector runs on pve-02; services that guests provide to other guests"#]].assert_eq(&lines(&reboot(&stock(3), "pve-02")));
 }
 
 #[test]
@@ -92,7 +75,7 @@ fn promise_without_its_evidence_is_never_good() {
         ("pve-03", Family::Links, Network),
         ("pve-03", Family::Bonds, Network),
     ] {
-        let mut fixture = complete(stock(3));
+        let mut fixture = stock(3);
         assert_eq!(good(&reboot(&fixture, "pve-02")).len(), 4);
         fixture.edit(node, |report: &mut NodeReport| {
             report.replace(family.never_heard());
@@ -104,7 +87,7 @@ fn promise_without_its_evidence_is_never_good() {
 
 #[test]
 fn return_line_claims_only_what_was_tested() {
-    let mut fixture = complete(stock(3));
+    let mut fixture = stock(3);
     fixture.edit("pve-02", |report| {
         value(&mut report.boot).kernels = None;
         value(&mut report.corosync_conf).start = None;
@@ -121,7 +104,7 @@ fn return_line_claims_only_what_was_tested() {
 
 #[test]
 fn guest_of_unknown_state_is_not_reported_as_stopped() {
-    let mut fixture = complete(stock(3));
+    let mut fixture = stock(3);
     let mut line = |running| {
         fixture.edit("pve-02", |report| {
             value(&mut report.guests).here[0].running = running
@@ -134,7 +117,7 @@ fn guest_of_unknown_state_is_not_reported_as_stopped() {
 
 #[test]
 fn silent_or_unknown_target_gets_no_promise_about_itself() {
-    let mut fixture = complete(ordinary(8));
+    let mut fixture = ordinary(8);
     assert_eq!(good(&reboot(&fixture, "pve-99")), []);
     fixture.hearing("pve-05", Hearing::Silent);
     assert_eq!(good(&reboot(&fixture, "pve-05")), [Promise::Quorum]);
@@ -144,7 +127,7 @@ fn silent_or_unknown_target_gets_no_promise_about_itself() {
 
 #[test]
 fn reason_without_a_promise_stays_visible() {
-    let mut fixture = complete(stock(3));
+    let mut fixture = stock(3);
     fixture.site.dependencies = vec![Dependency {
         service: SharedService::Collector,
         on: ServicePlace::Node(name("pve-02")),
@@ -152,7 +135,7 @@ fn reason_without_a_promise_stays_visible() {
     expect![[r#"
         Quorum Ok: 2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
         Network Ok: no other node depends on pve-02
-        Guests Ok: 1 stops and will not start again by itself (vm:102)
+        Guests Ok: 1 stops and starts again at boot (vm:102)
         Return Ok: kernel, network files, corosync files, packages and disk space are in order
           Blocker None: this collector runs on pve-02
         not checked: firmware; services that guests provide to other guests"#]]
@@ -162,11 +145,11 @@ fn reason_without_a_promise_stays_visible() {
 #[test]
 fn warning_does_not_repeat_the_votes() {
     let nodes = ["pve-01", "pve-02", "pve-03"];
-    let verdict = judged(&complete(stock(8)), &nodes, Action::Shutdown);
+    let verdict = judged(&stock(8), &nodes, Action::Shutdown);
     expect![[r#"
         Quorum Warning: if another node fails meanwhile, quorum is lost
         Network Ok: no other node depends on pve-01, pve-02 and pve-03
-        Guests Ok: 3 stop and will not start again by themselves (vm:101, vm:102, vm:103)
+        Guests Ok: 3 stop and start again at boot (vm:101, vm:102, vm:103)
         Return Ok: kernel, network files, corosync files, packages and disk space are in order
           Warning Some(Quorum): if another node fails meanwhile, quorum is lost
         not checked: firmware; whether quorate-collector runs on pve-01, pve-02 and pve-03; services that guests provide to other guests"#]].assert_eq(&lines(&verdict));
@@ -193,7 +176,7 @@ fn untested_standby_port_leads_the_warning_about_its_switch() {
 
 #[test]
 fn dead_port_leads_when_it_explains_a_silent_agent() {
-    let mut fixture = complete(separate());
+    let mut fixture = separate();
     fixture.hearing("pve-03", Hearing::Silent).advance_s(60);
     disconnect(&mut fixture, 1, |one, other| one == 3 || other == 3);
     let [other, own] = ["pve-01", "pve-03"].map(|node| reboot(&fixture, node));
@@ -204,7 +187,7 @@ fn dead_port_leads_when_it_explains_a_silent_agent() {
     expect![[r#"
         Quorum Warning: the agent on pve-03 does not report
         Network Warning: pve-03 is unreachable over nic0
-        Guests Ok: 1 stops and will not start again by itself (vm:101)
+        Guests Ok: 1 stops and starts again at boot (vm:101)
         Return Ok: kernel, network files, corosync files, packages and disk space are in order
           Warning Some(Network): pve-03 is unreachable over nic0
           Warning Some(Quorum): the agent on pve-03 does not report

@@ -49,11 +49,20 @@ impl fmt::Display for Table {
     }
 }
 
-/// The number of cases to run. The quick `cargo xtask test` runs a third of them.
+/// The number of cases to run: all with `QUORATE_LONG`, and otherwise a tenth.
 fn case_count(cases: u32) -> u32 {
-    match std::env::var_os("QUORATE_QUICK") {
-        Some(_) => cases / 3,
-        None => cases,
+    match std::env::var_os("QUORATE_LONG") {
+        Some(_) => cases,
+        None => cases / 10,
+    }
+}
+
+/// The sizes of cluster to run: all from 3 to `largest` with `QUORATE_LONG`, and otherwise the small
+/// ones and the largest.
+fn cluster_sizes(largest: u32) -> Vec<u32> {
+    match std::env::var_os("QUORATE_LONG") {
+        Some(_) => (3..=largest).collect(),
+        None => (3..=9).chain([largest]).collect(),
     }
 }
 
@@ -124,7 +133,8 @@ fn corrupting_a_report_never_turns_a_verdict_into_go() {
     for _ in 0..cases {
         let situation = draw::anything(&mut random);
         let question = draw::question(&mut random, &situation);
-        let before = question.ask(&situation.fixture());
+        let truth = situation.fixture();
+        let before = question.ask(&truth);
         if before.answer == Answer::Go {
             continue;
         }
@@ -141,7 +151,7 @@ fn corrupting_a_report_never_turns_a_verdict_into_go() {
                 continue;
             }
             tried += 1;
-            let mut fixture = situation.fixture();
+            let mut fixture = truth.clone();
             how.spoil(&mut random, &mut fixture, node, other);
             if question.ask(&fixture).answer == Answer::Go {
                 let is_own = question.nodes.contains(&node);
@@ -227,7 +237,7 @@ fn renaming_nodes_does_not_change_verdicts() {
 fn healthy_cluster_of_any_size_is_go() {
     let mut random = Rng::with_seed(9);
     let mut answers = BTreeMap::<Answer, u32>::new();
-    for nodes in 3..=32 {
+    for nodes in cluster_sizes(32) {
         for (device, is_one_link) in [
             (Device::None, false),
             (Device::None, true),

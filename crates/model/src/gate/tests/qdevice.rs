@@ -221,6 +221,8 @@ fn votes_follow_the_running_corosync_if_its_file_is_broken() {
         files.local.as_mut().unwrap().quorum = facts::corosync_conf::QuorumSection::default();
         files.cluster.clone_from(&files.local);
         files.start.as_mut().unwrap().rejection = Some("Missing opening brace".to_owned());
+        // At first, nothing says what corosync runs with.
+        report.cmap = Reading::NeverHeard;
     });
     let has = |fixture: &ClusterFixture, kind: ReasonKind| {
         let verdict = reboot(fixture, "pve-02");

@@ -4,7 +4,7 @@ use crate::cluster::testing::{ClusterFixture, iface, known, value};
 use facts::kernel::{Card, Kernels, Loader, LoaderKind, Naming, NextDriver, NextKernel};
 use facts::packages::Packages;
 use facts::report::NodeReport;
-use facts::units::{UnitStart, Units, WATCHED};
+use facts::units::{UnitStart, Units};
 
 pub(crate) const TARGET: &str = "pve-03";
 
@@ -43,26 +43,9 @@ pub(crate) fn healthy_kernels() -> Kernels {
 
 /// Returns a cluster whose [`TARGET`] has had an ordinary kernel update, and then `change`.
 pub(crate) fn updated(change: impl FnOnce(&mut NodeReport)) -> ClusterFixture {
-    let kernels = healthy_kernels();
-    let others = [
-        "systemd-networkd.service",
-        "NetworkManager.service",
-        "bird.service",
-    ];
-    let enabled = WATCHED.iter().filter(|name| !others.contains(name));
-    let units = Units {
-        at_boot: (enabled.map(|name| ((*name).to_owned(), UnitStart::Starts))).collect(),
-        ..Units::default()
-    };
-    let network = "auto bond0\niface bond0\n bond-slaves eno1 eno2\n bond-mode 802.3ad\n\
-                   auto vmbr0\niface vmbr0\n address 10.0.0.3/24\n bridge-ports bond0\n\
-                   auto eno3\niface eno3\n address 10.1.0.3/24\n";
-    let network = facts::parse::interfaces::parse("interfaces", network).unwrap();
     let mut fixture = crate::gate::tests::ordinary(5);
     fixture.edit(TARGET, |report| {
-        let boot = value(&mut report.boot);
-        (boot.kernels, boot.units) = (Some(Box::new(kernels)), Some(units));
-        value(&mut report.interfaces).current = Some(network.value);
+        value(&mut report.boot).kernels = Some(Box::new(healthy_kernels()));
         report.packages = known(Packages::default());
         install(report, "grub-efi-amd64", "2.06-13+pmx7");
         change(report);

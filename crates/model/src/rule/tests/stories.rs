@@ -105,6 +105,7 @@ fn flapping_bond_hides_the_findings_for_its_ports() {
 fn renamed_bond_ports_yield_one_root_cause() {
     let mut fixture = ClusterFixture::healthy();
     let rename = |report: &mut NodeReport| {
+        report.interfaces = facts::reading::Reading::NeverHeard;
         value(&mut report.bonds)[0].slaves.clear();
         let links = value(&mut report.links);
         links[0].master = None;

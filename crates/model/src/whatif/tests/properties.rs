@@ -5,7 +5,10 @@ use fastrand::Rng;
 use super::*;
 use crate::whatif::play::UnknownReason;
 
-const ROUNDS: u64 = 300;
+/// The number of random clusters: many with `QUORATE_LONG`, and otherwise a few.
+fn rounds() -> u64 {
+    std::env::var_os("QUORATE_LONG").map_or(60, |_| 300)
+}
 
 /// Generates a random cluster in which some parts are down or unknown.
 fn draw(rng: &mut Rng) -> ClusterFixture {
@@ -87,7 +90,7 @@ fn some_parts(what_if: &WhatIf, rng: &mut Rng) -> Vec<Part> {
 #[test]
 fn simulating_no_failure_matches_what_corosync_reports() {
     let mut rng = Rng::with_seed(1);
-    for _ in 0..ROUNDS {
+    for _ in 0..rounds() {
         let fixture = draw(&mut rng);
         let Some(mut what_if) = ask(&fixture, &Site::default()) else {
             continue;
@@ -116,7 +119,7 @@ fn simulating_no_failure_matches_what_corosync_reports() {
 #[test]
 fn missing_reading_never_improves_the_outcome() {
     let mut rng = Rng::with_seed(2);
-    for _ in 0..ROUNDS {
+    for _ in 0..rounds() {
         let mut fixture = draw(&mut rng);
         let nodes = u32::try_from(fixture.cluster.nodes.len()).unwrap();
         let Some(mut what_if) = ask(&fixture, &Site::default()) else {
@@ -146,7 +149,7 @@ fn missing_reading_never_improves_the_outcome() {
 #[test]
 fn more_failures_never_improve_the_outcome() {
     let mut rng = Rng::with_seed(3);
-    for _ in 0..ROUNDS {
+    for _ in 0..rounds() {
         let fixture = draw(&mut rng);
         let Some(mut what_if) = ask(&fixture, &Site::default()) else {
             continue;
@@ -187,7 +190,7 @@ fn more_failures_never_improve_the_outcome() {
 #[test]
 fn renaming_nodes_keeps_the_outcome() {
     let mut rng = Rng::with_seed(4);
-    for _ in 0..ROUNDS {
+    for _ in 0..rounds() {
         let fixture = draw(&mut rng);
         let Some(mut what_if) = ask(&fixture, &Site::default()) else {
             continue;

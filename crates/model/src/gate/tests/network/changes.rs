@@ -83,8 +83,8 @@ fn changes_that_break_a_need_are_refused() {
         pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for storage nas, the traffic is in VLAN 41, unlike on the other nodes
         pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for storage nas, the MTU is 1500 instead of 9000, unlike on the other nodes
         pve-02 would not come back from a reboot as it is: a pending network change breaks its network: 10.40.0.3 is the address of pve-03
-        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for storage nas, guest VLAN 30 on vmbr0, corosync link 0 and the gateway, LACP is off, although the switch expects it
-        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for guest VLAN 30 on vmbr0, vmbr0 is missing; for the gateway, there is no route
+        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for storage nas, guest VLAN 30 on vmbr0, corosync link 0 and 2 more, LACP is off, although the switch expects it
+        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for guest VLAN 30 on vmbr0, vmbr0 is missing; for the gateway, there is no route; for the management network, address 10.10.0.2 is missing
         pve-02 would not come back from a reboot as it is: a pending network change names ports that do not exist (nic8, nic9)
         pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for the gateway, there is no route
         pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for storage nas, the traffic goes to router 10.10.0.254, unlike on the other nodes"#]].assert_eq(&summaries.join("\n"));
@@ -139,9 +139,9 @@ fn regrouped_ports_warn() {
     ];
     let lines = results.map(|(answer, why)| format!("{answer}: {why}"));
     expect![[r#"
-        WARN: this applies the pending network changes on pve-02: for storage nas, storage pbs, guest network vmbr0 and 3 more, a bridge without spanning tree joins nic0 and nic1, which can make a loop
-        WARN: this applies the pending network changes on pve-02: for storage nas, storage pbs, guest VLAN 30 on vmbr0 and 3 more, the traffic uses nic2 for the first time
-        WARN: this applies the pending network changes on pve-02: for storage nas, storage pbs, guest VLAN 30 on vmbr0 and 3 more, bond0 has another mode, which must suit the switches"#]].assert_eq(&lines.join("\n"));
+        WARN: this applies the pending network changes on pve-02: for storage nas, storage pbs, guest network vmbr0 and 4 more, a bridge without spanning tree joins nic0 and nic1, which can make a loop
+        WARN: this applies the pending network changes on pve-02: for storage nas, storage pbs, guest VLAN 30 on vmbr0 and 4 more, the traffic uses nic2 for the first time
+        WARN: this applies the pending network changes on pve-02: for storage nas, storage pbs, guest VLAN 30 on vmbr0 and 4 more, bond0 has another mode, which must suit the switches"#]].assert_eq(&lines.join("\n"));
 }
 
 #[test]

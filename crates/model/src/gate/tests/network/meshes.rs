@@ -63,13 +63,16 @@ fn mesh(text: &str, has_lldp: bool) -> ClusterFixture {
 /// Sets the route to node `to`, as a routing daemon does.
 fn route(report: &mut NodeReport, to: u32, port: &str, via: u32) {
     let destination = format!("10.15.0.{to}/32").parse().unwrap();
+    let next_hop = hop(port, Some(&format!("10.15.0.{via}")));
+    set_lookup(report, &format!("10.15.0.{to}"), next_hop.clone());
+
     let table = &mut value(&mut report.routes).table;
     table.retain(|route| route.destination != destination);
     table.push(Route {
         destination,
         metric: 20,
         origin: RouteOrigin::Daemon,
-        next_hops: vec![hop(port, Some(&format!("10.15.0.{via}")))],
+        next_hops: vec![next_hop],
     });
 }
 
@@ -212,9 +215,7 @@ fn cable_that_was_cut_before_the_collector_started_is_found() {
         pull(&mut fixture, node, port);
         fixture.edit(node, |report| route(report, to, other_port, 2));
     }
-    for node in fixture.cluster.nodes.values_mut() {
-        std::sync::Arc::make_mut(node).past = std::sync::Arc::default();
-    }
+    fixture.restart_collector();
     assert_eq!(
         fixture.found(rule::port_down::RULE),
         ["warning pve-01/nic2"]

@@ -2,11 +2,13 @@
 
 use super::*;
 use crate::cluster::network_testing::{SEPARATE, STOCK, configuration, separate, stock};
+use crate::cluster::testing::set_cmap;
 use crate::rule::{corosync_node_left, corosync_would_not_rejoin, pmxcfs_silent};
 use facts::cmap::CmapValue;
 use facts::corosync_conf::{
     ConfCopy, CorosyncConf, HostName, KeyFile, KeyState, NextStart, TotemInterface,
 };
+use facts::interfaces::Configuration;
 use facts::journal::{Journal, JournalEvent};
 use facts::read_error::{ReadError, ReadErrorKind};
 use facts::report::NodeReport;
@@ -138,10 +140,20 @@ fn interfaces_file_was_readdressed_without_corosync() {
     expect(&verdict, Answer::NoGo, ReasonKind::WouldNotReturn);
 }
 
+/// Like `cluster`, but the addresses were set by hand, so a reboot does not restore them.
+fn with_manual_addresses() -> ClusterFixture {
+    let mut fixture = cluster();
+    fixture.edit_all(|_, report| {
+        value(&mut report.interfaces).current = Some(Configuration::default());
+    });
+    assert_eq!(answers(&fixture), [Answer::Go; 3]);
+    fixture
+}
+
 /// A good result is cached, and most changes of the interfaces keep it.
 #[test]
 fn ring_addresses_were_removed_while_all_other_facts_stayed() {
-    let mut fixture = cluster();
+    let mut fixture = with_manual_addresses();
     let changed = with_second(|report| {
         let links = value(&mut report.links).iter_mut();
         links.for_each(|link| link.addresses = Some(Vec::new()));
@@ -156,7 +168,7 @@ fn ring_addresses_were_removed_while_all_other_facts_stayed() {
 
 #[test]
 fn nodes_moved_to_a_new_vlan_and_lost_their_ring_addresses() {
-    let mut fixture = cluster();
+    let mut fixture = with_manual_addresses();
     fixture.edit_all(|_, report| {
         value(&mut report.corosync).quorate = Some(false);
         let links = value(&mut report.links).iter_mut();
@@ -309,8 +321,7 @@ fn links_were_switched_to_sctp_and_the_reload_failed() {
         fixture.edit_all(|_, report| {
             let keys = (0..running).map(|link| format!("totem.interface.{link}.knet_transport"));
             let keys = keys.map(|key| (key, CmapValue::Str("sctp".to_owned().into())));
-            let version = ("totem.version".to_owned(), CmapValue::U64(2));
-            report.cmap = known(keys.chain([version]).collect());
+            set_cmap(report, keys);
         });
         fixture
     };
@@ -353,7 +364,10 @@ fn ports_were_changed_and_the_reload_kept_the_old_ones() {
 #[test]
 fn settings_were_changed_that_a_reload_ignores() {
     let with_file = |transport: &str, name: &str, mtu: &str| {
+        // Only knet can encrypt.
+        let secauth = if transport == "knet" { "on" } else { "off" };
         let mut fixture = edited(|conf| {
+            conf.totem.secauth = Some(secauth.to_owned());
             conf.totem.transport = Some(transport.to_owned());
             conf.totem.cluster_name = Some(name.to_owned());
             conf.other
@@ -361,13 +375,11 @@ fn settings_were_changed_that_a_reload_ignores() {
         });
         let text = |text: &str| CmapValue::Str(text.to_owned().into());
         let keys = [
-            ("totem.version", CmapValue::U32(2)),
+            ("totem.secauth", text(secauth)),
             ("totem.netmtu", CmapValue::U32(1400)),
             ("totem.transport", text(transport)),
-            ("totem.cluster_name", text("lab")),
-            ("quorum.provider", text("corosync_votequorum")),
         ];
-        fixture.edit_all(|_, report| report.cmap = known(keys.iter().cloned().collect()));
+        fixture.edit_all(|_, report| set_cmap(report, keys.clone()));
         fixture
     };
     let renamed = "cluster_name, which runs with lab";

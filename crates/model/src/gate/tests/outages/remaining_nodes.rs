@@ -1,6 +1,7 @@
 //! Outages in which the remaining nodes, their network or the qdevice were already unwell.
 
 use crate::cluster::network_testing::*;
+use crate::cluster::testing::set_cmap;
 use crate::fleet::Hearing;
 use crate::gate::tests::qdevice::{no_vote_for, on_link};
 use crate::gate::tests::{expect, judged, reboot, task, without};
@@ -8,7 +9,7 @@ use crate::gate::{Action, Answer, ReasonKind};
 use crate::rule::link_offload_risky::tests::e1000e;
 use crate::rule::node_overloaded::tests::strain;
 use crate::rule::{self, RuleId};
-use facts::cmap::{Cmap, CmapValue};
+use facts::cmap::CmapValue;
 use facts::read_error::ReadError;
 use facts::reading::Reading;
 use facts::tasks::TaskKind;
@@ -258,7 +259,7 @@ fn swapped_cards_made_links_work_one_way() {
 
 fn report_statistic(fixture: &mut ClusterFixture, node: &str, key: &str, count: u64) {
     let keys = [(format!("stats.{key}"), CmapValue::U64(count))];
-    fixture.edit(node, |report| report.cmap = known(Cmap::from_iter(keys)));
+    fixture.edit(node, |report| set_cmap(report, keys));
 }
 
 #[test]
@@ -311,7 +312,7 @@ fn short_outages_of_the_only_ring_reset_the_ha_nodes() {
 fn switch_lost_bursts_of_corosync_while_ping_was_clean() {
     let mut fixture = stock(3);
     report_statistic(&mut fixture, "pve-02", "srp.mcast_retx", 5_000);
-    check_healthy(fixture.advance_s(60));
+    check_healthy(fixture.restart_collector().advance_s(60));
     report_statistic(&mut fixture, "pve-02", "srp.mcast_retx", 9_000);
     check(&fixture, Answer::Warn, rule::corosync_retransmits::RULE);
 }

@@ -163,14 +163,15 @@ fn only_a_valid_yes_allows_a_request() {
 
 #[test]
 fn every_node_is_go_when_ceph_agrees() {
-    for nodes in 3..=16 {
+    for nodes in super::cluster_sizes(16) {
         let situation = Situation {
             ceph: Ceph::Listed,
             ..Situation::nothing_wrong(nodes)
         };
+        let fixture = situation.fixture();
         for node in 1..=nodes {
             let question = Question::of(node, crate::gate::Action::Reboot);
-            let verdict = question.ask(&situation.fixture());
+            let verdict = question.ask(&fixture);
             assert_eq!(verdict.answer, Answer::Go, "{}", verdict.sentence());
         }
     }

@@ -3,9 +3,9 @@
 use super::super::{guest, task};
 use super::situation::{Situation, guest_of};
 use crate::cluster::testing::{known, node_name, value};
+use crate::whatif::tests::set_token;
 use facts::bond::MiiStatus;
 use facts::boot::FileSystem;
-use facts::cmap::{Cmap, CmapValue};
 use facts::guests::{GuestLock, Passthrough};
 use facts::ha::{Ha, HaService, LrmMode, LrmState, LrmStatus, ManagerStatus, ServiceState};
 use facts::ha_config::{Datacenter, HaConfig};
@@ -85,7 +85,7 @@ impl Fault {
                     tie(report);
                 }
             }
-            Self::SlowToken => report.cmap = known(slow_token()),
+            Self::SlowToken => set_token(report, 15_000, 18_000),
             _ if self.on() == Some(id) => self.apply_to_own_report(report),
             _ => {}
         }
@@ -199,7 +199,7 @@ fn tie(report: &mut NodeReport) {
 
 /// Adds an HA service. All nodes read the same HA files.
 fn service(situation: &Situation, on: u32, state: &ServiceState, report: &mut NodeReport) {
-    if report.ha == Reading::Absent {
+    if report.ha.known().is_some_and(|ha| ha.manager.is_none()) {
         report.ha = known(without_services(situation));
     }
     let Some(ha) = known_mut(&mut report.ha) else {
@@ -248,9 +248,4 @@ fn without_services(situation: &Situation) -> Ha {
         },
         ..Ha::default()
     }
-}
-
-fn slow_token() -> Cmap {
-    let key = |name: &str, ms| (format!("runtime.config.totem.{name}"), CmapValue::U64(ms));
-    Cmap::from_iter([key("token", 15_000), key("consensus", 18_000)])
 }

@@ -16,6 +16,7 @@ use crate::lease::accepted::Acceptance;
 use crate::lease::testing::granted;
 use crate::lease::{LeaseState, LeaseStep, LeaseTransition};
 use crate::topology::{Dependency, ServicePlace, SharedService, Site};
+use crate::whatif::tests::set_token;
 use facts::corosync::{Corosync, LinkStatus, Qdevice};
 use facts::corosync_conf::{CorosyncConf, CorosyncConfFiles};
 use facts::ha_config::ShutdownPolicy;
@@ -195,6 +196,12 @@ impl Situation {
         let files = value(&mut report.corosync_conf);
         for conf in [&mut files.cluster, &mut files.local] {
             self.set_options(conf.as_mut().unwrap());
+        }
+
+        // With corosync's default coefficient, a large cluster regroups so slowly that the gate warns.
+        if self.nodes > 8 {
+            let token_ms = 3_000 + 125 * u64::from(self.nodes - 2);
+            set_token(report, token_ms, token_ms * 12 / 10);
         }
     }
 
