@@ -44,4 +44,4 @@ pub use journal::{Journal, Speaker, spoken};
 pub use plan::{Plan, switch_name};
 pub use program::{Line, Lines, Program, children};
 pub use rack::Rack;
-pub use simulated::SimulatedCluster;
+pub use simulated::{Fault, SimulatedCluster};

@@ -1,5 +1,4 @@
-//! A real collector on the loopback interface, with the simulated nodes of
-//! [`crate::fleet::site`]. It needs no root.
+//! A real collector on the loopback interface, with the demo's simulated site. It needs no root.
 
 use std::fs;
 use std::io::Write as _;
@@ -15,21 +14,55 @@ use xtask::shell;
 use crate::binary::{collector_binary, fleet_binary, terminal_binary};
 use crate::browser::Browser;
 use crate::clock::{TIMEOUT, wait_until};
-use crate::fleet::site::{Fault, Faults, NODES};
 use crate::program::{LocalProgram, free_port};
 
+const NODES: usize = 8;
 const CONFIG: &str = "collector.toml";
 const OPERATOR: &str = "operator.json";
 const ALERTS: &str = "alerts";
 /// The exit code of `quorate check` for GO.
 const GO: i32 = 0;
 
+/// Something that can be wrong with the demo's site.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fault {
+    SwitchOff,
+    CablePulled,
+    NodeOff,
+    VlanMissing,
+    MtuWrong,
+    BootBroken,
+}
+
+impl Fault {
+    /// Returns the simulator's event that causes the fault, or the one that repairs it.
+    pub(crate) fn event(self, is_present: bool) -> &'static str {
+        let [cause, repair] = match self {
+            Self::SwitchOff => ["switch sw-b loses power", "switch sw-b gets power"],
+            Self::CablePulled => ["cable pve-03/eno3 cut", "cable pve-03/eno3 mended"],
+            Self::NodeOff => ["node pve-05 loses power", "node pve-05 gets power"],
+            Self::VlanMissing => [
+                "change vlan-missing applied on pve-04",
+                "change vlan-missing reverted on pve-04",
+            ],
+            Self::MtuWrong => [
+                "change storage-mtu applied on pve-06",
+                "change storage-mtu reverted on pve-06",
+            ],
+            Self::BootBroken => [
+                "upgrade of pve-07 is interrupted",
+                "upgrade of pve-07 is offered",
+            ],
+        };
+        if is_present { cause } else { repair }
+    }
+}
+
 /// A running simulated cluster. Its programs end when it is dropped.
 #[derive(Debug)]
 pub struct SimulatedCluster {
     nodes: LocalProgram,
     _collector: LocalProgram,
-    faults: Faults,
     page_port: u16,
     /// The last field, so that the programs have ended when it is removed.
     dir: tempfile::TempDir,
@@ -60,7 +93,6 @@ impl SimulatedCluster {
         let cluster = Self {
             nodes: LocalProgram::start(&mut fleet)?,
             _collector: running,
-            faults: Faults::new(),
             page_port,
             dir,
         };
@@ -70,9 +102,7 @@ impl SimulatedCluster {
 
     /// Injects or repairs a fault.
     pub fn set(&mut self, fault: Fault, is_present: bool) -> Result<()> {
-        self.faults.remove(&fault);
-        self.faults.extend(is_present.then_some(fault));
-        let line = serde_json::to_string(&self.faults)?;
+        let line = fault.event(is_present);
         let input = self.nodes.0.stdin.as_mut().context("no standard input")?;
         writeln!(input, "{line}").context("the simulated nodes have ended")
     }

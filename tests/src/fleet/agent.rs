@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use facts::network_tests::StepAnswer;
 use facts::read_error::ReadError;
 use nix::time::{ClockId, clock_gettime};
 use proto::dial::dial;
@@ -14,6 +15,8 @@ use proto::v1;
 use proto::v1::agent_message::Message as Said;
 use proto::v1::collector_message::Message as Answer;
 use proto::v1::fleet_client::FleetClient;
+use proto::v1::probe::Question;
+use proto::v1::probe_answer::Answer as ProbeAnswer;
 use rustls::ClientConfig;
 use tokio::sync::mpsc;
 use tokio::time::{Interval, MissedTickBehavior, interval_at};
@@ -23,7 +26,7 @@ use tonic::Streaming;
 
 use super::enrol::{Enrolled, software};
 use super::report;
-use super::site::SiteNode;
+use super::site::{DemoNode, NodeFacts};
 use super::spool::Spool;
 use super::tally::{Counted, Tally};
 
@@ -65,8 +68,8 @@ pub(super) struct Part {
     pub(super) version: String,
     /// Overrides the node name in the certificate.
     pub(super) claims_node: Option<String>,
-    /// Replaces the captured report with that of a node in the demo's cluster.
-    pub(super) site: Option<SiteNode>,
+    /// The node of the demo's site, which replaces the facts of the start.
+    pub(super) site: Option<DemoNode>,
 }
 
 #[derive(Debug)]
@@ -77,6 +80,7 @@ pub(super) struct Agent {
     decider: Option<String>,
     tls: Arc<ClientConfig>,
     facts: Arc<[v1::Fact]>,
+    boot_id: String,
     part: Part,
     tally: Arc<Tally>,
     spool: Spool,
@@ -92,8 +96,6 @@ pub(super) struct Agent {
     /// The number of link flaps dropped since the start. Reported in heartbeats, as a real agent
     /// does.
     left_out: u64,
-    /// How often the node was powered on again.
-    boots: u64,
 }
 
 /// The state of one stream.
@@ -112,7 +114,7 @@ struct Course {
 impl Agent {
     pub(super) fn new(
         enrolled: Enrolled,
-        facts: Arc<[v1::Fact]>,
+        node: NodeFacts,
         part: Part,
         tally: &Arc<Tally>,
     ) -> Result<Self> {
@@ -124,7 +126,8 @@ impl Agent {
             addresses,
             decider: None,
             tls,
-            facts,
+            facts: node.facts,
+            boot_id: node.boot_id,
             part,
             tally: Arc::clone(tally),
             spool: Spool::new(),
@@ -137,7 +140,6 @@ impl Agent {
             counted: Counted::default(),
             flaps_until: None,
             left_out: 0,
-            boots: 0,
         })
     }
 
@@ -207,34 +209,37 @@ impl Agent {
         }
     }
 
-    /// Waits until a node of the site has power, and reads its facts.
+    /// Waits until a node of the demo's site reaches the collector, and reads its facts.
     async fn boot(&mut self) -> Result<()> {
         let Some(site) = &mut self.part.site else {
             return Ok(());
         };
-        self.boots += u64::from(site.is_off());
-        while site.is_off() {
+        while !site.is_connected()? {
             tokio::time::sleep(SITE_TICK).await;
         }
-        site.update()?;
-        self.facts = site.facts();
+        if let Some(update) = site.update()? {
+            (self.facts, self.boot_id) = (update.all.facts, update.all.boot_id);
+        }
         Ok(())
     }
 
-    /// Reports what the site's faults have changed. Ends the stream if the node has lost power.
+    /// Reports what has changed in the demo's site. Ends the stream if the node is off or cut off.
     fn follow_site(&mut self, course: &mut Course) -> Result<()> {
         let Some(site) = &mut self.part.site else {
             return Ok(());
         };
-        ensure!(!site.is_off(), "the node has lost power");
+        ensure!(site.is_connected()?, "the node is off or cut off");
         let Some(update) = site.update()? else {
             return Ok(());
         };
-        self.facts = site.facts();
-        for change in update.changes {
-            self.spool.add(v1::event::Event::ChangeJson(change));
+
+        self.facts = update.all.facts;
+        let boot_id = std::mem::replace(&mut self.boot_id, update.all.boot_id);
+        ensure!(boot_id == self.boot_id, "the node has rebooted");
+        for event in update.events {
+            self.spool.add(v1::event::Event::ChangeJson(event));
         }
-        self.send_change(course, report::sent(&update.facts, boottime_ms()?), false)?;
+        self.send_change(course, report::sent(&update.changed, boottime_ms()?), false)?;
         self.send_events(course)
     }
 
@@ -260,10 +265,7 @@ impl Agent {
             }),
             node: node.clone(),
             agent: Some(software(&self.part.version)),
-            boot_id: format!(
-                "52612c47-9840-4c46-a922-{:012x}",
-                0x27f7_71b6_1824 + self.boots
-            ),
+            boot_id: self.boot_id.clone(),
             spool_id: self.spool.id.clone(),
             spool_first: self.spool.first(),
             spool_next: self.spool.next(),
@@ -318,12 +320,9 @@ impl Agent {
                 self.report(course)?;
             }
             Some(Answer::Probe(probe)) => {
-                let failed = "a simulated agent runs no programs".to_owned();
                 let answer = v1::ProbeAnswer {
                     id: probe.id,
-                    answer: Some(v1::probe_answer::Answer::Failed(
-                        ReadError::other(failed).into(),
-                    )),
+                    answer: Some(answer_probe(probe.question.as_ref())?),
                 };
                 course
                     .waiting
@@ -383,7 +382,7 @@ impl Agent {
         }
         self.tally.add(&mut self.counted);
         course.heartbeats += 1;
-        if (self.part.is_lifelike || self.part.site.is_some())
+        if self.part.is_lifelike
             && course.heartbeats >= 30
             && let Some(measures) =
                 report::measures(&self.facts, course.heartbeats + self.phase, boottime_ms()?)
@@ -496,6 +495,17 @@ impl Agent {
         course.waiting.push_back(message(Said::Delta(delta))?);
         Ok(())
     }
+}
+
+/// Answers that `/etc/pve` works and that the echo tests have run. The facts already have their results.
+fn answer_probe(question: Option<&Question>) -> Result<ProbeAnswer> {
+    Ok(match question {
+        Some(Question::EtcPve(_)) => ProbeAnswer::Json("true".to_owned()),
+        Some(Question::NetworkTest(_)) => {
+            ProbeAnswer::Json(serde_json::to_string(&StepAnswer::default())?)
+        }
+        _ => ProbeAnswer::Failed(ReadError::other("a simulated agent runs no programs").into()),
+    })
 }
 
 fn every(from: tokio::time::Instant, period: Duration) -> Interval {

@@ -1,21 +1,19 @@
 //! Simulates thousands of agents in one process. Each has its own certificate, mutual TLS
 //! connection and stream.
 //!
-//! They use the real agent's protocol code (`proto`), and send a report that a real agent made
-//! (`fixtures/report.json`). They read nothing from this machine except its clocks. Their progress
-//! is printed as JSON lines: see [`tally`].
+//! They use the real agent's protocol code (`proto`), and send the reports of a simulated [`site`].
+//! They read nothing from this machine except its clocks. Their progress is printed as JSON lines: see
+//! [`tally`].
 
 mod agent;
 mod audit;
 mod enrol;
-mod renumber;
 mod report;
-pub mod site;
+mod site;
 mod spool;
 mod tally;
 mod thief;
 pub mod watch;
-mod workload;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -29,8 +27,8 @@ use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 
+use self::site::{DemoSite, NodeFacts};
 use agent::Agent;
-use site::SiteNode;
 use tally::Tally;
 
 /// The command line of `fleet`.
@@ -74,11 +72,10 @@ pub struct Options {
     /// Each agent's bond loses and regains a port from time to time
     #[arg(long)]
     pull_cables: bool,
-    /// Behaves like a real cluster: distinct reports with guests, HA and storage, periodic
-    /// measurements and compression
+    /// Behaves like a real cluster: guests under HA, periodic measurements and compression
     #[arg(long)]
     lifelike: bool,
-    /// Simulates the demo's eight nodes. Each line of standard input lists their faults, as JSON
+    /// Simulates the demo's site. Each line of standard input is an event, such as `switch sw-b loses power`
     #[arg(long, conflicts_with = "lifelike")]
     site: bool,
     /// Polls incidents with this operator file, and prints them when they change
@@ -115,9 +112,8 @@ pub fn run(options: &Options) -> Result<()> {
         "a fleet has 1 to {MAX_AGENTS} agents"
     );
     ensure!(
-        !options.site || options.agents == site::NODES as usize,
-        "the site has {} nodes",
-        site::NODES
+        !options.site || options.agents <= options.per_cluster,
+        "the site is one cluster"
     );
     let (_, most_files) = getrlimit(Resource::RLIMIT_NOFILE)?;
     setrlimit(Resource::RLIMIT_NOFILE, most_files, most_files)?;
@@ -148,6 +144,8 @@ async fn live(options: &Options) -> Result<()> {
     let tally = Arc::new(Tally::new(options.agents, options.print_acks));
     let enrolled = enrol::all(options, names, &tally).await?;
     let reports = reports(options)?;
+    let demo = options.site.then(|| DemoSite::new(options.agents));
+    let demo = demo.transpose()?.inspect(DemoSite::play_input);
     tally.begin();
     let mut agents = JoinSet::new();
     let is_changing = Arc::new(AtomicBool::new(false));
@@ -160,13 +158,12 @@ async fn live(options: &Options) -> Result<()> {
             toggled.fetch_not(Ordering::Relaxed);
         }
     });
-    let faults = options.site.then(site::read_faults);
-    for (number, (enrolled, facts)) in (1..).zip(enrolled.into_iter().zip(reports.iter().cycle())) {
+    for (number, (enrolled, facts)) in (1..).zip(enrolled.into_iter().zip(reports)) {
         let part = agent::Part {
-            site: faults.clone().map(|faults| SiteNode::new(number, faults)),
+            site: demo.as_ref().map(|demo| demo.node(number)),
             ..part(options, number, &is_changing)
         };
-        let agent = Agent::new(enrolled, Arc::clone(facts), part, &tally)?;
+        let agent = Agent::new(enrolled, facts, part, &tally)?;
         agents.spawn(agent.live());
     }
     let mut sigterm = signal(SignalKind::terminate())?;
@@ -193,7 +190,7 @@ async fn live(options: &Options) -> Result<()> {
 }
 
 /// Returns the behaviour of the agent with this number, which starts at 1.
-fn part(options: &Options, number: u32, is_changing: &Arc<AtomicBool>) -> agent::Part {
+fn part(options: &Options, number: usize, is_changing: &Arc<AtomicBool>) -> agent::Part {
     agent::Part {
         events_per_second: options.events_per_second,
         flaps: options.flap && number == 1,
@@ -208,15 +205,19 @@ fn part(options: &Options, number: u32, is_changing: &Arc<AtomicBool>) -> agent:
     }
 }
 
-/// Returns one report for each node of a cluster, or one shared report.
-fn reports(options: &Options) -> Result<Vec<Arc<[proto::v1::Fact]>>> {
-    let nodes = if options.lifelike {
-        options.per_cluster
-    } else {
-        1
-    };
-    let seats = (1..=nodes).map(|id| options.lifelike.then_some(renumber::Seat { id, nodes }));
-    seats.map(report::facts).collect()
+/// Returns the facts of each agent. All full clusters are alike.
+fn reports(options: &Options) -> Result<Vec<NodeFacts>> {
+    let (agents, per_cluster) = (options.agents, options.per_cluster);
+    let mut reports = Vec::new();
+    if agents >= per_cluster {
+        let full = site::healthy_cluster(per_cluster, options.lifelike)?;
+        reports.extend(full.into_iter().cycle().take(agents - agents % per_cluster));
+    }
+    reports.extend(site::healthy_cluster(
+        agents % per_cluster,
+        options.lifelike,
+    )?);
+    Ok(reports)
 }
 
 /// A node of the fleet, before it has a certificate.
@@ -246,7 +247,7 @@ fn names(options: &Options) -> Result<Vec<Name>> {
         names.extend(nodelist.iter().map(|node| Name {
             cluster: id.clone(),
             cluster_name: match options.site {
-                true => site::NAME.to_owned(),
+                true => site::DEMO_NAME.to_owned(),
                 false => format!("fleet-{}", last + cluster as u64 + 1),
             },
             node: node.clone(),
@@ -278,8 +279,12 @@ mod tests {
     }
 
     #[test]
-    fn fixture_report_is_valid() {
-        let facts = report::facts(None).unwrap();
-        assert!(facts.len() > 10, "{} families", facts.len());
+    fn every_agent_has_a_complete_report() {
+        let words = ["fleet", "--agents", "7", "--per-cluster", "3"];
+        let reports = reports(&Options::parse_from(words)).unwrap();
+        assert_eq!(reports.len(), 7);
+        for report in reports {
+            assert_eq!(report.facts.len(), facts::report::Family::ALL.len());
+        }
     }
 }

@@ -1,59 +1,12 @@
-//! The report that simulated agents send. It was captured from a real agent with
-//! `quorate-agent snapshot --json`.
+//! The messages with which simulated agents load a collector: their facts again, and changes to them.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 
-use anyhow::{Context as _, Result};
-use facts::reading::Reading;
-use facts::report::{Fact, Family};
-use proto::fact::ReadFact;
 use proto::v1::{self, agent_message::Message};
 use serde_json::{Map, Value, json};
 
-use super::renumber::Seat;
-use super::workload;
-
-const REPORT: &str = include_str!("../../fixtures/report.json");
-/// The index of the link whose carrier flaps.
-pub(super) const FLAPPING: usize = 2;
-
-/// Returns all facts of the captured report in wire format, with a read time of zero. A node with a
-/// seat also has guests, HA and storage.
-pub(super) fn facts(seat: Option<Seat>) -> Result<Arc<[v1::Fact]>> {
-    let report: Map<String, Value> = serde_json::from_str(REPORT)?;
-    let mut facts = Vec::new();
-    for family in Family::ALL.iter().copied() {
-        let added = seat.map_or(Ok(None), |seat| workload::value(family, seat))?;
-        let reading = match (added, report.get(family.key()), seat) {
-            (Some(value), ..) => json!({"known": value, "at": workload::READ_AT}),
-            (None, Some(reading), Some(seat)) => seat.renumber(reading)?,
-            (None, Some(reading), None) => reading.clone(),
-            (None, None, _) => continue,
-        };
-        let reading: Reading<Value> = serde_json::from_value(reading)?;
-        let fact =
-            fact(family, reading).with_context(|| format!("{} of the report", family.key()))?;
-        let read = ReadFact {
-            fact: Arc::new(fact),
-            read_at_boottime_ms: 0,
-        };
-        facts.extend(read.to_wire());
-    }
-    Ok(facts.into())
-}
-
-fn fact(family: Family, reading: Reading<Value>) -> Result<Fact> {
-    Ok(match reading {
-        Reading::Known {
-            value,
-            at,
-            problems,
-        } => family.known(&value.to_string(), at, problems)?,
-        Reading::Failed(error) => family.failed(error),
-        Reading::Absent => family.absent(),
-        Reading::NeverHeard => family.never_heard(),
-    })
-}
+/// The index of the link whose carrier flaps: the bond's second port.
+pub(super) const FLAPPING: usize = 1;
 
 /// Returns a copy of `facts` with their read time set to `now_ms`.
 pub(super) fn sent(facts: &[v1::Fact], now_ms: u64) -> Vec<v1::Fact> {
@@ -95,7 +48,7 @@ fn with_traffic(json: &str, now_ms: u64) -> Option<String> {
     let port = |name: &str| json!({"name": name, "rx_bytes": bytes, "tx_bytes": bytes});
     let mut host: Map<String, Value> = serde_json::from_str(json).ok()?;
     host.insert("uptime_s".to_owned(), (now_ms / 1_000).into());
-    host.insert("traffic".to_owned(), json!([port("eno1"), port("eno2")]));
+    host.insert("traffic".to_owned(), json!([port("eno0"), port("eno1")]));
     Some(Value::Object(host).to_string())
 }
 

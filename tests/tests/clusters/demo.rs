@@ -2,8 +2,7 @@
 //!
 //! Needs curl, chromium and chromium-driver.
 
-use quorate_tests::fleet::site::Fault;
-use quorate_tests::{Browser, SimulatedCluster, TIMEOUT, wait_until};
+use quorate_tests::{Browser, Fault, SimulatedCluster, TIMEOUT, wait_until};
 use serde_json::Value;
 
 use super::page::is_whole;
@@ -51,7 +50,7 @@ fn page_stays_clear_with_a_pulled_cable_and_a_dead_node() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "long: needs Chromium"]
 fn each_mistake_is_shown_and_a_repair_resolves_it() {
     let mut cluster = SimulatedCluster::start().unwrap();
     let browser = cluster.browser().unwrap();
@@ -80,4 +79,20 @@ fn each_mistake_is_shown_and_a_repair_resolves_it() {
         "over",
         &["switch sw-b is back"],
     );
+}
+
+#[test]
+#[ignore = "starts a collector"]
+fn network_test_and_rollout_work_in_the_demo() {
+    let cluster = SimulatedCluster::start().unwrap();
+    let run = |words| cluster.cli_command(words).unwrap().output().unwrap();
+
+    let tested = run(&["network", "test"]);
+    let printed = text(&tested);
+    assert!(tested.status.success(), "{printed}");
+    assert!(printed.contains("PASSED"), "{printed}");
+
+    let plan = text(&run(&["rollout"]));
+    assert!(plan.contains("2 updates"), "{plan}");
+    assert!(plan.contains("GO - safe to upgrade"), "{plan}");
 }

@@ -6,8 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
-use quorate_tests::fleet::site::Fault;
-use quorate_tests::{Look, SimulatedCluster};
+use quorate_tests::{Fault, Look, SimulatedCluster};
 use serde_json::Value;
 use xtask::shell;
 

@@ -1,73 +1,83 @@
-//! Checks that the model sees in the site what the demo says about it.
+//! Checks that the model sees in the sites what the demo and the benchmark say about them.
 
-use model::cluster::{Cluster, HeldFact, NodeFacts, Now};
+use facts::name::NodeName;
+use model::cluster::{self, Cluster, HeldFact, Now};
 use model::finding::{Finding, Severity};
 use model::fleet::Hearing;
 use model::gate::{self, Action, Answer, Request, Verdict};
 use model::lease::Leases;
 use model::rule::{self, Urgency};
 use model::scene::{Scene, Thresholds};
-use model::topology::Site;
 
 use super::*;
+use crate::Fault;
 
-const NOW: Now = Now {
-    mono_ms: 3_600_000,
-    unix_ms: 1_800_000_000_000,
-};
+fn now() -> Now {
+    Now {
+        mono_ms: 3_600_000,
+        unix_ms: Timestamp::now().as_millisecond(),
+    }
+}
 
-/// Returns the cluster as a collector sees it, which has known it healthy before these faults.
-fn cluster(faults: &[Fault]) -> Cluster {
-    let mut cluster = Cluster::default();
-    for faults in [Faults::new(), faults.iter().copied().collect()] {
-        let (id, faults) = (1, &faults);
-        for node in (Node { id, faults }).all() {
-            let name = node.name().unwrap();
-            let seen = match node.has(Fault::NodeOff) {
-                true => NodeFacts {
-                    hearing: Hearing::Silent,
-                    ..cluster.nodes[&name].seen.clone()
-                },
-                false => reported(&node.report().unwrap()),
-            };
-            cluster.apply(&name, seen, NOW);
+fn receive(cluster: &mut Cluster, number: usize, sent: Option<&NodeFacts>) {
+    let name = NodeName::new(Node(number).to_string()).unwrap();
+    let Some(sent) = sent else {
+        let mut seen = cluster.nodes[&name].seen.clone();
+        seen.hearing = Hearing::Silent;
+        return cluster.apply(&name, seen, now());
+    };
+
+    let mut facts = std::collections::BTreeMap::new();
+    for wire in sent.facts.iter() {
+        let fact = ReadFact::try_from(wire.clone()).unwrap().fact;
+        let read_at_ms = now().mono_ms.cast_signed();
+        facts.insert(fact.family(), HeldFact { fact, read_at_ms });
+    }
+    let seen = cluster::NodeFacts {
+        hearing: Hearing::Connected,
+        heard_at_ms: Some(now().mono_ms),
+        boot_id: sent.boot_id.clone(),
+        skew_ms: None,
+        facts: Arc::new(facts),
+    };
+    cluster.apply(&name, seen, now());
+}
+
+/// Returns the demo's cluster as a collector sees it, which has known it healthy before the fault.
+fn demo(fault: Option<Fault>) -> Cluster {
+    let (site, mut cluster) = (DemoSite::new(8).unwrap(), Cluster::default());
+    for fault in [None].into_iter().chain(fault.map(Some)) {
+        if let Some(fault) = fault {
+            site.now().unwrap().play(fault.event(true)).unwrap();
+        }
+        for number in 1..=8 {
+            let mut node = site.node(number);
+            let sent = node.update().unwrap().unwrap().all;
+            let is_connected = node.is_connected().unwrap();
+            receive(&mut cluster, number, is_connected.then_some(&sent));
         }
     }
     cluster
 }
 
-fn reported(report: &NodeReport) -> NodeFacts {
-    let held = |family: &Family| {
-        let wire = to_wire(report.fact(*family)).unwrap();
-        let fact = ReadFact::try_from(wire).unwrap().fact;
-        let read_at_ms = NOW.mono_ms.cast_signed();
-        (*family, HeldFact { fact, read_at_ms })
-    };
-    NodeFacts {
-        hearing: Hearing::Connected,
-        heard_at_ms: Some(NOW.mono_ms),
-        boot_id: "first".to_owned(),
-        skew_ms: None,
-        facts: Arc::new(Family::ALL.iter().map(held).collect()),
-    }
-}
-
-/// Returns the alarms, and the verdict on a reboot of `node`.
-fn judge(faults: &[Fault], node: &str) -> (Vec<Finding>, Verdict) {
-    let (cluster, leases) = (cluster(faults), Leases::default());
-    let (thresholds, site) = (Thresholds::default(), Site::default());
-    let scene = Scene::new(&cluster, NOW, &thresholds, &site).with_leases(Some(&leases));
-    let mut found = rule::findings(&scene);
+/// Returns the findings, and the verdict on a reboot of `node`.
+fn judge(cluster: &Cluster, node: &str) -> (Vec<Finding>, Verdict) {
+    let (thresholds, site, leases) = (Thresholds::default(), Default::default(), Leases::default());
+    let scene = Scene::new(cluster, now(), &thresholds, &site).with_leases(Some(&leases));
+    let found = rule::findings(&scene);
     let request = Request::of_nodes([NodeName::new(node).unwrap()], Action::Reboot);
     let verdict = gate::check(&scene, &found, &request);
-    found.retain(|it| it.severity > Severity::Info && it.rule.urgency > Urgency::WeakPoint);
     (found, verdict)
 }
 
+fn is_alarm(finding: &Finding) -> bool {
+    finding.severity > Severity::Info && finding.rule.urgency > Urgency::WeakPoint
+}
+
 #[test]
-fn healthy_site_is_quiet_and_safe_to_reboot() {
-    let (alarms, verdict) = judge(&[], "pve-03");
-    assert!(alarms.is_empty(), "{alarms:#?}");
+fn healthy_demo_is_quiet_and_safe_to_reboot() {
+    let (found, verdict) = judge(&demo(None), "pve-03");
+    assert!(!found.iter().any(is_alarm), "{found:#?}");
     assert_eq!(verdict.answer, Answer::Go, "{:#?}", verdict.reasons);
 }
 
@@ -81,31 +91,64 @@ fn each_fault_is_found_by_its_rule() {
         (Fault::MtuWrong, rule::mtu_peers_differ::RULE),
         (Fault::BootBroken, rule::boot_would_fail::RULE),
     ] {
-        let (alarms, _) = judge(&[fault], "pve-01");
-        let is_found = alarms.iter().any(|it| it.rule == rule);
-        assert!(is_found, "{fault:?}: {alarms:#?}");
+        let (mut found, _) = judge(&demo(Some(fault)), "pve-01");
+        found.retain(is_alarm);
+        let is_found = found.iter().any(|finding| finding.rule == rule);
+        assert!(is_found, "{fault:?}: {found:#?}");
     }
 }
 
 #[test]
 fn only_the_node_that_would_not_boot_gets_no_go() {
-    let answer = |node| judge(&[Fault::BootBroken], node).1.answer;
-    assert_eq!(
-        [answer("pve-07"), answer("pve-03")],
-        [Answer::NoGo, Answer::Go]
-    );
+    let cluster = demo(Some(Fault::BootBroken));
+    assert_eq!(judge(&cluster, "pve-07").1.answer, Answer::NoGo);
+    assert_eq!(judge(&cluster, "pve-03").1.answer, Answer::Go);
 }
 
 #[test]
 fn update_has_only_what_a_fault_changed() {
-    let (sender, faults) = watch::channel(Faults::new());
-    let mut node = SiteNode::new(6, faults);
+    let site = DemoSite::new(8).unwrap();
+    let mut node = site.node(6);
     node.update().unwrap();
-    assert!(node.update().unwrap().is_none());
 
-    sender.send_replace([Fault::MtuWrong].into());
+    site.now()
+        .unwrap()
+        .play(Fault::MtuWrong.event(true))
+        .unwrap();
     let update = node.update().unwrap().unwrap();
-    let families = Vec::from_iter(update.facts.iter().map(v1::Fact::family));
-    assert_eq!(families, [v1::Family::Links, v1::Family::Interfaces]);
-    assert!(update.changes.iter().any(|it| it.contains("bond0.30")));
+    let mut families = Vec::from_iter(update.changed.iter().map(v1::Fact::family));
+    // These hold times and counters.
+    let clocked = [
+        v1::Family::Ha,
+        v1::Family::Storage,
+        v1::Family::Host,
+        v1::Family::Cmap,
+    ];
+    families.retain(|family| !clocked.contains(family));
+    let changed = [v1::Family::Links, v1::Family::Interfaces, v1::Family::Tests];
+    assert_eq!(families, changed);
+    assert!(update.events.iter().any(|event| event.contains("bond0.30")));
+}
+
+#[test]
+fn fleet_with_guests_has_only_weak_points() {
+    let mut cluster = Cluster::default();
+    for (number, sent) in (1..).zip(healthy_cluster(8, true).unwrap()) {
+        receive(&mut cluster, number, Some(&sent));
+    }
+    let (found, _) = judge(&cluster, "pve-01");
+    let mut rules = Vec::from_iter(found.iter().map(|finding| finding.rule.name));
+    rules.sort_unstable();
+    let weak_points = [
+        "corosync-even-votes",
+        "corosync-links-together",
+        "corosync-shared-path",
+    ];
+    assert_eq!(rules, weak_points);
+
+    // The benchmark must pay for a whole graph.
+    for node in cluster.graph(now()).nodes.values() {
+        assert!(node.is_complete && node.change.is_some());
+        assert!(node.needs.iter().all(|need| need.is_traced()));
+    }
 }

@@ -58,7 +58,7 @@ fn carrier(harness: &FleetHarness, link: usize) -> Option<bool> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn flapping_agent_does_not_delay_others() {
     let harness = FleetHarness::new();
     harness.enrol(AGENTS);
@@ -99,7 +99,7 @@ fn flapping_agent_does_not_delay_others() {
     let last = rest.lines().next().unwrap();
     let is_up = last.contains("\"carrier\":true");
     let shown = wait_until("the last state to be shown", TIMEOUT, || {
-        Ok((carrier(&harness, 2) == Some(is_up)).then_some(()))
+        Ok((carrier(&harness, 1) == Some(is_up)).then_some(()))
     });
     shown.unwrap();
     let left_out = |line: Value| line["deltas_left_out"].as_u64().unwrap_or_default();
