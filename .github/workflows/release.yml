@@ -9,7 +9,11 @@ permissions:
   contents: read
 
 jobs:
+  test:
+    uses: ./.github/workflows/long.yml
+
   build:
+    needs: test
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     environment: release
@@ -28,10 +32,9 @@ jobs:
         run: |
           : "${QUORATE_URL:?set this variable}" "${QUORATE_KEY:?set this variable}"
           grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
-      - run: rustup component add clippy rustfmt
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
-      - run: cargo xtask release --test
+      - name: Build and test the programs that the next step signs
+        run: cargo xtask release --test
       - name: Sign
         env:
           SECRET_KEY: ${{ secrets.QUORATE_SECRET_KEY }}

@@ -30,8 +30,6 @@ const MAX_WORK: Duration = Duration::from_secs(4);
 const MAX_MEMORY_MB: u64 = 128;
 /// The size limit of an enrolment request.
 const MAX_REQUEST_BYTES: usize = 64 << 10;
-/// The number of random mutations of each valid message.
-const MANGLED: u64 = 3_000;
 
 /// Processes an agent's message as the collector does: decodes it, checks it and extracts facts.
 fn take(bytes: &[u8]) {
@@ -221,8 +219,9 @@ fn messages_stay_within_cpu_and_memory_budget() {
     let seed = fastrand::u64(..);
     eprintln!("seed {seed}");
     let mut random = fastrand::Rng::with_seed(seed);
+    let mutations = std::env::var_os("QUORATE_LONG").map_or(300, |_| 3_000);
     for (take, bytes) in honest() {
-        for _ in 0..MANGLED {
+        for _ in 0..mutations {
             let mut bytes = bytes.clone();
             for _ in 0..random.usize(1..4) {
                 let at = random.usize(..bytes.len());

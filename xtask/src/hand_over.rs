@@ -9,8 +9,7 @@ use std::process;
 use anyhow::{Context as _, Result};
 
 use crate::command::{Command, demo};
-use crate::programs::build;
-use crate::shell;
+use crate::{programs, shell};
 
 pub(crate) fn to_lab(command: &Command) -> Result<()> {
     let measures = match command {
@@ -41,7 +40,11 @@ pub(crate) fn to_lab(command: &Command) -> Result<()> {
         // password.
         shell::need(demo::PROGRAMS)?;
     }
-    build(profile, needs_agent)?;
+    if needs_agent {
+        programs::build_all(profile)?;
+    } else {
+        programs::build_without_agent(profile)?;
+    }
     let mut run = if real_demo {
         shell::as_root(&lab)
     } else {

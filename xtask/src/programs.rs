@@ -1,45 +1,46 @@
 //! Builds the workspace's programs, with cargo's progress visible.
+//!
+//! Cargo selects the features of dependencies from the packages that a command names, and compiles a
+//! crate again for each set of features. So all commands here name the whole workspace, like the
+//! tests do, and select programs with `--bin`.
+
+use std::process::Command;
 
 use anyhow::{Context as _, Result};
 
 use crate::shell::{self, LIBRARIES};
 
-/// The cargo packages whose binaries the `quorate-lab` tests run, besides the agent.
-const PROGRAMS: [&str; 5] = [
-    "quorate",
-    "quorate-collector",
-    "quorate-tests",
-    "quorate-lab",
-    "quorate-trial",
-];
+/// The programs that the simulated demo runs. They build without corosync's libraries.
+const WITHOUT_AGENT: [&str; 4] = ["quorate", "quorate-collector", "quorate-lab", "fleet"];
 
-/// The cargo package of the protobuf code generator. No other package needs it or its dependencies.
+/// The protobuf code generator. No other package needs it or its dependencies.
 pub(crate) const GENERATOR: &str = "quorate-generate";
 
 pub(crate) fn generate(args: &[&str]) -> Result<()> {
     let mut run = shell::cargo();
-    run.args(["run", "--quiet", "--locked", "-p", GENERATOR, "--"]);
+    run.args(["run", "--quiet", "--locked", "--bin", GENERATOR, "--"]);
     shell::run(run.args(args))
 }
 
-/// Builds the binaries that the `quorate-lab` tests run.
-pub(crate) fn build(profile: &str, with_agent: bool) -> Result<()> {
-    let mut build = shell::cargo();
-    build.args(["build", "--locked", "--bins", "--profile", profile]);
-    for package in PROGRAMS {
-        build.args(["-p", package]);
-    }
-    if with_agent {
-        shell::need_libraries(LIBRARIES)?;
-        build.args(["-p", "quorate-agent"]);
+/// Builds every program that a test can run.
+pub(crate) fn build_all(profile: &str) -> Result<()> {
+    shell::need_libraries(LIBRARIES)?;
+
+    let mut build = cargo_build(profile);
+    build.args(["--bins", "--exclude", GENERATOR]);
+    shell::run(&mut build).context("cannot build the programs")
+}
+
+pub(crate) fn build_without_agent(profile: &str) -> Result<()> {
+    let mut build = cargo_build(profile);
+    for program in WITHOUT_AGENT {
+        build.args(["--bin", program]);
     }
     shell::run(&mut build).context("cannot build the programs")
 }
 
-/// Builds every program in the workspace, so that running them later triggers no build.
-pub(crate) fn build_workspace() -> Result<()> {
-    shell::need_libraries(LIBRARIES)?;
+fn cargo_build(profile: &str) -> Command {
     let mut build = shell::cargo();
-    shell::run(build.args(["build", "--locked", "--workspace", "--bins"]))
-        .context("cannot build the programs")
+    build.args(["build", "--locked", "--workspace", "--profile", profile]);
+    build
 }

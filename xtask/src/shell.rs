@@ -64,6 +64,10 @@ pub fn cargo() -> Command {
             cargo.env_remove(name);
         }
     }
+    // CI builds everything once, so incremental compilation would only cost time and disk space.
+    if std::env::var_os("CI").is_some() {
+        cargo.env("CARGO_INCREMENTAL", "0");
+    }
     cargo
 }
 

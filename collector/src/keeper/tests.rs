@@ -1075,7 +1075,8 @@ fn writer_with_higher_ledger_epoch_takes_over_the_cluster() {
 
 #[test]
 fn events_persist_exactly_once_despite_faults() {
-    for seed in 0..100 {
+    let seeds = std::env::var_os("QUORATE_LONG").map_or(20, |_| 100);
+    for seed in 0..seeds {
         let faults = Faults {
             conflict: 100,
             unknown_done: 100,

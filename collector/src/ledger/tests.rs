@@ -277,7 +277,8 @@ fn write_until_there(ledger: &Memory, number: u64, acknowledged: &mut BTreeSet<u
 
 #[test]
 fn faults_neither_duplicate_nor_lose_events() {
-    for seed in 0..200 {
+    let seeds = std::env::var_os("QUORATE_LONG").map_or(40, |_| 200);
+    for seed in 0..seeds {
         let faults = Faults {
             conflict: 80,
             unknown_done: 80,

@@ -288,6 +288,7 @@ fn cut(body: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn requests_respect_service_limits() {
     for (name, _, first) in ROWS {
         let chat = open(name);

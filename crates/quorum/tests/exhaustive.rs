@@ -483,6 +483,7 @@ fn models_agree_with_qdevice_present_and_absent() {
 }
 
 #[test]
+#[ignore = "long: more cases than all other tests together"]
 fn models_agree_on_all_options_with_three_and_four_nodes() {
     let done = exhaust(3..=4, |sum| {
         vec![

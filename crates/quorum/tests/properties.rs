@@ -24,7 +24,10 @@ use quorum::node_id::NodeId;
 use quorum::partition::PartitionVerdict;
 use quorum::qnetd::Algorithm;
 
-const CASES: u64 = 2_000;
+/// Returns the number of random cases for each property.
+fn cases() -> u64 {
+    std::env::var_os("QUORATE_LONG").map_or(400, |_| 2_000)
+}
 
 /// A random cluster at the start and after each event of a random sequence.
 struct Case {
@@ -86,7 +89,7 @@ impl Case {
 /// Asserts the property at every step of every case.
 #[track_caller]
 fn always(holds: impl Fn(&Case, &Voters) -> bool) {
-    for number in 0..CASES {
+    for number in 0..cases() {
         let case = Case::draw(number);
         for (moment, (_, cluster)) in case.moments.iter().enumerate() {
             assert!(holds(&case, cluster), "{}", case.story(moment));
@@ -194,7 +197,7 @@ fn quorate(partitions: &[PartitionVerdict]) -> Vec<&PartitionVerdict> {
 
 #[test]
 fn node_names_do_not_affect_the_result() {
-    for number in 0..CASES {
+    for number in 0..cases() {
         let case = Case::draw(number);
         let renamed = accepted(&case.conf.replace("name: a", "name: pve-")).unwrap();
         assert_ne!(renamed.names, case.start().config().names);
@@ -277,7 +280,7 @@ fn losing_the_qdevice_never_grants_quorum() {
 #[test]
 fn rejoining_restores_the_state_unless_wait_for_all_is_set() {
     let mut checked = 0;
-    for number in 0..CASES {
+    for number in 0..cases() {
         let case = Case::draw(number);
         let start = case.start();
         let split = case.events().find(|event| matches!(event, Event::Split(_)));
@@ -293,7 +296,7 @@ fn rejoining_restores_the_state_unless_wait_for_all_is_set() {
         );
         checked += 1;
     }
-    assert!(checked > CASES / 10, "{checked}");
+    assert!(checked > cases() / 10, "{checked}");
 }
 
 /// Whether corosync itself may let two partitions be quorate at once in this case.
@@ -340,8 +343,8 @@ fn may_split_its_brain(case: &Case) -> bool {
 fn two_partitions_are_never_both_quorate() {
     let mut checked = 0;
     always(|case, cluster| may_split_its_brain(case) || quorate(&cluster.partitions()).len() <= 1);
-    for number in 0..CASES {
+    for number in 0..cases() {
         checked += u64::from(!may_split_its_brain(&Case::draw(number)));
     }
-    assert!(checked > CASES / 5, "{checked}");
+    assert!(checked > cases() / 5, "{checked}");
 }

@@ -152,7 +152,7 @@ fn moody(seed: u64) -> impl Fn(usize) -> Reply + Send + Sync {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn every_alert_arrives_in_order_despite_collector_kills() {
     let kills = wanted("QUORATE_KILLS").unwrap_or(KILLS);
     let first = wanted("QUORATE_SEED").unwrap_or(1);

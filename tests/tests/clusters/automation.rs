@@ -192,7 +192,7 @@ fn assert_ansible_stops(cluster: &TestCluster, answer: &str) {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn documented_automation_examples_work() {
     let mut cluster = start_cluster();
     exit_codes_and_first_lines_are_a_monitoring_plugins(&mut cluster);

@@ -83,7 +83,7 @@ fn check_rows(events: &[v1::StoredEvent]) -> u64 {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn restored_collector_resumes_and_reports_gaps() {
     let mut cluster = TestCluster::with_journals(NODES, LINKS).unwrap();
     let speakers = cluster.start_speakers(SPEAKER).unwrap();

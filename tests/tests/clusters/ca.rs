@@ -66,7 +66,7 @@ fn replace_operator_file(cluster: &TestCluster) -> Vec<u8> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn ca_rotation_keeps_nodes_enrolled() {
     let mut cluster = TestCluster::with_journals(NODES, 1).unwrap();
     cluster.wait_for_agents().unwrap();

@@ -460,7 +460,7 @@ impl Matrix {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn matrix_message_is_posted_replied_to_and_edited() {
     let matrix = Matrix::start();
     let keys = format!(

@@ -78,7 +78,7 @@ fn findings(diagnosis: &Value) -> BTreeSet<(String, String)> {
 
 /// `QUORATE_DOCTOR_NODES=8` measures the time on a cluster of that size.
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn doctor_finds_over_ssh_what_a_collector_finds() {
     let nodes = usize::try_from(wanted("QUORATE_DOCTOR_NODES").unwrap_or(3)).unwrap();
     let plan = Plan::new(nodes, 2).token_ms(2_000).simulating_boot();

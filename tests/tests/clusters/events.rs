@@ -102,7 +102,7 @@ fn watchdog_alarm_opens_incident_before_the_node_resets() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn following_events_prints_each_once_despite_collector_kills() {
     let mut cluster = TestCluster::with_journals(NODES, LINKS).unwrap();
     let nodes: Vec<String> = cluster.rack.nodes().map(str::to_owned).collect();

@@ -94,7 +94,7 @@ fn install(collector: &str, more: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn install_stops_at_a_failure_continues_and_is_removed() {
     let site = Site::new();
     let outside = site.rack.address(MONITOR, 0).unwrap();

@@ -189,7 +189,7 @@ fn both(cluster: &TestCluster, rules: [&str; 2]) -> Option<[Value; 2]> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn switch_maintenance_suppresses_alerts_until_the_switch_returns() {
     let mut cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let name = switch_name(1);

@@ -1,6 +1,7 @@
 //! Tests on local clusters of real corosyncs, agents and collectors, one module per capability.
 //! Every test builds what it needs. They share one binary because thirty took minutes to link;
-//! `cargo xtask test --all` runs each test in its own process.
+//! `cargo xtask test --all` runs each test in its own process. It leaves those whose reason begins
+//! with `long:` to `--long`.
 //!
 //! Needs root, and what `xtask/src/test/needs.rs` lists.
 #![allow(

@@ -111,7 +111,7 @@ fn echo_tests_locate_the_switch_port_that_drops_jumbo_frames() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn frame_tests_wait_for_root_and_then_for_a_person() {
     let (mut cluster, _shared) = start();
     // The agents report the state of their tests independently of corosync's.

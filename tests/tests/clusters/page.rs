@@ -49,7 +49,7 @@ fn log_in(cluster: &TestCluster, browser: &Browser) {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn open_web_page_updates_without_a_reload() {
     let plan = Plan::new(3, 2).simulating_boot();
     let toml = format!("{RELAXED_THRESHOLDS}\n{}", declaration(&plan));
@@ -112,7 +112,7 @@ fn open_web_page_updates_without_a_reload() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn history_shows_plots_and_changes_and_survives_a_restart() {
     let mut cluster = TestCluster::with_config(Plan::new(3, 2), RELAXED_THRESHOLDS).unwrap();
     let browser = Browser::open(&cluster.rack, cluster.collector.station()).unwrap();

@@ -5,7 +5,7 @@
 use quorate_tests::{Collector, Rack, python};
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn python_client_can_enrol_stream_and_query() {
     let mut rack = Rack::new(1, 1).unwrap();
     let collector = Collector::start(&mut rack, 1).unwrap();

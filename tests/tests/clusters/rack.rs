@@ -52,7 +52,7 @@ fn nodes_form_one_quorate_cluster() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn cable_and_switch_failures_take_links_down() {
     let mut rack = Rack::new(3, 2).unwrap();
     rack.cut_cable("pve-03", 1).unwrap();
@@ -86,7 +86,7 @@ fn cable_and_switch_failures_take_links_down() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn powered_off_node_leaves_and_rejoins() {
     let mut rack = Rack::new(3, 1).unwrap();
     fs::write(rack.path("pve-02", "/etc/kept").unwrap(), "on disk").unwrap();
@@ -102,7 +102,7 @@ fn powered_off_node_leaves_and_rejoins() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn corosync_can_be_stopped_killed_frozen_and_restarted() {
     let rack = Rack::new(3, 1).unwrap();
     rack.stop_corosync("pve-03").unwrap();

@@ -91,7 +91,7 @@ fn switch_that_stops_forwarding_opens_one_network_incident() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn one_way_cable_opens_one_incident_for_its_card() {
     let cluster = start_cluster(4, 2);
     cluster.rack.deafen("pve-03", 1).unwrap();
@@ -111,7 +111,7 @@ fn incident_names_the_dead_switch() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn incident_names_the_dead_switch_even_if_agents_report_through_it() {
     let mut cluster = start_cluster(4, 2);
     cluster.rack.kill_switch(0).unwrap();
@@ -119,7 +119,7 @@ fn incident_names_the_dead_switch_even_if_agents_report_through_it() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn swapped_cables_open_one_incident_for_their_node() {
     let cluster = start_cluster(4, 2);
     cluster.rack.swap_cables("pve-03", 0, 1).unwrap();
@@ -127,7 +127,7 @@ fn swapped_cables_open_one_incident_for_their_node() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn cutting_off_half_the_nodes_opens_one_switch_incident() {
     let mut cluster = of_plan(Plan::new(8, 1).halves());
     cluster.rack.cut_uplink(0).unwrap();

@@ -88,7 +88,7 @@ fn end_of(mut guard: Child, cluster: &TestCluster, node: &str) -> Output {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn rolling_restart_stops_at_a_node_that_does_not_return() {
     let mut cluster = TestCluster::of_eight().unwrap();
     let many = wanted("QUORATE_NODES").map_or(RESTARTED, |many| many.try_into().unwrap());

@@ -74,7 +74,7 @@ fn received(collector: &Collector, rack: &Rack) -> (Vec<u64>, u64) {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn agent_limits_memory_and_counts_lost_events_while_collector_is_frozen() {
     let mut rack = Rack::new(1, 1).unwrap();
     give_cluster_id(&rack, CLUSTER_ID).unwrap();

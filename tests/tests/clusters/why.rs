@@ -69,7 +69,7 @@ fn boot_and_say(cluster: &mut TestCluster, number: usize, lines: &str) -> Journa
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn why_command_finds_the_cause_of_each_restart() {
     let mut cluster = TestCluster::start(Plan::new(NODES.len(), 1).simulating_boot()).unwrap();
     for (number, (node, end, begin, cause)) in NODES.into_iter().enumerate() {

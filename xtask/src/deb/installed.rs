@@ -25,13 +25,18 @@ const CLUSTER_TOOLS: &[(&str, &str)] = &[
 ];
 
 /// Tests the packages in the directory `this`, and the upgrade to those in `next`. Returns a
-/// summary that names the Debian releases tested.
-pub(super) fn check(this: &Path, next: &Path) -> Result<String> {
+/// summary that names the Debian releases tested, which `only` can limit to one.
+pub(super) fn check(this: &Path, next: &Path, only: Option<u32>) -> Result<String> {
     prepare()?;
     shell::run(Command::new(REPOSITORY).args(super::packed::packages(this)?))?;
-    let runners = Release::of_this_machine().runners();
-    let newest = "these packages need a newer Debian than any supported test image";
-    ensure!(!runners.is_empty(), newest);
+    let mut runners = Release::of_this_machine().runners();
+    if let Some(only) = only {
+        runners.retain(|(number, _)| *number == only);
+    }
+    ensure!(
+        !runners.is_empty(),
+        "no test image has a Debian release that is selected and can run these packages"
+    );
     for (_, suite) in &runners {
         progress::step(&format!("installing the packages on {suite}"));
         let base = base(suite)?;

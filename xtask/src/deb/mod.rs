@@ -51,6 +51,14 @@ pub struct Deb {
     /// Test install, upgrade, removal and purge on Debian 12 and 13 (only 13 if built on 13)
     #[arg(long)]
     install: bool,
+    /// Test the installation only on this Debian release, such as 13
+    #[arg(
+        long,
+        value_name = "NUMBER",
+        requires = "install",
+        conflicts_with = "record"
+    )]
+    debian: Option<u32>,
     /// Build twice in different directories, and check that the packages are identical
     #[arg(long, conflicts_with = "debug")]
     twice: bool,
@@ -104,7 +112,7 @@ pub fn run(args: &Deb) -> Result<()> {
     if args.install {
         let next = out.join("next");
         pack(&built, Some(NEXT), &next)?;
-        lines.push(installed::check(out, &next)?);
+        lines.push(installed::check(out, &next, args.debian)?);
     }
     let result = lines.join("\n");
     println!("{result}");

@@ -56,7 +56,7 @@ pub(super) fn build(profile: Profile, work: &Path) -> Result<Programs> {
     let dir = match profile {
         Profile::Debug => {
             progress::step("building the workspace");
-            programs::build_workspace()?;
+            programs::build_all("dev")?;
             PathBuf::from(DEBUG)
         }
         Profile::Quick => {

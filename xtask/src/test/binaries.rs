@@ -3,23 +3,18 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::Tier;
 use super::runner::{Job, Kind};
 use crate::{programs, shell};
 
 /// The name of the cluster test binary, which has only ignored tests and is slow to compile.
 const CLUSTERS: &str = "clusters";
-
-/// The tests to build.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Scope {
-    /// Leaves out the cluster tests, and the code generator with its dependencies.
-    Quick,
-    All,
-}
+/// The prefix of the reason of an ignored test that only `--long` runs.
+const LONG: &str = "long:";
 
 /// A compiled test binary.
 pub(super) struct TestBinary {
@@ -30,17 +25,18 @@ pub(super) struct TestBinary {
     dir: PathBuf,
 }
 
-fn cargo_test(scope: Scope) -> Command {
+fn cargo_test(tier: Tier) -> Command {
     let mut cargo = shell::cargo();
     cargo.args(["test", "--workspace", "--locked"]);
-    if scope == Scope::Quick {
+    if tier == Tier::Quick {
         cargo.args(["--exclude", programs::GENERATOR]);
     }
     cargo
 }
 
-pub(super) fn doctests(scope: Scope) -> Job {
-    let mut command = cargo_test(scope);
+/// Returns the job for the doctests. There are few, but rustdoc reads every crate to find them.
+pub(super) fn doctests() -> Job {
+    let mut command = cargo_test(Tier::All);
     command.arg("--doc");
     Job {
         name: "doctests".to_owned(),
@@ -78,11 +74,12 @@ struct Target {
     kind: Vec<String>,
 }
 
-/// Builds the tests, with cargo's progress visible.
-pub(super) fn build(scope: Scope) -> Result<Vec<TestBinary>> {
-    let mut build = cargo_test(scope);
+/// Builds the tests, with cargo's progress visible. The quick tier leaves out the cluster tests, and
+/// the code generator with its dependencies.
+pub(super) fn build(tier: Tier) -> Result<Vec<TestBinary>> {
+    let mut build = cargo_test(tier);
     build.arg("--no-run");
-    if scope == Scope::Quick {
+    if tier == Tier::Quick {
         build.args(quick_targets()?);
     }
     build.arg("--message-format=json-render-diagnostics");
@@ -141,15 +138,31 @@ impl TestBinary {
         }
     }
 
-    /// Returns a separate job for each ignored test. Most of them change their process's namespaces
-    /// or privileges, so they cannot share a process.
-    pub(super) fn ignored_tests(&self) -> Result<Vec<Job>> {
+    /// Returns a separate job for each ignored test of the tier. Most of them change their process's
+    /// namespaces or privileges, so they cannot share a process.
+    pub(super) fn ignored_tests(&self, tier: Tier) -> Result<Vec<Job>> {
         let mut list = self.command();
         let listed = shell::output(list.args(["--list", "--ignored", "--format", "terse"]))?;
-        let tests = listed
+        let tests: Vec<&str> = listed
             .lines()
-            .filter_map(|line| line.strip_suffix(": test"));
-        Ok(tests.map(|test| self.job(test)).collect())
+            .filter_map(|line| line.strip_suffix(": test"))
+            .collect();
+        if tests.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        // `--list` omits the reasons. A run without `--ignored` skips these tests and prints them.
+        let mut skip = self.command();
+        skip.args(["--format=pretty", "--color=never", "--exact"]);
+        let skipped = shell::output(skip.args(&tests))?;
+
+        let mut jobs = Vec::new();
+        for test in tests {
+            if !is_long(test, &skipped)? || tier == Tier::Long {
+                jobs.push(self.job(test));
+            }
+        }
+        Ok(jobs)
     }
 
     fn job(&self, test: &str) -> Job {
@@ -163,9 +176,29 @@ impl TestBinary {
     }
 }
 
+/// Returns whether a test is marked as long, given the output of a run that skipped it.
+fn is_long(test: &str, skipped: &str) -> Result<bool> {
+    let prefix = format!("test {test} ... ignored, ");
+    let reason = skipped.lines().find_map(|line| line.strip_prefix(&prefix));
+    let reason = reason.with_context(|| {
+        format!("{test} is ignored without a reason: write #[ignore = \"needs root\"]")
+    })?;
+    Ok(reason.starts_with(LONG))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn reason_decides_the_tier() {
+        let skipped = "test ca::rotate ... ignored, long: needs root\n\
+                       test ca::rotate_once ... ignored, needs root\n\
+                       test ca::bare ... ignored\n";
+        assert!(is_long("ca::rotate", skipped).unwrap());
+        assert!(!is_long("ca::rotate_once", skipped).unwrap());
+        assert!(is_long("ca::bare", skipped).is_err());
+    }
 
     #[test]
     fn package_name_comes_from_id_or_directory() {

@@ -1,8 +1,9 @@
 //! The programs that ignored tests run, with their Debian packages. This is the only list;
-//! `cargo xtask test --plain` verifies it in a plain Debian.
+//! `cargo xtask test --plain` verifies what `--all` needs in a plain Debian.
 
 use anyhow::Result;
 
+use super::Tier;
 use crate::shell;
 
 /// The external programs that the tests run, as (program, Debian package).
@@ -36,18 +37,24 @@ const PROGRAMS: &[(&str, &str)] = &[
         "/lib/systemd/systemd-journal-remote",
         "systemd-journal-remote",
     ),
-    ("g++", "g++"),
     ("pg_createcluster", "postgresql"),
-    ("nginx", "nginx-light"),
     ("mmdebstrap", "mmdebstrap"),
 ];
+
+/// The programs that only long tests run.
+const LONG_PROGRAMS: &[(&str, &str)] = &[("g++", "g++"), ("nginx", "nginx-light")];
 
 /// The modules needed to install the Python tools (a client, Ansible, a mail server, a homeserver).
 const PYTHON_MODULES: &[(&str, &str)] = &[("venv", "python3-venv"), ("ensurepip", "python3-venv")];
 
-/// Installs everything that `cargo xtask test --all` needs besides the build dependencies.
-pub(super) fn install() -> Result<()> {
-    shell::need(PROGRAMS)?;
-    shell::need(crate::deb::TOOLS)?;
-    shell::need_python_modules(PYTHON_MODULES)
+/// Installs everything that a tier needs.
+pub(super) fn install(tier: Tier) -> Result<()> {
+    if tier != Tier::Quick {
+        shell::need(&[PROGRAMS, crate::deb::TOOLS].concat())?;
+        shell::need_python_modules(PYTHON_MODULES)?;
+    }
+    if tier == Tier::Long {
+        shell::need(LONG_PROGRAMS)?;
+    }
+    shell::need_libraries(shell::LIBRARIES)
 }

@@ -141,7 +141,8 @@ fn delayed_append_does_not_duplicate_an_incident() {
 #[test]
 fn incidents_stay_unique_despite_faults() {
     const NODES: [&str; 3] = ["pve-01", "pve-02", "pve-03"];
-    for seed in 0..60 {
+    let seeds = std::env::var_os("QUORATE_LONG").map_or(12, |_| 60);
+    for seed in 0..seeds {
         let faults = Faults {
             conflict: 60,
             unknown_done: 100,

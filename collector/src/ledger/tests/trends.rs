@@ -98,6 +98,7 @@ fn sqlite_ledger(path: &Path) -> Option<SqlLedger> {
 }
 
 #[tokio::test]
+#[ignore = "long: records a month"]
 async fn trends_of_eight_nodes_and_thirty_days_take_under_5_mb() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("ledger.db");

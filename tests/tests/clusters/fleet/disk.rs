@@ -140,7 +140,7 @@ fn full_disk_loses_no_acknowledged_event() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn collector_starts_on_full_disk_and_recovers() {
     let (mut harness, disk) = FleetHarness::on_disk(DISK_MIB);
     harness.enrol(AGENTS);
@@ -158,7 +158,7 @@ fn collector_starts_on_full_disk_and_recovers() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn failed_disk_loses_no_acknowledged_event() {
     let (mut harness, disk) = FleetHarness::on_disk(DISK_MIB);
     harness.enrol(AGENTS);
@@ -178,7 +178,7 @@ fn failed_disk_loses_no_acknowledged_event() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn collector_starts_on_failed_disk_and_recovers() {
     let (mut harness, disk) = FleetHarness::on_disk(DISK_MIB);
     harness.enrol(AGENTS);
@@ -209,7 +209,7 @@ fn collector_starts_on_failed_disk_and_recovers() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn damaged_database_stops_acknowledgements_but_not_monitoring() {
     let mut harness = FleetHarness::new();
     harness.enrol(AGENTS);

@@ -46,7 +46,7 @@ fn agents_enrol_and_acknowledged_events_are_stored() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn agents_reconnect_without_loss_or_duplicates() {
     let mut harness = FleetHarness::new();
     harness.enrol(MANY);

@@ -73,7 +73,7 @@ fn check_config(harness: &FleetHarness) -> (bool, String) {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn own_faults_are_sent_once_and_resolved() {
     let (mut harness, disk) = FleetHarness::on_disk(64);
     let station = harness.collector.station();

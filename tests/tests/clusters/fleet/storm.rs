@@ -47,7 +47,7 @@ fn memory_max_mib() -> u64 {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn attacks_with_a_stolen_key_do_not_affect_other_clients() {
     let harness = FleetHarness::new();
     harness.enrol(AGENTS);

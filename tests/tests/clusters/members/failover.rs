@@ -159,7 +159,7 @@ fn round(site: &mut MemberSite, fault: MemberFault, begins_before: bool) -> (Dur
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn failover_preserves_leases_events_and_alerts() {
     let (rounds, seed) = (
         wanted("QUORATE_ROUNDS").unwrap_or(5),

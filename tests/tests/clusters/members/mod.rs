@@ -16,7 +16,7 @@ use super::text;
 use site::{MemberSite, wait};
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn database_outage_allows_alerts_but_no_leases() {
     let mut site = MemberSite::build(2);
     let fleet = site.start_fleet();
@@ -47,7 +47,7 @@ fn database_outage_allows_alerts_but_no_leases() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn alerts_are_true_while_members_and_store_fail() {
     let mut site = MemberSite::build(3);
     let cut = site.deciding();
@@ -181,7 +181,7 @@ fn members_share_identities_and_reject_forged_ones() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn unreachable_member_loses_control_of_its_cluster() {
     let site = MemberSite::build(2);
     let (rack, deaf) = (&site.cluster.rack, site.member(site.deciding()).station());

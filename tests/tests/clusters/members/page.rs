@@ -188,7 +188,7 @@ fn check_forms(site: &MemberSite) {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn page_and_keys_survive_failover_behind_nginx() {
     let mut site = MemberSite::with_config(3, CONFIG);
     let _nginx = start_nginx(&mut site);

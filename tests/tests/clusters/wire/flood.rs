@@ -36,7 +36,7 @@ fn open(incidents: &[v1::Incident]) -> Vec<&v1::Incident> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn dead_switch_with_log_flood_opens_one_incident_in_bounded_memory() {
     let mut chaos = Chaos::start(1);
     chaos.cluster.rack.wait_for_cluster().unwrap();

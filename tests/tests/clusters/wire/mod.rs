@@ -20,7 +20,7 @@ const ROUNDS_BETWEEN_RESTS: u64 = 5;
 const ROUNDS_PULLED: u64 = 3;
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn every_event_and_incident_survives_kills_exactly_once() {
     let restarts = wanted("QUORATE_RESTARTS").unwrap_or(RESTARTS);
     let seed = wanted("QUORATE_SEED").unwrap_or_else(|| fastrand::u64(..));

@@ -141,7 +141,7 @@ impl Collector {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn every_line_is_stored_exactly_once_despite_kills() {
     let wanted = |variable, usual| {
         std::env::var(variable).map_or(usual, |number: String| number.parse().unwrap())

@@ -10,7 +10,6 @@ use proto::fact::family;
 
 use super::*;
 
-const SEEDS: u64 = 300;
 const STEPS: u32 = 400;
 
 /// A small random number generator (xorshift64*).
@@ -257,7 +256,8 @@ fn run(seed: u64) {
 
 #[test]
 fn no_data_is_lost_or_duplicated_when_streams_break() {
-    for seed in 0..SEEDS {
+    let seeds = std::env::var_os("QUORATE_LONG").map_or(30, |_| 300);
+    for seed in 0..seeds {
         run(seed);
     }
 }
