@@ -13,7 +13,7 @@ pub(crate) const USAGE: u8 = 64;
 pub(crate) const EXIT_CODES: &str = "Exit codes:
    0  success; for snapshot and capture: something could be read
    3  failure: nothing could be read, DIR is missing or unusable, the output
-      could not be written, or join, leave, guard-reboot or frame-tests failed
+      could not be written, or join, leave or frame-tests failed
   64  wrong usage";
 
 /// Prints an error to standard error.

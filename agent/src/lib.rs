@@ -8,7 +8,6 @@ mod corosync;
 mod cost;
 mod exit;
 mod frame_tests;
-mod guard_reboot;
 mod host;
 mod identity;
 mod join;
@@ -18,7 +17,6 @@ mod last_working;
 mod latest_facts;
 mod leave;
 mod log;
-mod logind;
 mod netlink;
 mod network_test;
 mod privilege;
@@ -60,7 +58,6 @@ enum AgentCommand {
     Watch(watch::Args),
     Snapshot(snapshot::Args),
     Capture(capture::Args),
-    GuardReboot(guard_reboot::Args),
     FrameTests(frame_tests::Args),
 }
 
@@ -85,7 +82,6 @@ pub fn main() -> ExitCode {
         AgentCommand::Watch(args) => watch::run(&args),
         AgentCommand::Snapshot(args) => snapshot::run(&args),
         AgentCommand::Capture(args) => capture::run(&args),
-        AgentCommand::GuardReboot(args) => guard_reboot::run(&args),
         AgentCommand::FrameTests(args) => frame_tests::run(&args),
     });
     done.unwrap_or_else(|_| {

@@ -155,40 +155,6 @@ fn join_and_leave_exit_0_when_there_is_nothing_to_do() {
 }
 
 #[test]
-fn reboot_guard_is_off_by_default_and_cannot_be_enabled_without_systemd() {
-    let root = tempfile::tempdir().unwrap();
-    let root = path(root.path());
-    check(&["guard-reboot"], 64);
-    check(&["guard-reboot", "on"], 64);
-    check(&["guard-reboot", "--help"], 0);
-    let printed = |what: &str| {
-        let output = check(&["guard-reboot", what, "--root", root], 0);
-        String::from_utf8(output.stdout).unwrap()
-    };
-    let off = printed("status");
-    expect!["The reboot guard is off."].assert_eq(off.trim_end());
-    expect!["The reboot guard is already off."].assert_eq(printed("disable").trim_end());
-    // This directory contains no systemd data, so enabling the guard must fail.
-    check_refusal(
-        &["guard-reboot", "enable", "--root", root],
-        &expect![
-            "error: systemd does not report its version: a block inhibitor might not stop root"
-        ],
-    );
-    assert_eq!(printed("status"), off);
-    let state = Path::new(root).join("var/lib/quorate/agent");
-    fs::create_dir_all(&state).unwrap();
-    fs::write(state.join("guard-reboot"), "").unwrap();
-    expect![
-        "The reboot guard is on: the agent blocks reboots of this node while the verdict is NO-GO."
-    ]
-    .assert_eq(printed("status").lines().next().unwrap());
-    expect!["Disabled: the agent does not block reboots of this node."]
-        .assert_eq(printed("disable").trim_end());
-    assert!(!state.join("guard-reboot").exists());
-}
-
-#[test]
 fn help_and_version_exit_0() {
     check(&["--help"], 0);
     let version = check(&["--version"], 0);

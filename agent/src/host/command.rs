@@ -9,7 +9,6 @@ use std::process::{Child, ChildStderr, ChildStdout, Command as Process, ExitStat
 use std::thread;
 use std::time::{Duration, Instant};
 
-use caps::{CapSet, Capability};
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -161,8 +160,7 @@ pub(super) fn spawn<S: AsRef<OsStr>>(path: &str, args: &[S]) -> io::Result<Child
 }
 
 fn spawn_with_input<S: AsRef<OsStr>>(path: &str, args: &[S], input: Stdio) -> io::Result<Child> {
-    let mut process = Process::new(path);
-    process
+    Process::new(path)
         .args(args)
         .env_clear()
         .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
@@ -171,30 +169,8 @@ fn spawn_with_input<S: AsRef<OsStr>>(path: &str, args: &[S], input: Stdio) -> io
         .process_group(0)
         .stdin(input)
         .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
-    spawn_without_net_raw(&mut process)
-}
-
-/// Starts a process without `CAP_NET_RAW`, which only the agent's frame tests need.
-///
-/// A child of root gets the whole bounding set, which the packaged agent cannot shrink. But under
-/// `PR_SET_NO_NEW_PRIVS` it gets no more than the thread that starts it. So a thread of its own drops
-/// the capability first.
-fn spawn_without_net_raw(process: &mut Process) -> io::Result<Child> {
-    const RAW: Capability = Capability::CAP_NET_RAW;
-    if !caps::has_cap(None, CapSet::Permitted, RAW).unwrap_or(false) {
-        return process.spawn();
-    }
-    thread::scope(|scope| {
-        let starter = thread::Builder::new().spawn_scoped(scope, || {
-            for set in [CapSet::Effective, CapSet::Permitted] {
-                caps::drop(None, set, RAW).map_err(io::Error::other)?;
-            }
-            process.spawn()
-        })?;
-        let panicked = |_| io::Error::other("the thread that starts it panicked");
-        starter.join().map_err(panicked)?
-    })
+        .stderr(Stdio::piped())
+        .spawn()
 }
 
 /// A tool's stdout and stderr, each truncated to one byte more than the size limit. The rest is

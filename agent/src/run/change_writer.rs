@@ -8,9 +8,8 @@ use std::time::{Duration, Instant};
 use facts::change::Change;
 use jiff::Timestamp;
 use serde::Serialize;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, spawn_blocking};
-use tokio::time::timeout;
 
 use super::hub::TimedChange;
 use super::limits::Limits;
@@ -22,8 +21,6 @@ const A_SECOND: u32 = 50;
 const AT_ONCE: u32 = 200;
 /// Maximum number of jobs waiting for the disk.
 const MAX_WAITING: usize = 256;
-/// How long to wait for the disk when the agent stops.
-const TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) const TOO_FAST: &str = "changes that came too fast to be kept";
 const NOT_WRITTEN: &str = "changes that could not be written to the spool";
 
@@ -35,18 +32,10 @@ struct ChangeEvent<'a> {
     change: &'a Change,
 }
 
-/// A job for the writer.
-#[derive(Debug)]
-enum WriterJob {
-    Record(NewRecord),
-    /// A request to be notified once all earlier records are written.
-    Mark(oneshot::Sender<()>),
-}
-
 /// A handle to the task that writes changes to the on-disk queue.
 #[derive(Debug)]
 pub(super) struct ChangeWriter {
-    sender: mpsc::Sender<WriterJob>,
+    sender: mpsc::Sender<NewRecord>,
     writer: JoinHandle<()>,
     allowance: Allowance,
     limits: Limits,
@@ -78,39 +67,23 @@ impl ChangeWriter {
             cursor: None,
             json,
         };
-        if self.sender.try_send(WriterJob::Record(record)).is_err() {
+        if self.sender.try_send(record).is_err() {
             self.limits.hit(TOO_FAST, 1);
         }
-    }
-
-    /// Returns a receiver that completes once all changes so far are written. It fails at once if
-    /// the queue is full.
-    pub(super) fn written(&self) -> oneshot::Receiver<()> {
-        let (mark, written) = oneshot::channel();
-        let _ = self.sender.try_send(WriterJob::Mark(mark));
-        written
     }
 
     /// Flushes the pending changes and stops the writer.
     pub(super) async fn end(self) {
         drop(self.sender);
-        // A hanging disk must not keep the agent from stopping.
-        let _ = timeout(TIMEOUT, self.writer).await;
+        let _ = self.writer.await;
     }
 }
 
-async fn write(mut waiting: mpsc::Receiver<WriterJob>, spool: SharedSpool, limits: Limits) {
+async fn write(mut waiting: mpsc::Receiver<NewRecord>, spool: SharedSpool, limits: Limits) {
     loop {
-        let mut taken = Vec::new();
-        if waiting.recv_many(&mut taken, MAX_WAITING).await == 0 {
+        let mut batch = Vec::new();
+        if waiting.recv_many(&mut batch, MAX_WAITING).await == 0 {
             return;
-        }
-        let (mut batch, mut marks) = (Vec::new(), Vec::new());
-        for waiting in taken {
-            match waiting {
-                WriterJob::Record(record) => batch.push(record),
-                WriterJob::Mark(mark) => marks.push(mark),
-            }
         }
         let (spool, count) = (spool.clone(), batch.len());
         let written = spawn_blocking(move || {
@@ -124,10 +97,6 @@ async fn write(mut waiting: mpsc::Receiver<WriterJob>, spool: SharedSpool, limit
         });
         let lost = (count as u64).saturating_sub(written.await.unwrap_or(0));
         limits.hit(NOT_WRITTEN, lost);
-        for mark in marks {
-            // Ignore send errors: the receiver may have stopped waiting.
-            let _ = mark.send(());
-        }
     }
 }
 

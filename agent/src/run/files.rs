@@ -45,6 +45,8 @@ const WATCHED: &[(&str, Wake)] = &[
     ("/var/log/pve/tasks", Wake::Tasks),
     ("/run/systemd", Wake::Power),
     ("/run/systemd/shutdown", Wake::Power),
+    // quorate-shutdown.service touches a file here.
+    ("/run/quorate", Wake::Power),
 ];
 /// Interval in milliseconds between attempts to watch directories that did not exist.
 const AGAIN_MS: u16 = 60_000;

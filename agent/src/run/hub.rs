@@ -6,8 +6,12 @@ use std::time::Instant;
 
 use facts::change::{self, Change};
 use facts::journal::JournalEvent;
+use facts::power::PowerState;
+use facts::reading::Reading;
 use facts::report::{Fact, Family, NodeReport};
 use jiff::Timestamp;
+
+use crate::source::power::is_shutting_down;
 
 /// Capacity of the queue of incoming readings. Senders wait when it is full, so nothing is lost.
 pub(crate) const MAX_WAITING: usize = 64;
@@ -82,7 +86,15 @@ impl Hub {
         }
     }
 
-    fn replace(&mut self, fact: Fact) -> Vec<Change> {
+    fn replace(&mut self, mut fact: Fact) -> Vec<Change> {
+        // A shutdown goes on when systemd becomes too busy to answer.
+        if let Fact::Power(Reading::Known { value, .. }) = &mut fact
+            && value.systemd.is_none()
+            && is_shutting_down(&self.report.power)
+        {
+            value.state = PowerState::ShuttingDown;
+        }
+
         let family = fact.family();
         if !self.seen_families.contains(&family) {
             self.seen_families.push(family);
@@ -161,5 +173,29 @@ mod tests {
         expect!["corosync can be read again"].assert_eq(&back[0]);
         assert!(back[1].starts_with("quorum: lost"), "{back:?}");
         assert!(sentences_for(&mut hub, corosync(false)).is_empty());
+    }
+
+    #[test]
+    fn shutdown_lasts_until_systemd_denies_it() {
+        use facts::power::{Power, SystemdState};
+
+        let mut hub = Hub::new();
+        for (state, has_answer, expected) in [
+            (PowerState::Unknown, false, false),
+            (PowerState::ShuttingDown, true, true),
+            (PowerState::Unknown, false, true),
+            (PowerState::Running, true, false),
+        ] {
+            hub.replace(Fact::Power(Reading::Known {
+                value: Power {
+                    state,
+                    systemd: has_answer.then(SystemdState::default),
+                    ..Power::default()
+                },
+                at: Timestamp::UNIX_EPOCH,
+                problems: Vec::new(),
+            }));
+            assert_eq!(is_shutting_down(&hub.report().power), expected, "{state}");
+        }
     }
 }

@@ -5,13 +5,11 @@
 
 mod change_writer;
 mod files;
-mod guard;
 mod hub;
 mod limits;
 mod malloc_env;
 mod proxy;
 mod sampler;
-mod shutdown;
 mod socket;
 mod source_set;
 mod systemd;
@@ -20,7 +18,7 @@ mod wakes;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use facts::reading::Reading;
@@ -28,6 +26,8 @@ use facts::report::{Fact, NodeReport};
 use facts::text::error_chain;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
 
 use crate::config::Config;
 use crate::exit::{NO_ANSWER, print_error};
@@ -36,36 +36,35 @@ use crate::journal::{SharedSpool, Start};
 use crate::last_working::LastWorking;
 use crate::latest_facts::LatestFacts;
 use crate::log;
-use crate::logind;
-use crate::network_test::setting::{Setting, StateFile as _};
 use crate::network_test::{Tester, TesterOptions};
 use crate::privilege;
 use crate::runtime::runtime;
 use crate::source;
+use crate::source::power::is_shutting_down;
 use crate::source::pve_version::CounterChecks;
 use crate::spool::{Spool, SpoolError};
 use crate::uplink::{self, Uplink};
 use change_writer::ChangeWriter;
-use guard::RebootGuard;
 use hub::HubEvent;
 pub(crate) use hub::{Hub, TimedChange};
 pub(crate) use limits::Limits;
 use proto::fact::ReadFact;
-use shutdown::{ShutdownWatch, UrgentEvent};
 use socket::{Socket, SocketQuestion, SocketRequest};
 pub(crate) use source_set::{SourceSet, SourceSetOptions};
 use systemd::SystemdNotifier;
 
 /// Maximum number of socket requests waiting for the main loop.
 const MAX_QUESTIONS: usize = 8;
-const MAX_LOGIND_EVENTS: usize = 4;
+/// The time for the last report. It is shorter than the unit's `TimeoutStopSec=`.
+const STOP_TIMEOUT: Duration = Duration::from_millis(800);
+/// The time for the gRPC transport to write the messages that it has taken. It confirms nothing.
+const TRANSPORT_FLUSH: Duration = Duration::from_millis(20);
 const BYTES_PER_MIB: u64 = 1 << 20;
 
 /// Runs the agent until SIGTERM
 ///
 /// Watches this node, reports to the collector, and answers root on its socket. It keeps journal entries in its state
-/// directory. It drops every capability except CAP_NET_ADMIN, and CAP_NET_RAW if frame tests are enabled. It
-/// changes nothing on the node.
+/// directory. It changes nothing on the node.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Read the configuration FILE instead of /etc/quorate/agent.toml
@@ -92,13 +91,14 @@ fn live(args: &Args) -> anyhow::Result<()> {
     // Leave the initial working directory: its file system may hang or need to be unmounted.
     std::env::set_current_dir("/").context("cannot change directory to /")?;
     let timeouts = Timeouts::new(Timeouts::FOR_DAEMON);
-    drop_privileges(&config, &timeouts)?;
+    for blind_spot in privilege::blind_spots() {
+        tracing::warn!("{blind_spot}");
+    }
+
     let own = AgentStatus {
         spool: open_spool(&config)?,
         limits: Limits::default(),
         latest_facts: LatestFacts::default(),
-        shutdown: ShutdownWatch::default(),
-        guard: RebootGuard::default(),
         last_working: LastWorking::open(&config.state_dir, &timeouts),
     };
     let (tester, tester_handle) = Tester::new(TesterOptions {
@@ -139,25 +139,12 @@ fn live(args: &Args) -> anyhow::Result<()> {
             waiting: questions,
             timeouts,
             uplink,
-            guard: own.guard.clone(),
         };
-        let guard = own.guard.clone();
-        tokio::spawn(guard.keep(config.state_dir.clone()));
         main_loop(sources, asked, own, began).await
     });
     // Do not wait for blocking threads: a hanging read must not keep the agent from stopping.
     runtime.shutdown_background();
     ended
-}
-
-fn drop_privileges(config: &Config, timeouts: &Timeouts) -> anyhow::Result<()> {
-    let host = Host::live(timeouts);
-    let has_frame_tests = Setting::load(&host, &config.state_dir).is_some();
-    let remarks = privilege::give_up(&host, has_frame_tests)?;
-    for remark in remarks.into_iter().chain(privilege::blind_spots()) {
-        tracing::warn!("{remark}");
-    }
-    Ok(())
 }
 
 /// The main loop: handles events and socket requests until a signal stops the agent.
@@ -168,8 +155,6 @@ async fn main_loop(
     began: Instant,
 ) -> anyhow::Result<()> {
     let mut hub = Hub::new();
-    let (logind_sender, mut logind_events) = mpsc::channel(MAX_LOGIND_EVENTS);
-    tokio::spawn(logind::watch_shutdowns(logind::SYSTEM_BUS, logind_sender));
     let spool = own.spool.as_ref().ok().map(Arc::clone);
     let mut transitions = spool.map(|spool| ChangeWriter::begin(spool, own.limits.clone()));
     let mut is_ready = false;
@@ -192,11 +177,6 @@ async fn main_loop(
                     tracing::info!("ready in {ms:.1} ms");
                 }
             }
-            Some(event) = logind_events.recv() => {
-                if let Some(urgent) = own.shutdown.take(event, hub.report()) {
-                    own.publish_urgent(urgent, &mut hub, transitions.as_mut(), &questions.uplink);
-                }
-            }
             Some(asked) = questions.waiting.recv() => questions.answer(asked, hub.report()),
             () = supervised.is_due() => supervised.goes_on(&hub, &questions.uplink),
             _ = end.recv() => break,
@@ -204,9 +184,9 @@ async fn main_loop(
         }
     }
     supervised.ends();
-    if let Some(transitions) = transitions {
-        transitions.end().await;
-    }
+    // A hung disk, systemd or collector must not keep the agent from stopping.
+    let reported = own.report_stop(&mut hub, transitions, &questions);
+    let _ = timeout(STOP_TIMEOUT, reported).await;
     Ok(())
 }
 
@@ -215,7 +195,6 @@ struct SocketAnswerer {
     waiting: mpsc::Receiver<SocketRequest>,
     timeouts: Timeouts,
     uplink: Uplink,
-    guard: RebootGuard,
 }
 
 /// The running agent's internal state: its event queue, limit counters and data to send.
@@ -224,35 +203,31 @@ struct AgentStatus {
     spool: Result<SharedSpool, String>,
     limits: Limits,
     latest_facts: LatestFacts,
-    shutdown: ShutdownWatch,
-    guard: RebootGuard,
     last_working: LastWorking,
 }
 
 impl AgentStatus {
-    /// Publishes an urgent event, such as a shutdown. Notifies the event's sender once it is on
-    /// disk and passed to the collector connection.
-    fn publish_urgent(
+    /// Sends the power state once more, and flushes the events. If the node is shutting down, this
+    /// is the last chance to say so.
+    async fn report_stop(
         &self,
-        urgent: UrgentEvent,
         hub: &mut Hub,
-        mut transitions: Option<&mut ChangeWriter>,
-        uplink: &Uplink,
+        mut transitions: Option<ChangeWriter>,
+        questions: &SocketAnswerer,
     ) {
-        self.publish(urgent.news, hub, transitions.as_deref_mut());
-        let Some(reported) = urgent.reported else {
-            return;
-        };
-        let written = transitions.map(|transitions| transitions.written());
-        let handed_over = uplink.handed_over();
-        tokio::spawn(async move {
-            if let Some(written) = written {
-                // A closed channel means that there is nothing to wait for.
-                let _ = written.await;
-            }
-            handed_over.await;
-            let _ = reported.send(());
-        });
+        let host = Host::live(&questions.timeouts);
+        if let Ok(power) = spawn_blocking(move || source::power::collect(&host)).await
+            && is_shutting_down(&power)
+        {
+            let news = source_set::fact_now(Fact::Power(power), None);
+            self.publish(news, hub, transitions.as_mut());
+        }
+
+        if let Some(transitions) = transitions {
+            transitions.end().await;
+        }
+        questions.uplink.handed_over().await;
+        sleep(TRANSPORT_FLUSH).await;
     }
 
     /// Applies `news` to the node's report, stores the resulting changes on disk, and queues the
@@ -271,9 +246,6 @@ impl AgentStatus {
         let Some((family, read_at_boottime_ms)) = read else {
             return;
         };
-        if !changes.is_empty() {
-            self.guard.wake();
-        }
         for change in &changes {
             if let Some(transitions) = &mut transitions {
                 transitions.keep(change);
@@ -289,13 +261,12 @@ impl AgentStatus {
         });
     }
 
-    /// Adds data that only the running agent has to a reading: an announced shutdown, the limits
-    /// hit, and the event queue's status. That status is omitted while the queue is locked.
+    /// Adds data that only the running agent has to a reading: the limits hit, and the event
+    /// queue's status. That status is omitted while the queue is locked.
     fn complete(&self, news: &mut HubEvent) {
         let HubEvent::Fact { fact, .. } = news else {
             return;
         };
-        self.shutdown.complete(fact);
         let Fact::Agent(Reading::Known { value, .. }) = &mut **fact else {
             return;
         };
@@ -337,12 +308,9 @@ impl SocketAnswerer {
             SocketQuestion::Uplink => {
                 let _ = answer.send(self.uplink.to_json());
             }
-            SocketQuestion::GuardReboot => {
-                let _ = answer.send(self.guard.to_json());
-            }
             SocketQuestion::PvecmStatus => {
                 let timeouts = self.timeouts.clone();
-                tokio::task::spawn_blocking(move || {
+                spawn_blocking(move || {
                     let output = source::pvecm_status(&Host::live(&timeouts));
                     let _ = answer.send(json_of(&output));
                 });

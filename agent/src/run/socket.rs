@@ -4,7 +4,6 @@
 //! ```text
 //! report            the current report, as in `snapshot --json`
 //! pvecm status      the output of `pvecm status`, run now
-//! guard-reboot      whether a reboot is blocked, and why (`quorate-agent guard-reboot`)
 //! uplink            the state of the connection to the collector
 //! collector         forwards the rest of the connection to the collector
 //! ```
@@ -25,12 +24,11 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 
 use super::proxy::pass_on;
-use crate::guard_reboot::QUESTION;
 
 /// Maximum number of concurrent clients. Others wait.
 const AT_ONCE: usize = 32;
 const REQUEST_USAGE: &str =
-    "unknown request; known are `report`, `pvecm status`, `uplink`, `guard-reboot` and `collector`";
+    "unknown request; known are `report`, `pvecm status`, `uplink` and `collector`";
 const COLLECTOR: &str = "collector";
 const MAX_QUESTION_BYTES: u64 = 256;
 /// Timeout for reading the request and for writing the answer.
@@ -58,7 +56,6 @@ pub(crate) enum SocketQuestion {
     Report,
     PvecmStatus,
     Uplink,
-    GuardReboot,
 }
 
 impl SocketQuestion {
@@ -67,7 +64,6 @@ impl SocketQuestion {
             "report" => Some(Self::Report),
             "pvecm status" => Some(Self::PvecmStatus),
             "uplink" => Some(Self::Uplink),
-            QUESTION => Some(Self::GuardReboot),
             _ => None,
         }
     }

@@ -160,7 +160,7 @@ async fn listen_to_the_kernel(wakes: Wakes, limits: Limits) {
 }
 
 /// Wraps `fact` in an event. Its read counts as started at `noticed`, or now if that is `None`.
-fn fact_now(fact: Fact, noticed: Option<Instant>) -> HubEvent {
+pub(super) fn fact_now(fact: Fact, noticed: Option<Instant>) -> HubEvent {
     fact_of(fact, noticed, noticed.unwrap_or_else(Instant::now))
 }
 

@@ -27,8 +27,7 @@ pub(super) struct SystemdNotifier {
 
 impl SystemdNotifier {
     /// Reports that the agent is ready: its socket and sources are running. Does not wait for every
-    /// first reading, because corosync starts after the agent and some sources wait for it. Must be
-    /// called within the runtime.
+    /// first reading, because a source can hang. Must be called within the runtime.
     pub(super) fn begin() -> Self {
         let systemd = Systemd::of_the_environment();
         let pace = systemd.is_there().then(|| {

@@ -22,7 +22,7 @@ mod load;
 mod members;
 pub(crate) mod ovs;
 mod packages;
-mod power;
+pub(crate) mod power;
 pub(crate) mod pve_version;
 mod quorumtool;
 mod reading_builder;
@@ -38,7 +38,6 @@ use facts::reading::Reading;
 use facts::report::{Fact, Family, NodeReport};
 
 use crate::host::{Host, HostCommand};
-pub(crate) use power::systemd_version;
 
 /// A data source: the kind of data, the function that reads it, and its schedule in the running
 /// agent.

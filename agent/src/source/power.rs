@@ -69,15 +69,12 @@ pub(crate) fn collect(host: &Host) -> Reading<Power> {
         booted_at,
         scheduled: scheduled.ok().flatten(),
         systemd,
-        // Only the running agent receives logind's shutdown announcements; run/shutdown.rs fills
-        // this in.
-        announced: None,
     }))
 }
 
-/// Returns the version as systemd reports it: `257.13-1~deb13u1`.
-pub(crate) fn systemd_version(host: &Host) -> Option<String> {
-    systemd(host, &mut ReadingBuilder::default())?.version
+pub(crate) fn is_shutting_down(reading: &Reading<Power>) -> bool {
+    let power = reading.known();
+    power.is_some_and(|power| power.state == PowerState::ShuttingDown)
 }
 
 fn systemd(host: &Host, builder: &mut ReadingBuilder) -> Option<SystemdState> {

@@ -23,33 +23,13 @@ pub struct Power {
     /// The state of systemd. `None` if it is not the init, or did not answer (reported as a
     /// problem).
     pub systemd: Option<SystemdState>,
-    /// The shutdown that systemd-logind announced to the running agent. `None` if there is none or
-    /// the agent is not listening.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub announced: Option<AnnouncedShutdown>,
 }
 
 impl Power {
-    /// Records or clears an announced shutdown. It overrides systemd's own state, which lags while
-    /// logind notifies its clients.
-    pub fn announce(&mut self, announced: Option<AnnouncedShutdown>) {
-        if announced.is_some() {
-            self.state = PowerState::ShuttingDown;
-        } else if self.announced.is_some() {
-            self.state = PowerState::combine(self.scheduled.as_ref(), self.systemd.as_ref());
-        }
-        self.announced = announced;
-    }
-
     /// Returns whether the node will reboot or stay off, if known.
     pub fn shutdown_kind(&self) -> ShutdownKind {
-        let announced = self
-            .announced
-            .as_ref()
-            .and_then(|announcement| announcement.mode.clone());
-        let jobs = || self.systemd.as_ref().and_then(SystemdState::going_to);
-        let planned = || self.scheduled.as_ref().and_then(|plan| plan.mode.clone());
-        let mode = announced.or_else(jobs).or_else(planned);
+        let queued = self.systemd.as_ref().and_then(SystemdState::going_to);
+        let mode = queued.or_else(|| self.scheduled.as_ref()?.mode.clone());
         mode.map_or(ShutdownKind::Unknown, |mode| ShutdownKind::from_mode(&mode))
     }
 }
@@ -159,16 +139,6 @@ pub struct ScheduledShutdown {
     pub warns: Option<bool>,
     /// The warning text, as given when the shutdown was scheduled.
     pub message: Option<String>,
-}
-
-/// A shutdown that logind announced with its `PrepareForShutdown` signal
-/// (org.freedesktop.login1(5)). It begins once all delay inhibitors are released.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AnnouncedShutdown {
-    /// The time of the announcement, by the node's own clock.
-    pub at: Timestamp,
-    /// The kind of shutdown. `None` before systemd 255, which does not report it.
-    pub mode: Option<ShutdownMode>,
 }
 
 impl ScheduledShutdown {
@@ -359,28 +329,6 @@ mod tests {
     #[test]
     fn dry_run_shutdown_is_ignored() {
         check(Some("dry-reboot"), "running", &[], PowerState::Running);
-    }
-
-    #[test]
-    fn announced_shutdown_overrides_the_state_until_cancelled() {
-        let running = SystemdState {
-            state: Some(SystemState::Running),
-            ..SystemdState::default()
-        };
-        let mut power = Power {
-            state: PowerState::Running,
-            systemd: Some(running),
-            ..Power::default()
-        };
-        assert_eq!(power.shutdown_kind(), ShutdownKind::Unknown);
-        power.announce(Some(AnnouncedShutdown {
-            at: Timestamp::UNIX_EPOCH,
-            mode: Some(ShutdownMode::Reboot),
-        }));
-        assert_eq!(power.state, PowerState::ShuttingDown);
-        assert_eq!(power.shutdown_kind(), ShutdownKind::Reboot);
-        power.announce(None);
-        assert_eq!(power.state, PowerState::Running);
     }
 
     #[test]

@@ -32,8 +32,7 @@ ask() { # SOCKET QUESTION
 
 install_all() {
   install -m 755 "$here/quorate-agent" "$here/quorate-collector" /usr/bin/
-  install -m 644 "$here"/quorate-{agent,agent-pve,collector}.service /etc/systemd/system/
-  install -D -m 755 "$here/pve-dropin.sh" /usr/libexec/quorate/pve-dropin
+  install -m 644 "$here"/quorate-*.{service,target} /etc/systemd/system/
   install -D -m 644 "$here/quorate.sysusers" /usr/lib/sysusers.d/quorate.conf
   install -D -m 644 "$here/quorate.tmpfiles" /usr/lib/tmpfiles.d/quorate.conf
   systemd-sysusers
@@ -161,7 +160,7 @@ mount_pve first
 poll 200 'corosync, seen inside the sandbox' inside_matches '.corosync.known.quorate == true'
 check '/etc/pve, mounted after the start, is seen inside the sandbox' within grep -q first /etc/pve/storage.cfg
 check 'and can be written' within touch /etc/pve/invitation
-check 'while /etc cannot' sh -c "! nsenter --mount --target $(agent_pid) touch /etc/written"
+check 'while /etc/corosync cannot' sh -c "! nsenter --mount --target $(agent_pid) touch /etc/corosync/written"
 has_bonds && poll 200 'LACP partners, seen inside the sandbox' \
   inside_matches '[.bonds.known[] | .slaves[] | .partner_mac | strings] | length == 2'
 poll 400 'corosync -t, inside the sandbox' \
@@ -210,9 +209,6 @@ unmount_pve
 mount_pve fourth
 check '/etc/pve, restored while the agent runs, is seen' within grep -q fourth /etc/pve/storage.cfg
 check 'and can be written' within touch /etc/pve/invitation
-systemctl restart quorate-agent.service
-check 'restarted, it has its own setting again' sh -c '[ "$(systemctl show -P ReadWritePaths quorate-agent.service)" = -/etc/pve ]'
-check 'and can write /etc/pve' within touch /etc/pve/invitation
 unmount_pve
 
 # Verify that the comparison detects the settings that the unit must not have.

@@ -12,8 +12,6 @@ use serde_json::Value;
 use super::text;
 
 const TOKEN_MS: u32 = 2_000;
-/// The timeout for waits in this file. An agent checks only every 15 s whether the reboot guard is
-/// enabled.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs `quorate` as root on this node.
@@ -106,29 +104,4 @@ fn non_root_user_is_refused() {
     let output = command.args([&binary, "status"]).output().unwrap();
     assert_eq!(output.status.code(), Some(3), "{}", text(&output));
     expect!["error: there is no /run/.config/quorate/identity.json and no /etc/quorate/identity.json, and only root can ask the agent at /run/quorate/agent.sock"].assert_eq(text(&output).trim_end());
-}
-
-/// Enables the reboot guard directly, without the command that checks its prerequisites (systemd,
-/// UPS). A test node does not report its boot state, so the verdict is UNKNOWN and nothing is
-/// blocked.
-#[test]
-#[ignore = "needs root"]
-fn reboot_guard_requests_a_verdict() {
-    let cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
-    let agent = agent_binary().unwrap();
-    let run = |program: &str, args: &[&str]| {
-        let mut command = cluster.rack.command("pve-02", program).unwrap();
-        text(&command.args(args).output().unwrap())
-    };
-    let status = || run(&agent.to_string_lossy(), &["guard-reboot", "status"]);
-    expect!["The reboot guard is off."].assert_eq(status().trim_end());
-    run("touch", &["/var/lib/quorate/agent/guard-reboot"]);
-    let answered = wait_until("a verdict", TIMEOUT, || {
-        Ok(Some(status()).filter(|output| output.contains("UNKNOWN")))
-    });
-    expect![[r#"
-        The reboot guard is on: the agent blocks reboots of this node while the verdict is NO-GO.
-        Reboots are not blocked now: a reboot would be UNKNOWN
-    "#]]
-    .assert_eq(&answered.unwrap_or_else(|_| panic!("{}", status())));
 }

@@ -52,23 +52,16 @@ fn status(agent: &Program, key: &str) -> String {
 
 #[test]
 #[ignore = "needs root"]
-fn agent_drops_privileges_answers_root_and_cleans_up() {
+fn agent_answers_root_and_cleans_up() {
     let rack = Rack::new(2, 1).unwrap();
     let agent = start(&rack);
-    for set in ["CapEff", "CapPrm", "CapBnd"] {
-        assert_eq!(status(&agent, set), NET_ADMIN, "{set}");
-    }
-    assert_eq!(status(&agent, "NoNewPrivs"), "1");
     let mode = fs::metadata(socket(&rack)).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
 
     let report = ask(&rack, "report");
     assert_eq!(report["corosync"]["known"]["total_votes"], 2);
-    // Ignore problems with systemd-logind: test containers have none, and the host's does not
-    // matter.
     let blind_spots = report["agent"]["known"]["blind_spots"].as_array().unwrap();
-    let is_of_logind = |spot: &serde_json::Value| spot.as_str().unwrap().contains("systemd-logind");
-    assert!(blind_spots.iter().all(is_of_logind), "{blind_spots:?}");
+    assert!(blind_spots.is_empty(), "{blind_spots:?}");
     assert!(ask(&rack, "reboot")["error"].is_string());
 
     let second = rack.agent(NODE, &["run"]).unwrap();

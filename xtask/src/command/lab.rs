@@ -19,8 +19,6 @@ pub enum LabTask {
         out: Option<PathBuf>,
     },
     Agent(Agent),
-    /// Reboot the machine, and check that the agent records the shutdown before it stops
-    Shutdown,
     Packages(Packages),
     Power(Power),
     Units(Units),

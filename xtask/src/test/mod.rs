@@ -163,7 +163,6 @@ fn commands(tier: Tier) -> Vec<Job> {
         lints(),
         lab("agent in the lab machine", Kind::CpuBound, "lab agent"),
         lab("units", Kind::Idle, "lab units"),
-        lab("shutdown", Kind::Idle, "lab shutdown"),
         lab("oracle", Kind::Idle, oracle),
         lab("demo", Kind::Idle, "demo --pause 0"),
     ];

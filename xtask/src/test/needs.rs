@@ -9,7 +9,6 @@ use crate::shell;
 /// The external programs that the tests run, as (program, Debian package).
 const PROGRAMS: &[(&str, &str)] = &[
     ("age", "age"),
-    ("dbus-daemon", "dbus-daemon"),
     ("openssl", "openssl"),
     ("ovs-vswitchd", "openvswitch-switch"),
     ("shellcheck", "shellcheck"),

@@ -1,33 +1,20 @@
-//! Describes changes of the power state, and shutdowns that systemd-logind announces or cancels.
+//! Describes changes of the power state.
 
 use crate::change::{Change, differences};
-use crate::power::{AnnouncedShutdown, Power, ShutdownKind};
+use crate::power::{Power, PowerState, ShutdownKind};
 use crate::report::Family;
 
 pub(super) fn changes(before: &Power, after: &Power) -> Vec<Change> {
-    let mut sentences = Vec::new();
-    if before.state != after.state {
-        sentences.push(format!("the node is {}", after.state));
+    if before.state == after.state {
+        return Vec::new();
     }
-    match (&before.announced, &after.announced) {
-        (None, Some(announced)) => {
-            sentences.push(format!("somebody asked for {}", what(announced)));
-        }
-        (Some(announced), None) => {
-            sentences.push(format!("{} was cancelled", what(announced)));
-        }
-        _ => {}
-    }
-    let found = differences(before, after, &[]);
-    let change = |sentence| Change::new(Family::Power, "power", sentence).with(found.clone());
-    sentences.into_iter().map(change).collect()
-}
 
-fn what(announced: &AnnouncedShutdown) -> &'static str {
-    match announced.mode.as_ref().map(ShutdownKind::from_mode) {
-        Some(ShutdownKind::Reboot) => "a reboot",
-        Some(ShutdownKind::Shutdown | ShutdownKind::Unknown) | None => "a shutdown",
+    let mut sentence = format!("the node is {}", after.state);
+    if after.state == PowerState::ShuttingDown && after.shutdown_kind() == ShutdownKind::Reboot {
+        sentence.push_str(" for a reboot");
     }
+    let change = Change::new(Family::Power, "power", sentence);
+    vec![change.with(differences(before, after, &[]))]
 }
 
 #[cfg(test)]
@@ -37,7 +24,7 @@ mod tests {
     use jiff::Timestamp;
 
     use crate::change::changes;
-    use crate::power::{AnnouncedShutdown, Power, PowerState, ShutdownMode};
+    use crate::power::{Power, PowerState, ScheduledShutdown, ShutdownMode};
     use crate::reading::Reading;
     use crate::report::Fact;
 
@@ -54,23 +41,21 @@ mod tests {
     }
 
     #[test]
-    fn describes_announced_and_cancelled_shutdown() {
+    fn describes_reboot_and_its_cancellation() {
         let running = Power {
             state: PowerState::Running,
             ..Power::default()
         };
-        let mut going = running.clone();
-        going.announce(Some(AnnouncedShutdown {
-            at: Timestamp::UNIX_EPOCH,
-            mode: Some(ShutdownMode::Reboot),
-        }));
-        expect![[r#"
-            the node is shutting down
-            somebody asked for a reboot"#]]
-        .assert_eq(&sentences(&running, &going).join("\n"));
-        expect![[r#"
-            the node is running
-            a reboot was cancelled"#]]
-        .assert_eq(&sentences(&going, &running).join("\n"));
+        let going = Power {
+            state: PowerState::ShuttingDown,
+            scheduled: Some(ScheduledShutdown {
+                mode: Some(ShutdownMode::Reboot),
+                ..ScheduledShutdown::default()
+            }),
+            ..Power::default()
+        };
+        expect!["the node is shutting down for a reboot"]
+            .assert_eq(&sentences(&running, &going).join("\n"));
+        expect!["the node is running"].assert_eq(&sentences(&going, &running).join("\n"));
     }
 }

@@ -273,7 +273,7 @@ struct Remaining {
 
 impl Remaining {
     /// Records a count, and returns whether it is a new low. Starts over if the count has more than
-    /// doubled, because systemd queues its jobs after the shutdown was announced.
+    /// doubled, because the first one was then read before the work was queued.
     fn update(known: &mut Option<Self>, count: usize) -> bool {
         let before = known.filter(|before| count <= before.first.saturating_mul(2));
         let (first, lowest) = before.map_or((count, count), |it| (it.first, it.lowest));

@@ -15,7 +15,7 @@ use facts::guests::{Guest, GuestConfig, GuestKind, GuestLock, Passthrough};
 use facts::ha::{Ha, HaNodeState, HaService, ManagerStatus, ServiceState};
 use facts::ha_config::{Datacenter, HaConfig, ShutdownPolicy};
 use facts::name::NodeName;
-use facts::power::{AnnouncedShutdown, PowerState};
+use facts::power::PowerState;
 use facts::reading::{Problem, Reading};
 use facts::report::NodeReport;
 use facts::tasks::{RunningTask, Task, TaskKind};
@@ -231,10 +231,7 @@ fn second_node_cannot_go_down_while_one_is_out() {
 fn announced_shutdown_blocks_rebooting_other_nodes() {
     let mut fixture = ordinary(8);
     fixture.edit("pve-05", |report| {
-        value(&mut report.power).announce(Some(AnnouncedShutdown {
-            at: Timestamp::UNIX_EPOCH,
-            mode: None,
-        }));
+        value(&mut report.power).state = PowerState::ShuttingDown;
     });
     expect(
         &reboot(&fixture, "pve-03"),

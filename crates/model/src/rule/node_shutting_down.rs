@@ -88,11 +88,10 @@ fn going(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
     if let Some(down) = down {
         found = found.recalls(name, RememberedValue::GoingDown(down.clone()));
     }
-    if is_announced(power) {
+    if state == PowerState::ShuttingDown {
         // Report without delay: the shutdown is certain, and the node will soon stop reporting.
         found = found.settles_in(0);
-    }
-    if state == PowerState::ShuttingDown {
+
         // The shutdown explains that the node leaves its peers and goes silent.
         let fresh_nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
         let links =
@@ -130,7 +129,7 @@ fn text(scene: &Scene<'_>, node: &Node) -> Option<Text> {
     let kind = down.map_or(ShutdownKind::Unknown, |down| down.kind);
     let has_lease = lease_of(scene, node).is_some_and(|lease| lease.covers(name, kind));
     // If the leases cannot be read, do not claim that the node has none.
-    let is_unplanned = scene.leases.is_some() && !has_lease && is_announced(power(node));
+    let is_unplanned = scene.leases.is_some() && !has_lease;
     let kind = match kind {
         ShutdownKind::Unknown => String::new(),
         kind => format!("{kind}, "),
@@ -163,10 +162,6 @@ fn lease_of<'a>(scene: &Scene<'a>, node: &Node) -> Option<&'a Lease> {
     scene.leases?.lease_of(&node.name)
 }
 
-fn is_announced(power: Option<&Power>) -> bool {
-    power.is_some_and(|power| power.announced.is_some())
-}
-
 fn power(node: &Node) -> Option<&Power> {
     match &*node.held(Family::Power)?.fact {
         Fact::Power(power) => power.known(),
@@ -178,7 +173,6 @@ fn power(node: &Node) -> Option<&Power> {
 mod tests {
     use super::RULE;
     use expect_test::expect;
-    use jiff::Timestamp;
 
     use crate::cluster::testing::{ClusterFixture, known, name};
     use crate::cluster::{Cluster, RememberedValue};
@@ -187,7 +181,7 @@ mod tests {
     use crate::lease::testing::take;
     use crate::maintenance::UnplannedShutdown;
     use crate::rule;
-    use facts::power::{AnnouncedShutdown, Power, PowerState, ShutdownKind, ShutdownMode};
+    use facts::power::{Power, PowerState, ScheduledShutdown, ShutdownKind, ShutdownMode};
 
     fn power(fixture: &mut ClusterFixture, state: PowerState) {
         fixture.edit("pve-02", |report| {
@@ -200,12 +194,14 @@ mod tests {
 
     fn announce(fixture: &mut ClusterFixture, mode: ShutdownMode) {
         fixture.edit("pve-02", |report| {
-            let mut power = Power::default();
-            power.announce(Some(AnnouncedShutdown {
-                at: Timestamp::UNIX_EPOCH,
-                mode: Some(mode),
-            }));
-            report.power = known(power);
+            report.power = known(Power {
+                state: PowerState::ShuttingDown,
+                scheduled: Some(ScheduledShutdown {
+                    mode: Some(mode),
+                    ..ScheduledShutdown::default()
+                }),
+                ..Power::default()
+            });
         });
     }
 
@@ -215,7 +211,7 @@ mod tests {
         power(&mut fixture, PowerState::Running);
         assert!(fixture.found(RULE).is_empty());
         power(&mut fixture, PowerState::ShuttingDown);
-        expect!["info pve-02: pve-02 is shutting down: its vote still counts"]
+        expect!["info pve-02: pve-02 is going down outside maintenance (announced at 2027-01-15 08:00 UTC): its vote still counts"]
             .assert_eq(&fixture.sentences(RULE));
         power(&mut fixture, PowerState::ShutdownScheduled);
         expect!["info pve-02: a shutdown of pve-02 is scheduled"]

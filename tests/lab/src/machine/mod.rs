@@ -26,8 +26,6 @@ const RECIPE: &str = "build-machine.sh";
 const CAPTURES_DEADLINE_S: u32 = 1800;
 /// The timeout for the agent's test cases, which take a few minutes on an idle host.
 const AGENT_DEADLINE_S: u32 = 2600;
-/// The timeout for one boot and shutdown of the test machine.
-const SHUTDOWN_DEADLINE_S: u32 = 300;
 /// The timeout for the benchmark with untagged guests, which takes about four minutes.
 const UNTAGGED_DEADLINE_S: u32 = 900;
 
@@ -38,7 +36,6 @@ pub(crate) fn run(args: &Lab) -> anyhow::Result<()> {
             captures(out.as_deref().unwrap_or(&fixtures))
         }
         LabTask::Agent(args) => agent(args),
-        LabTask::Shutdown => shutdown(),
         LabTask::Packages(args) => packages::run(args),
         LabTask::Power(args) => power::run(args),
         LabTask::Units(args) => units::run(args),
@@ -113,22 +110,6 @@ pub(crate) fn untagged_guests(binary: &Path) -> anyhow::Result<[f64; 3]> {
         .try_into()
         .ok()
         .context("the machine did not leave three numbers")
-}
-
-/// Tests shutdown under real systemd, with the shipped unit.
-fn shutdown() -> anyhow::Result<()> {
-    let work = tempfile::tempdir().context("a directory for the machine's files")?;
-    let agent = work.path().join("quorate-agent");
-    strip(&built("quorate-agent"), &agent)?;
-    let unit = workspace().join("systemd/quorate-agent.service");
-    let files = [script("shutdown-init.sh"), agent, unit];
-    let results = work.path().join("results");
-    let status = run_container(&results, SHUTDOWN_DEADLINE_S, &files)?;
-    ensure!(
-        status == "0",
-        "the reboot was not stored before the agent was stopped: its output is above"
-    );
-    Ok(())
 }
 
 /// Returns the path of a binary in this workspace's debug build.

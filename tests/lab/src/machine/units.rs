@@ -12,8 +12,8 @@ const DEADLINE_S: u32 = 1800;
 const PROGRAMS: [&str; 2] = ["quorate-agent", "quorate-collector"];
 const FILES: [&str; 6] = [
     "systemd/quorate-agent.service",
-    "systemd/quorate-agent-pve.service",
-    "packaging/pve-dropin.sh",
+    "systemd/quorate-shutdown.service",
+    "systemd/quorate-shutdown.target",
     "systemd/quorate-collector.service",
     "systemd/quorate.sysusers",
     "systemd/quorate.tmpfiles",

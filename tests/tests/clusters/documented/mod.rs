@@ -28,11 +28,6 @@ const ELSEWHERE: [(&str, &str); 9] = [
     ("cargo build --profile agent", "xtask/src/deb/programs.rs"),
     // The fake `systemctl` starts this command here.
     ("quorate-collector run", "tests/src/collector.rs"),
-    // This command needs a lock from systemd-logind, which the test containers do not have.
-    (
-        "quorate-agent guard-reboot",
-        "agent/src/guard_reboot/mod.rs",
-    ),
 ];
 /// The documents that query a cluster, in the order in which their commands run.
 const ASKED: [&str; 6] = [

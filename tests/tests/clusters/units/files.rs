@@ -9,8 +9,9 @@ const UNITS: &[&str] = &[
     "quorate-agent.service",
     "quorate-agent-join.service",
     "quorate-agent-join.timer",
-    "quorate-agent-pve.service",
     "quorate-collector.service",
+    "quorate-shutdown.service",
+    "quorate-shutdown.target",
 ];
 
 fn root() -> &'static Path {
@@ -60,7 +61,6 @@ fn systemd_understands_every_unit() {
         let text = fs::read_to_string(unit(name)).unwrap();
         let text = text
             .replace("/usr/bin/quorate-agent", "/bin/true")
-            .replace("/usr/libexec/quorate/pve-dropin", "/bin/true")
             .replace("/usr/bin/quorate-collector", "/bin/true");
         fs::write(dir.path().join(name), text).unwrap();
     }
@@ -119,27 +119,26 @@ fn agent_unit_has_no_setting_that_hides_data() {
         assert_eq!(agent.get(key), None, "{key}");
     }
     let is = |key: &str, value: &str| agent[key].iter().any(|output| output == value);
-    assert!(is("OOMPolicy", "continue") && is("TimeoutStopSec", "10"));
+    assert!(is("OOMPolicy", "continue"));
     assert!(is("CapabilityBoundingSet", "CAP_NET_ADMIN"));
     assert!(is(
         "SystemCallFilter",
         "@system-service adjtimex clock_adjtime"
     ));
-    // The agent stops after the services that it watches, and does not delay the boot.
-    let before = &agent["Before"][0];
-    for watched in ["corosync", "pve-cluster", "pve-guests"] {
-        assert!(before.contains(&format!("{watched}.service")), "{watched}");
-    }
-    let waits_for = [&agent["After"][..], agent.get("Wants").map_or(&[], |it| it)].concat();
-    assert!(!waits_for.join(" ").contains("online"), "{waits_for:?}");
 }
 
-/// Joining nodes announce themselves in `/etc/pve`, and an agent renews the invitation there.
+/// `tests/packages/hangs.sh` shows the effect under real systemd.
 #[test]
 #[ignore = "needs root"]
-fn agent_and_join_units_can_write_etc_pve() {
-    for name in ["quorate-agent.service", "quorate-agent-join.service"] {
-        assert_eq!(settings(name)["ReadWritePaths"], ["-/etc/pve"], "{name}");
+fn no_service_delays_another_or_touches_a_mount_at_its_start() {
+    for name in UNITS.iter().filter(|name| name.ends_with(".service")) {
+        let service = settings(name);
+        for key in ["Before", "ReadWritePaths", "ProtectHome"] {
+            assert_eq!(service.get(key), None, "{name}: {key}");
+        }
+        if let Some(protection) = service.get("ProtectSystem") {
+            assert_eq!(*protection, ["yes"], "{name}");
+        }
     }
 }
 
@@ -208,47 +207,4 @@ fn agent_joins_lldpd_group_only_if_it_exists() {
     fs::create_dir_all(&dir).unwrap();
     fs::write(dir.join("50-quorate-lldp.conf"), "# mine\n").unwrap();
     assert_eq!(decide(root.path()).unwrap(), "# mine\n");
-}
-
-/// Runs `packaging/pve-dropin.sh` on `root`, and returns the systemd drop-in that it generates for
-/// the agent's unit.
-fn addition_for_pve(root: &Path) -> Option<String> {
-    let done = Command::new("sh")
-        .arg(self::root().join("packaging/pve-dropin.sh"))
-        .env("QUORATE_ROOT", root)
-        .output()
-        .unwrap();
-    let stderr = String::from_utf8_lossy(&done.stderr);
-    assert!(done.status.success() && stderr.is_empty(), "{stderr}");
-    let file = "run/systemd/system/quorate-agent.service.d/00-quorate-pve.conf";
-    fs::read_to_string(root.join(file)).ok()
-}
-
-/// Checks only the generated drop-in. That systemd then starts the agent despite a dead `/etc/pve`
-/// is tested on the lab machine.
-#[test]
-#[ignore = "needs root"]
-fn agent_unit_omits_inaccessible_etc_pve() {
-    let agent = settings("quorate-agent.service");
-    assert_eq!(agent["ReadWritePaths"], ["-/etc/pve"]);
-    assert_eq!(agent["Wants"], ["quorate-agent-pve.service"]);
-    let before = &settings("quorate-agent-pve.service")["Before"];
-    assert_eq!(*before, ["quorate-agent.service"]);
-
-    let dir = tempfile::tempdir().unwrap();
-    let root = dir.path();
-    assert_eq!(addition_for_pve(root), None);
-    let pve = root.join("etc/pve");
-    fs::create_dir_all(root.join("etc")).unwrap();
-    // A symlink loop also exists but cannot be accessed.
-    std::os::unix::fs::symlink("pve", &pve).unwrap();
-    for _ in 0..2 {
-        let text = addition_for_pve(root).unwrap();
-        assert!(text.ends_with("[Service]\nReadWritePaths=\n"), "{text}");
-    }
-    fs::remove_file(&pve).unwrap();
-    fs::create_dir(&pve).unwrap();
-    assert_eq!(addition_for_pve(root), None);
-    let left = root.join("run/systemd/system/quorate-agent.service.d");
-    assert!(!left.exists());
 }

@@ -152,7 +152,6 @@ impl Sources<'_> {
                 queued_jobs: Some(0),
                 jobs: Some(Jobs::default()),
             }),
-            announced: None,
         }
     }
 
