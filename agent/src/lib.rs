@@ -68,6 +68,10 @@ pub fn command() -> clap::Command {
 
 /// Runs the program.
 pub fn main() -> ExitCode {
+    if host::reader::is_this_process() {
+        return host::reader::serve().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+    }
+
     // Silence the default panic message, which would corrupt the output. Panics are reported as
     // errors instead.
     std::panic::set_hook(Box::new(|_| {}));

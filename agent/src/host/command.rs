@@ -2,6 +2,7 @@
 //! Also defines the names under which `quorate-agent capture` stores their output.
 
 use std::ffi::OsStr;
+use std::fs::File;
 use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
@@ -17,7 +18,8 @@ use nix::unistd::Pid;
 
 use super::HostError;
 use super::file::{MAX_TEXT_BYTES, is_absence};
-use super::timeouts::Timeouts;
+use super::hang_guard::{StuckProcess, hold_lock};
+use super::timeouts::{Resource, Timeouts};
 
 /// First interval for polling whether a tool has exited. It usually exits right after closing its
 /// pipes.
@@ -86,23 +88,23 @@ pub(super) struct ToolOutput {
 pub(super) fn run<S: AsRef<OsStr>>(
     what: &str,
     args: &[S],
-    on: &'static str,
+    on: &Resource,
     timeouts: &Timeouts,
 ) -> Result<Option<ToolOutput>, HostError> {
-    run_with_input(what, args, Stdio::null(), on, timeouts)
+    run_with_input(what, args, None, on, timeouts)
 }
 
 /// Like [`run`], with this standard input.
 pub(super) fn run_with_input<S: AsRef<OsStr>>(
     what: &str,
     args: &[S],
-    input: Stdio,
-    on: &'static str,
+    input: Option<File>,
+    on: &Resource,
     timeouts: &Timeouts,
 ) -> Result<Option<ToolOutput>, HostError> {
     let hangs = || HostError::Hangs {
         what: what.to_owned(),
-        on,
+        on: on.name.clone(),
     };
     let failed = |source| HostError::Run {
         command: what.to_owned(),
@@ -113,6 +115,10 @@ pub(super) fn run_with_input<S: AsRef<OsStr>>(
         what: what.to_owned(),
     })?;
     turn.begins_now();
+
+    // The lane's file is empty. As standard input, it stays locked until the command has exited.
+    let input = input.or_else(|| hold_lock(turn.lock()?));
+    let input = input.map_or_else(Stdio::null, Stdio::from);
     let mut child = match spawn_with_input(what, args, input) {
         Ok(child) => child,
         Err(error) if is_absence(&error) => return Ok(None),
@@ -122,14 +128,18 @@ pub(super) fn run_with_input<S: AsRef<OsStr>>(
     let (output, status) = match answered {
         Ok(Some(answered)) => answered,
         Ok(None) => {
-            turn.release_after_failure(end(&mut child).then_some((child, place)));
+            turn.release_after_failure(
+                end(&mut child).then(|| StuckProcess::new(child, Some(place))),
+            );
             return Err(HostError::Deadline {
                 what: what.to_owned(),
                 after: timeouts.deadline(),
             });
         }
         Err(error) => {
-            turn.release_after_failure(end(&mut child).then_some((child, place)));
+            turn.release_after_failure(
+                end(&mut child).then(|| StuckProcess::new(child, Some(place))),
+            );
             return Err(failed(error));
         }
     };
@@ -316,7 +326,7 @@ mod tests {
             args,
             words: &[],
         };
-        let output = run(command.path, command.args, path, timeouts)?;
+        let output = run(command.path, command.args, &Resource::named(path), timeouts)?;
         Ok(output.map(|output| output.bytes))
     }
 

@@ -3,10 +3,12 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Component, Path, PathBuf};
 
+use jiff::Timestamp;
 use nix::sys::memfd::{MFdFlags, memfd_create};
+use serde::{Deserialize, Serialize};
 
 use super::HostError;
 
@@ -26,43 +28,12 @@ pub(super) fn locate(root: &Path, path: &str) -> Result<PathBuf, HostError> {
         path: root.join(path),
         source: io::Error::other(why),
     };
-    let mut last_target = None;
-    let mut found = root.to_owned();
-    let mut depth = 0_usize;
-    let mut links = 0;
-    let mut ahead: Vec<PathBuf> = parts(Path::new(path));
-    while let Some(part) = ahead.pop() {
-        match part.components().next() {
-            Some(Component::RootDir) => {
-                found = root.to_owned();
-                depth = 0;
-                continue;
-            }
-            Some(Component::ParentDir) => {
-                if depth > 0 {
-                    found.pop();
-                    depth -= 1;
-                }
-                continue;
-            }
-            Some(Component::Normal(name)) => found.push(name),
-            Some(Component::CurDir | Component::Prefix(_)) | None => continue,
-        }
-        match fs::read_link(&found) {
-            Ok(target) => {
-                links += 1;
-                if links > MAX_LINKS {
-                    return Err(failed("its symbolic links form a loop".to_owned()));
-                }
-                found.pop();
-                ahead.extend(parts(&target));
-                last_target = Some(target);
-            }
-            // The path is not a symbolic link, or does not exist. Opening it later shows which.
-            Err(_) => depth += 1,
-        }
-    }
-    match last_target {
+    let Some(walk) = walk(root, Path::new(path), |_| false) else {
+        return Err(failed("its symbolic links form a loop".to_owned()));
+    };
+
+    let found = walk.path;
+    match walk.last_target {
         Some(target) if target == Path::new(NOTHING) => Ok(target),
         Some(target) if fs::symlink_metadata(&found).is_err_and(|error| is_absence(&error)) => {
             let target = target.display();
@@ -72,6 +43,58 @@ pub(super) fn locate(root: &Path, path: &str) -> Result<PathBuf, HostError> {
         }
         _ => Ok(found),
     }
+}
+
+/// The result of following the symbolic links in a path.
+pub(super) struct Walk {
+    pub(super) path: PathBuf,
+    /// Whether the end of `path` was left as it is.
+    pub(super) has_stopped: bool,
+    last_target: Option<PathBuf>,
+}
+
+/// Follows symbolic links below `root`. Touches nothing from the first step on for which `stops_at`
+/// is true. Returns `None` for a loop.
+pub(super) fn walk(root: &Path, path: &Path, stops_at: impl Fn(&Path) -> bool) -> Option<Walk> {
+    let mut walk = Walk {
+        path: root.to_owned(),
+        has_stopped: false,
+        last_target: None,
+    };
+    let mut links = 0;
+    let mut ahead = parts(path);
+    while let Some(part) = ahead.pop() {
+        match part.components().next() {
+            Some(Component::Normal(name)) => walk.path.push(name),
+            Some(Component::RootDir) => {
+                walk.path = root.to_owned();
+                continue;
+            }
+            Some(Component::ParentDir) if walk.path != root => {
+                walk.path.pop();
+                continue;
+            }
+            _ => continue,
+        }
+
+        if stops_at(&walk.path) {
+            walk.path.extend(ahead.iter().rev());
+            walk.has_stopped = true;
+            break;
+        }
+
+        // This fails if the step is no link or does not exist. Opening it later shows which.
+        if let Ok(target) = fs::read_link(&walk.path) {
+            links += 1;
+            if links > MAX_LINKS {
+                return None;
+            }
+            walk.path.pop();
+            ahead.extend(parts(&target));
+            walk.last_target = Some(target);
+        }
+    }
+    Some(walk)
 }
 
 /// Returns the components of a path in reverse order.
@@ -84,20 +107,34 @@ fn parts(path: &Path) -> Vec<PathBuf> {
     parts
 }
 
-pub(super) fn stat(path: &Path) -> Result<Option<fs::Metadata>, HostError> {
-    match fs::metadata(path) {
-        Err(error) if is_absence(&error) => Ok(None),
-        found => found.map(Some).map_err(|source| HostError::Read {
-            path: path.to_owned(),
-            source,
-        }),
-    }
+/// The part of a file's metadata that the agent uses.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct FileStatus {
+    pub(crate) bytes: u64,
+    pub(crate) written_at: Option<Timestamp>,
+    /// Unlike `written_at`, `cp -p` and `mv` cannot carry this time over.
+    pub(crate) changed_at: Option<Timestamp>,
+}
+
+pub(super) fn stat(path: &Path) -> Result<Option<FileStatus>, HostError> {
+    let Some(about) = unless_absent(path, fs::metadata(path))? else {
+        return Ok(None);
+    };
+    Ok(Some(FileStatus {
+        bytes: about.len(),
+        written_at: timestamp(about.mtime(), about.mtime_nsec()),
+        changed_at: timestamp(about.ctime(), about.ctime_nsec()),
+    }))
+}
+
+fn timestamp(seconds: i64, nanoseconds: i64) -> Option<Timestamp> {
+    Timestamp::new(seconds, nanoseconds.try_into().ok()?).ok()
 }
 
 /// Returns whether `path` does not exist, or `None` if the agent cannot see that.
 pub(super) fn is_missing(root: &Path, path: &Path) -> Option<bool> {
     /// The directories that the service's sandbox replaces.
-    const HIDDEN: &[&str] = &["dev", "home", "root", "run/user", "tmp", "var/tmp"];
+    const HIDDEN: &[&str] = &["dev", "tmp", "var/tmp"];
     let is_absent = |it: &Path| fs::symlink_metadata(it).is_err_and(|error| is_absence(&error));
     let nearest = path.ancestors().find(|it| !is_absent(it))?;
     // This fails without permission, and for a link whose target is gone or hidden.
@@ -148,27 +185,23 @@ pub(crate) enum Edit {
     Remove,
 }
 
-/// Passes the file's text to `edit` and applies the result. Creates the parent directory if needed,
-/// but no higher one: if that is missing, a file system is not mounted.
-pub(super) fn edit<T>(
-    path: &Path,
-    edit: impl FnOnce(Option<&str>) -> (Edit, T),
-) -> Result<T, HostError> {
-    let text = read(path)?.map(into_text);
-    let (what, result) = edit(text.as_deref());
-    let done = match what {
-        Edit::Leave => Ok(()),
-        Edit::Write(bytes) => replace(path, &bytes),
-        Edit::Remove => match fs::remove_file(path) {
-            Err(error) if !is_absence(&error) => Err(error),
-            _ => Ok(()),
-        },
-    };
-    done.map_err(|source| HostError::Write {
+/// Writes a file atomically. Creates the parent directory if needed, but no higher one: if that is
+/// missing, a file system is not mounted.
+pub(super) fn write(path: &Path, text: &str) -> Result<(), HostError> {
+    replace(path, text.as_bytes()).map_err(|source| HostError::Write {
         path: path.to_owned(),
         source,
-    })?;
-    Ok(result)
+    })
+}
+
+pub(super) fn remove(path: &Path) -> Result<(), HostError> {
+    match fs::remove_file(path) {
+        Err(source) if !is_absence(&source) => Err(HostError::Write {
+            path: path.to_owned(),
+            source,
+        }),
+        _ => Ok(()),
+    }
 }
 
 /// Replaces a file by create, write and rename. pmxcfs supports no links, no `O_TMPFILE`, and only
@@ -195,10 +228,11 @@ fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
 }
 
 pub(super) fn read(path: &Path) -> Result<Option<Vec<u8>>, HostError> {
-    if fs::canonicalize(path).is_ok_and(|real| real == Path::new(NOTHING)) {
+    let opened = open(path);
+    if opened.is_err() && fs::canonicalize(path).is_ok_and(|real| real == Path::new(NOTHING)) {
         return Ok(Some(Vec::new()));
     }
-    let Some(file) = open(path)? else {
+    let Some(file) = opened? else {
         return Ok(None);
     };
     let mut bytes = Vec::new();
@@ -217,7 +251,7 @@ pub(super) fn read(path: &Path) -> Result<Option<Vec<u8>>, HostError> {
 }
 
 /// Returns the end of a file of any size, and whether the start was cut off.
-pub(super) fn read_end(path: &Path, max_bytes: u64) -> Result<Option<(Vec<u8>, bool)>, HostError> {
+pub(super) fn read_end(path: &Path, max_bytes: u64) -> Result<Option<(String, bool)>, HostError> {
     let Some(mut file) = open(path)? else {
         return Ok(None);
     };
@@ -232,7 +266,7 @@ pub(super) fn read_end(path: &Path, max_bytes: u64) -> Result<Option<(Vec<u8>, b
         path: path.to_owned(),
         source,
     })?;
-    Ok(Some((bytes, cut)))
+    Ok(Some((into_text(bytes), cut)))
 }
 
 /// Returns the sorted names in a directory, or `None` if it does not exist.
@@ -253,10 +287,6 @@ pub(super) fn list(path: &Path) -> Result<Option<Vec<String>>, HostError> {
     }
     names.sort();
     Ok(Some(names))
-}
-
-pub(super) fn size(path: &Path) -> Result<Option<u64>, HostError> {
-    unless_absent(path, fs::metadata(path).map(|about| about.len()))
 }
 
 pub(super) fn link_target(path: &Path) -> Result<Option<String>, HostError> {

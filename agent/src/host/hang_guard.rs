@@ -4,9 +4,14 @@
 //! A caller that stays in the lane past the deadline blocks it, and later callers fail at once
 //! instead of queueing. The lane is free again when the stuck call returns or its process exits. So
 //! at most one thread or process is ever stuck in a lane.
+//!
+//! A process can stay stuck for longer than the agent runs. So it holds a lock on the lane's file
+//! while it works, and the next agent keeps the lane blocked until that lock is free.
 
+use std::fs::{File, TryLockError};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::{Path, PathBuf};
 use std::process::Child;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -15,7 +20,7 @@ use std::time::{Duration, Instant};
 
 use super::timeouts::CommandSlot;
 
-/// Stack size of the worker thread. It can be small, because the thread only reads and lists files.
+/// Stack size of the worker thread. It can be small, because the thread only calls libraries.
 const STACK_BYTES: usize = 128 << 10;
 
 type Work = Box<dyn FnOnce() + Send>;
@@ -23,6 +28,7 @@ type Work = Box<dyn FnOnce() + Send>;
 #[derive(Debug)]
 pub(super) struct HangGuard {
     deadline: Duration,
+    lock: Option<PathBuf>,
     state: Mutex<GuardedWork>,
     freed: Condvar,
 }
@@ -33,10 +39,41 @@ struct GuardedWork {
     since: Option<Instant>,
     /// When a holder last failed. Callers that were already waiting at that time fail too.
     last_failure: Option<Instant>,
-    /// A killed process that has not exited yet because it is stuck in the kernel.
-    left_behind: Option<(Child, CommandSlot)>,
+    left_behind: Option<StuckProcess>,
+    /// The lane's file, until no process of an earlier agent holds a lock on it.
+    inherited: Option<File>,
     /// The channel to the worker thread, which is started on first use.
     thread: Option<Sender<Work>>,
+}
+
+/// A process that missed its deadline and still waits in the kernel.
+#[derive(Debug)]
+pub(super) struct StuckProcess {
+    child: Child,
+    _slot: Option<CommandSlot>,
+}
+
+impl StuckProcess {
+    pub(super) fn new(child: Child, slot: Option<CommandSlot>) -> Self {
+        Self { child, _slot: slot }
+    }
+}
+
+impl Drop for StuckProcess {
+    fn drop(&mut self) {
+        // The process may have exited already.
+        let _ = self.child.kill();
+    }
+}
+
+/// Opens a lane's file with a shared lock, which lasts until all copies of the file are closed. The
+/// work goes on without it if that fails, for example on a full `/run`.
+pub(super) fn hold_lock(path: &Path) -> Option<File> {
+    let mut options = File::options();
+    options.read(true).append(true).create(true);
+    let file = options.open(path).ok()?;
+    file.try_lock_shared().ok()?;
+    Some(file)
 }
 
 /// The reason why guarded work failed.
@@ -56,12 +93,21 @@ pub(super) struct Permit {
 }
 
 impl HangGuard {
-    pub(super) fn new(deadline: Duration) -> Self {
+    pub(super) fn new(deadline: Duration, lock: Option<PathBuf>) -> Self {
+        let state = GuardedWork {
+            inherited: lock.as_ref().and_then(|path| File::open(path).ok()),
+            ..GuardedWork::default()
+        };
         Self {
             deadline,
-            state: Mutex::default(),
+            lock,
+            state: Mutex::new(state),
             freed: Condvar::new(),
         }
+    }
+
+    pub(super) fn has_stuck_process(&self) -> bool {
+        self.state().has_stuck_work()
     }
 
     /// Waits for exclusive access, at most until the deadline. Returns `None` if an earlier call is
@@ -150,16 +196,29 @@ impl HangGuard {
 
 impl GuardedWork {
     fn has_stuck_work(&mut self) -> bool {
-        if let Some((child, _)) = &mut self.left_behind
-            && !matches!(child.try_wait(), Ok(None))
+        if let Some(stuck) = &mut self.left_behind
+            && !matches!(stuck.child.try_wait(), Ok(None))
         {
             self.left_behind = None;
         }
-        self.left_behind.is_some()
+
+        if let Some(file) = &self.inherited
+            && !matches!(file.try_lock(), Err(TryLockError::WouldBlock))
+        {
+            // A child that is just starting can have a copy of the file, so closing is not enough.
+            let _ = file.unlock();
+            self.inherited = None;
+        }
+        self.left_behind.is_some() || self.inherited.is_some()
     }
 }
 
 impl Permit {
+    /// Returns the file that a process must lock while it works in this lane.
+    pub(super) fn lock(&self) -> Option<&Path> {
+        self.guard.lock.as_deref()
+    }
+
     /// Restarts the timer, so that earlier waiting (for a command slot) does not count.
     pub(super) fn begins_now(&self) {
         self.guard.state().since = Some(Instant::now());
@@ -167,7 +226,7 @@ impl Permit {
 
     /// Releases the permit after a failure. A process that could not be killed keeps the resource
     /// locked until it exits.
-    pub(super) fn release_after_failure(self, left_behind: Option<(Child, CommandSlot)>) {
+    pub(super) fn release_after_failure(self, left_behind: Option<StuckProcess>) {
         let mut state = self.guard.state();
         state.last_failure = Some(Instant::now());
         state.left_behind = left_behind;
@@ -185,12 +244,12 @@ impl Drop for Permit {
 mod tests {
     use std::process::{Command as Process, Stdio};
 
-    use super::super::timeouts::Timeouts;
+    use super::super::timeouts::{Resource, Timeouts};
     use super::*;
 
     #[test]
     fn guard_runs_one_call_at_a_time_even_after_a_panic() {
-        let guard = Arc::new(HangGuard::new(Duration::from_secs(60)));
+        let guard = Arc::new(HangGuard::new(Duration::from_secs(60), None));
         let broken = guard.within(|| panic!("a panic in the lane"));
         assert!(matches!(broken, Err::<(), _>(HangError::Broken(_))));
         let inside = Arc::new(Mutex::new(()));
@@ -207,7 +266,7 @@ mod tests {
 
     #[test]
     fn other_calls_fail_until_the_stuck_call_returns() {
-        let guard = Arc::new(HangGuard::new(Duration::from_millis(200)));
+        let guard = Arc::new(HangGuard::new(Duration::from_millis(200), None));
         let (release, stuck) = mpsc::channel::<()>();
         let late = guard.within(move || stuck.recv());
         assert!(matches!(late, Err(HangError::Late)));
@@ -225,8 +284,22 @@ mod tests {
     }
 
     #[test]
+    fn process_of_an_earlier_agent_blocks_the_lane() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("lane");
+        let earlier = hold_lock(&path).unwrap();
+
+        let guard = Arc::new(HangGuard::new(Duration::from_secs(60), Some(path)));
+        assert!(guard.turn().is_none());
+
+        earlier.unlock().unwrap();
+        let permit = guard.turn().unwrap();
+        assert!(hold_lock(permit.lock().unwrap()).is_some());
+    }
+
+    #[test]
     fn waiting_caller_fails_when_the_lock_holder_fails() {
-        let guard = Arc::new(HangGuard::new(Duration::from_secs(60)));
+        let guard = Arc::new(HangGuard::new(Duration::from_secs(60), None));
         let first = guard.turn().unwrap();
         let asked = Instant::now();
         first.release_after_failure(None);
@@ -237,7 +310,7 @@ mod tests {
     #[test]
     fn unkillable_process_keeps_the_guard_locked_until_it_exits() {
         let timeouts = Timeouts::new(Duration::from_secs(60));
-        let guard = timeouts.lane("somewhere");
+        let guard = timeouts.lane(&Resource::named("somewhere"));
         let mut cat = Process::new("/bin/cat");
         let mut stays = cat.stdin(Stdio::piped()).spawn().unwrap();
         let goes_on_end_of_input = stays.stdin.take();
@@ -245,7 +318,7 @@ mod tests {
         guard
             .turn()
             .unwrap()
-            .release_after_failure(Some((stays, place)));
+            .release_after_failure(Some(StuckProcess::new(stays, Some(place))));
         assert!(guard.turn().is_none());
         assert!(guard.turn().is_none());
         drop(goes_on_end_of_input);

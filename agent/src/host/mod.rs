@@ -1,5 +1,5 @@
 //! The agent's access to the machine: reads files, lists directories and runs commands, all below a
-//! root. It writes one file, the join file, on an administrator's request.
+//! root. It writes only the agent's own files.
 //!
 //! The root is `/` on a live node, or a captured tree with command outputs in `commands/`
 //! (docs/agent.md). So the same code examines a support bundle and a live node.
@@ -8,15 +8,16 @@ mod command;
 pub(crate) mod dir_watcher;
 mod file;
 mod hang_guard;
+mod mounts;
 mod pmxcfs;
+pub(crate) mod reader;
 mod socket;
 pub(crate) mod stream;
 mod timeouts;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::io::{self, BufRead, BufReader};
+use std::io::{self, BufRead, BufReader, Cursor};
 use std::net::{IpAddr, ToSocketAddrs as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use std::time::Duration;
 
 use facts::read_error::{ReadError, ReadErrorKind};
 use jiff::Timestamp;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 pub(crate) use command::HostCommand;
@@ -31,7 +33,10 @@ pub(crate) use file::Edit;
 pub(crate) use socket::ObjectEnd;
 pub(crate) use timeouts::Timeouts;
 
-use hang_guard::HangError;
+use file::FileStatus;
+use hang_guard::{HangError, StuckProcess};
+use reader::{Operation, Request};
+use timeouts::Resource;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HostError {
@@ -44,16 +49,36 @@ pub(crate) enum HostError {
     #[error("{what} did not answer within {} s", after.as_secs_f32())]
     Deadline { what: String, after: Duration },
     #[error("{what} was skipped, because {on} did not answer before")]
-    Hangs { what: String, on: &'static str },
+    Hangs { what: String, on: String },
     #[error("/etc/pve is empty: pmxcfs has not mounted it (`systemctl status pve-cluster`)")]
     NotMounted,
     #[error("{what} was skipped, because too many other commands hang")]
     Busy { what: String },
     #[error("{command} cannot be run")]
     Run { command: String, source: io::Error },
-    /// The same command already failed with this error.
+    /// The error of the child process, or of an earlier run of the same command.
     #[error(transparent)]
-    SameAsBefore(ReadError),
+    Relayed(ReadError),
+}
+
+impl HostError {
+    fn of_lane(error: HangError, what: &str, on: &Resource, timeouts: &Timeouts) -> Self {
+        let what = what.to_owned();
+        match error {
+            HangError::Hangs => Self::Hangs {
+                what,
+                on: on.name.clone(),
+            },
+            HangError::Late => Self::Deadline {
+                what,
+                after: timeouts.deadline(),
+            },
+            HangError::Broken(source) => Self::Read {
+                path: what.into(),
+                source,
+            },
+        }
+    }
 }
 
 impl From<&HostError> for ReadError {
@@ -65,7 +90,7 @@ impl From<&HostError> for ReadError {
             | HostError::Write { source, .. }
             | HostError::Run { source, .. } => source.kind().into(),
             HostError::NotMounted | HostError::Busy { .. } => ReadErrorKind::Other,
-            HostError::SameAsBefore(earlier) => earlier.kind,
+            HostError::Relayed(error) => error.kind,
         };
         Self::caused_by(kind, error)
     }
@@ -79,46 +104,8 @@ pub(crate) struct CephOutput {
     pub(crate) is_success: bool,
 }
 
-/// A service that some files and tools depend on, so that they hang when it hangs. After one
-/// timeout, the same [`Host`] does not try the service again.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum HostService {
-    /// Proxmox VE's cluster file system, mounted at `/etc/pve`. Reading from it can hang forever.
-    Pmxcfs,
-    Corosync,
-    Ceph,
-    Dns,
-    /// The guests' storages on this node's own disks.
-    LocalStorage,
-    /// Any other place of the guests' files. A dead server must not hide the local ones.
-    OtherStorage,
-}
-
-impl HostService {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Pmxcfs => "/etc/pve",
-            Self::Corosync => "corosync",
-            Self::Ceph => "ceph",
-            Self::Dns => "DNS",
-            Self::LocalStorage => "local storage",
-            Self::OtherStorage => "storage",
-        }
-    }
-
-    fn of_path(path: &str) -> Option<Self> {
-        let below = path.strip_prefix("etc/pve")?;
-        (below.is_empty() || below.starts_with('/')).then_some(Self::Pmxcfs)
-    }
-
-    fn of_program(program: &str) -> Option<Self> {
-        match program {
-            "pvecm" | "ha-manager" | "openssl" => Some(Self::Pmxcfs),
-            "ceph" => Some(Self::Ceph),
-            _ => program.starts_with("corosync-").then_some(Self::Corosync),
-        }
-    }
-}
+const COROSYNC: &str = "corosync";
+const CEPH: &str = "ceph";
 
 /// The contents of a file or the output of a command, with its origin and the time of reading.
 #[derive(Debug)]
@@ -152,7 +139,8 @@ pub(crate) struct Host {
     root: PathBuf,
     /// The shared time limits. `None` when reading a captured directory, where nothing can hang.
     timeouts: Option<Timeouts>,
-    hanging: RefCell<BTreeSet<HostService>>,
+    /// The ids of the resources that have timed out.
+    hanging: RefCell<BTreeSet<String>>,
     /// Cached command results, keyed by the file name that the output has in a capture.
     answers: RefCell<BTreeMap<String, Remembered>>,
 }
@@ -165,7 +153,8 @@ impl Host {
 
     /// Returns a live node whose files are below `root` instead of `/`.
     pub(crate) fn live_below(root: &Path, timeouts: &Timeouts) -> Self {
-        Self::below(root, Some(timeouts.clone()))
+        let root = root.canonicalize().unwrap_or_else(|_| root.to_owned());
+        Self::below(&root, Some(timeouts.clone()))
     }
 
     /// Returns a `Host` for this machine with its own timeouts, for tests.
@@ -195,10 +184,10 @@ impl Host {
     /// The text of a file; `None` if there is no such file.
     pub(crate) fn read(&self, path: &str) -> Result<Option<RawText>, HostError> {
         let full = self.locate(path)?;
-        let found = self.find(path, &full, file::read)?;
-        Ok(found.map(|bytes| RawText {
+        let found = self.access(&full, Operation::Read)?;
+        Ok(found.map(|text| RawText {
             source: path.to_owned(),
-            text: file::into_text(bytes),
+            text,
             at: self.read_at(&full),
         }))
     }
@@ -211,7 +200,15 @@ impl Host {
         edit: impl FnOnce(Option<&str>) -> (Edit, T) + Send + 'static,
     ) -> Result<T, HostError> {
         let full = self.locate(path)?;
-        self.with_deadline(path, move || file::edit(&full, edit))
+        let text: Option<String> = self.access(&full, Operation::Read)?;
+        let (edit, result) = edit(text.as_deref());
+        let operation = match edit {
+            Edit::Leave => return Ok(result),
+            Edit::Write(bytes) => Operation::Write(file::into_text(bytes)),
+            Edit::Remove => Operation::Remove,
+        };
+        self.access::<bool>(&full, operation)?;
+        Ok(result)
     }
 
     /// Returns the end of a file of any size, and whether it was cut, possibly within a line.
@@ -220,8 +217,7 @@ impl Host {
         path: &str,
         max_bytes: u64,
     ) -> Result<Option<(String, bool)>, HostError> {
-        let found = file::read_end(&self.locate(path)?, max_bytes)?;
-        Ok(found.map(|(bytes, cut)| (file::into_text(bytes), cut)))
+        self.access(&self.locate(path)?, Operation::ReadEnd { max_bytes })
     }
 
     /// Opens a file that may be too large to hold in memory.
@@ -230,7 +226,12 @@ impl Host {
         path: &str,
     ) -> Result<Option<LongFile<impl BufRead + use<>>>, HostError> {
         let full = self.locate(path)?;
-        let found = file::open(&full)?;
+        let found: Option<Box<dyn io::Read>> = if self.hanging_target(&full).is_some() {
+            let text: Option<String> = self.access(&full, Operation::Read)?;
+            text.map(|text| Box::new(Cursor::new(text)) as _)
+        } else {
+            file::open(&full)?.map(|file| Box::new(file) as _)
+        };
         Ok(found.map(|file| LongFile {
             lines: BufReader::with_capacity(64 << 10, file),
             at: self.read_at(&full),
@@ -239,18 +240,22 @@ impl Host {
 
     /// Returns the sorted names in a directory, or `None` if it does not exist.
     pub(crate) fn list(&self, dir: &str) -> Result<Option<Vec<String>>, HostError> {
-        self.find(dir, &self.locate(dir)?, file::list)
+        self.access(&self.locate(dir)?, Operation::List)
     }
 
     /// Returns the size of a file, or `None` if it does not exist.
     pub(crate) fn size(&self, path: &str) -> Result<Option<u64>, HostError> {
-        self.find(path, &self.locate(path)?, file::size)
+        Ok(self.stat(path)?.map(|file| file.bytes))
     }
 
     /// Returns the target of a symbolic link, or `None` if there is no such link.
     pub(crate) fn link_target(&self, path: &str) -> Result<Option<String>, HostError> {
         let (dir, name) = path.rsplit_once('/').unwrap_or(("", path));
-        self.find(path, &self.locate(dir)?.join(name), file::link_target)
+        let dir = self.locate(dir)?;
+        match self.hanging_target(&dir) {
+            Some(dir) => self.access(&dir.join(name), Operation::LinkTarget),
+            None => file::link_target(&dir.join(name)),
+        }
     }
 
     /// Returns the usage of the file system at `mount_point`, or `None` in a captured tree.
@@ -258,7 +263,7 @@ impl Host {
         if self.is_captured() {
             return Ok(None);
         }
-        file::used_percent(&self.root.join(mount_point))
+        self.access(&self.root.join(mount_point), Operation::UsedPercent)
     }
 
     /// Expands a source's file pattern to sorted paths. A pattern is one file, a whole directory
@@ -326,15 +331,15 @@ impl Host {
         let Some(timeouts) = &self.timeouts else {
             return Ok(None);
         };
-        let service = HostService::Ceph;
+        let ceph = Resource::named(CEPH);
         let python = self.root.join(PYTHON).display().to_string();
         // `-I` keeps the working directory and the user's modules out of the import path.
         let mut args = Vec::from(["-IS", "-c", include_str!("ceph.py")].map(str::to_owned));
         args.extend(commands.iter().map(Value::to_string));
-        let output = self.unless_hanging(service.name(), Some(service), || {
-            command::run(&python, &args, service.name(), timeouts).map_err(|error| match error {
+        let output = self.unless_hanging(CEPH, &ceph, || {
+            command::run(&python, &args, &ceph, timeouts).map_err(|error| match error {
                 HostError::Deadline { after, .. } => HostError::Deadline {
-                    what: service.name().to_owned(),
+                    what: CEPH.to_owned(),
                     after,
                 },
                 other => other,
@@ -348,16 +353,17 @@ impl Host {
 
     /// Runs `corosync -t` on this text, on a live node. Returns the output if the test fails.
     pub(crate) fn test_corosync_conf(&self, text: &str) -> Result<Option<String>, HostError> {
-        const COROSYNC: &str = "/usr/sbin/corosync";
+        const PROGRAM: &str = "/usr/sbin/corosync";
         let failed = |source| HostError::Run {
-            command: COROSYNC.to_owned(),
+            command: PROGRAM.to_owned(),
             source,
         };
         let missing = || failed(io::ErrorKind::NotFound.into());
         let timeouts = self.timeouts.as_ref().ok_or_else(missing)?;
         let input = file::in_memory(text).map_err(failed)?;
         let args = ["-t", "-c", facts::parse::corosync_test::INPUT];
-        let output = command::run_with_input(COROSYNC, &args, input.into(), COROSYNC, timeouts)?;
+        let lane = Resource::named(PROGRAM);
+        let output = command::run_with_input(PROGRAM, &args, Some(input), &lane, timeouts)?;
         let output = output.ok_or_else(missing)?;
         Ok((!output.is_success).then(|| file::into_text(output.bytes)))
     }
@@ -368,28 +374,27 @@ impl Host {
             let found = (name.as_str(), 0).to_socket_addrs().into_iter().flatten();
             found.map(|to| to.ip()).collect()
         };
-        let service = HostService::Dns;
-        let work = move || Ok(names.iter().map(lookup).collect());
-        self.in_lane(service, Path::new(service.name()), work)
+        self.in_thread("DNS", move || names.iter().map(lookup).collect())
     }
 
     /// Returns the metadata of a file on a live node without opening it, or `None` if it does not
     /// exist.
-    pub(crate) fn stat(&self, path: &str) -> Result<Option<fs::Metadata>, HostError> {
-        self.find(path, &self.locate(path)?, file::stat)
+    pub(crate) fn stat(&self, path: &str) -> Result<Option<FileStatus>, HostError> {
+        self.access(&self.locate(path)?, Operation::Stat)
     }
 
     /// Returns whether a path on a guest's storage is missing, or `None` if that cannot be told.
-    pub(crate) fn is_missing(&self, path: &str, storage: HostService) -> Option<bool> {
-        if self.is_captured() {
-            return None;
-        }
-        let (root, full) = (
-            self.root.clone(),
-            self.root.join(path.trim_start_matches('/')),
-        );
-        let work = move || Ok(file::is_missing(&root, &full));
-        self.in_lane(storage, Path::new(path), work).ok().flatten()
+    pub(crate) fn is_missing(&self, path: &str) -> Option<bool> {
+        let timeouts = self.timeouts.as_ref()?;
+        let full = self.root.join(path.trim_start_matches('/'));
+        let found = self.in_child(timeouts, &full, Operation::IsMissing);
+        found.ok()??.as_bool()
+    }
+
+    /// Returns the names of the mounts that have not answered an access yet.
+    pub(crate) fn hanging_mounts(&self) -> Vec<String> {
+        let timeouts = self.timeouts.as_ref();
+        timeouts.map(Timeouts::hanging_mounts).unwrap_or_default()
     }
 
     /// Runs a query through corosync's libraries, which can hang just like its tools.
@@ -397,8 +402,7 @@ impl Host {
         &self,
         ask: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, HostError> {
-        let service = HostService::Corosync;
-        self.in_lane(service, Path::new(service.name()), move || Ok(ask()))
+        self.in_thread(COROSYNC, ask)
     }
 
     /// Sends a JSON-RPC request to a daemon. Returns `None` if the socket does not exist. A
@@ -439,12 +443,11 @@ impl Host {
     ) -> Result<Option<Arc<RawText>>, HostError> {
         let name = command.capture_name();
         if let Some(before) = self.answers.borrow().get(&name) {
-            return before.clone().map_err(HostError::SameAsBefore);
+            return before.clone().map_err(HostError::Relayed);
         }
-        let service = HostService::of_program(command.program());
-        let on = service.map_or(command.path, HostService::name);
-        let answer = self.unless_hanging(command.path, service, || {
-            let output = command::run(command.path, command.args, on, timeouts)?;
+        let resource = self.resource_of(command, timeouts);
+        let answer = self.unless_hanging(command.path, &resource, || {
+            let output = command::run(command.path, command.args, &resource, timeouts)?;
             Ok(output.map(|output| output.bytes))
         });
         let answer = answer.map(|bytes| {
@@ -470,110 +473,153 @@ impl Host {
         }
     }
 
-    fn find<T: Send + 'static>(
-        &self,
-        path: &str,
-        full: &Path,
-        find: fn(&Path) -> Result<Option<T>, HostError>,
-    ) -> Result<Option<T>, HostError> {
-        let Some(service) = self.service_of(path).filter(|_| !self.is_captured()) else {
-            return find(full);
-        };
-        let (root, full) = (self.root.clone(), full.to_owned());
-        let named = self.root.join(path);
-        self.in_lane(service, &named, move || pmxcfs::find(&root, || find(&full)))
-    }
-
-    /// Returns the service that a file depends on. If Proxmox VE set up Ceph, `/etc/ceph/ceph.conf`
-    /// is a link into `/etc/pve`.
-    fn service_of(&self, path: &str) -> Option<HostService> {
-        let is_link = || fs::symlink_metadata(self.root.join(path)).is_ok_and(|it| it.is_symlink());
-        let to_pve = || path.starts_with("etc/ceph/") && is_link();
-        HostService::of_path(path).or_else(|| to_pve().then_some(HostService::Pmxcfs))
-    }
-
-    /// Runs `work`, under the deadline if `path` is on a live file system that can hang.
-    fn with_deadline<T: Send + 'static>(
-        &self,
-        path: &str,
-        work: impl FnOnce() -> Result<T, HostError> + Send + 'static,
-    ) -> Result<T, HostError> {
-        match self.service_of(path) {
-            Some(service) => self.in_lane(service, &self.root.join(path), work),
-            None => work(),
+    /// Returns the resource that a command waits for.
+    fn resource_of(&self, command: &HostCommand, timeouts: &Timeouts) -> Resource {
+        match command.program() {
+            "pvecm" | "openssl" => {
+                let path = self.root.join(pmxcfs::MOUNT_POINT);
+                timeouts.mounts().resource_of(&self.root, &path)
+            }
+            CEPH => Resource::named(CEPH),
+            program if program.starts_with("corosync-") => Resource::named(COROSYNC),
+            _ => Resource::named(command.path),
         }
     }
 
-    fn in_lane<T: Send + 'static>(
+    /// Runs an operation: in the child process if the path can hang, otherwise here.
+    fn access<T: DeserializeOwned>(
         &self,
-        service: HostService,
         path: &Path,
-        work: impl FnOnce() -> Result<T, HostError> + Send + 'static,
+        operation: Operation,
+    ) -> Result<Option<T>, HostError> {
+        let found = match (&self.timeouts, self.hanging_target(path)) {
+            (Some(timeouts), Some(target)) => self.in_child(timeouts, &target, operation)?,
+            _ => operation.run(&self.root, path)?,
+        };
+
+        let found = found.map(serde_json::from_value).transpose();
+        found.map_err(|error| HostError::Read {
+            path: path.to_owned(),
+            source: error.into(),
+        })
+    }
+
+    /// Returns where a path of a live node leads, if that place can hang.
+    fn hanging_target(&self, path: &Path) -> Option<PathBuf> {
+        let timeouts = self.timeouts.as_ref()?;
+
+        // The kernel's own files are read most often, and no administrator can link them elsewhere.
+        let below = path.strip_prefix(&self.root).unwrap_or(path);
+        if below.starts_with("proc") || below.starts_with("sys") {
+            return None;
+        }
+        timeouts.mounts().hanging_target(&self.root, path)
+    }
+
+    fn in_child(
+        &self,
+        timeouts: &Timeouts,
+        path: &Path,
+        operation: Operation,
+    ) -> Result<Option<Value>, HostError> {
+        let resource = timeouts.mounts().resource_of(&self.root, path);
+        let what = path.display().to_string();
+        let request = Request {
+            operation,
+            root: self.root.clone(),
+            path: path.to_owned(),
+            lock: None,
+        };
+
+        self.unless_hanging(&what, &resource, || {
+            match ask_reader(timeouts, &resource, request) {
+                Ok(answer) => answer.map_err(HostError::Relayed),
+                Err(error) => Err(HostError::of_lane(error, &what, &resource, timeouts)),
+            }
+        })
+    }
+
+    /// Runs a library call on a thread of its own. Unlike a wait for a mount, it ends with the
+    /// process.
+    fn in_thread<T: Send + 'static>(
+        &self,
+        name: &str,
+        work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, HostError> {
         let Some(timeouts) = &self.timeouts else {
-            return work();
+            return Ok(work());
         };
-        let what = path.display().to_string();
-        self.unless_hanging(&what, Some(service), || {
-            let on = service.name();
-            let what = what.clone();
-            let done = timeouts.lane(on).within(work);
-            done.unwrap_or_else(|failure| {
-                Err(match failure {
-                    HangError::Hangs => HostError::Hangs { what, on },
-                    HangError::Late => HostError::Deadline {
-                        what,
-                        after: timeouts.deadline(),
-                    },
-                    HangError::Broken(source) => HostError::Read {
-                        path: path.to_owned(),
-                        source,
-                    },
-                })
-            })
+
+        let resource = Resource::named(name);
+        self.unless_hanging(name, &resource, || {
+            let done = timeouts.lane(&resource).within(work);
+            done.map_err(|error| HostError::of_lane(error, name, &resource, timeouts))
         })
     }
 
     fn unless_hanging<T>(
         &self,
         what: &str,
-        service: Option<HostService>,
+        resource: &Resource,
         work: impl FnOnce() -> Result<T, HostError>,
     ) -> Result<T, HostError> {
-        if let Some(on) = service
-            && self.hanging.borrow().contains(&on)
-        {
+        if self.hanging.borrow().contains(&resource.id) {
             return Err(HostError::Hangs {
                 what: what.to_owned(),
-                on: on.name(),
+                on: resource.name.clone(),
             });
         }
+
         let done = work();
-        let timed_out = matches!(
-            done,
-            Err(HostError::Deadline { .. } | HostError::Hangs { .. })
-        );
-        if let (true, Some(service)) = (timed_out, service) {
-            self.hanging.borrow_mut().insert(service);
+        if let Err(HostError::Deadline { .. } | HostError::Hangs { .. }) = done {
+            self.hanging.borrow_mut().insert(resource.id.clone());
         }
         done
     }
 
     /// Returns the modification time of the file at `path`.
     pub(crate) fn written_at(&self, path: &str) -> Option<Timestamp> {
-        written_at(&self.root.join(path))
+        self.stat(path).ok()??.written_at
     }
 
     /// Returns the time of a reading: the file's modification time in a capture, otherwise now.
     fn read_at(&self, full: &Path) -> Timestamp {
-        let at = self.is_captured().then(|| written_at(full)).flatten();
-        at.unwrap_or_else(Timestamp::now)
+        if self.is_captured()
+            && let Ok(Some(file)) = file::stat(full)
+            && let Some(at) = file.written_at
+        {
+            return at;
+        }
+        Timestamp::now()
     }
 }
 
-fn written_at(full: &Path) -> Option<Timestamp> {
-    let written = std::fs::metadata(full).ok()?.modified().ok()?;
-    written.try_into().ok()
+/// Passes a request to a child process, in the lane of `resource`.
+fn ask_reader(
+    timeouts: &Timeouts,
+    resource: &Resource,
+    mut request: Request,
+) -> Result<reader::Answer, HangError> {
+    let permit = timeouts.lane(resource).turn().ok_or(HangError::Hangs)?;
+    request.lock = permit.lock().map(Path::to_owned);
+
+    let mut reader = timeouts.take_reader().map_err(HangError::Broken)?;
+    match reader.ask(&request) {
+        Ok(answer) => {
+            timeouts.return_reader(reader);
+            Ok(answer)
+        }
+        Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+            tracing::warn!("{} does not answer", request.path.display());
+            // The child is left to wait: its exit tells that the mount answers again.
+            permit.release_after_failure(Some(StuckProcess::new(reader.disconnect(), None)));
+            Err(HangError::Late)
+        }
+        Err(error) => {
+            command::end(&mut reader.disconnect());
+            Err(HangError::Broken(error))
+        }
+    }
 }
 
 /// One output of a command, or the path of a captured file that could not be read and the error.
@@ -582,6 +628,8 @@ pub(crate) type Answer = Result<Arc<RawText>, (String, HostError)>;
 #[cfg(test)]
 mod tests {
     mod as_root;
+
+    use std::fs;
 
     use super::*;
 
@@ -593,20 +641,6 @@ mod tests {
     fn host_implements_send() {
         fn is_send<T: Send>(_: &T) {}
         is_send(&live());
-    }
-
-    #[test]
-    fn only_paths_below_etc_pve_depend_on_pmxcfs() {
-        for path in ["etc/pve", "etc/pve/.members"] {
-            assert_eq!(
-                HostService::of_path(path),
-                Some(HostService::Pmxcfs),
-                "{path}"
-            );
-        }
-        for path in ["etc/pve2/x", "etc", "proc/net/bonding", "etc/cephalopod"] {
-            assert_eq!(HostService::of_path(path), None, "{path}");
-        }
     }
 
     #[test]
@@ -663,7 +697,9 @@ mod tests {
             what: "/etc/pve/.members".to_owned(),
             after: Duration::from_secs(5),
         };
-        let hung = host.unless_hanging("x", Some(HostService::Pmxcfs), || Err::<(), _>(late()));
+        let mounts = host.timeouts.as_ref().unwrap().mounts();
+        let pmxcfs = mounts.resource_of(&host.root, Path::new("/etc/pve"));
+        let hung = host.unless_hanging("x", &pmxcfs, || Err::<(), _>(late()));
         assert!(matches!(hung, Err(HostError::Deadline { .. })));
         let error = host.read("etc/pve/corosync.conf").unwrap_err();
         assert_eq!(

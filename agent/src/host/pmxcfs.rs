@@ -9,7 +9,12 @@ use super::HostError;
 
 /// The pmxcfs executable. If it is installed, an empty `/etc/pve` means that pmxcfs is not mounted.
 const SERVER: &str = "usr/bin/pmxcfs";
-const MOUNT_POINT: &str = "etc/pve";
+pub(super) const MOUNT_POINT: &str = "etc/pve";
+
+pub(super) fn holds(root: &Path, path: &Path) -> bool {
+    let below = path.strip_prefix(root);
+    below.is_ok_and(|below| below.starts_with(MOUNT_POINT))
+}
 
 /// Runs `find` on a live node. A file counts as missing only after two attempts, because pmxcfs may
 /// mount between the first attempt and the mount check.

@@ -1,22 +1,51 @@
 //! Process-wide limits on operations that can hang: a deadline, one lock per resource, and a
-//! maximum number of concurrent commands. All [`super::Host`] values of a process share them, except
-//! those of the network tests.
+//! maximum number of concurrent commands. All [`super::Host`] values of a process share them. Only the
+//! network tests have lanes of their own.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::fs::DirBuilder;
+use std::io;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::PathBuf;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::hang_guard::HangGuard;
+use super::mounts::{MountTable, ServedMounts, local_storage};
+use super::reader::Reader;
 
 /// Maximum number of concurrent commands, including killed ones stuck in the kernel.
 const MAX_COMMANDS: usize = 4;
+
+/// Something that can hang: a mount, a daemon or a program.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Resource {
+    /// The name for people. For a mount, it is the mount point.
+    pub(super) name: String,
+    /// Resources with the same id hang together, and share a lane.
+    pub(super) id: String,
+}
+
+impl Resource {
+    pub(super) fn named(name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            id: name.to_owned(),
+        }
+    }
+}
 
 /// The deadline, the per-resource locks and the limit on concurrent commands. Clones share them.
 #[derive(Debug, Clone)]
 pub(crate) struct Timeouts {
     deadline: Duration,
-    /// One lock per service, or per program if the program depends on no service.
-    lanes: Arc<Mutex<BTreeMap<&'static str, Arc<HangGuard>>>>,
+    /// The lanes by the id of their resource.
+    lanes: Arc<Mutex<BTreeMap<String, Arc<HangGuard>>>>,
+    /// The directory of the lanes' files. One-off commands have none.
+    lock_dir: Option<PathBuf>,
+    mounts: Arc<Mutex<MountTable>>,
+    /// The child processes that wait for a request. There is at most one for each lane.
+    idle_readers: Arc<Mutex<Vec<Reader>>>,
     places: Arc<CommandSlots>,
 }
 
@@ -32,6 +61,9 @@ impl Timeouts {
         Self {
             deadline,
             lanes: Arc::default(),
+            lock_dir: None,
+            mounts: Arc::default(),
+            idle_readers: Arc::default(),
             places: Arc::new(CommandSlots {
                 taken: Mutex::new(0),
                 freed: Condvar::new(),
@@ -39,21 +71,77 @@ impl Timeouts {
         }
     }
 
+    /// Returns limits with new lanes, whose stuck processes the next agent finds in `lock_dir`.
+    pub(crate) fn with_lanes_in(&self, lock_dir: PathBuf) -> Self {
+        // Whoever can open these files can block a lane.
+        let created = DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&lock_dir);
+        if let Err(error) = created {
+            tracing::warn!("cannot create {}: {error}", lock_dir.display());
+        }
+        Self {
+            lanes: Arc::default(),
+            lock_dir: Some(lock_dir),
+            ..self.clone()
+        }
+    }
+
     pub(super) fn deadline(&self) -> Duration {
         self.deadline
     }
 
-    pub(super) fn lane(&self, to: &'static str) -> Arc<HangGuard> {
-        let mut lanes = self.lanes.lock().unwrap_or_else(PoisonError::into_inner);
-        let guard = lanes.entry(to);
-        Arc::clone(guard.or_insert_with(|| Arc::new(HangGuard::new(self.deadline))))
+    pub(super) fn lane(&self, resource: &Resource) -> Arc<HangGuard> {
+        let mut lanes = locked(&self.lanes);
+        if let Some(guard) = lanes.get(&resource.id) {
+            return Arc::clone(guard);
+        }
+
+        let file_name = resource.id.replace('/', "%");
+        let lock = self.lock_dir.as_ref().map(|dir| dir.join(file_name));
+        let guard = Arc::new(HangGuard::new(self.deadline, lock));
+        lanes.insert(resource.id.clone(), Arc::clone(&guard));
+        guard
+    }
+
+    /// Returns the names of the mounts for which a process is stuck.
+    pub(super) fn hanging_mounts(&self) -> Vec<String> {
+        // This reaps the processes of mounts that are gone, whose lanes nobody enters again.
+        for guard in locked(&self.lanes).values() {
+            guard.has_stuck_process();
+        }
+
+        let mut names = Vec::new();
+        for mount in self.mounts().iter().chain([&local_storage()]) {
+            if self.lane(mount).has_stuck_process() {
+                names.push(mount.name.clone());
+            }
+        }
+        names
+    }
+
+    pub(super) fn mounts(&self) -> Arc<ServedMounts> {
+        locked(&self.mounts).current()
+    }
+
+    pub(super) fn take_reader(&self) -> io::Result<Reader> {
+        while let Some(mut reader) = locked(&self.idle_readers).pop() {
+            if reader.is_alive() {
+                return Ok(reader);
+            }
+        }
+        Reader::start(self.deadline)
+    }
+
+    pub(super) fn return_reader(&self, reader: Reader) {
+        locked(&self.idle_readers).push(reader);
     }
 
     /// Acquires a command slot. Returns `None` if none becomes free within the deadline.
     pub(super) fn place(&self) -> Option<CommandSlot> {
         let until = Instant::now() + self.deadline;
-        let taken = &self.places.taken;
-        let mut taken = taken.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut taken = locked(&self.places.taken);
         while *taken >= MAX_COMMANDS {
             let left = until.saturating_duration_since(Instant::now());
             if left.is_zero() {
@@ -65,6 +153,10 @@ impl Timeouts {
         *taken += 1;
         Some(CommandSlot(Arc::clone(&self.places)))
     }
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[derive(Debug)]
@@ -79,8 +171,7 @@ pub(super) struct CommandSlot(Arc<CommandSlots>);
 
 impl Drop for CommandSlot {
     fn drop(&mut self) {
-        let taken = &self.0.taken;
-        let mut taken = taken.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut taken = locked(&self.0.taken);
         *taken = taken.saturating_sub(1);
         self.0.freed.notify_one();
     }

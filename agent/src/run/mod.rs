@@ -90,7 +90,9 @@ fn live(args: &Args) -> anyhow::Result<()> {
     let config = Config::read(args.config.as_deref())?;
     // Leave the initial working directory: its file system may hang or need to be unmounted.
     std::env::set_current_dir("/").context("cannot change directory to /")?;
-    let timeouts = Timeouts::new(Timeouts::FOR_DAEMON);
+    socket::create_directory(&config.socket)?;
+    let lanes = config.socket.with_extension("lanes");
+    let timeouts = Timeouts::new(Timeouts::FOR_DAEMON).with_lanes_in(lanes.join("sources"));
     for blind_spot in privilege::blind_spots() {
         tracing::warn!("{blind_spot}");
     }
@@ -104,7 +106,7 @@ fn live(args: &Args) -> anyhow::Result<()> {
     let (tester, tester_handle) = Tester::new(TesterOptions {
         state_dir: config.state_dir.clone(),
         // Its own lanes: a write to `/etc/pve` waits while corosync reforms, and must not hold up reads.
-        timeouts: Timeouts::new(Timeouts::FOR_DAEMON),
+        timeouts: timeouts.with_lanes_in(lanes.join("tests")),
         latest_facts: own.latest_facts.clone(),
         has_echo_tests: config.tests_echo,
     });

@@ -83,6 +83,21 @@ pub(crate) struct Socket {
     path: PathBuf,
 }
 
+/// Creates the directory of the socket at `path`. Every user can see that there is an agent.
+pub(super) fn create_directory(path: &Path) -> Result<(), SocketError> {
+    let Some(dir) = path.parent() else {
+        return Ok(());
+    };
+    let created = fs::DirBuilder::new()
+        .recursive(true)
+        .mode(0o755)
+        .create(dir);
+    created.map_err(|source| SocketError::Listen {
+        path: path.to_owned(),
+        source,
+    })
+}
+
 impl Socket {
     pub(crate) fn listen(path: &Path) -> Result<Self, SocketError> {
         clear(path)?;
@@ -90,13 +105,7 @@ impl Socket {
             path: path.to_owned(),
             source,
         };
-        if let Some(dir) = path.parent() {
-            let mut make = fs::DirBuilder::new();
-            make.recursive(true)
-                .mode(0o755)
-                .create(dir)
-                .map_err(failed)?;
-        }
+        create_directory(path)?;
         // Create the socket with its final mode, so that others can never connect.
         let before = umask(Mode::from_bits_truncate(0o177));
         let bound = UnixListener::bind(path);

@@ -1,4 +1,4 @@
-//! Reads data about the agent itself: its resource usage, and what it lacks the privileges to see.
+//! Reads data about the agent itself: its resource usage, and what it cannot see.
 
 use facts::agent::{Agent, AgentCost};
 use facts::parse::own_cost;
@@ -22,6 +22,12 @@ pub(crate) fn collect(host: &Host) -> Reading<Agent> {
     let memory = read("proc/self/smaps_rollup");
     let stat = read("proc/self/stat");
     let ticks = stat.as_deref().and_then(own_cost::cpu_ticks);
+
+    let mut blind_spots = privilege::blind_spots();
+    for mount in host.hanging_mounts() {
+        blind_spots.push(format!("{mount} hangs: its files stay unknown."));
+    }
+
     Reading::Known {
         value: Agent {
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -31,7 +37,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Agent> {
                     .and_then(own_cost::proportional_memory_kib),
                 cpu_ms: ticks.map(|ticks| ticks.saturating_mul(MS_PER_TICK)),
             },
-            blind_spots: privilege::blind_spots(),
+            blind_spots,
             ..Agent::default()
         },
         at: Timestamp::now(),

@@ -4,7 +4,6 @@
 use core::net::IpAddr;
 use std::collections::BTreeSet;
 use std::io::Read as _;
-use std::os::unix::fs::MetadataExt as _;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -175,11 +174,9 @@ fn key(host: &Host, conf: &CorosyncConf) -> Result<Option<KeyFile>, HostError> {
             let path = path.into();
             return Err(HostError::Read { path, source });
         }
-        Some(file) if file.len() < MIN_KEY_BYTES => KeyState::TooShort,
+        Some(file) if file.bytes < MIN_KEY_BYTES => KeyState::TooShort,
         Some(file) => {
-            // Unlike the modification time, `cp -p` and `mv` cannot carry this one over.
-            let nanoseconds = i32::try_from(file.ctime_nsec()).unwrap_or_default();
-            let changed_at = Timestamp::new(file.ctime(), nanoseconds).unwrap_or(Timestamp::MAX);
+            let changed_at = file.changed_at.unwrap_or(Timestamp::MAX);
             let mut in_use = KEY_IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
             read_at.map_or(KeyState::Present, |at| in_use.judge(at, changed_at, digest))
         }

@@ -205,9 +205,9 @@ mod tests {
         };
         let hangs = HostError::Hangs {
             what: "/etc/pve/.members".to_owned(),
-            on: "/etc/pve",
+            on: "/etc/pve".to_owned(),
         };
-        let remembered = HostError::SameAsBefore(ReadError::from(&hangs));
+        let remembered = HostError::Relayed(ReadError::from(&hangs));
         assert_eq!(kind_of(&[&HostError::NotMounted]), ReadErrorKind::Other);
         assert_eq!(kind_of(&[&denied]), ReadErrorKind::Denied);
         assert_eq!(kind_of(&[&denied, &hangs, &denied]), ReadErrorKind::Timeout);

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::path::Path;
 use std::time::Duration;
 
 use facts::name::NodeName;
@@ -58,13 +59,19 @@ pub(crate) fn collect(host: &Host) -> Reading<Storage> {
     let statistics = builder.found(STATISTICS, host.read(STATISTICS));
     let read_at = statistics.as_ref().map(|text| text.at);
     let seen = statistics.and_then(|text| builder.take(&text, storage::parse_rrd(&text.text)));
-    let inactive = match (&configured, &seen, read_at) {
+    let mut inactive = match (&configured, &seen, read_at) {
         (Some(configured), Some(seen), Some(now)) if has_pmxcfs_settled(host, now) => {
             let node = members::own_name(host, &mut builder);
             node.and_then(|node| inactive(&NodeName::new(node).ok()?, configured, seen, now))
         }
         _ => None,
     };
+    add_hanging(
+        host,
+        configured.as_deref().unwrap_or_default(),
+        &mut inactive,
+    );
+
     let mut jobs = builder.file(host, JOBS, storage::parse_replication);
     if let Ok(Some(jobs)) = &mut jobs
         && let Ok(Some(results)) = builder.file(host, JOB_STATES, storage::parse_replication_state)
@@ -90,6 +97,22 @@ pub(crate) fn collect(host: &Host) -> Reading<Storage> {
         },
     };
     builder.finish(anything.then_some(storage))
+}
+
+/// Adds the storages on a mount that hangs. pvestatd can hang there too, and then reports nothing.
+fn add_hanging(host: &Host, storages: &[StorageConfig], inactive: &mut Option<Vec<String>>) {
+    let hanging = host.hanging_mounts();
+    for storage in storages.iter().filter(|storage| !storage.disabled) {
+        let Some(path) = storage.path.as_deref().map(Path::new) else {
+            continue;
+        };
+        if hanging.iter().any(|mount| path.starts_with(mount)) {
+            let inactive = inactive.get_or_insert_default();
+            if let Err(place) = inactive.binary_search(&storage.id) {
+                inactive.insert(place, storage.id.clone());
+            }
+        }
+    }
 }
 
 /// Sets the server of each directory that is on an NFS or CIFS mount. The boot source reports an

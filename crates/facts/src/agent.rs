@@ -12,8 +12,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Agent {
     pub version: String,
-    /// What the agent cannot observe because of how it was started, each as a sentence with the
-    /// reason.
+    /// What the agent cannot observe, each as a sentence with the reason.
     pub blind_spots: Vec<String>,
     /// How often each named limit was hit since the agent started.
     pub limits_hit: BTreeMap<String, u64>,

@@ -18,8 +18,8 @@ pub struct Storage {
     /// The storages that nodes reported in the last minutes. `None` if pmxcfs could not be queried.
     pub seen: Option<Vec<StorageSeen>>,
     /// The storages of this node that pvestatd has stopped reporting, while it still reports
-    /// others. A storage that was just added or enabled is listed until pvestatd's next round.
-    /// `None` if that cannot be told.
+    /// others, or whose mount hangs. A storage that was just added or enabled is listed until
+    /// pvestatd's next round. `None` if that cannot be told.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub inactive: Option<Vec<String>>,
     /// Jobs that copy a guest's disks to another node. `None`: they could not be read.

@@ -6,7 +6,7 @@
 
 use std::fs::{self, File};
 use std::os::fd::AsRawFd as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Barrier;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -14,9 +14,9 @@ use std::time::{Duration, Instant};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
 
-use super::{Host, HostError, HostService, Timeouts};
+use super::{Host, HostError, Timeouts};
 
-const DEADLINE: Duration = Duration::from_millis(500);
+const DEADLINE: Duration = Duration::from_secs(2);
 /// Time limit for calls that must return immediately. It allows for a busy machine.
 const AT_ONCE: Duration = Duration::from_secs(10);
 
@@ -46,7 +46,7 @@ fn in_private(test: impl FnOnce(&Path) + Send) {
 
 #[test]
 #[ignore = "needs root"]
-fn hanging_mount_blocks_only_one_thread() {
+fn hanging_mount_blocks_only_one_child() {
     in_private(|root| {
         let server = mount_silent(&root.join("etc/pve"));
         let timeouts = Timeouts::new(DEADLINE);
@@ -99,20 +99,31 @@ fn hanging_mount_blocks_only_one_thread() {
 fn is_hanging(error: &HostError) -> bool {
     match error {
         HostError::Deadline { .. } => true,
-        HostError::Hangs { on, .. } => *on == HostService::Pmxcfs.name(),
+        HostError::Hangs { on, .. } => on.ends_with("/etc/pve"),
         _ => false,
     }
 }
 
-/// Counts the threads of this process that wait in the kernel for a FUSE server.
+/// Counts the threads of child processes that wait for a FUSE server. None of this process may.
 fn stuck() -> usize {
-    let threads = fs::read_dir("/proc/self/task").unwrap();
-    let waits = |path: &Path| {
-        fs::read_to_string(path.join("wchan")).is_ok_and(|place| place.contains("fuse"))
-            || fs::read_to_string(path.join("stack")).is_ok_and(|stack| stack.contains("fuse"))
-    };
-    threads
-        .flatten()
-        .filter(|thread| waits(&thread.path()))
-        .count()
+    let mut count = 0;
+    for thread in threads("self") {
+        assert!(!waits_for_fuse(&thread));
+
+        let children = fs::read_to_string(thread.join("children")).unwrap_or_default();
+        for thread in children.split_whitespace().flat_map(threads) {
+            count += usize::from(waits_for_fuse(&thread));
+        }
+    }
+    count
+}
+
+fn threads(pid: &str) -> Vec<PathBuf> {
+    let entries = fs::read_dir(format!("/proc/{pid}/task")).unwrap();
+    entries.flatten().map(|entry| entry.path()).collect()
+}
+
+fn waits_for_fuse(thread: &Path) -> bool {
+    let places = ["wchan", "stack"].map(|name| fs::read_to_string(thread.join(name)));
+    places.iter().flatten().any(|place| place.contains("fuse"))
 }

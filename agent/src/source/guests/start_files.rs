@@ -7,7 +7,7 @@ use facts::guests::{Guest, StartFile};
 use facts::parse;
 use facts::storage::{StorageConfig, StorageKind};
 
-use crate::host::{Host, HostService};
+use crate::host::Host;
 use crate::source::storage;
 
 /// A file that cannot be checked is not a problem of the reading: a dead file server must not make
@@ -31,7 +31,7 @@ pub(super) fn mark_missing(host: &Host, guests: &mut [Guest]) {
 fn is_missing(host: &Host, storages: &[StorageConfig], file: &StartFile) -> Option<bool> {
     let Some((id, volume)) = file.volume() else {
         let path = Some(&file.name).filter(|it| it.starts_with('/'))?;
-        return host.is_missing(path, HostService::OtherStorage);
+        return host.is_missing(path);
     };
     let storage = storages.iter().find(|it| it.id == id && !it.disabled)?;
     let (content, name) = volume.split_once('/')?;
@@ -44,12 +44,8 @@ fn is_missing(host: &Host, storages: &[StorageConfig], file: &StartFile) -> Opti
         (None, _) => content,
     };
     let dir = format!("{}/{dir}", storage.path.as_ref()?);
-    let lane = match storage.is_shared() {
-        Some(false) => HostService::LocalStorage,
-        _ => HostService::OtherStorage,
-    };
     // Without the directory, the storage is not mounted.
-    Some(host.is_missing(&format!("{dir}/{name}"), lane)? && !host.is_missing(&dir, lane)?)
+    Some(host.is_missing(&format!("{dir}/{name}"))? && !host.is_missing(&dir)?)
 }
 
 #[cfg(test)]
@@ -73,7 +69,7 @@ mod tests {
             "vz/snippets",
             "vz/cd",
             "nas",
-            "home",
+            "tmp",
         ] {
             fs::create_dir_all(root.join(dir)).unwrap();
         }
@@ -87,7 +83,7 @@ mod tests {
         ] {
             fs::write(root.join(path), text).unwrap();
         }
-        symlink("../../../home/c.iso", root.join("vz/template/iso/c.iso")).unwrap();
+        symlink("../../../tmp/c.iso", root.join("vz/template/iso/c.iso")).unwrap();
         let host = Host::live_below(&root, &Timeouts::new(Duration::from_secs(60)));
         for (line, expected) in [
             ("ide2: local:iso/a.iso", false),
@@ -99,7 +95,7 @@ mod tests {
             ("hookscript: local:snippets/hook.pl", true),
             ("mp0: /vz/cd,mp=/cd", false),
             ("mp0: /vz/old/cd,mp=/cd", true),
-            ("mp0: /home/anna,mp=/anna", false),
+            ("mp0: /tmp/anna,mp=/anna", false),
         ] {
             let kind = GuestKind::Machine;
             let config = Some(parse::guests::config::parse(&kind, line).value);
