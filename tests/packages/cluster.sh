@@ -1,6 +1,6 @@
 #!/bin/bash
 # Installs a collector and three nodes from the apt repository, on plain Debian with systemd and
-# corosync. Then upgrades the nodes, upgrades the collector, and purges everything.
+# corosync. Then upgrades the nodes, upgrades the collector, reboots a node, and purges everything.
 #
 #   cluster.sh BASE THIS NEXT [ARM64]
 #
@@ -12,106 +12,18 @@ set -euo pipefail
 usage="usage: cluster.sh BASE THIS NEXT [ARM64]"
 base=${1:?$usage} this=${2:?$usage} next=${3:?$usage} arm64=${4:-}
 
-# Everything runs in namespaces, whose end removes all processes, mounts and links.
-if [ $$ != 1 ]; then
-  work=$(mktemp -d)
-  export work
-  mkdir "$work/cgroups"
-  trap 'rm -rf --one-file-system "$work"' EXIT
-  # Control groups outlive namespaces, so remove them from outside, once their processes are gone.
-  unshare --mount --propagation private bash -c '
-    mount -t cgroup2 cgroup2 "$work/cgroups"
-    export group=$work/cgroups/quorate-release-$$
-    trap "for _ in {1..50}; do find $group -depth -type d -exec rmdir {} + 2>/dev/null && break; sleep 0.2; done" EXIT
-    mkdir "$group"
-    unshare --net --pid --mount-proc --fork --kill-child bash "$@"' bash "$0" "$@"
-  exit
-fi
-: "${group:?}"
-# shellcheck source=common.sh
-. "$(dirname "$0")/common.sh"
+# shellcheck source=machines.sh
+. "$(dirname "$0")/machines.sh"
 
 nodes=(pve-01 pve-02 pve-03)
 machines=(collector "${nodes[@]}")
 collector=10.20.0.10
 port=8080
 cluster_id=0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c
-limit_s=300
 
-on() { # MACHINE COMMAND...
-  nsenter --target "$(cat "$work/$1/init")" --mount --uts --ipc --net --pid --cgroup --root --wd \
-    env -i HOME=/root PATH=/usr/sbin:/usr/bin DEBIAN_FRONTEND=noninteractive "${@:2}"
-}
-in_network_of() { nsenter --target "$(cat "$work/$1/init")" --net "${@:2}"; }
-
-retry() { # COMMAND...
-  local end=$((SECONDS + limit_s))
-  until "$@" >/dev/null 2>&1; do
-    if [ "$SECONDS" -ge "$end" ]; then
-      "$@"
-      return
-    fi
-    sleep 0.5
-  done
-}
-
-# Becomes the systemd of a machine.
-init() { # MACHINE
-  local device
-  read -r pid _ </proc/self/stat
-  cd "$work/$1/root"
-  mount -t proc proc proc
-  mount -t sysfs -o ro sysfs sys
-  mount -t cgroup2 cgroup2 sys/fs/cgroup
-  mount -t tmpfs -o mode=755 tmpfs dev
-  mkdir dev/pts dev/shm
-  mount -t devpts -o newinstance,ptmxmode=0666,mode=620 devpts dev/pts
-  mount -t tmpfs -o mode=1777 tmpfs dev/shm
-  for device in null zero full random urandom tty; do
-    touch "dev/$device"
-    mount --bind "/dev/$device" "dev/$device"
-  done
-  ln -s pts/ptmx dev/ptmx
-  cat proc/sys/kernel/random/uuid > ../boot_id
-  mount --bind ../boot_id proc/sys/kernel/random/boot_id
-  echo "$pid" > ../init
-  mkdir .old
-  pivot_root . .old
-  exec chroot . /bin/sh -c 'umount -l /.old; rmdir /.old; mount --make-rshared /
-    exec env -i container=lab /lib/systemd/systemd --log-target=journal --show-status=no'
-}
-export -f init
-
-has_booted() { on "$1" systemctl is-active multi-user.target; }
-
-boot() { # MACHINE ADDRESS
-  local dir=$work/$1
-  mkdir -p "$dir"/{upper,scratch,root} "$group/$1"
-  mount -t overlay -o "lowerdir=$work/base,upperdir=$dir/upper,workdir=$dir/scratch" overlay "$dir/root"
-  echo "$1" > "$dir/root/etc/hostname"
-  (
-    echo 0 > "$group/$1/cgroup.procs"
-    exec unshare --cgroup --mount --uts --ipc --net --pid --fork bash -euc 'init "$0"' "$1"
-  ) </dev/null >"$dir/console" 2>&1 &
-  retry has_booted "$1"
-  ip link add "$1" master switch up type veth peer name eth0 netns "$(cat "$dir/init")"
-  in_network_of "$1" ip address add "$2/24" dev eth0
-  in_network_of "$1" ip link set eth0 up
+serve_repository() { # MACHINE
   in_network_of "$1" python3 -m http.server --bind 127.0.0.1 --directory "$work/site" "$port" >/dev/null 2>&1 &
   retry in_network_of "$1" curl --noproxy '*' --silent --fail "http://127.0.0.1:$port/quorate.sources"
-}
-
-start_corosync() { # NODE
-  local n
-  {
-    printf 'totem {\n  version: 2\n  cluster_name: pve\n  config_version: 1\n}\n'
-    # With real-time priority, a corosync that spins could starve the one that it waits for.
-    printf 'system {\n  allow_knet_handle_fallback: yes\n  sched_rr: no\n  priority: max\n}\n'
-    printf 'quorum {\n  provider: corosync_votequorum\n}\nnodelist {\n'
-    for n in 1 2 3; do printf '  node {\n    name: pve-0%s\n    nodeid: %s\n    ring0_addr: 10.20.0.1%s\n  }\n' $n $n $n; done
-    printf '}\n'
-  } > "$work/$1/root/etc/corosync/corosync.conf"
-  on "$1" systemctl start corosync
 }
 
 # Lists all files except the records of apt, corosync and systemd, and the backups that useradd makes.
@@ -124,22 +36,15 @@ listing() { # MACHINE
 
 build_site() {
   local n=0 machine
-  # An overlay cannot have its upper layer on another overlay, which /tmp can be.
-  for machine in base "${machines[@]}"; do
-    mkdir "$work/$machine"
-    mount -t tmpfs -o mode=755 tmpfs "$work/$machine"
-  done
-  tar -xf "$base" -C "$work/base"
-  rm -f "$work"/base/etc/apt/sources.list "$work"/base/etc/apt/apt.conf.d/*proxy* "$work"/base/etc/systemd/system/*/corosync.service
-  find "$work/base/etc/systemd/system" -name '*.wants' -empty -delete
+  unpack "$base" "${machines[@]}"
   check "there is no compiler" test ! -e "$work/base/usr/bin/cc"
   check "this version can be published" publish "$work/site" "http://127.0.0.1:$port" "$this"/*.deb ${arm64:+"$arm64"/*.deb}
   check "the next one too" publish "$work/next" "http://127.0.0.1:$port" "$next"/*.deb
-  ip link add switch up type bridge
   for machine in "${machines[@]}"; do
     check "$machine boots" boot "$machine" "10.20.0.1$((n++))"
+    check "and reaches the repository" serve_repository "$machine"
   done
-  for machine in "${nodes[@]}"; do check "corosync starts on $machine" start_corosync "$machine"; done
+  for machine in "${nodes[@]}"; do check "corosync starts on $machine" start_corosync "$machine" 3; done
   for machine in "${machines[@]}"; do listing "$machine" > "$work/$machine/before"; done
 }
 
@@ -193,6 +98,33 @@ upgrade_all() {
   check "the new collector shows all nodes" retry shows_all_nodes on pve-01 quorate
 }
 
+has_incident() { on collector quorate incidents --json | grep -q "\"$1\""; }
+
+reboot_quietly() {
+  local alerts=$work/collector/root/var/lib/quorate/collector/alerts
+  cat >> "$work/collector/root/etc/quorate/collector.toml" <<'TOML'
+[[receiver.command]]
+name = "file"
+program = "/usr/bin/tee"
+arguments = ["--append", "/var/lib/quorate/collector/alerts"]
+TOML
+  check "the collector gets a receiver" on collector systemctl reload quorate-collector
+
+  check "pve-03 shuts down" power_off pve-03
+  check "the collector knows why" retry has_incident node-shutting-down
+  sleep 30
+  check "pve-03 boots" boot pve-03 10.20.0.13
+  on pve-03 systemctl start corosync
+  check "and is back" retry shows_all_nodes on pve-01 quorate
+  sleep 30
+  check "that sent no alert" sh -c "! grep -s pve-03 $alerts"
+
+  kill -KILL "$(cat "$work/pve-03/init")"
+  check "a power cut does" retry grep pve-03 "$alerts"
+  check "pve-03 boots again" boot pve-03 10.20.0.13
+  on pve-03 systemctl start corosync
+}
+
 purge() { # MACHINE PACKAGE
   check "apt purges $1" on "$1" apt-get --yes purge "$2" quorate
   rm "$work/$1/root/etc/apt/sources.list.d/quorate.sources"
@@ -237,6 +169,7 @@ report_to_arm64() {
 build_site
 install_all
 upgrade_all
+reboot_quietly
 purge collector quorate-collector
 [ -z "$arm64" ] || report_to_arm64
 for node in "${nodes[@]}"; do purge "$node" quorate-agent; done

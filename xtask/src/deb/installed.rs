@@ -17,12 +17,8 @@ const RECIPE: &str = "tests/packages/build-base.sh";
 const STEPS: &str = "tests/packages/installed.sh";
 const REPOSITORY: &str = "tests/packages/repository.sh";
 const CLUSTER: &str = "tests/packages/cluster.sh";
-const CLUSTER_TOOLS: &[(&str, &str)] = &[
-    ("curl", "curl"),
-    ("ip", "iproute2"),
-    ("jq", "jq"),
-    ("python3", "python3"),
-];
+const HANGS: &str = "tests/packages/hangs.sh";
+const CLUSTER_TOOLS: &[(&str, &str)] = &[("curl", "curl"), ("jq", "jq"), ("python3", "python3")];
 
 /// Tests the packages in the directory `this`, and the upgrade to those in `next`. Returns a
 /// summary that names the Debian releases tested, which `only` can limit to one.
@@ -50,6 +46,9 @@ pub(super) fn check(this: &Path, next: &Path, only: Option<u32>) -> Result<Strin
         fs::copy(STEPS, root.join("packages/installed.sh"))?;
         shell::run(&mut inside(root))?;
         remove(root)?;
+
+        progress::step(&format!("hanging mounts on {suite}"));
+        shell::run(Command::new(HANGS).args([&base, this, next]))?;
     }
     let numbers: Vec<String> = runners
         .iter()
@@ -66,7 +65,11 @@ fn prepare() -> Result<()> {
         shell::is_root(),
         "testing the installation needs root: run this with sudo"
     );
-    shell::need(&[("mmdebstrap", "mmdebstrap"), ("unshare", "util-linux")])
+    shell::need(&[
+        ("mmdebstrap", "mmdebstrap"),
+        ("unshare", "util-linux"),
+        ("ip", "iproute2"),
+    ])
 }
 
 /// Installs the tools for [`check_cluster`].
@@ -91,7 +94,11 @@ pub(super) fn check_cluster(
         let mut cluster = Command::new(CLUSTER);
         cluster.arg(base(suite)?).args([this, next]);
         cluster.args(arm64.take()).stderr(Stdio::inherit());
-        let seen = shell::output(&mut cluster)?;
+        let mut seen = shell::output(&mut cluster)?;
+
+        let mut hangs = Command::new(HANGS);
+        hangs.arg(base(suite)?).args([this, next]).arg("--timed");
+        seen += &shell::output(hangs.stderr(Stdio::inherit()))?;
         lines.extend(seen.lines().map(|line| format!("Debian {number}: {line}")));
     }
     Ok(lines)
