@@ -20,12 +20,12 @@ max_delay_ms=3000
 
 node() { on pve-01 "$@"; }
 
-# Gives the node a guest with an ISO image on a storage.
+# Gives the node a guest with a disk and an ISO image on a storage.
 prepare() {
   unpack "$base" pve-01
   boot pve-01 10.20.0.11
   start_corosync pve-01 1
-  node systemctl enable corosync
+  node systemctl --quiet enable corosync
 
   mkdir -p "$root"/{this,next,etc/pve/qemu-server,mnt/pve/nas,var/log/pve/tasks}
   cp "$this"/*.deb "$root/this"
@@ -33,7 +33,7 @@ prepare() {
   cp "$(dirname "$0")/hung-mount.pl" "$root"
   echo '{"starttime":1}' > "$root/etc/pve/.version"
   printf 'nfs: nas\n\tpath /mnt/pve/nas\n' > "$root/etc/pve/storage.cfg"
-  echo 'ide2: nas:iso/a.iso,media=cdrom' > "$root/etc/pve/qemu-server/100.conf"
+  printf 'ide2: nas:iso/a.iso,media=cdrom\nscsi0: nas:100/vm-100-disk-0.raw\n' > "$root/etc/pve/qemu-server/100.conf"
 }
 
 install_all() {
@@ -43,6 +43,7 @@ install_all() {
   check "the collector starts" node systemctl start quorate-collector
   check "the node joins" retry node "${command[@]}" --cluster-id 0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c
   check "the agent starts" node systemctl start quorate-agent
+  check "and reads the node" retry has_logged "ready in"
 }
 
 is_mounted() { node grep -q "^hung $1 " /proc/mounts; }

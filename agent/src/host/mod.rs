@@ -601,8 +601,15 @@ fn ask_reader(
     mut request: Request,
 ) -> Result<reader::Answer, HangError> {
     let permit = timeouts.lane(resource).turn().ok_or(HangError::Hangs)?;
-    request.lock = permit.lock().map(Path::to_owned);
 
+    // Something can have been mounted there during the wait for the lane.
+    let current = timeouts.mounts().resource_of(&request.root, &request.path);
+    if current != *resource {
+        drop(permit);
+        return ask_reader(timeouts, &current, request);
+    }
+
+    request.lock = permit.lock().map(Path::to_owned);
     let mut reader = timeouts.take_reader().map_err(HangError::Broken)?;
     match reader.ask(&request) {
         Ok(answer) => {

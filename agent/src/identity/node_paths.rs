@@ -27,7 +27,6 @@ pub(crate) struct PathArgs {
 pub(crate) struct NodePaths {
     pub(crate) root: PathBuf,
     pub(crate) state_dir: PathBuf,
-    pub(crate) socket: PathBuf,
 }
 
 impl PathArgs {
@@ -51,7 +50,6 @@ impl PathArgs {
         Ok(NodePaths {
             root: root.to_owned(),
             state_dir: root.join(state_dir),
-            socket: config.socket,
         })
     }
 }

@@ -3,7 +3,7 @@
 //! The main loop hands a change over without waiting, and a blocking thread writes it. Changes that
 //! arrive too fast are counted and dropped; the collector still receives the latest state.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use facts::change::Change;
 use jiff::Timestamp;
@@ -129,6 +129,8 @@ impl Allowance {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use std::sync::{Arc, Mutex};
 
     use super::*;

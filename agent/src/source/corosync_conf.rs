@@ -137,7 +137,7 @@ fn check(
 }
 
 fn test(host: &Host, text: &str, start: &mut NextStart) -> Result<(), HostError> {
-    // The agent's sandbox hides some other directories, such as /home.
+    // The agent's sandbox hides some other directories, such as /tmp.
     let is_missing = |dir: &str| {
         let dir = dir.trim_start_matches('/');
         dir.starts_with("var/log/") && matches!(host.stat(dir), Ok(None))

@@ -3,16 +3,14 @@
 //!
 //! Needs root, corosync, iproute2 and util-linux.
 use std::process::Output;
-use std::time::Duration;
 
 use expect_test::expect;
-use quorate_tests::{Plan, TestCluster, agent_binary, terminal_binary, wait_until};
+use quorate_tests::{Plan, TestCluster, terminal_binary};
 use serde_json::Value;
 
 use super::text;
 
 const TOKEN_MS: u32 = 2_000;
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs `quorate` as root on this node.
 fn ask(cluster: &TestCluster, node: &str, args: &[&str]) -> Output {

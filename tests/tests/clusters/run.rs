@@ -17,8 +17,6 @@ use serde_json::Value;
 use super::wanted;
 
 const NODE: &str = "pve-01";
-/// The capability mask with only `CAP_NET_ADMIN` (bit 12), as `/proc/PID/status` prints it.
-const NET_ADMIN: &str = "0000000000001000";
 
 fn start(rack: &Rack) -> Program {
     let agent = rack.agent(NODE, &["run"]).unwrap();

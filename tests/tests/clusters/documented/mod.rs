@@ -15,7 +15,7 @@ use environment::{Environment, LEDGER};
 
 /// The documented commands that this test cannot run: each command's prefix, and the file that runs
 /// it instead.
-const ELSEWHERE: [(&str, &str); 9] = [
+const ELSEWHERE: [(&str, &str); 8] = [
     // Tested with the real packages on a plain Debian system.
     ("apt install", "tests/packages/installed.sh"),
     // These need ssh and apt.

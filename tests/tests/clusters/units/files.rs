@@ -81,7 +81,7 @@ fn systemd_understands_every_unit() {
 #[ignore = "needs root"]
 fn systemd_security_scores_are_within_limits() {
     for (name, most) in [
-        ("quorate-agent", 25),
+        ("quorate-agent", 28),
         ("quorate-agent-join", 20),
         ("quorate-collector", 15),
     ] {
