@@ -23,8 +23,11 @@ use super::links::PeerLinks;
 use super::supervisor::Life;
 use crate::host::{Host, Timeouts};
 
-/// Link poll interval. Corosync sends no notification when a link goes down.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Link poll interval. Corosync sends no notification when a link goes down, but its log line wakes
+/// this thread at once.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// Replaces `POLL_INTERVAL` after a change.
+const SETTLING_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of peers checked per poll. Larger clusters are checked round-robin.
 const MAX_PEERS_PER_POLL: usize = 8;
 /// Interval for reading counters and knet measurements, and for resending all facts.
@@ -392,6 +395,9 @@ impl Round {
         self.last_read = now;
         if changed {
             self.settled = now + SETTLING;
+        }
+        if now < self.settled {
+            self.next_poll = self.next_poll.min(now + SETTLING_POLL_INTERVAL);
         }
     }
 

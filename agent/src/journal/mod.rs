@@ -162,6 +162,8 @@ impl Follower {
             if pause(&self.stop, spacing) == WaitOutcome::Stopped {
                 return;
             }
+            // Entries without files mean that journalctl looks in other places than the agent.
+            let sees_files = !written.is_empty() || !self.reader.has_seen_entries();
             let mut is_current = !again;
             while is_current {
                 let max_wait = SAFETY.min(self.reader.until_retry());
@@ -173,7 +175,7 @@ impl Follower {
                 let checked = Instant::now();
                 is_current = outcome == WaitOutcome::TimeOut
                     && max_wait == SAFETY
-                    && !written.is_empty()
+                    && sees_files
                     && written == write_times(&self.reader.dirs())
                     && locked(&shown).still_known(checked);
             }

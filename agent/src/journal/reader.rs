@@ -153,6 +153,10 @@ impl JournalReader {
         Arc::clone(&self.shown)
     }
 
+    pub(super) fn has_seen_entries(&self) -> bool {
+        self.seen.is_some()
+    }
+
     pub(super) fn dirs(&self) -> Vec<PathBuf> {
         self.settings.dirs()
     }

@@ -10,16 +10,19 @@ use std::time::{Duration, Instant};
 const PER_CHANGE: Duration = Duration::from_millis(250);
 /// The allowance of an interface that has been quiet: 20 changes.
 const ALLOWANCE: Duration = Duration::from_secs(5);
-/// The time by which a change beyond the allowance is delayed.
+/// Changes beyond the allowance are reported once there has been none for this time.
 const DELAY: Duration = Duration::from_secs(1);
+/// The longest delay while they go on.
+const MAX_DELAY: Duration = Duration::from_secs(5);
 
-/// Decides which changes are reported at once, and which are collected for [`DELAY`].
+/// Decides which changes are reported at once, and which are collected.
 #[derive(Debug, Default)]
 pub(super) struct Damper {
     /// When each recently changed interface has its full allowance again.
     rested_at: BTreeMap<u32, Instant>,
     /// When the oldest change that is not yet reported was noticed.
     pending_since: Option<Instant>,
+    last_change: Option<Instant>,
 }
 
 impl Damper {
@@ -35,13 +38,14 @@ impl Damper {
             // Delayed changes count too, so an interface stays delayed while it flaps.
             *rested_at = (*rested_at).min(now + ALLOWANCE);
             self.pending_since.get_or_insert(now);
+            self.last_change = Some(now);
         }
         self.pending_since.take_if(|_| is_due)
     }
 
     /// Returns when [`Self::take`] must be called even if nothing else changes.
     pub(super) fn due(&self) -> Option<Instant> {
-        self.pending_since.map(|since| since + DELAY)
+        Some((self.pending_since? + MAX_DELAY).min(self.last_change? + DELAY))
     }
 }
 
@@ -59,8 +63,8 @@ mod tests {
     }
 
     #[test]
-    fn flapping_interface_is_reported_once_a_second() {
-        assert_eq!(flap(&mut Damper::default()).0, 20 + 9);
+    fn flapping_interface_is_reported_every_five_seconds() {
+        assert_eq!(flap(&mut Damper::default()).0, 20 + 1);
     }
 
     #[test]

@@ -15,15 +15,18 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::os::fd::AsFd as _;
 use std::time::{Duration, Instant};
 
 use facts::name::is_guest_interface;
 use facts::parse::ip::MAX_LINKS;
 use netlink_packet_core::{NetlinkBuffer, parse_u32};
 use netlink_sys::protocols::NETLINK_ROUTE;
-use netlink_sys::{AsyncSocket as _, AsyncSocketExt as _, SocketAddr, TokioSocket};
+use netlink_sys::{Socket, SocketAddr};
 use nix::errno::Errno;
 use nix::libc;
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
 use tokio::time::{sleep, sleep_until, timeout_at};
 
 use super::attribute::each;
@@ -71,11 +74,11 @@ pub(crate) async fn listen(woke: impl FnMut(KernelNotice)) -> io::Error {
     }
 }
 
-fn open() -> io::Result<TokioSocket> {
-    let mut socket = TokioSocket::new(NETLINK_ROUTE)?;
-    socket.socket_mut().bind(&SocketAddr::new(0, 0))?;
+fn open() -> io::Result<Socket> {
+    let mut socket = Socket::new(NETLINK_ROUTE)?;
+    socket.bind(&SocketAddr::new(0, 0))?;
     for group in GROUPS {
-        match socket.socket_mut().add_membership(*group) {
+        match socket.add_membership(*group) {
             // Kernels before 5.6 have no VLAN group and report VLAN changes in the link group.
             Err(_) if *group == libc::RTNLGRP_BRVLAN => {}
             joined => joined?,
@@ -84,7 +87,7 @@ fn open() -> io::Result<TokioSocket> {
     Ok(socket)
 }
 
-async fn receive_notices(socket: &TokioSocket, mut woke: impl FnMut(KernelNotice)) -> io::Error {
+async fn receive_notices(socket: &Socket, mut woke: impl FnMut(KernelNotice)) -> io::Error {
     let mut room = Vec::with_capacity(ROOM_BYTES);
     let mut notice = KernelNotice {
         at: Instant::now(),
@@ -95,17 +98,17 @@ async fn receive_notices(socket: &TokioSocket, mut woke: impl FnMut(KernelNotice
     let mut window = Window::begin(Instant::now());
     let (mut filter, mut damper) = (Filter::default(), Damper::default());
     loop {
-        room.clear();
-        let mut next = match damper.due() {
-            Some(due) => timeout_at(due.into(), socket.recv(&mut room)).await.ok(),
-            None => Some(socket.recv(&mut room).await),
-        };
+        if let Err(error) = wait_for_notification(socket, damper.due()).await {
+            return error;
+        }
+
         let began = Instant::now();
         // Combine all pending notifications into one notice.
         let mut changed = BTreeSet::new();
-        while let Some(received) = next {
-            match received {
-                Ok(()) => {
+        loop {
+            room.clear();
+            match socket.recv_from(&mut room, libc::MSG_DONTWAIT) {
+                Ok(_) => {
                     notice.messages += 1;
                     let index = filter.changed_interface(&room);
                     notice.passed_over += u64::from(index.is_none());
@@ -126,9 +129,6 @@ async fn receive_notices(socket: &TokioSocket, mut woke: impl FnMut(KernelNotice
             if !window.has_room(Instant::now()) {
                 break;
             }
-            room.clear();
-            let received = socket.socket_ref().recv_from(&mut room, libc::MSG_DONTWAIT);
-            next = Some(received.map(|_| ()));
         }
         if let Some(at) = damper.take(&changed, began) {
             notice.at = at;
@@ -139,6 +139,21 @@ async fn receive_notices(socket: &TokioSocket, mut woke: impl FnMut(KernelNotice
         } else if damper.due().is_some() {
             sleep(BATCH).await;
         }
+    }
+}
+
+/// The runtime watches the socket only during this wait. Otherwise each notification would wake it,
+/// also while the listener sleeps.
+async fn wait_for_notification(socket: &Socket, until: Option<Instant>) -> io::Result<()> {
+    #[expect(
+        deprecated,
+        reason = "the borrow keeps the descriptor open; the successor is unsafe"
+    )]
+    let watched = AsyncFd::with_interest(socket.as_fd(), Interest::READABLE)?;
+    let readable = async { watched.readable().await.map(drop) };
+    match until {
+        Some(until) => timeout_at(until.into(), readable).await.unwrap_or(Ok(())),
+        None => readable.await,
     }
 }
 

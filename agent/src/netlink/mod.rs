@@ -44,7 +44,7 @@ pub(crate) use listen::listen;
 pub(crate) use offload::has_tso;
 
 use attribute::UnreadParts;
-use dump::{DumpRequest, ask};
+use dump::{DumpAnswer, DumpRequest, ask};
 
 /// The kernel's answer, with the parts that could not be read.
 #[derive(Debug)]
@@ -66,14 +66,7 @@ pub(crate) fn links() -> Result<KernelAnswer<Vec<Link>>, NetlinkError> {
     )?;
     let mut unread = std::mem::take(&mut found.value.unread);
     unread.extend(found.problems);
-    let names = found.value.names();
-    match ask(
-        &DumpRequest::ADDRESSES,
-        address::AddressDump::default,
-        |found, message| {
-            found.take(message, &names);
-        },
-    ) {
+    match addresses(&found.value.names()) {
         Ok(addresses) => {
             found.value.put(addresses.value.by_index, &mut unread);
             unread.merge(addresses.value.unread);
@@ -86,6 +79,38 @@ pub(crate) fn links() -> Result<KernelAnswer<Vec<Link>>, NetlinkError> {
         value: found.value.finish(&mut unread),
         problems: unread.into_sentences(),
     })
+}
+
+/// Like [`links`], but asks for each of these interfaces by itself, so that those of guests cost
+/// nothing. Returns `None` after any problem, which [`links`] then avoids or describes.
+pub(crate) fn links_named(names: &[String]) -> Option<Vec<Link>> {
+    let mut kernel = routing::Kernel::open().ok()?;
+    let mut links = link::LinkDump::default();
+    for name in names {
+        links.take(kernel.link_message(name).ok()??);
+    }
+
+    let names = links.names();
+    let mut addresses = addresses(&names).ok()?;
+    addresses
+        .value
+        .by_index
+        .retain(|index, _| names.contains_key(index));
+
+    let mut unread = std::mem::take(&mut links.unread);
+    unread.merge(addresses.value.unread);
+    unread.extend(addresses.problems);
+    links.put(addresses.value.by_index, &mut unread);
+    let links = links.finish(&mut unread);
+    unread.into_sentences().is_empty().then_some(links)
+}
+
+fn addresses(names: &Names) -> Result<DumpAnswer<address::AddressDump>, NetlinkError> {
+    ask(
+        &DumpRequest::ADDRESSES,
+        address::AddressDump::default,
+        |found, message| found.take(message, names),
+    )
 }
 
 /// Returns the VLANs of every bridge and bridge port that has any, except those of guests.

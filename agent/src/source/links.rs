@@ -57,7 +57,7 @@ pub(crate) fn listed(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<Li
     let mut links = if host.is_captured() {
         captured(host, builder)
     } else {
-        live(builder)
+        live(host, builder)
     };
     links.iter_mut().flatten().for_each(recognise_container_nic);
     links
@@ -73,7 +73,11 @@ fn recognise_container_nic(link: &mut Link) {
     }
 }
 
-fn live(builder: &mut ReadingBuilder) -> Option<Vec<Link>> {
+fn live(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<Link>> {
+    if let Some(links) = without_listing_guests(host) {
+        return builder.value(Timestamp::now(), links);
+    }
+
     match netlink::links() {
         Ok(answer) => {
             for why in answer.problems {
@@ -86,6 +90,23 @@ fn live(builder: &mut ReadingBuilder) -> Option<Vec<Link>> {
             None
         }
     }
+}
+
+/// Reads the node's own interfaces one by one, if it has guests. The kernel's list would describe
+/// each of their interfaces too.
+fn without_listing_guests(host: &Host) -> Option<Vec<Link>> {
+    let mut names = host.list(SYSFS).ok()??;
+    if !names.iter().any(|name| is_guest_interface(name)) {
+        return None;
+    }
+
+    names.retain(|name| is_host_interface(name));
+    netlink::links_named(&names)
+}
+
+/// Judges a name in sysfs. `bonding_masters` is a file of the bonding driver.
+fn is_host_interface(name: &str) -> bool {
+    name != "bonding_masters" && !is_guest_interface(name)
 }
 
 fn captured(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<Link>> {
@@ -102,10 +123,9 @@ fn check(host: &Host, links: &mut Option<Vec<Link>>, builder: &mut ReadingBuilde
     };
     let in_sysfs = || -> Result<Vec<String>, HostError> {
         let names = host.list(SYSFS)?.unwrap_or_default();
-        // Skip `bonding_masters`, a file of the bonding driver that is not an interface.
         Ok(names
             .into_iter()
-            .filter(|name| name != "bonding_masters" && !is_guest_interface(name))
+            .filter(|name| is_host_interface(name))
             .collect())
     };
     let named = match in_sysfs() {

@@ -255,7 +255,8 @@ families! {
     corosync: Corosync(Corosync) every 30 s,
     corosync_conf: CorosyncConf(Box<CorosyncConfFiles>) every 300 s,
     cmap: Cmap(Cmap) every 30 s,
-    quorumtool: Quorumtool(Corosync) every 60 s,
+    // The tool is a cross-check, and also runs after each change of the votes.
+    quorumtool: Quorumtool(Corosync) every 300 s,
     members: Members(Members) every 30 s,
     // HA is polled often: a node resets itself a minute after its HA manager stops writing.
     ha: Ha(Ha) every 10 s,

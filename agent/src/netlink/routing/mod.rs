@@ -100,6 +100,17 @@ impl Kernel {
         Ok(answer.and_then(KernelLink::parse))
     }
 
+    /// Returns the whole message about one interface.
+    pub(super) fn link_message(&mut self, name: &str) -> io::Result<Option<&[u8]>> {
+        let mut request = header(libc::AF_UNSPEC as u8, 0, LINK_BYTES);
+        put(
+            &mut request,
+            libc::IFLA_IFNAME,
+            format!("{name}\0").as_bytes(),
+        );
+        self.get(libc::RTM_GETLINK, &request, &[Errno::ENODEV])
+    }
+
     pub(crate) fn neighbour(
         &mut self,
         address: IpAddr,

@@ -33,6 +33,26 @@ fn run(line: &str) {
 
 #[test]
 #[ignore = "needs root"]
+fn links_by_name_equal_the_list() {
+    in_namespace(|| {
+        run("ip link add vmbr0 type bridge");
+        run("ip link add eno1 master vmbr0 type veth peer name eno1p");
+        run("ip link add fwbr100i0 type bridge");
+        run("ip addr add 10.0.0.1/24 dev vmbr0");
+        run("ip addr add 10.0.1.1/24 dev fwbr100i0");
+
+        let listed = links().unwrap().value;
+        let names = Vec::from_iter(listed.iter().map(|link| link.name.to_string()));
+        assert_eq!(links_named(&names), Some(listed));
+
+        // An interface that is gone, and one whose bridge was not named.
+        assert_eq!(links_named(&["eno2".to_owned()]), None);
+        assert_eq!(links_named(&["eno1".to_owned()]), None);
+    });
+}
+
+#[test]
+#[ignore = "needs root"]
 fn bridge_reports_spanning_tree() {
     in_namespace(|| {
         run("ip link add vmbr0 type bridge");

@@ -56,18 +56,25 @@ pub(super) fn corosync(
                 }
             }
             // Sleep to avoid a busy loop: the deadline stays in the past until the thread resumes.
-            sleep(AGAIN).await;
+            if supervisor.deadline() <= Instant::now() {
+                sleep(AGAIN).await;
+            }
         }
     });
     Ok(())
 }
 
-/// Extracts the values that identify a membership: quorum, ring id and total votes.
-fn membership(fact: &Fact) -> Option<(Option<bool>, Option<String>, Option<u32>)> {
+/// Extracts the values that identify a membership: quorum, ring id and votes.
+fn membership(fact: &Fact) -> Option<impl PartialEq + use<>> {
     let Fact::Corosync(reading) = fact else {
         return None;
     };
     let corosync = reading.known()?;
     let ring_id = corosync.ring_id.clone();
-    Some((corosync.quorate, ring_id, corosync.total_votes))
+    let votes = [
+        corosync.total_votes,
+        corosync.expected_votes,
+        corosync.quorum,
+    ];
+    Some((corosync.quorate, ring_id, votes))
 }

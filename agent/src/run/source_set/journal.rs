@@ -98,7 +98,6 @@ fn woken_by(event: &JournalEvent) -> impl Iterator<Item = Wake> {
     let program = event.identifier.as_deref();
     let by_program = match program {
         Some("corosync" | "corosync-qdevice") => Some(Wake::Corosync),
-        Some("kernel") => Some(Wake::Network),
         Some("systemd" | "systemd-logind" | "systemd-shutdown") => Some(Wake::Power),
         _ => None,
     };

@@ -26,9 +26,9 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "pvecm and corosync agree again",
 });
 
-/// How long the two sources must disagree before that is reported. `corosync-quorumtool` runs once
-/// a minute, while the libraries report changes at once.
-const SETTLES_MS: u64 = 180_000;
+/// How long the two sources must disagree before that is reported. It includes one more run of
+/// `corosync-quorumtool`, while the libraries report changes at once.
+const SETTLES_MS: u64 = (Family::Quorumtool.read_every_s() + 60) * 1_000;
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let both = node.corosync().zip(node.quorumtool());
