@@ -124,7 +124,8 @@ watch_shutdown() {
   node systemctl reboot
   check "the agent stores the shutdown" retry has_stored_shutdown
   check "and knows its kind" retry reports reboot.target
-  check "it runs for as long as the guests stop" is_in_state quorate-agent active
+  check "the collector on this node learns of it" retry has_incident node-shutting-down
+  check "the agent runs for as long as the guests stop" is_in_state quorate-agent active
 }
 
 milliseconds() { # COMMAND...

@@ -97,6 +97,14 @@ pub(super) fn walk(root: &Path, path: &Path, stops_at: impl Fn(&Path) -> bool) -
     Some(walk)
 }
 
+/// Returns where a path leads, without touching the directories in `until`.
+pub(super) fn follow_links(path: &Path, until: &[String]) -> Option<String> {
+    let walk = walk(Path::new("/"), path, |step| {
+        until.iter().any(|dir| step == Path::new(dir))
+    })?;
+    walk.path.into_os_string().into_string().ok()
+}
+
 /// Returns the components of a path in reverse order.
 fn parts(path: &Path) -> Vec<PathBuf> {
     let mut parts: Vec<PathBuf> = path

@@ -387,7 +387,15 @@ impl Host {
     pub(crate) fn is_missing(&self, path: &str) -> Option<bool> {
         let timeouts = self.timeouts.as_ref()?;
         let full = self.root.join(path.trim_start_matches('/'));
-        let found = self.in_child(timeouts, &full, Operation::IsMissing);
+
+        // A local storage can have a link to a file server, whose death must not block its lane.
+        let mounts = timeouts.mounts();
+        let until = mounts.iter().map(|mount| mount.name.clone()).collect();
+        let target = self.in_child(timeouts, &full, Operation::FollowLinks { until });
+        let target = PathBuf::from(target.ok()??.as_str()?);
+
+        let path = mounts.holding(&target).map_or(&full, |_| &target);
+        let found = self.in_child(timeouts, path, Operation::IsMissing);
         found.ok()??.as_bool()
     }
 

@@ -38,6 +38,7 @@ pub(super) enum Operation {
     LinkTarget,
     UsedPercent,
     IsMissing,
+    FollowLinks { until: Vec<String> },
     Write(String),
     Remove,
 }
@@ -53,6 +54,7 @@ impl Operation {
             Self::LinkTarget => file::link_target(path)?.into(),
             Self::UsedPercent => file::used_percent(path)?.into(),
             Self::IsMissing => file::is_missing(root, path).into(),
+            Self::FollowLinks { until } => file::follow_links(path, until).into(),
             Self::Write(text) => file::write(path, text).map(|()| Value::Bool(true))?,
             Self::Remove => file::remove(path).map(|()| Value::Bool(true))?,
         };

@@ -96,6 +96,22 @@ fn hanging_mount_blocks_only_one_child() {
     });
 }
 
+#[test]
+#[ignore = "needs root"]
+fn link_to_a_hanging_storage_blocks_no_other() {
+    in_private(|root| {
+        let nas = root.join("nas");
+        fs::create_dir(&nas).unwrap();
+        std::os::unix::fs::symlink(&nas, root.join("iso")).unwrap();
+        let _server = mount_silent(&nas);
+        let host = Host::live_below(root, &Timeouts::new(DEADLINE));
+
+        assert_eq!(host.is_missing("/iso/a.iso"), None);
+        assert_eq!(host.hanging_mounts(), [nas.display().to_string()]);
+        assert_eq!(host.is_missing("/b.iso"), Some(true));
+    });
+}
+
 fn is_hanging(error: &HostError) -> bool {
     match error {
         HostError::Deadline { .. } => true,
