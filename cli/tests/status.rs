@@ -428,6 +428,7 @@ fn identity_is_read_from_home_directory() {
           pve-02  no agent  unknown  ? .     unknown
           (column 1 is pve-01; + connected, ? unknown, . itself)
           corosync link 0: partly unknown
+          to add the missing agents, run `quorate install` again
     "#]]
     .assert_eq(&shown);
     assert!(!shown.contains('\x1b'), "colours in a pipe: {shown:?}");

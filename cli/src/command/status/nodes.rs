@@ -31,16 +31,26 @@ pub(super) fn render_nodes(status: &v1::ClusterStatus, width: usize) -> String {
     if rows.is_empty() {
         return "  no node has joined\n".to_owned();
     }
+
+    let mut text = table(&rows, &matrix, width);
+    if rows.iter().any(|row| row.node.is_none()) {
+        let hint = "  to add the missing agents, run `quorate install` again";
+        text += &terminal::wrap(hint, INDENT * 2, Some(width));
+    }
+    text
+}
+
+fn table(rows: &[NodeRow<'_>], matrix: &MatrixView<'_>, width: usize) -> String {
     for is_wide in [true, false] {
-        let mut columns = columns(&rows);
+        let mut columns = columns(rows);
         let links = matrix.columns(is_wide);
         let place = columns.len().min(BEFORE_LINKS);
         drop(columns.splice(place..place, links));
         if grid::fits(&columns, width) {
-            return grid::set(&columns, width) + &legend(&matrix, width);
+            return grid::set(&columns, width) + &legend(matrix, width);
         }
     }
-    apart(&rows, &matrix, width)
+    apart(rows, matrix, width)
 }
 
 /// The number of columns before the links: node, reported, quorate.

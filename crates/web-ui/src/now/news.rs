@@ -160,7 +160,7 @@ impl NowPage<'_> {
             let names = parts::names(&agentless);
             let verb = if agentless.len() == 1 { "has" } else { "have" };
             notices.push(format!(
-                "{names} {verb} no agent: Quorate knows only what other nodes report"
+                "{names} {verb} no agent: Quorate knows only what other nodes report. Run `quorate install` again"
             ));
         }
         notices.extend(self.unexplained_silence());

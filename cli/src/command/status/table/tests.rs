@@ -565,6 +565,7 @@ fn node_without_an_agent_has_a_row() {
               (column 1 is pve-01; + connected, ? unknown, . itself)
               corosync link 0: partly unknown
               corosync link 1: partly unknown
+              to add the missing agents, run `quorate install` again
         "#]],
     );
 }
