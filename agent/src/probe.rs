@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use facts::ceph::DaemonKind;
-use facts::name::NodeName;
 use facts::network_tests::Step;
 use facts::parse::ceph;
 use facts::read_error::{ReadError, ReadErrorKind};
@@ -18,7 +17,6 @@ use tokio::time::timeout;
 
 use crate::clock::boottime_ms_at;
 use crate::host::{CephOutput, Host, Timeouts};
-use crate::identity::machine::announced_by;
 use crate::latest_facts::LatestFacts;
 use crate::network_test::TesterHandle;
 use crate::source::pve_version::CounterChecks;
@@ -42,7 +40,7 @@ const MAX_ID_BYTES: usize = 64;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 enum ProbeRefusal {
     #[error(
-        "unknown probe; this agent supports only the /etc/pve check, joining nodes, network tests, and ceph ok-to-stop"
+        "unknown probe; this agent supports only the /etc/pve check, network tests, and ceph ok-to-stop"
     )]
     Unknown,
     #[error("asked {limit} times in {} s; ask again later", IN.as_secs())]
@@ -85,7 +83,6 @@ impl From<ProbeRefusal> for ReadError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum ProbeKind {
     EtcPve,
-    JoiningNode,
     CephOkToStop(DaemonKind),
     Echo,
     Frames,
@@ -95,7 +92,7 @@ impl ProbeKind {
     /// Returns the maximum number of probes of this kind per minute.
     fn limit(&self) -> usize {
         match self {
-            Self::EtcPve | Self::JoiningNode | Self::Echo => MAX_ETC_PVE_PROBES,
+            Self::EtcPve | Self::Echo => MAX_ETC_PVE_PROBES,
             Self::Frames => MAX_FRAME_STEPS,
             Self::CephOkToStop(_) => MAX_CEPH_PROBES,
         }
@@ -156,9 +153,6 @@ impl Prober {
                 return etc_pve(&self.counter_checks, &self.latest_facts).await;
             }
             ProbeQuestion::NetworkTest(step) => return self.network_test(step).await,
-            ProbeQuestion::JoiningNode(node) => {
-                spawn_blocking(move || joining(&Host::live(&timeouts), &node))
-            }
             ProbeQuestion::CephOkToStop { what, ids } => {
                 let turn = Arc::clone(&self.turn).lock_owned().await;
                 let is_listed = is_listed(&self.latest_facts, &what, &ids);
@@ -209,11 +203,6 @@ async fn etc_pve(
     Ok("true".to_owned())
 }
 
-fn joining(host: &Host, node: &NodeName) -> Result<String, ProbeRefusal> {
-    let announced = announced_by(host, node).map_err(|error| failed(&error))?;
-    Ok(json!(announced).to_string())
-}
-
 /// The times of recent probes, by kind.
 #[derive(Debug, Default)]
 struct ProbeHistory {
@@ -237,7 +226,6 @@ impl ProbeHistory {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum ProbeQuestion {
     EtcPve,
-    JoiningNode(NodeName),
     CephOkToStop { what: DaemonKind, ids: Vec<String> },
     NetworkTest(Step),
 }
@@ -246,10 +234,6 @@ impl ProbeQuestion {
     fn checked(question: v1::probe::Question) -> Result<Self, ProbeRefusal> {
         let ceph = match question {
             v1::probe::Question::EtcPve(_) => return Ok(Self::EtcPve),
-            v1::probe::Question::JoiningNode(joining) => {
-                let name = NodeName::new(joining.node);
-                return name.map(Self::JoiningNode).map_err(|bad| failed(&bad));
-            }
             v1::probe::Question::NetworkTest(test) => {
                 let step = serde_json::from_str(&test.step_json);
                 return step.map(Self::NetworkTest).map_err(|bad| failed(&bad));
@@ -281,7 +265,6 @@ impl ProbeQuestion {
     fn kind(&self) -> ProbeKind {
         match self {
             Self::EtcPve => ProbeKind::EtcPve,
-            Self::JoiningNode(_) => ProbeKind::JoiningNode,
             Self::CephOkToStop { what, .. } => ProbeKind::CephOkToStop(what.clone()),
             Self::NetworkTest(Step::Echo) => ProbeKind::Echo,
             Self::NetworkTest(_) => ProbeKind::Frames,

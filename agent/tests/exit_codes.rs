@@ -126,31 +126,22 @@ fn join_rejects_invalid_arguments() {
     let root = tempfile::tempdir().unwrap();
     let root = path(root.path());
     check(&["join"], 64);
-    check(&["join", "collector.example"], 64);
-    check(&["join", "--found", "--token", "x"], 64);
-    check(&["join", "a", "--token", "x", "--node", "a/b"], 64);
-    let join = |address, token| ["join", "--root", root, address, "--token", token];
+    check(&["join", "a", "--token", "x"], 64);
+    check(&["join", "a", "--node", "a/b"], 64);
     check_refusal(
-        &join("c", "hello"),
-        &expect!["error: this is not a join token: a token begins with quorate1_"],
-    );
-    check_refusal(
-        &join("c", "quorate1_AAAA"),
-        &expect!["error: this join token is incomplete or mistyped: copy all of it"],
+        &["join", "--root", root, "c"],
+        &expect![
+            "error: there is no token on standard input: `quorate-collector token create` prints the whole command"
+        ],
     );
 }
 
 #[test]
-fn join_and_leave_exit_0_when_there_is_nothing_to_do() {
+fn leave_exits_0_when_there_is_nothing_to_do() {
     let root = tempfile::tempdir().unwrap();
-    let found = check(&["join", "--found", "--root", path(root.path())], 0);
-    assert_eq!((found.stdout.len(), found.stderr.len()), (0, 0));
     let left = check(&["leave", "--root", path(root.path())], 0);
     let printed = String::from_utf8(left.stdout).unwrap();
     expect!["Nothing to do: this node is not enrolled."].assert_eq(printed.trim_end());
-    let left = check(&["leave", "--cluster", "--root", path(root.path())], 0);
-    let printed = String::from_utf8(left.stdout).unwrap();
-    expect!["Nothing to do: there is no invitation."].assert_eq(printed.trim_end());
     assert_eq!(fs::read_dir(root.path()).unwrap().count(), 0);
 }
 

@@ -1,8 +1,7 @@
 //! Polls identity.db for changes while the collector runs.
 //!
 //! Commands write revocations and new tokens directly to identity.db. This task applies them, logs
-//! new audit entries, closes connections with expired certificates, and renews the collector's own
-//! certificate.
+//! new audit entries, and closes connections with expired certificates.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,7 +16,6 @@ use tokio::time::{MissedTickBehavior, interval};
 use crate::authorization::refusal::{RefusalReason, Refusals};
 use crate::identity::audit::AuditEntry;
 use crate::identity::{Identities, IdentityError};
-use crate::tls_listener::OwnCertificate;
 use crate::tls_listener::connections::Connections;
 use crate::tls_listener::members::OWNER_PREFIX;
 
@@ -36,7 +34,6 @@ pub(crate) struct IdentityWatch {
     pub(crate) identities: Arc<Identities>,
     pub(crate) connections: Arc<Connections>,
     pub(crate) refusals: Arc<Refusals>,
-    pub(crate) own: Arc<OwnCertificate>,
     /// Whether the enrolment listener should run.
     pub(crate) is_open: watch::Sender<bool>,
     /// Incremented after each write to identity.db.
@@ -56,7 +53,8 @@ struct WatchState {
 }
 
 impl IdentityWatch {
-    /// Runs until a read-only or full disk becomes writable again, because writes there would go unnoticed.
+    /// Runs until the collector must restart: the CA was replaced, or a read-only or full disk has
+    /// become writable again, so that writes there would go unnoticed.
     pub(crate) async fn run(self) -> Result<(), IdentityError> {
         let mut seen = WatchState {
             database: self.identities.watcher()?,
@@ -77,6 +75,9 @@ impl IdentityWatch {
             pace.tick().await;
             self.identities.is_up_to_date()?;
             let looked = self.update(&mut seen, Instant::now(), Timestamp::now());
+            if matches!(looked, Err(IdentityError::CaReplaced)) {
+                return looked;
+            }
             // The poll failed, so revocations cannot be checked and new clients are refused. Log
             // only the first failure in a row.
             if let Err(error) = &looked
@@ -103,6 +104,7 @@ impl IdentityWatch {
         let has_changed = version != seen.version;
         if has_changed {
             self.close_revoked()?;
+            self.identities.check_ca()?;
             self.log_audit(seen)?;
             self.changes.send_modify(|changes| *changes += 1);
             seen.version = version;
@@ -123,8 +125,7 @@ impl IdentityWatch {
                 is_other
             });
         }
-        // Do this last, so that revoked connections are closed even if the CA's key is unusable.
-        self.own.follow(wall)
+        Ok(())
     }
 
     fn close_revoked(&self) -> Result<(), IdentityError> {
@@ -145,15 +146,10 @@ impl IdentityWatch {
         let mut entries = self.identities.unlogged_audit()?;
         entries.retain(|entry| entry.number > seen.logged);
         for AuditEntry {
-            number,
-            hash,
-            actor,
-            did,
-            ..
+            number, actor, did, ..
         } in &entries
         {
-            let hash = hash.get(..16).unwrap_or_default();
-            tracing::info!(audit = number, hash, "{actor} {did}");
+            tracing::info!(audit = number, "{actor} {did}");
             seen.logged = *number;
         }
         if let Some(newest) = entries.last() {

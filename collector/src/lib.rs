@@ -73,9 +73,7 @@ enum CollectorCommand {
     Backup(command::backup::Backup),
     Restore(command::backup::Restore),
     ResetLedger(command::reset_ledger::Args),
-    /// Replaces the CA while nodes stay enrolled: rotate, switch, retire
-    #[command(subcommand)]
-    Ca(command::ca::CaCommand),
+    ReplaceCa(command::replace_ca::Args),
     Move(command::move_store::Args),
     /// Several collectors that share one PostgreSQL database
     #[command(subcommand)]
@@ -106,7 +104,7 @@ pub fn main() -> ExitCode {
         CollectorCommand::Backup(args) => command::backup::backup(args),
         CollectorCommand::Restore(args) => command::backup::restore(args),
         CollectorCommand::ResetLedger(args) => command::reset_ledger::run(args),
-        CollectorCommand::Ca(command) => command::ca::run(command),
+        CollectorCommand::ReplaceCa(args) => command::replace_ca::run(args),
         CollectorCommand::Move(args) => command::move_store::run(args),
         CollectorCommand::Member(command) => command::member::run(command),
         CollectorCommand::CheckConfig(args) => check_config::run(args),

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use facts::text::error_chain;
 use proto::tls::TlsError;
+use rustls::sign::SingleCertAndKey;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
@@ -21,20 +22,20 @@ use crate::authorization::peer::Stranger;
 use crate::authorization::refusal::Refusals;
 use crate::clusters::keepers::Keepers;
 use crate::grpc::enrol::Enrol;
+use crate::grpc::fleet::FleetAddresses;
 use crate::identity::{Identities, IdentityError};
 use crate::identity_watch::IdentityWatch;
 use crate::tls_listener::connections::Connections;
 use crate::tls_listener::listener::{self, Connection, EnrolmentAdmission, PeerAdmission};
 use crate::tls_listener::members::{self, FleetAdmission};
-use crate::tls_listener::{OwnCertificate, for_unauthenticated, server, with_certificates};
+use crate::tls_listener::{for_unauthenticated, server, with_certificates};
 
 // Log messages that are public because tests wait for them.
 pub const LISTENING_ON: &str = "listening for agents and people on";
 pub const ENROLMENT_OPEN_ON: &str = "enrolment is open on";
 pub const ENROLMENT_CLOSED: &str = "enrolment is closed: there is no valid token";
 
-/// The connection limits for agents and people, in total and per certificate. An agent uses one
-/// connection, and a second while it renews.
+/// The connection limits for agents and people, in total and per certificate.
 const MAX_CONNECTIONS: usize = 60_000;
 const MAX_PER_CERTIFICATE: usize = 16;
 /// The most connections of members that wait for the web server.
@@ -83,7 +84,7 @@ pub struct Collector {
     identities: Arc<Identities>,
     refusals: Arc<Refusals>,
     connections: Arc<Connections>,
-    own: Arc<OwnCertificate>,
+    own: Arc<SingleCertAndKey>,
     listener: TcpListener,
     fleet: SocketAddr,
     enrolment: SocketAddr,
@@ -116,7 +117,7 @@ impl Collector {
         let identities = Arc::new(identities);
         let refusals = Arc::default();
         Ok(Self {
-            own: Arc::new(OwnCertificate::new(&identities)?),
+            own: Arc::new(identities.signer()?.server()?.into()),
             identities,
             auth_layer: AuthLayer::for_peers(Arc::clone(&refusals)),
             refusals,
@@ -162,8 +163,10 @@ impl Collector {
         Arc::clone(&self.connections)
     }
 
-    pub fn agent_addresses(&self) -> AgentAddresses {
-        self.advertised.clone()
+    /// Returns a function that lists the current addresses of all members.
+    pub fn fleet_addresses(&self) -> FleetAddresses {
+        let (identities, own) = (self.identities(), self.advertised.clone());
+        Arc::new(move || identities.with_other_members(&own))
     }
 
     /// Returns the address of the listener for agents and people.
@@ -195,7 +198,6 @@ impl Collector {
             identities: Arc::clone(&self.identities),
             connections: Arc::clone(&self.connections),
             refusals: Arc::clone(&self.refusals),
-            own: Arc::clone(&self.own),
             is_open,
             changes: self.changes,
         };
@@ -213,22 +215,16 @@ impl Collector {
             Arc::clone(&self.refusals),
         );
         let incoming = members::divert(incoming, self.to_page.into_inner());
-        let listing = Arc::clone(&keepers);
         let fleet = server()
             .layer(self.auth_layer)
             .layer(MapResponseLayer::new(move |response| {
-                with_members(response, &listing)
+                with_members(response, &keepers)
             }))
             .serve_with_incoming(routes.prepare(), incoming);
         let enrolment = Enrolment {
             address: self.enrolment,
             tls: strangers,
-            service: Enrol::service(
-                self.identities,
-                keepers,
-                Arc::clone(&self.refusals),
-                self.advertised,
-            ),
+            service: Enrol::service(self.identities, Arc::clone(&self.refusals), self.advertised),
             connections: Connections::new(MAX_ENROLMENTS, MAX_ENROLMENTS_PER_ADDRESS),
             refusals: self.refusals,
         };
@@ -245,7 +241,7 @@ impl Collector {
 fn with_members(mut response: Response<Body>, keepers: &Keepers) -> Response<Body> {
     let placement = keepers.placement().unwrap_or_default();
     let members = placement.members.values();
-    let addresses = Vec::from_iter(members.map(|state| state.member.addresses.fleet.join(" ")));
+    let addresses = Vec::from_iter(members.map(|state| state.member.addresses.join(" ")));
     if !addresses.is_empty()
         && let Ok(value) = addresses.join(" ").parse()
     {

@@ -11,14 +11,12 @@
 use std::sync::Arc;
 
 use facts::identity::{ClusterId, Identity};
-use proto::token::Fingerprint;
 use proto::v1;
 use proto::v1::fleet_client::FleetClient;
 use proto::v1::query_client::QueryClient;
 use quorate_collector::authorization::peer::Peer;
 use quorate_collector::authorization::role;
 use quorate_collector::clusters::keepers::Keepers;
-use quorate_collector::grpc::fleet::IdentityService;
 use quorate_collector::grpc::routes::routes;
 use quorate_collector::keeper::CollectorRole;
 use quorate_collector::ledger::testing::Memory;
@@ -36,33 +34,6 @@ const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 const COLLECTOR: &str = "11111111-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 const VERSION: &str = "0.1.0";
 
-struct NoIdentities;
-
-#[tonic::async_trait]
-impl IdentityService for NoIdentities {
-    async fn renew(&self, peer: &Peer, _: v1::RenewRequest) -> Result<v1::RenewResponse, Status> {
-        Err(Status::unimplemented(format!(
-            "renew for {}",
-            peer.identity
-        )))
-    }
-
-    async fn cluster_token(
-        &self,
-        peer: &Peer,
-        _: v1::ClusterTokenRequest,
-    ) -> Result<v1::ClusterTokenResponse, Status> {
-        Err(Status::unimplemented(format!(
-            "token for {}",
-            peer.identity
-        )))
-    }
-
-    async fn spoke(&self, _: &Peer, _: Vec<Fingerprint>) {}
-
-    async fn keeps_trust(&self, _: &Peer, _: Vec<Fingerprint>) {}
-}
-
 /// Attaches the caller's identity to a request, as the real listener does.
 fn whoever(mut request: http::Request<Body>) -> http::Request<Body> {
     let header = request.headers().get("test-identity");
@@ -70,7 +41,6 @@ fn whoever(mut request: http::Request<Body>) -> http::Request<Body> {
         let peer = Peer {
             identity: Identity::parse(text).unwrap(),
             serial: "01".to_owned(),
-            ca: [1; 32],
             address: ([127, 0, 0, 1], 1).into(),
         };
         let judged = role::judge(&peer, request.uri().path(), request.headers());
@@ -100,7 +70,7 @@ async fn serve() -> Channel {
         .await;
     let routes = routes(
         keepers,
-        Arc::new(NoIdentities),
+        Arc::new(Vec::new),
         Arc::default(),
         Arc::new(Vec::new),
     );
@@ -147,7 +117,6 @@ fn hello(node: &str) -> FromAgent {
         spool_next: 100,
         authority: None,
         instance: vec![1],
-        trust: Vec::new(),
     })
 }
 
@@ -369,7 +338,7 @@ async fn impersonation_is_refused_without_disturbing_others() {
         .unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
     let refused = FleetClient::new(channel.clone())
-        .renew(v1::RenewRequest::default())
+        .get_decider(v1::GetDeciderRequest::default())
         .await;
     assert_eq!(refused.unwrap_err().code(), Code::Unauthenticated);
 

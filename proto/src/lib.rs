@@ -14,7 +14,6 @@ pub mod hex;
 mod history;
 pub mod json;
 pub mod link_matrix;
-pub mod machine;
 mod network;
 pub mod network_layout;
 pub mod redirect;

@@ -54,12 +54,12 @@ install_on() { # MACHINE PACKAGE...
     on "$1" apt-get update --error-on=any && on "$1" apt-get --yes install "${@:2}"
 }
 
-# Runs the command that `init` printed, as it says for nodes without Proxmox VE.
+# Runs the command that `init` printed, with the id that nodes without Proxmox VE need.
 join_nodes() { # OUTPUT-OF-INIT
   local node command
-  read -ra command < <(grep -o 'quorate-agent join .* --token [^ ]*' <<<"$1")
+  command=$(grep -o 'echo .*quorate-agent join .*' <<<"$1")
   for node in "${nodes[@]}"; do
-    check "$node joins" retry on "$node" "${command[@]}" --cluster-id "$cluster_id"
+    check "$node joins" retry on "$node" sh -c "$command --cluster-id $cluster_id"
     check "its agent starts" on "$node" systemctl start quorate-agent
   done
 }

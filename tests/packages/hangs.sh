@@ -39,9 +39,9 @@ prepare() {
 install_all() {
   local command
   check "the packages can be installed" node sh -c 'dpkg -i /this/*.deb'
-  read -ra command < <(node quorate-collector init --address 127.0.0.1 | grep -o 'quorate-agent join .* --token [^ ]*')
+  command=$(node quorate-collector init --address 127.0.0.1 | grep -o 'echo .*quorate-agent join .*')
   check "the collector starts" node systemctl start quorate-collector
-  check "the node joins" retry node "${command[@]}" --cluster-id 0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c
+  check "the node joins" retry node sh -c "$command --cluster-id 0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c"
   check "the agent starts" node systemctl start quorate-agent
   check "and reads the node" retry has_logged "ready in"
 }

@@ -40,7 +40,7 @@ dpkg -i /packages/one/*.deb >"$install_log" 2>&1 || {
 echo "ok: the packages can be installed"
 check "the agent's package says what to do next" grep -q "quorate-agent join" "$install_log"
 check "the collector's package says what to do next" grep -q "quorate-collector init" "$install_log"
-check "the output contains no token" sh -c "! grep -q 'quorate-join-\|--token q' $install_log"
+check "the output contains no token" sh -c "! grep -q quorate1_ $install_log"
 check "the programs run" sh -c "quorate --version && quorate-agent --version && quorate-collector --version"
 for program in quorate quorate-agent quorate-collector; do
     check "$program has an SBOM" grep -q '"purl": "pkg:cargo/rustls@' "/usr/share/doc/$program/$program.cdx.json"
@@ -50,8 +50,7 @@ check "collector.toml is readable only by the collector" test "$(stat -c '%a %U 
 check "its state too" test "$(stat -c '%a %U' $collector)" = "700 quorate"
 check "the example configuration is valid" quorate-collector check-config
 check "the units are enabled" test -e /etc/systemd/system/multi-user.target.wants/quorate-agent.service \
-    -a -e /etc/systemd/system/multi-user.target.wants/quorate-collector.service \
-    -a -e /etc/systemd/system/timers.target.wants/quorate-agent-join.timer
+    -a -e /etc/systemd/system/multi-user.target.wants/quorate-collector.service
 
 check "a second install of the same version changes nothing" dpkg -i /packages/one/*.deb
 

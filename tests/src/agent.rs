@@ -108,10 +108,31 @@ impl Agent {
         Ok(agents)
     }
 
+    /// Builds `quorate-agent join` for this `program`, with the token on its standard input.
+    pub fn join_command(
+        rack: &Rack,
+        node: &str,
+        program: &str,
+        enrolment: &str,
+        token: &str,
+    ) -> Result<Command> {
+        let (input, mut writer) = std::io::pipe()?;
+        writeln!(writer, "{token}")?;
+        let mut join = rack.command(node, program)?;
+        join.args(["join", enrolment]).stdin(input);
+        Ok(join)
+    }
+
     /// Enrols this agent with an additional collector.
     pub fn join_also(&self, rack: &Rack, enrolment: &str, token: &str) -> Result<()> {
-        let mut join = rack.command(&self.node, &agent_binary()?.to_string_lossy())?;
-        let joined = join.args(["join", enrolment, "--token", token]).output()?;
+        let joined = Self::join_command(
+            rack,
+            &self.node,
+            &agent_binary()?.to_string_lossy(),
+            enrolment,
+            token,
+        )?
+        .output()?;
         let stderr = String::from_utf8_lossy(&joined.stderr);
         ensure!(
             joined.status.success(),

@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result};
 /// Two spaces, which separate a documented command from the remark after it.
 const GAP: &str = "  ";
 /// The placeholder for the secret that `init` printed.
-const SECRET: &str = "--token …";
+const SECRET: &str = "quorate1_…";
 
 /// A command in a document.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -143,7 +143,8 @@ pub fn mentions(workspace: &Path, program: &str) -> Result<Vec<(String, String)>
             let inner = documented
                 .command
                 .split(" && ")
-                .flat_map(|part| part.split("; "));
+                .flat_map(|part| part.split("; "))
+                .flat_map(|part| part.split("… | "));
             let ours = inner.filter_map(|part| named(part, program));
             found.extend(ours.map(|words| (documented.to_string(), words.to_owned())));
         }
@@ -241,7 +242,7 @@ Text with `quorate status` in it.
 collector# apt install ./a.deb
 pve-01# quorate check pve-03 \\
       --action reboot         a remark
-one node# quorate-agent join HOST --token …    by hand
+one node# echo quorate1_… | quorate-agent join HOST    by hand
 GO - safe to reboot pve-03
   (pve-02, pve-03) # no prompt
 $ a/quorate risks && ssh pve-03 'reboot [A]'
@@ -266,7 +267,7 @@ $ a/quorate risks && ssh pve-03 'reboot [A]'
         let expected = [
             (4, "collector", "apt install ./a.deb"),
             (5, "pve-01", "quorate check pve-03 --action reboot"),
-            (7, "one node", "quorate-agent join HOST --token …"),
+            (7, "one node", "echo quorate1_… | quorate-agent join HOST"),
             (10, "", "a/quorate risks && ssh pve-03 'reboot [A]'"),
         ];
         assert_eq!(actual, expected);

@@ -3,14 +3,13 @@
 //! ```text
 //! key.pem           the key of the node's certificate, 0600; generated here, never sent
 //! chain.pem         the certificate, and any intermediate certificates
-//! trust.pem         the CAs trusted to sign the collector's certificate
+//! trust.pem         the CA that signs the collector's certificate
 //! collector.json    the collector's addresses and this node's identity
 //! ```
 //!
 //! All four files are replaced atomically (`atomic_dir.rs`).
 
 mod addresses;
-mod trust;
 
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -19,8 +18,7 @@ use std::sync::Arc;
 
 use facts::identity::ClusterId;
 use facts::name::NodeName;
-use jiff::{SignedDuration, Timestamp};
-use proto::tls::{self, PeerCertificates, TlsError};
+use proto::tls::{self, TlsError};
 use proto::token::{Fingerprint, fingerprint};
 use proto::v1;
 use rustls::ClientConfig;
@@ -29,8 +27,6 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use serde::{Deserialize, Serialize};
 
 use super::atomic_dir::{self, Content, LockedDir, StoreError};
-use super::certificate::{LeafCertificate, NoCertificate};
-pub(super) use trust::{MAX_CAS, check_trust};
 
 pub(super) const ENROLMENT: &str = "enrolment";
 const CURRENT: &str = "current";
@@ -41,11 +37,6 @@ const ABOUT: &str = "collector.json";
 const MAX_FILE_BYTES: u64 = 1 << 20;
 /// Maximum number of read attempts. A read is retried if the state was replaced meanwhile.
 const READS: u32 = 8;
-/// The fraction (numerator, denominator) of a certificate's lifetime after which it is renewed.
-const RENEWED_AFTER: (i64, i64) = (2, 3);
-/// Divisor for the renewal jitter: renewal is delayed by up to `lifetime / RENEWED_WITHIN`, so that
-/// nodes that joined together do not renew together.
-const RENEWED_WITHIN: i64 = 20;
 
 /// An error from reading or changing the stored enrolment.
 #[derive(Debug, thiserror::Error)]
@@ -62,20 +53,12 @@ pub(crate) enum EnrolledError {
         path: PathBuf,
         source: Box<dyn std::error::Error + Send + Sync>,
     },
-    #[error("this node is not enrolled with {collector} any more")]
+    #[error("this node has left the collector {collector}, or has joined again")]
     Gone { collector: String },
     #[error(transparent)]
     Tls(#[from] TlsError),
     #[error(transparent)]
     Store(#[from] StoreError),
-    #[error("the collector sent no CA; keeping the old CAs")]
-    NoTrust,
-    #[error("the collector sent {count} CAs, and the limit is {MAX_CAS}; keeping the old CAs")]
-    TooManyCas { count: usize },
-    #[error(
-        "the collector sent only CAs that did not sign its own certificate; keeping the old CAs"
-    )]
-    OtherTrust,
 }
 
 /// Identifies the collector that this node is enrolled with.
@@ -114,7 +97,7 @@ pub(crate) struct NodeEnrolment {
     /// notices if a restored copy of it exists.
     pub(crate) authority: Authority,
     pub(crate) dir: PathBuf,
-    leaf: LeafCertificate,
+    certificate: String,
     trust: Vec<Fingerprint>,
 }
 
@@ -126,6 +109,8 @@ pub(super) struct EnrolmentJson {
     pub(super) cluster_name: String,
     pub(super) node: NodeName,
     pub(super) authority: Authority,
+    /// The certificate's SHA-256 in hex. `quorate install` compares it with the collector's.
+    pub(super) certificate: String,
 }
 
 /// The files of one enrolment. They include the key, so they must not be printed.
@@ -147,8 +132,7 @@ impl NodeEnrolment {
     /// must be reopened.
     pub(crate) fn needs_new_stream(&self, before: &Self) -> bool {
         let before = Self {
-            // Ignore changed CAs and addresses: they matter only for the next connection.
-            trust: self.trust.clone(),
+            // Ignore changed addresses: they matter only for the next connection.
             addresses: self.addresses.clone(),
             ..before.clone()
         };
@@ -161,8 +145,6 @@ impl NodeEnrolment {
             return Ok(None);
         };
         let dir = parent.join(CURRENT);
-        let damaged = |source| damaged(&dir.join(CHAIN), source);
-        let leaf = kept.leaf().map_err(damaged)?;
         let trust = kept.trust.iter().map(|der| fingerprint(der)).collect();
         let EnrolmentJson {
             addresses,
@@ -170,6 +152,7 @@ impl NodeEnrolment {
             cluster_name,
             node,
             authority,
+            certificate,
         } = kept.about;
         Ok(Some(Self {
             addresses,
@@ -178,7 +161,7 @@ impl NodeEnrolment {
             node,
             authority,
             dir,
-            leaf,
+            certificate,
             trust,
         }))
     }
@@ -196,78 +179,15 @@ impl NodeEnrolment {
         Ok(LockedDir::open(&state_dir.join(ENROLMENT))?.forget(CURRENT)?)
     }
 
-    /// Returns the TLS client configuration. Rereads the files, so it is always current.
+    /// Returns the TLS client configuration.
     pub(crate) fn tls(&self) -> Result<Arc<ClientConfig>, EnrolledError> {
         let kept = self.load_files()?;
         Ok(Arc::new(kept.tls()?))
     }
 
-    /// Like `tls`, for one connection. Also records the certificates that the collector presents.
-    pub(crate) fn tls_seeing(
-        &self,
-    ) -> Result<(Arc<ClientConfig>, PeerCertificates), EnrolledError> {
-        let kept = self.load_files()?;
-        let (config, shown) = tls::client_seeing(kept.chain.clone(), kept.key()?, &kept.trust)?;
-        Ok((Arc::new(config), shown))
-    }
-
-    /// Returns when the certificate expires.
-    pub(crate) fn not_after(&self) -> Timestamp {
-        self.leaf.not_after
-    }
-
-    /// Returns whether the enrolment is for `cluster` and has not expired.
-    pub(crate) fn is_good_in(&self, cluster: &ClusterId, now: Timestamp) -> bool {
-        self.cluster == *cluster && now < self.not_after()
-    }
-
-    /// Returns when renewal is due: after two thirds of the lifetime, plus per-certificate jitter.
-    pub(crate) fn renewed_from(&self) -> Timestamp {
-        let LeafCertificate {
-            not_before,
-            not_after,
-            spread,
-            ..
-        } = self.leaf;
-        let life_s = not_after.duration_since(not_before).as_secs();
-        let (part, whole) = RENEWED_AFTER;
-        let late_s = life_s / RENEWED_WITHIN * i64::from(spread) / i64::from(u8::MAX);
-        let after = SignedDuration::from_secs(life_s / whole * part + late_s);
-        not_before.checked_add(after).unwrap_or(not_after)
-    }
-
-    pub(crate) fn needs_renewal(&self, now: Timestamp) -> bool {
-        self.renewed_from() <= now
-    }
-
-    /// Returns a jitter value that differs per certificate.
-    pub(crate) fn spread(&self) -> u8 {
-        self.leaf.spread
-    }
-
     /// Returns whether the CA with this fingerprint is trusted.
     pub(crate) fn trusts(&self, ca: Fingerprint) -> bool {
         self.trust.contains(&ca)
-    }
-
-    /// Atomically stores a new key and certificate, and returns the updated enrolment.
-    ///
-    /// If the trusted CAs changed while the renewal was in flight, `trust` is ignored, because it
-    /// may be older than that change.
-    pub(super) fn store_renewed(
-        &self,
-        key_pem: String,
-        chain: Vec<CertificateDer<'static>>,
-        trust: Vec<CertificateDer<'static>>,
-    ) -> Result<Self, EnrolledError> {
-        self.change(|kept| {
-            kept.key_pem = key_pem;
-            kept.chain = chain;
-            let current: Vec<Fingerprint> = kept.trust.iter().map(|ca| fingerprint(ca)).collect();
-            if current == self.trust {
-                kept.trust = trust;
-            }
-        })
     }
 
     /// Stores the epoch (the restore counter) that the collector sent, if it is higher than the
@@ -292,10 +212,11 @@ impl NodeEnrolment {
         Self::read(self.parent())?.ok_or_else(|| gone(&self.authority))
     }
 
-    /// Loads the files. Fails if the node has since left this collector or joined another one.
-    pub(super) fn load_files(&self) -> Result<EnrolmentFiles, EnrolledError> {
+    /// Loads the files. Fails if the node has since left or joined again, so that a stream from
+    /// before a change of the CA cannot alter the new enrolment.
+    fn load_files(&self) -> Result<EnrolmentFiles, EnrolledError> {
         let kept = EnrolmentFiles::read(self.parent())?;
-        kept.filter(|kept| kept.about.authority.collector == self.authority.collector)
+        kept.filter(|kept| kept.about.certificate == self.certificate)
             .ok_or_else(|| gone(&self.authority))
     }
 
@@ -305,17 +226,13 @@ impl NodeEnrolment {
 }
 
 impl EnrolmentFiles {
-    pub(super) fn leaf(&self) -> Result<LeafCertificate, NoCertificate> {
-        LeafCertificate::read(self.chain.first().ok_or(NoCertificate)?)
-    }
-
     /// Builds the TLS client configuration. Fails if the key does not match the certificate, or if
     /// there is no trusted CA.
     pub(super) fn tls(&self) -> Result<ClientConfig, TlsError> {
         tls::client(self.chain.clone(), self.key()?, &self.trust)
     }
 
-    pub(super) fn key(&self) -> Result<PrivateKeyDer<'static>, TlsError> {
+    fn key(&self) -> Result<PrivateKeyDer<'static>, TlsError> {
         let unusable =
             |_| TlsError::Credentials(rustls::Error::General("cannot read the key".to_owned()));
         PrivateKeyDer::from_pem_slice(self.key_pem.as_bytes()).map_err(unusable)

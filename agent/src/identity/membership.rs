@@ -24,7 +24,7 @@ use super::certificate::CaIdentity;
 use crate::host::{Host, HostError};
 
 /// The CA that Proxmox VE creates with a cluster.
-pub(super) const PVE_CA: &str = "etc/pve/pve-root-ca.pem";
+const PVE_CA: &str = "etc/pve/pve-root-ca.pem";
 /// A program whose presence identifies Proxmox VE. On such a node `/etc/pve` must be mounted, or
 /// the agent would generate a second cluster id.
 const PVE_PROGRAM: &str = "usr/bin/pvecm";

@@ -1,5 +1,5 @@
-//! This node's identity: its name, its cluster and its enrolment with a collector. Covers getting,
-//! renewing and removing the certificate.
+//! This node's identity: its name, its cluster and its enrolment with a collector. Covers getting
+//! and removing the certificate.
 //!
 //! The certificate's key is generated here and never leaves the node. A collector's answers are
 //! validated before they are stored, and storing is atomic ([`atomic_dir`]).
@@ -11,11 +11,8 @@ mod certificate;
 pub(crate) mod enrolled;
 pub(crate) mod enrolment_client;
 pub(crate) mod join;
-pub(crate) mod join_file;
-pub(crate) mod machine;
 pub(crate) mod membership;
 pub(crate) mod node_paths;
-pub(crate) mod renewal;
 mod request;
 #[cfg(test)]
 pub(crate) mod testing;

@@ -27,12 +27,12 @@ pub(super) struct CertificateRequest {
 }
 
 impl CertificateRequest {
-    pub(super) fn make() -> Result<Self, rcgen::Error> {
+    fn make() -> Result<Self, rcgen::Error> {
         Self::new(&KeyPair::generate()?)
     }
 
     /// Creates a request for `key`. It contains no names, because the collector takes them from the
-    /// token or the current certificate.
+    /// other fields of the enrolment request.
     fn new(key: &KeyPair) -> Result<Self, rcgen::Error> {
         let request = CertificateParams::default().serialize_request(key)?;
         Ok(Self {

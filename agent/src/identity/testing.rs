@@ -7,10 +7,7 @@ use std::path::Path;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
-use std::time::Duration;
 
-use jiff::civil::{Date, Time};
-use jiff::{SignedDuration, Timestamp};
 use proto::tls::{ALPN, SERVER_NAME, provider, roots};
 use proto::token::{JoinToken, fingerprint};
 use proto::v1;
@@ -19,7 +16,7 @@ use proto::v1::fleet_server::{Fleet, FleetServer};
 use rcgen::string::Ia5String;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateSigningRequestParams, IsCa, Issuer, KeyPair,
-    SanType, date_time_ymd,
+    SanType,
 };
 use rustls::pki_types::{CertificateDer, CertificateSigningRequestDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
@@ -36,15 +33,12 @@ use tonic::{Request, Response, Status, Streaming};
 
 pub(crate) const COLLECTOR: &str = "3f0e7a64-52a4-4c5c-8b8e-0d5a6a4b1c11";
 pub(crate) const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
-const DAY: SignedDuration = SignedDuration::from_hours(24);
 
 /// Controls the fake collector's answers.
 pub(crate) struct Answers {
     /// If set, enrolment requests fail with this status.
     pub(crate) refusal: Option<Status>,
     pub(crate) tamper: fn(&mut v1::EnrolResponse),
-    pub(crate) certificate_life: (SignedDuration, SignedDuration),
-    pub(crate) token_life: SignedDuration,
     pub(crate) collector: String,
 }
 
@@ -52,8 +46,6 @@ pub(crate) struct Answers {
 #[derive(Debug, Default)]
 pub(crate) struct Asked {
     pub(crate) enrol: Vec<v1::EnrolRequest>,
-    pub(crate) cluster_token: Vec<v1::ClusterTokenRequest>,
-    pub(crate) renewed: usize,
 }
 
 /// A stream opened by an agent: its messages, and the sender for replies.
@@ -81,11 +73,6 @@ pub(crate) struct FakeCollector {
 
 impl FakeCollector {
     pub(crate) async fn start() -> Self {
-        Self::start_until(4096).await
-    }
-
-    /// Starts a collector whose server certificate expires at the start of `year`.
-    pub(crate) async fn start_until(year: i32) -> Self {
         let ca = Arc::new(authority());
         let enrolment = listener().await;
         let fleet = listener().await;
@@ -96,8 +83,6 @@ impl FakeCollector {
             answers: Arc::new(Mutex::new(Answers {
                 refusal: None,
                 tamper: |_| {},
-                certificate_life: (-DAY, DAY * 29),
-                token_life: DAY,
                 collector: COLLECTOR.to_owned(),
             })),
             asked: Arc::default(),
@@ -106,11 +91,11 @@ impl FakeCollector {
         };
         let server = Server::builder()
             .add_service(EnrolmentServer::new(shared.clone()))
-            .serve_with_incoming(incoming(enrolment, shared.server_tls(false, year)));
+            .serve_with_incoming(incoming(enrolment, shared.server_tls(false)));
         tokio::spawn(server);
         let server = Server::builder()
             .add_service(FleetServer::new(shared.clone()))
-            .serve_with_incoming(incoming(fleet, shared.server_tls(true, year)));
+            .serve_with_incoming(incoming(fleet, shared.server_tls(true)));
         tokio::spawn(server);
         Self { shared, streams }
     }
@@ -137,11 +122,6 @@ impl FakeCollector {
         collector.recv().unwrap()
     }
 
-    /// The CA's certificate, DER.
-    pub(crate) fn ca(&self) -> Vec<u8> {
-        self.shared.ca.0.to_vec()
-    }
-
     pub(crate) fn address(&self) -> String {
         self.shared.enrolment.to_string()
     }
@@ -160,10 +140,9 @@ impl FakeCollector {
 }
 
 impl Shared {
-    fn server_tls(&self, mutual: bool, year: i32) -> ServerConfig {
+    fn server_tls(&self, mutual: bool) -> ServerConfig {
         let key = KeyPair::generate().unwrap();
-        let mut params = CertificateParams::new([SERVER_NAME.to_owned()]).unwrap();
-        params.not_after = date_time_ymd(year, 1, 1);
+        let params = CertificateParams::new([SERVER_NAME.to_owned()]).unwrap();
         let certificate = params.signed_by(&key, &self.ca.1).unwrap();
         let chain = vec![certificate.der().clone(), self.ca.0.clone()];
         let key = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
@@ -186,21 +165,12 @@ impl Shared {
         let request = CertificateSigningRequestDer::from(request.to_vec());
         let mut request = CertificateSigningRequestParams::from_der(&request).unwrap();
         let uri = Ia5String::try_from(name).unwrap();
-        let (from, to) = self.answers.lock().unwrap().certificate_life;
-        let now = Timestamp::now();
-        let at = |when: Timestamp| {
-            let since = u64::try_from(when.as_second()).unwrap();
-            date_time_ymd(1970, 1, 1) + Duration::from_secs(since)
-        };
         let params = &mut request.params;
         params.subject_alt_names = vec![SanType::URI(uri)];
-        params.not_before = at(now + from);
-        params.not_after = at(now + to);
         let certificate = request.signed_by(&self.ca.1).unwrap();
         v1::Credentials {
             chain: vec![certificate.der().to_vec()],
             trust: vec![self.ca.0.to_vec()],
-            not_after_unix_s: (now + to).as_second(),
         }
     }
 }
@@ -257,45 +227,14 @@ impl Fleet for Shared {
         }
         Ok(Response::new(Box::pin(Incoming(answers))))
     }
-
-    async fn renew(
-        &self,
-        request: Request<v1::RenewRequest>,
-    ) -> Result<Response<v1::RenewResponse>, Status> {
-        self.asked.lock().unwrap().renewed += 1;
-        let request = request.into_inner().certificate_request;
-        let name = format!("quorate://{CLUSTER}/node/pve-01");
-        Ok(Response::new(v1::RenewResponse {
-            credentials: Some(self.credentials(&request, &name)),
-        }))
-    }
-
-    async fn cluster_token(
-        &self,
-        request: Request<v1::ClusterTokenRequest>,
-    ) -> Result<Response<v1::ClusterTokenResponse>, Status> {
-        let mut asked = self.asked.lock().unwrap();
-        asked.cluster_token.push(request.into_inner());
-        let token = JoinToken::mint(fingerprint(&self.ca.0)).unwrap();
-        let life = self.answers.lock().unwrap().token_life;
-        Ok(Response::new(v1::ClusterTokenResponse {
-            token: token.to_text(),
-            not_after_unix_s: (Timestamp::now() + life).as_second(),
-            enrolment_addresses: vec![self.enrolment.to_string()],
-        }))
-    }
 }
 
 /// Creates the files of a Proxmox VE node below `root`.
 pub(crate) fn node(root: &Path, name: &str) {
-    node_of(CLUSTER, root, name);
-}
-
-pub(crate) fn node_of(cluster: &str, root: &Path, name: &str) {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::default();
     let unit = rcgen::DnType::OrganizationalUnitName;
-    params.distinguished_name.push(unit, cluster);
+    params.distinguished_name.push(unit, CLUSTER);
     let ca = params.self_signed(&key).unwrap().pem();
     let conf =
         include_str!("../../../crates/facts/fixtures/corosync_conf/pve-8-nodes-2-links.conf");
@@ -384,17 +323,15 @@ impl AsyncWrite for Tls {
     }
 }
 
-/// Returns `text` with placeholders for values that differ between runs: times, local addresses and
-/// random ids.
+/// Returns `text` with placeholders for values that differ between runs: local addresses, times
+/// and random ids.
 pub(crate) fn masked(text: &str) -> String {
     let mask = |word: &str| {
         let value = word.trim_matches(|ch: char| !ch.is_ascii_alphanumeric());
-        if value.parse::<Date>().is_ok() {
-            word.replace(value, "DATE")
-        } else if value.parse::<Timestamp>().is_ok() || Time::strptime("%H:%M", value).is_ok() {
-            word.replace(value, "TIME")
-        } else if value.parse::<SocketAddr>().is_ok() {
+        if value.parse::<SocketAddr>().is_ok() {
             word.replace(value, "ADDRESS")
+        } else if value.parse::<jiff::Timestamp>().is_ok() {
+            word.replace(value, "TIME")
         } else if facts::identity::ClusterId::new(value).is_ok() {
             word.replace(value, "ID")
         } else {

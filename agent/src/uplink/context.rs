@@ -37,9 +37,6 @@ pub(crate) struct UplinkStatus {
     /// The collector has all events up to this number on its disk.
     pub(crate) acknowledged: u64,
     pub(crate) events_dropped: u64,
-    /// The collector rejected this node's certificate.
-    #[serde(skip)]
-    is_refused: bool,
     /// The value of the `LatestFacts` update counter up to which all readings were passed to the
     /// connection.
     #[serde(skip)]
@@ -119,7 +116,6 @@ impl UplinkContext {
             spool_next: 1,
             authority: Some(enrolled.authority.clone().into()),
             instance: self.instance.to_vec(),
-            trust: enrolled.trust(),
         };
         if let Some(spool) = self.spool.clone() {
             let asked = spawn_blocking(move || {
@@ -185,16 +181,6 @@ impl UplinkContext {
         status.connected_to = Some(address.to_owned());
         status.since = Some(Timestamp::now());
         status.handed = 0;
-        status.is_refused = false;
-    }
-
-    pub(super) fn note_refused(&self) {
-        locked(&self.status).is_refused = true;
-    }
-
-    /// Whether the collector has refused the certificate since the last call.
-    pub(super) fn was_refused(&self) -> bool {
-        std::mem::take(&mut locked(&self.status).is_refused)
     }
 
     pub(super) fn note_handed(&self, count: u64) {

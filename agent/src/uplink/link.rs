@@ -7,38 +7,28 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use jiff::Timestamp;
 use proto::broken::BrokenOff;
-use proto::dial::{DialError, dial_with_peer};
+use proto::dial::{DialError, dial_with_peer, tls_error};
 use proto::redirect::AddressQueue;
-use proto::tls::PeerCertificates;
 use proto::v1;
 use proto::v1::fleet_client::FleetClient;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::codegen::tokio_stream::Stream;
-use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
 use super::backoff::Backoff;
 use super::context::UplinkContext;
-use super::join_file_watch::JoinFileWatch;
 use super::session::{Effect, ProtocolError, Session};
-use super::trust_updates::TrustUpdates;
 use super::who_decides;
 use crate::clock::ClockReading;
 use crate::identity::enrolled::{EnrolledError, NodeEnrolment};
-use crate::identity::enrolment_client::ExchangeError;
-use crate::identity::join_file::renew_join_file;
-use crate::identity::renewal::{Renewal, renew};
 use crate::source::routes;
 use crate::spool::{SpoolError, SpoolItem};
 
 /// The time that the collector has to accept the stream.
 const TIMEOUT: Duration = Duration::from_secs(15);
-/// The interval between checks for a due renewal of the certificate or the join file.
-const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// Minimum time between two reads of the on-disk event queue, because one read can scan a whole
 /// file.
 const BETWEEN_READS: Duration = Duration::from_millis(50);
@@ -50,7 +40,11 @@ pub(super) enum StreamEnd {
     #[error("cannot use the enrolment")]
     Enrolled(#[from] EnrolledError),
     #[error(transparent)]
-    Dial(#[from] DialError),
+    Dial(DialError),
+    #[error(
+        "this node must join again if it was revoked, or if the CA was replaced (run `quorate install`)"
+    )]
+    LockedOut(#[source] DialError),
     #[error("the collector did not accept the stream within {} s", TIMEOUT.as_secs())]
     NotTaken,
     #[error("the collector refused the stream: {}", .0.message())]
@@ -70,6 +64,19 @@ pub(super) enum StreamEnd {
     Changed,
 }
 
+impl From<DialError> for StreamEnd {
+    fn from(error: DialError) -> Self {
+        let is_other_ca = matches!(
+            tls_error(&error),
+            Some(rustls::Error::InvalidCertificate(_))
+        );
+        if is_other_ca || matches!(error, DialError::Refused { .. }) {
+            return Self::LockedOut(error);
+        }
+        Self::Dial(error)
+    }
+}
+
 impl StreamEnd {
     /// Converts a gRPC status to the reason why the stream ended. Uses `wrap` if the collector sent
     /// the status, and `Connection` if the connection broke.
@@ -82,7 +89,6 @@ impl StreamEnd {
 pub(super) struct CollectorLink {
     pub(super) shared: UplinkContext,
     pub(super) enrolled: watch::Receiver<Arc<NodeEnrolment>>,
-    pub(super) renewal: Renewal,
     /// Number of events that were found to be lost on earlier streams.
     pub(super) missed: u64,
 }
@@ -108,9 +114,6 @@ impl CollectorLink {
                 }
                 let is_change = matches!(ended, StreamEnd::Changed);
                 self.shared.note_end();
-                if matches!(ended, StreamEnd::Dial(DialError::Refused { .. })) {
-                    self.shared.note_refused();
-                }
                 if !is_change {
                     self.shared.note(&ended);
                 }
@@ -154,8 +157,8 @@ impl CollectorLink {
     async fn opened(&mut self, address: &str) -> Result<CollectorStream, StreamEnd> {
         let enrolled = Arc::clone(&self.enrolled.borrow_and_update());
         let for_tls = Arc::clone(&enrolled);
-        let tls = spawn_blocking(move || for_tls.tls_seeing()).await;
-        let (tls, shown) = tls.map_err(|_| StreamEnd::NotTaken)??;
+        let tls = spawn_blocking(move || for_tls.tls()).await;
+        let tls = tls.map_err(|_| StreamEnd::NotTaken)??;
         if let Some(first) = enrolled.addresses.first() {
             routes::note_collector(first);
         }
@@ -172,7 +175,7 @@ impl CollectorLink {
             // This cannot fail: the channel is still empty, because `Hello` is the first message.
             let _ = outgoing.try_send(hello);
         }
-        let mut client = FleetClient::new(channel.clone());
+        let mut client = FleetClient::new(channel);
         let answered = timeout(TIMEOUT, client.stream(Messages(messages))).await;
         let incoming = answered.map_err(|_| StreamEnd::NotTaken)?;
         Ok(CollectorStream {
@@ -182,8 +185,6 @@ impl CollectorLink {
             incoming: incoming
                 .map_err(|status| StreamEnd::by(status, StreamEnd::Refused))?
                 .into_inner(),
-            channel,
-            shown,
             enrolled,
             welcomed: None,
             seen: 0,
@@ -204,7 +205,7 @@ impl CollectorLink {
             if let Some(silent) = open.session.silent_for(now) {
                 return StreamEnd::Silent(silent);
             }
-            self.begin_beside(open, &mut background, now);
+            self.begin_reading(open, &mut background, now);
             let has_something = open.session.has_something(now) || open.has_unreported_hand_over();
             tokio::select! {
                 permit = outgoing.reserve(), if has_something => match permit {
@@ -234,17 +235,10 @@ impl CollectorLink {
                 },
                 Some(answer) = answers.recv() => open.session.answer(answer),
                 _ = background.tasks.join_next(), if !background.tasks.is_empty() => {},
-                Some(renewed) = background.renewing.join_next(), if !background.renewing.is_empty() => {
-                    self.renewed(renewed.unwrap_or(Err(ExchangeError::BrokeOff)), open);
-                }
-                Some(stored) = background.trusting.stored() => {
-                    self.trusted(stored, open, &mut background);
-                }
                 _ = latest_facts.changed() => {},
                 Ok(()) = spool.changed() => open.session.spool_grew(*spool.borrow_and_update()),
                 _ = self.enrolled.changed() => return StreamEnd::Changed,
                 () = sleep_until(open.since + open.session.wakes_at()) => {},
-                () = sleep_until(background.next_check), if open.welcomed.is_some() => {},
             }
         }
     }
@@ -254,9 +248,8 @@ impl CollectorLink {
         self.shared.note_handed(open.handed);
     }
 
-    /// Starts due background work: reading the spool, and renewing the certificate and the join
-    /// file.
-    fn begin_beside(
+    /// Starts to read the spool if the session wants events.
+    fn begin_reading(
         &self,
         open: &mut CollectorStream,
         background: &mut BackgroundTasks,
@@ -268,41 +261,6 @@ impl CollectorLink {
             let not_before = background.last_read + BETWEEN_READS;
             background.reading = Some(self.shared.read(from, not_before));
         }
-        if open.welcomed.is_some() && background.next_check <= Instant::now() {
-            background.next_check = Instant::now() + RENEWAL_CHECK_INTERVAL;
-            let is_due = self.renewal.is_due(&open.enrolled, Timestamp::now());
-            if is_due && background.renewing.is_empty() {
-                let (channel, enrolled) = (open.channel.clone(), Arc::clone(&open.enrolled));
-                let shown = open.shown.clone();
-                let renewal =
-                    async move { renew(channel, &enrolled, &shown, Timestamp::now()).await };
-                background.renewing.spawn(renewal);
-            }
-            self.invite(open, background);
-        }
-    }
-
-    /// Renews the join file if that is due.
-    fn invite(&self, open: &CollectorStream, background: &mut BackgroundTasks) {
-        let Some((corosync, nodelist)) = background
-            .invited
-            .due(&self.shared.latest_facts, Instant::now())
-        else {
-            return;
-        };
-        let (shared, channel) = (self.shared.clone(), open.channel.clone());
-        let (enrolled, shown) = (Arc::clone(&open.enrolled), open.shown.clone());
-        background.tasks.spawn(async move {
-            let (host, now) = (shared.host(), Timestamp::now());
-            let for_ca = Arc::clone(&enrolled);
-            let ca = spawn_blocking(move || for_ca.ca_of(&shown)).await;
-            // If the collector's CA cannot be determined, use `None`, which does not trigger a
-            // renewal.
-            let ca = ca.ok().and_then(Result::ok).flatten();
-            let of = (&corosync, nodelist.as_slice());
-            let renewed = renew_join_file(host, channel, &enrolled, of, ca, now).await;
-            shared.note_failure(renewed.err());
-        });
     }
 
     fn handle_message(
@@ -330,23 +288,9 @@ impl CollectorLink {
                     let _ = answer.send(found).await;
                 });
             }
-            Some(Effect::Trust(new)) => background.trusting.begin(new, open),
             Some(effect) => self.effect(open, effect, address),
         }
         Ok(())
-    }
-
-    fn renewed(&mut self, renewed: Result<NodeEnrolment, ExchangeError>, open: &CollectorStream) {
-        match renewed {
-            Ok(_) => {
-                self.renewal.succeeded();
-                self.shared.recheck.notify_one();
-            }
-            Err(error) => {
-                self.renewal.failed(&open.enrolled, Timestamp::now());
-                self.shared.note(&error);
-            }
-        }
     }
 
     /// Performs an action that the session requested. Disk writes run on blocking threads.
@@ -376,7 +320,7 @@ impl CollectorLink {
                 self.shared.note_dropped(open.session.dropped());
                 self.shared.acknowledge(up_to);
             }
-            Effect::Trust(_) | Effect::Probe(_) => {}
+            Effect::Probe(_) => {}
         }
     }
 }
@@ -384,17 +328,12 @@ impl CollectorLink {
 type Reading = JoinHandle<Result<Vec<SpoolItem>, SpoolError>>;
 
 /// The stream's background work, which ends with the stream.
-pub(super) struct BackgroundTasks {
+struct BackgroundTasks {
     reading: Option<Reading>,
     last_read: Instant,
-    /// The time of the next certificate check.
-    pub(super) next_check: Instant,
-    /// Tasks that answer probes or renew the join file.
+    /// Tasks that answer probes.
     tasks: JoinSet<()>,
-    invited: JoinFileWatch,
     answer: mpsc::Sender<v1::ProbeAnswer>,
-    renewing: JoinSet<Result<NodeEnrolment, ExchangeError>>,
-    trusting: TrustUpdates,
 }
 
 impl BackgroundTasks {
@@ -402,26 +341,19 @@ impl BackgroundTasks {
         Self {
             reading: None,
             last_read: now,
-            next_check: now,
             tasks: JoinSet::new(),
-            invited: JoinFileWatch::default(),
             answer,
-            renewing: JoinSet::new(),
-            trusting: TrustUpdates::default(),
         }
     }
 }
 
 /// An open gRPC stream to the collector, with its protocol state.
-pub(super) struct CollectorStream {
-    pub(super) session: Session,
+struct CollectorStream {
+    session: Session,
     since: Instant,
     outgoing: mpsc::Sender<v1::AgentMessage>,
     incoming: Streaming<v1::CollectorMessage>,
-    channel: Channel,
-    /// The collector's certificate on this connection.
-    pub(super) shown: PeerCertificates,
-    pub(super) enrolled: Arc<NodeEnrolment>,
+    enrolled: Arc<NodeEnrolment>,
     welcomed: Option<Instant>,
     /// The value of the `LatestFacts` update counter when readings were last fetched from it.
     seen: u64,

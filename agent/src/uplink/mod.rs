@@ -5,7 +5,6 @@ mod backoff;
 mod context;
 mod delta_encoder;
 mod event_queue;
-mod join_file_watch;
 mod link;
 mod outage_mail;
 mod outage_votes;
@@ -13,7 +12,6 @@ mod session;
 mod supervisor;
 #[cfg(test)]
 mod tests;
-mod trust_updates;
 mod who_decides;
 
 use std::path::PathBuf;

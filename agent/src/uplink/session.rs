@@ -68,8 +68,6 @@ pub enum Effect {
     Kept { up_to: u64 },
     /// The collector sent a probe. Pass the answer to [`Session::answer`].
     Probe(v1::Probe),
-    /// The CAs to trust from now on. Confirm the stored ones with [`Session::trust_kept`].
-    Trust(v1::NewTrust),
 }
 
 #[derive(Debug)]
@@ -94,8 +92,6 @@ pub struct Session {
     heartbeats: Heartbeats,
     answers: VecDeque<v1::ProbeAnswer>,
     open_probes: usize,
-    /// The fingerprints of the trusted CAs, waiting to be confirmed to the collector.
-    trust_kept: Option<Vec<Vec<u8>>>,
     dropped_announcements: u64,
     last_received: Duration,
     /// How long the collector may be silent before the stream ends, if the collector set such a
@@ -136,7 +132,6 @@ impl Session {
             },
             answers: VecDeque::new(),
             open_probes: 0,
-            trust_kept: None,
             dropped_announcements: 0,
             last_received: now.monotonic,
             silence: None,
@@ -189,11 +184,6 @@ impl Session {
         self.answers.push_back(answer);
     }
 
-    /// Queues the confirmation that these CAs are trusted and stored on disk.
-    pub fn trust_kept(&mut self, fingerprints: Vec<Vec<u8>>) {
-        self.trust_kept = Some(fingerprints);
-    }
-
     /// Handles a message from the collector. Unknown messages come from a newer version and are
     /// ignored.
     pub fn take(
@@ -219,7 +209,6 @@ impl Session {
                 Ok(None)
             }
             FromCollector::Probe(probe) => Ok(self.handle_probe(probe)),
-            FromCollector::NewTrust(new) => Ok(Some(Effect::Trust(new))),
         }
     }
 
@@ -317,7 +306,6 @@ impl Session {
                 self.is_report_due(now)
                     || now.monotonic >= self.heartbeats.due
                     || !self.answers.is_empty()
-                    || self.trust_kept.is_some()
                     || (self.revision > 0 && self.encoder.is_wanted(now.monotonic))
                     || self.outbox.has_batch()
             }
@@ -361,9 +349,6 @@ impl Session {
         }
         if now.monotonic >= self.heartbeats.due {
             return Some(Message::Heartbeat(self.heartbeat(now)));
-        }
-        if let Some(trust) = self.trust_kept.take() {
-            return Some(Message::TrustKept(v1::TrustKept { trust }));
         }
         if self.revision > 0 && self.encoder.is_wanted(now.monotonic) {
             let only_measures = !self.encoder.has_news();

@@ -5,7 +5,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use expect_test::expect;
-use facts::identity::ClusterId;
 use facts::lldp::Neighbour;
 use facts::reading::Reading;
 use facts::report::Fact;
@@ -24,9 +23,8 @@ use crate::host::{Host, Timeouts};
 use crate::identity::enrolled::NodeEnrolment;
 use crate::identity::enrolment_client::Invitation;
 use crate::identity::join::{JoinOutcome, join};
-use crate::identity::join_file::{self, JoinFile};
 use crate::identity::membership::{self, ClusterMembership};
-use crate::identity::testing::{Asked, FakeCollector, node, node_of};
+use crate::identity::testing::{FakeCollector, node};
 use crate::source::pve_version::CounterChecks;
 use crate::spool::{MIN_MAX_BYTES, NewRecord, RecordKind, Spool};
 use crate::testing::wait_until_async;
@@ -60,10 +58,6 @@ impl UplinkFixture {
     }
 
     async fn join(&self) -> NodeEnrolment {
-        self.join_at(Timestamp::now(), false).await
-    }
-
-    async fn join_at(&self, now: Timestamp, replace: bool) -> NodeEnrolment {
         let host = Host::live_below(self.root.path(), &Timeouts::new(Timeouts::FOR_REPORT));
         let claim = membership::NodeClaim::default();
         let member = ClusterMembership::read(&host, self.state_dir(), &claim).unwrap();
@@ -71,7 +65,7 @@ impl UplinkFixture {
             address: self.collector.address(),
             token: self.collector.token(),
         };
-        match join(&host, self.state_dir(), &member, &invitation, replace, now).await {
+        match join(self.state_dir(), &member, &invitation, false).await {
             Ok(JoinOutcome::Now(enrolled)) => enrolled,
             other => panic!("{other:?}"),
         }
@@ -269,70 +263,16 @@ async fn protocol_error_ends_stream_and_is_reported() {
 }
 
 #[tokio::test]
-async fn agent_reconnects_after_renewing_its_certificate() {
+async fn agent_reconnects_after_joining_again() {
     let mut fixture = UplinkFixture::start().await;
-    let day = jiff::SignedDuration::from_hours(24);
-    fixture
-        .collector
-        .answers(|answers| answers.certificate_life = (-day * 29, day));
-    let old = fixture.join().await;
-    fixture
-        .collector
-        .answers(|answers| answers.certificate_life = (-day, day * 29));
-    let _uplink = fixture.begin();
+    fixture.join().await;
+    let uplink = fixture.begin();
     let _first = fixture.stream(0).await;
-    let _second = fixture.stream(0).await;
-    assert_eq!(fixture.collector.asked(|asked| asked.renewed), 1);
-    let new = NodeEnrolment::load(fixture.state_dir()).unwrap().unwrap();
-    assert!(new.not_after() > old.not_after());
-}
 
-#[tokio::test]
-async fn rejoins_by_invitation_after_certificate_expires() {
-    let mut fixture = UplinkFixture::start().await;
-    let living = fixture.join().await;
-    let host = Host::live_below(fixture.root.path(), &Timeouts::new(Timeouts::FOR_REPORT));
-    let own = [living.node.clone()];
-    let standing = join_file::ask(&living, &own, Timestamp::now()).await;
-    join_file::put(&host, &living.cluster, standing.unwrap()).unwrap();
-    let hour = jiff::SignedDuration::from_hours(1);
-    fixture
-        .collector
-        .answers(|answers| answers.certificate_life = (-hour * 720, -hour));
-    let ended = fixture.join_at(Timestamp::now() - hour * 2, true).await;
-    assert!(ended.not_after() < Timestamp::now());
-    fixture
-        .collector
-        .answers(|answers| answers.certificate_life = (-hour, hour * 720));
-    let _uplink = fixture.begin();
+    fixture.collector = FakeCollector::start().await;
+    fixture.join().await;
+    uplink.shared.recheck.notify_one();
     fixture.stream(0).await;
-    let stored = NodeEnrolment::load(fixture.state_dir()).unwrap().unwrap();
-    assert!(stored.not_after() > Timestamp::now());
-}
-
-#[tokio::test]
-async fn rejoins_by_invitation_in_another_cluster() {
-    let mut fixture = UplinkFixture::start().await;
-    let before = fixture.join().await;
-    let host = Host::live_below(fixture.root.path(), &Timeouts::new(Timeouts::FOR_REPORT));
-    let own = [before.node.clone()];
-    let standing = join_file::ask(&before, &own, Timestamp::now()).await;
-    let other = "aaaaaaaa-6a36-4d0a-9f3c-0c6f7f1e2d3c";
-    node_of(other, fixture.root.path(), "pve-01\n");
-    let cluster = ClusterId::new(other).unwrap();
-    join_file::put(&host, &cluster, standing.unwrap()).unwrap();
-    let _uplink = fixture.begin();
-    while NodeEnrolment::load(fixture.state_dir())
-        .unwrap()
-        .unwrap()
-        .cluster
-        != cluster
-    {
-        fixture.stream(0).await;
-    }
-    // The enrolment request includes proof of the node's previous certificate.
-    let former = |asked: &Asked| asked.enrol.last().unwrap().former.is_some();
-    assert!(fixture.collector.asked(former));
 }
 
 #[tokio::test]
@@ -375,103 +315,6 @@ async fn damaged_enrolment_is_reported() {
     expect!["DIR/collector.json is damaged: join again with `quorate-agent join ... --replace`, or remove the enrolment with `quorate-agent leave`: EOF while parsing an object at line 1 column 1"].assert_eq(&why.replace(damaged.to_str().unwrap(), "DIR"));
 }
 
-#[tokio::test]
-async fn invitation_is_renewed_when_its_nodelist_is_outdated() {
-    let mut fixture = UplinkFixture::start().await;
-    let enrolled = fixture.join().await;
-    let root = fixture.root.path().to_owned();
-    let host = || Host::live_below(&root, &Timeouts::new(Timeouts::FOR_REPORT));
-    let alone = [enrolled.node.clone()];
-    let standing = join_file::ask(&enrolled, &alone, Timestamp::now()).await;
-    join_file::put(&host(), &enrolled.cluster, standing.unwrap()).unwrap();
-    let before = JoinFile::read(&host()).unwrap().unwrap();
-    join_file_watch::tests::lowest_of_two(&fixture.latest_facts);
-    let _uplink = fixture.begin();
-    let mut stream = fixture.stream(0).await;
-    while JoinFile::read(&host()).unwrap().unwrap() == before {
-        stream.next().await;
-    }
-    let asked = fixture
-        .collector
-        .asked(|asked| asked.cluster_token[1].nodelist.clone());
-    assert_eq!(asked, ["a", "b"]);
-}
-
-/// New CAs are stored before they are confirmed. A set that would lock out the collector is not
-/// stored.
-#[tokio::test]
-async fn stores_and_confirms_only_valid_trust_updates() {
-    let mut fixture = UplinkFixture::start().await;
-    fixture.join().await;
-    let other = FakeCollector::start().await;
-    let (own, new) = (fixture.collector.ca(), other.ca());
-    let print = |ca: &[u8]| proto::token::fingerprint(ca).to_vec();
-    let send_trust = |trust: Vec<Vec<u8>>| {
-        let signs = print(&own);
-        FromCollector::NewTrust(v1::NewTrust { trust, signs })
-    };
-    let state = fixture.state_dir().to_owned();
-    let kept = || NodeEnrolment::load(&state).unwrap().unwrap().trust();
-    let uplink = fixture.begin();
-    let mut stream = fixture.stream(0).await;
-    for bad in [vec![], vec![new.clone()], vec![b"nonsense".to_vec()]] {
-        stream.send_message(send_trust(bad)).await;
-    }
-    stream
-        .send_message(send_trust(vec![own.clone(), new.clone()]))
-        .await;
-    let confirmed = stream.wait(|message| match message {
-        Message::TrustKept(kept) => Some(kept.trust),
-        _ => None,
-    });
-    assert_eq!(
-        confirmed.await,
-        [print(&own), print(&new)],
-        "the first word"
-    );
-    assert_eq!(kept(), [print(&own), print(&new)], "on the disk");
-    stream.send_message(send_trust(vec![new.clone()])).await;
-    let json = async |what: &str| {
-        wait_until_async(|| uplink.to_json().contains(what)).await;
-    };
-    json(&crate::identity::enrolled::EnrolledError::OtherTrust.to_string()).await;
-    assert_eq!(kept(), [print(&own), print(&new)]);
-    // The change goes out with the next `Hello`; the open stream continues.
-    stream.send_message(send_trust(vec![own.clone()])).await;
-    let confirmed = stream.wait(|message| match message {
-        Message::TrustKept(kept) => Some(kept.trust),
-        _ => None,
-    });
-    assert_eq!(confirmed.await, [print(&own)]);
-    assert_eq!(kept(), [print(&own)]);
-}
-
-#[tokio::test]
-async fn trust_updates_are_rate_limited() {
-    let mut fixture = UplinkFixture::start().await;
-    fixture.join().await;
-    let other = FakeCollector::start().await;
-    let (own, new) = (fixture.collector.ca(), other.ca());
-    let signs = proto::token::fingerprint(&own).to_vec();
-    let _uplink = fixture.begin();
-    let mut stream = fixture.stream(0).await;
-    let mut written = 0;
-    let flood = async {
-        for turn in 0.. {
-            let mut trust = vec![own.clone()];
-            trust.extend((turn % 2 == 0).then(|| new.clone()));
-            let signs = signs.clone();
-            stream
-                .send_message(FromCollector::NewTrust(v1::NewTrust { trust, signs }))
-                .await;
-            let received = timeout(Duration::from_millis(5), stream.next()).await;
-            written += u32::from(matches!(received, Ok(Message::TrustKept(_))));
-        }
-    };
-    let _ = timeout(Duration::from_secs(2), flood).await;
-    assert!((1..=6).contains(&written), "{written} times in 2 s");
-}
-
 /// A different collector, with a CA of its own, listens at the configured address. The agent must
 /// not open a stream to it.
 #[tokio::test]
@@ -488,5 +331,6 @@ async fn rejects_collector_with_untrusted_ca() {
     let opened = timeout(Duration::from_millis(200), untrusted.stream()).await;
     assert!(opened.is_err(), "it was spoken to");
     let now = NodeEnrolment::load(fixture.state_dir()).unwrap().unwrap();
-    assert_eq!(now.trust(), enrolled.trust());
+    assert!(!now.trusts(untrusted.token().ca()));
+    assert!(uplink.to_json().contains("quorate install"));
 }

@@ -19,6 +19,8 @@ pub(crate) const ENROLMENT: &str = "/var/lib/quorate/agent/enrolment/current/col
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct Enrolment {
     pub(crate) cluster: String,
+    /// The SHA-256 of the node's certificate.
+    pub(crate) certificate: String,
     authority: Authority,
 }
 
@@ -76,7 +78,7 @@ mod tests {
 
     #[test]
     fn root_on_a_node_never_asks_the_collector_of_another_cluster() {
-        let enrolment = r#"{"cluster": "c", "authority": {"collector": "own", "epoch": 1}}"#;
+        let enrolment = r#"{"cluster": "c", "certificate": "1", "authority": {"collector": "own", "epoch": 1}}"#;
         let enrolment: Enrolment = serde_json::from_str(enrolment).unwrap();
         for has_agent in [true, false] {
             assert!(applies("own", Some(&enrolment), has_agent));

@@ -1,7 +1,7 @@
 //! `quorate install`: installs a collector and the agents of a whole cluster, and joins them.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -26,13 +26,13 @@ const SETTLE: Duration = Duration::from_secs(3);
 ///
 /// Run it as root on a node. It shows its plan and asks once. Then it sets up the collector, and installs and
 /// joins one node after the other over the cluster's ssh. It stops at the first failure; run it again to
-/// continue, or to add new nodes. It upgrades nothing.
+/// continue, or to join nodes that are new, reinstalled or revoked. It upgrades nothing.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   quorate install --collector quorate.example --dry-run
   quorate install --collector pi@192.0.2.10 --config collector.toml
-  quorate install --collector pve-01 --heartbeat-url https://hc.example/ping/1
+  quorate install --collector pve-01 --heartbeat-url-file heartbeat.txt
 
 Exit codes:
    0  installed, and a test alert was delivered; or a dry run
@@ -54,20 +54,24 @@ pub(crate) struct Args {
     /// Use FILE as the collector's collector.toml, for example to name receivers of alerts
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// An outside dead man's switch, which the collector calls every minute while it can send alerts
-    #[arg(long, value_name = "URL", value_parser = url)]
-    heartbeat_url: Option<String>,
+    /// A file with the secret URL of an outside dead man's switch, which the collector calls every minute while it
+    /// can send alerts
+    #[arg(long, value_name = "FILE")]
+    heartbeat_url_file: Option<PathBuf>,
     #[command(flatten)]
     run: RunArgs,
 }
 
-fn url(text: &str) -> Result<String, &'static str> {
-    let has_scheme = text.starts_with("https://") || text.starts_with("http://");
-    if has_scheme && !text.contains(char::is_whitespace) {
-        Ok(text.to_owned())
-    } else {
-        Err("expected a URL that starts with https:// or http://")
+fn read_url(path: &Path) -> Result<String, SetupError> {
+    let text = String::from_utf8(read(path)?).unwrap_or_default();
+    let url = text.trim();
+    let has_scheme = url.starts_with("https://") || url.starts_with("http://");
+    if !has_scheme || url.contains(char::is_whitespace) {
+        return Err(SetupError::BadUrl {
+            path: path.to_owned(),
+        });
     }
+    Ok(url.to_owned())
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
@@ -78,7 +82,11 @@ fn install(args: &Args) -> Result<ExitCode, SetupError> {
     let source = Source::find(args.packages.as_deref())?;
     let settings = CollectorSettings {
         config: args.config.as_deref().map(read).transpose()?,
-        heartbeat_url: args.heartbeat_url.clone(),
+        heartbeat_url: args
+            .heartbeat_url_file
+            .as_deref()
+            .map(read_url)
+            .transpose()?,
     };
     let address = args.address.as_deref();
     let site = Site::examine(Some(&args.collector), address, &args.run.skip)?;

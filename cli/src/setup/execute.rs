@@ -13,18 +13,14 @@ use proto::v1;
 use serde::Deserialize;
 
 use super::machine::{Machine, SetupError};
-use super::plan::{Action, CollectorSettings, Plan};
-use super::site::{INVITATIONS, Site};
+use super::plan::{Action, CollectorSettings, NameState, Plan};
+use super::site::{SHARED_DIR, Site};
 use super::source::{SOURCES, read};
 use crate::client::Client;
 use crate::{exit, terminal};
 
 const APT: &str = include_str!("apt.sh");
-/// The timer is stopped so that it does not join the node at the same time.
-const JOIN: &str = r#"systemctl stop quorate-agent-join.timer quorate-agent-join.service
-quorate-agent join "$@" --token -
-systemctl start quorate-agent.service"#;
-const REMOVE_INVITATION: &str =
+const REMOVE_SHARED_DIR: &str =
     r#"rm -rf "$1" || { echo 'Changing /etc/pve needs quorum.' >&2; exit 1; }"#;
 /// Includes two minutes for apt's lock, and copying to a slow machine.
 const APT_TIMEOUT: Duration = Duration::from_secs(15 * 60);
@@ -49,7 +45,7 @@ pub(crate) struct RunArgs {
 }
 
 /// The output of `quorate-collector token create --json`.
-#[derive(Clone, Deserialize)]
+#[derive(Deserialize)]
 struct Token {
     id: String,
     token: String,
@@ -59,9 +55,9 @@ struct Token {
 /// Executes one plan.
 pub(crate) struct Executor<'a> {
     site: &'a Site,
-    /// Made for the first join.
-    token: Option<Token>,
-    /// Known once a node has joined. Without Proxmox VE, the other nodes must be told.
+    /// The ids of the tokens that were made, one for each join.
+    tokens: Vec<String>,
+    /// The cluster's id. Without Proxmox VE, it is known once a node has joined.
     cluster: Option<String>,
 }
 
@@ -69,7 +65,7 @@ impl<'a> Executor<'a> {
     pub(crate) fn new(site: &'a Site) -> Self {
         Self {
             site,
-            token: None,
+            tokens: Vec::new(),
             cluster: site.cluster().map(str::to_owned),
         }
     }
@@ -84,6 +80,13 @@ impl<'a> Executor<'a> {
         if !(args.yes || is_shown && terminal::confirm("Go ahead?")) {
             return Err(SetupError::Declined);
         }
+
+        let done = self.execute_all(plan);
+        self.revoke_tokens();
+        done.map(|()| true)
+    }
+
+    fn execute_all(&mut self, plan: &Plan<'_>) -> Result<(), SetupError> {
         for (host, actions) in &plan.stages {
             for action in actions {
                 say(&format!("{}: {action}", host.name()));
@@ -95,12 +98,17 @@ impl<'a> Executor<'a> {
                 })?;
             }
         }
-        if let (Some(token), Some(collector)) = (&self.token, self.site.collector_machine()) {
-            // Otherwise it expires within the hour.
-            let revoke = r#"quorate-collector token revoke -- "$1""#;
-            let _ = collector.run(revoke, &[&token.id]);
+        Ok(())
+    }
+
+    /// Closes the collector's port for joining. A token that cannot be revoked expires in ten minutes.
+    fn revoke_tokens(&self) {
+        let Some(collector) = self.site.collector_machine() else {
+            return;
+        };
+        for id in &self.tokens {
+            let _ = collector.run(r#"quorate-collector token revoke -- "$1""#, &[id]);
         }
-        Ok(true)
     }
 
     fn execute(&mut self, machine: &Machine, action: &Action) -> Result<(), SetupError> {
@@ -116,55 +124,58 @@ impl<'a> Executor<'a> {
                 machine.run(r#"quorate-collector init --address="$1""#, &[address])
             }
             Action::Start => machine.run("systemctl start quorate-collector.service", &[]),
-            Action::Join { .. } => {
-                self.join(machine, &[])?;
-                self.cluster = Some(wait_for_report(&machine.name)?);
-                return Ok(());
+            Action::Join(name) => {
+                self.join(machine, *name)?;
+                return self.check_agent(machine);
             }
-            Action::Invite => self.join(machine, &["--cluster"]),
+            Action::CheckAgent => return self.check_agent(machine),
             Action::Stop => machine.run("systemctl stop quorate-collector.service", &[]),
             Action::StopAgent => machine.run("systemctl stop quorate-agent.service", &[]),
-            Action::RemoveInvitation => machine.run(REMOVE_INVITATION, &[INVITATIONS]),
+            Action::RemoveSharedDir => machine.run(REMOVE_SHARED_DIR, &[SHARED_DIR]),
             Action::RemoveRepository => machine.run(r#"rm -f "$1""#, &[SOURCES]),
             Action::Purge(packages) => apt(machine, &["purge"], packages),
         };
         done.map(drop)
     }
 
-    /// Runs `quorate-agent join`, which leaves an enrolled node as it is.
-    fn join(&mut self, node: &Machine, more: &[&str]) -> Result<String, SetupError> {
-        let Token { token, address, .. } = self.token()?;
-        let mut args = vec![address.as_str(), "--node", node.name.as_str()];
+    fn check_agent(&mut self, node: &Machine) -> Result<(), SetupError> {
+        node.run("systemctl start quorate-agent.service", &[])?;
+        self.cluster = Some(wait_for_report(&node.name)?);
+        Ok(())
+    }
+
+    fn join(&mut self, node: &Machine, name: NameState) -> Result<String, SetupError> {
+        let Token { token, address, .. } = self.token(&node.name, name)?;
+        let mut args = vec!["--node", node.name.as_str()];
         if let Some(cluster) = &self.cluster {
             args.extend(["--cluster-id", cluster.as_str()]);
         }
-        args.extend(more);
-        let joined = node.run_with(JOIN, &args, format!("{token}\n").as_bytes(), None);
-        // A node's key depends on the token, and the next run has another token.
-        joined.map_err(|error| SetupError::Join {
-            why: Box::new(error),
-            command: terminal::foreign(&format!(
-                "quorate-agent join {} --token {token}",
-                args.join(" ")
-            )),
-        })
+        args.extend(["--", address.as_str()]);
+
+        let join = r#"quorate-agent join --replace "$@""#;
+        node.run_with(join, &args, format!("{token}\n").as_bytes(), None)
     }
 
-    fn token(&mut self) -> Result<Token, SetupError> {
-        if let Some(token) = &self.token {
-            return Ok(token.clone());
+    /// Makes a token for this one join, and waits until the collector's port is open.
+    fn token(&mut self, node: &str, name: NameState) -> Result<Token, SetupError> {
+        let mut args = match name {
+            NameState::Free => vec!["--uses", "1"],
+            NameState::Taken | NameState::Revoked => vec!["--replace", node],
+        };
+        if let Some(cluster) = &self.cluster {
+            args.extend(["--cluster", cluster.as_str()]);
         }
+
         let collector = self.site.collector_machine();
         let collector = collector.ok_or(SetupError::NoCollector)?;
-        let create = r#"quorate-collector token create --json --for 1h --uses "$1""#;
-        // One use stays, because the port closes when no token is left.
-        let uses = (self.site.nodes.len() + 1).to_string();
-        let token: Token = collector.json(create, &[&uses])?;
+        let create = r#"quorate-collector token create --json --for 10m "$@""#;
+        let token: Token = collector.json(create, &args)?;
+        self.tokens.push(token.id.clone());
+
         retry(PORT_TIMEOUT, || connect(&token.address)).map_err(|source| {
             let address = terminal::foreign(&token.address);
             SetupError::PortClosed { address, source }
         })?;
-        self.token = Some(token.clone());
         Ok(token)
     }
 }

@@ -77,13 +77,8 @@ pub(crate) enum SetupError {
         "cannot connect to {address}. Open the TCP ports 7460 and 7461 of the collector. If the address is wrong, set `addresses` in its collector.toml and restart it"
     )]
     PortClosed { address: String, source: io::Error },
-    #[error(
-        "{why}\nTo try this join again with the same key, as an approval needs, run there within an hour:\n  {command}"
-    )]
-    Join {
-        why: Box<SetupError>,
-        command: String,
-    },
+    #[error("{} must hold one URL that starts with https:// or http://", path.display())]
+    BadUrl { path: PathBuf },
     #[error(
         "the agent does not report ({why}). Check that it reaches TCP port 7460 of the collector, and see `journalctl -u quorate-agent` there"
     )]

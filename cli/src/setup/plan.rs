@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use facts::name_list::listed;
 
 use super::machine::SetupError;
-use super::site::{CollectorPlace, Host, Site};
+use super::site::{CollectorPlace, Host, SHARED_DIR, Site};
 use super::source::Source;
 use crate::terminal;
 
@@ -33,15 +33,21 @@ pub(super) enum Action {
         address: String,
     },
     Start,
-    Join {
-        is_enrolled: bool,
-    },
-    Invite,
+    Join(NameState),
+    CheckAgent,
     Stop,
     StopAgent,
-    RemoveInvitation,
+    RemoveSharedDir,
     RemoveRepository,
     Purge(Vec<&'static str>),
+}
+
+/// The state of a joining node's name at the collector.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum NameState {
+    Free,
+    Taken,
+    Revoked,
 }
 
 impl fmt::Display for Action {
@@ -55,12 +61,15 @@ impl fmt::Display for Action {
             Self::Configure(_) => f.write_str("replace collector.toml"),
             Self::SetUp { address } => write!(f, "set up a collector at {address}"),
             Self::Start => f.write_str("start the collector"),
-            Self::Join { is_enrolled: false } => f.write_str("join the collector"),
-            Self::Join { is_enrolled: true } => f.write_str("check that the agent reports"),
-            Self::Invite => f.write_str("invite future nodes through /etc/pve"),
+            Self::Join(NameState::Free) => f.write_str("join the collector"),
+            Self::Join(NameState::Taken) => f.write_str("join the collector again, with a new key"),
+            Self::Join(NameState::Revoked) => {
+                f.write_str("join the collector again, although this node was REVOKED")
+            }
+            Self::CheckAgent => f.write_str("check that the agent reports"),
             Self::Stop => f.write_str("stop the collector"),
             Self::StopAgent => f.write_str("stop the agent"),
-            Self::RemoveInvitation => f.write_str("remove the invitation from /etc/pve"),
+            Self::RemoveSharedDir => write!(f, "remove {SHARED_DIR}"),
             Self::RemoveRepository => f.write_str("remove Quorate's apt repository"),
             Self::Purge(packages) => write!(f, "purge {}", packages.join(", ")),
         }
@@ -103,13 +112,8 @@ impl<'a> Plan<'a> {
             } else {
                 packages(node, &[AGENT, CLI], source)?
             };
-            let is_enrolled = node.survey.enrolment.is_some();
-            actions.push(Action::Join { is_enrolled });
+            actions.push(join_or_check(site, node));
             plan.add(node, actions);
-        }
-        // Last, so that no node joins through the invitation while it is being joined.
-        if let Some(own) = site.nodes.first().filter(|own| own.survey.is_proxmox) {
-            plan.add(own, vec![Action::Invite]);
         }
         plan.notes = install_notes(site, source, settings);
         Ok(plan)
@@ -141,8 +145,8 @@ impl<'a> Plan<'a> {
             plan.add(host, removal(host, true, false));
         }
         let mut actions = removal(own, site.is_collector(own), true);
-        if own.survey.has_invitation {
-            actions.insert(0, Action::RemoveInvitation);
+        if own.survey.has_shared_dir {
+            actions.insert(0, Action::RemoveSharedDir);
         }
         plan.add(own, actions);
         plan.notes = uninstall_notes(site);
@@ -180,6 +184,33 @@ impl<'a> Plan<'a> {
     }
 }
 
+/// A node joins unless it has the certificate that the collector accepts. That covers a new or
+/// reinstalled node, a revoked one, a new CA and a restored collector.
+fn join_or_check(site: &Site, node: &Host) -> Action {
+    let own = node
+        .survey
+        .enrolment
+        .as_ref()
+        .map(|enrolment| &enrolment.certificate);
+    let is_list_missing = site.collector().is_some_and(|host| {
+        host.survey.is_collector_set_up && host.survey.collector_nodes.is_none()
+    });
+
+    match site.known(node) {
+        Some(known) if own.is_some() && own == known.certificate.as_ref() => Action::CheckAgent,
+        Some(known) if known.standing == "revoked" => Action::Join(NameState::Revoked),
+        Some(_) => Action::Join(NameState::Taken),
+        None if own.is_some() && is_list_missing => Action::CheckAgent,
+        None => Action::Join(NameState::Free),
+    }
+}
+
+/// Whether the node is enrolled in another cluster than the one that it is in now.
+fn has_moved(site: &Site, node: &Host) -> bool {
+    let enrolment = node.survey.enrolment.as_ref();
+    enrolment.is_some_and(|enrolment| Some(enrolment.cluster.as_str()) != site.cluster())
+}
+
 /// Refuses a collector that the nodes cannot find, or that is not the one they already have.
 fn check_collector(site: &Site, collector: &Host) -> Result<(), SetupError> {
     let survey = &collector.survey;
@@ -190,7 +221,7 @@ fn check_collector(site: &Site, collector: &Host) -> Result<(), SetupError> {
     };
     let is_foreign = |node: &Host| {
         let enrolment = node.survey.enrolment.as_ref();
-        enrolment.is_some_and(|enrolment| lacks(&enrolment.cluster))
+        enrolment.is_some_and(|enrolment| lacks(&enrolment.cluster)) && !has_moved(site, node)
     };
     if let Some(nodes) = nodes_with(site, is_foreign) {
         let collector = collector.name().to_owned();
@@ -214,9 +245,7 @@ fn check_clusters(site: &Site, host: &Host) -> Result<(), SetupError> {
         }
         return Ok(());
     };
-    // An earlier uninstall can have removed all enrolments.
-    let ca_uuid = || site.nodes.first()?.survey.ca_uuid.as_deref();
-    let own = site.cluster().or_else(ca_uuid);
+    let own = site.cluster();
     let mut clusters = known.iter().map(|node| &node.cluster);
     match clusters.find(|cluster| Some(cluster.id.as_str()) != own) {
         Some(other) => {
@@ -292,7 +321,7 @@ fn install_notes(site: &Site, source: &Source, settings: &CollectorSettings) -> 
     notes.extend(limit.map(|limit| match settings.heartbeat_url {
         Some(_) => format!("{limit} Your heartbeat service will tell you when the collector stops."),
         None => format!(
-            "{limit} To hear when the collector stops, add --heartbeat-url with the URL of an outside dead man's switch, \
+            "{limit} To hear when the collector stops, add --heartbeat-url-file with the URL of an outside dead man's switch, \
              such as Healthchecks or Uptime Kuma."
         ),
     }));
@@ -303,6 +332,12 @@ fn install_notes(site: &Site, source: &Source, settings: &CollectorSettings) -> 
              node on every port. To add it at any time: `apt install lldpd`."
         )
     }));
+    if let Some(nodes) = nodes_with(site, |node| has_moved(site, node)) {
+        notes.push(format!(
+            "The agent on {nodes} reported for another cluster until now. Remove it from that one with \
+             `quorate-collector node revoke NODE --cluster CLUSTER`."
+));
+    }
     if !site.skipped.is_empty() {
         let nodes = listed(&site.skipped);
         notes.push(format!("Skipped: {nodes}. Run this command again later."));
@@ -318,7 +353,7 @@ fn uninstall_notes(site: &Site) -> Vec<String> {
              `quorate-collector backup FILE` on {}.",
             host.name()
         )),
-        None if site.cluster().is_some() => notes.push(
+        None if site.nodes.iter().any(|node| node.survey.enrolment.is_some()) => notes.push(
             "The collector stays, and will report these nodes as silent until you run `quorate-collector node revoke \
              NODE` there. To remove it too, add --collector HOST."
                 .to_owned(),

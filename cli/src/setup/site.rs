@@ -11,8 +11,8 @@ use crate::client::collector_root::{ENROLMENT, Enrolment};
 use crate::client::own_node::is_root;
 use crate::ssh;
 
-/// The agents' directory in pmxcfs, with the invitation for new nodes.
-pub(super) const INVITATIONS: &str = "/etc/pve/priv/quorate";
+/// The agents' directory in pmxcfs, with their profiles for network tests.
+pub(super) const SHARED_DIR: &str = "/etc/pve/priv/quorate";
 
 /// The machine that `--collector` names.
 #[derive(Debug, Clone)]
@@ -50,8 +50,7 @@ pub(super) struct Survey {
     pub(super) present: Vec<String>,
     pub(super) enrolment: Option<Enrolment>,
     pub(super) has_repository: bool,
-    pub(super) has_invitation: bool,
-    pub(super) is_proxmox: bool,
+    pub(super) has_shared_dir: bool,
     /// The UUID of Proxmox VE's CA, which identifies the cluster also without an enrolment.
     pub(super) ca_uuid: Option<String>,
     pub(super) is_virtual: bool,
@@ -65,6 +64,10 @@ pub(super) struct Survey {
 #[derive(Debug, Deserialize)]
 pub(super) struct KnownNode {
     pub(super) cluster: KnownCluster,
+    pub(super) name: String,
+    pub(super) standing: String,
+    /// The SHA-256 of its valid certificate.
+    pub(super) certificate: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -82,7 +85,7 @@ pub(super) struct Host {
 
 impl Host {
     fn examine(machine: Machine, collector_name: &str) -> Result<Self, SetupError> {
-        let args = [ENROLMENT, SOURCES, INVITATIONS, collector_name];
+        let args = [ENROLMENT, SOURCES, SHARED_DIR, collector_name];
         match machine.json(include_str!("survey.sh"), &args) {
             Ok(survey) => Ok(Self { machine, survey }),
             Err(error) => Err(SetupError::Survey {
@@ -189,8 +192,20 @@ impl Site {
         self.collector().is_some_and(|it| std::ptr::eq(it, host))
     }
 
-    /// The cluster's id, if a node is enrolled.
+    /// What the collector knows about this node of this cluster.
+    pub(super) fn known(&self, node: &Host) -> Option<&KnownNode> {
+        let cluster = self.cluster()?;
+        let all = self.collector()?.survey.collector_nodes.as_ref()?;
+        all.iter()
+            .find(|known| known.cluster.id == cluster && known.name == node.name())
+    }
+
+    /// The cluster's id. Proxmox VE's CA comes first, because a node can be enrolled in its former cluster.
     pub(super) fn cluster(&self) -> Option<&str> {
+        if let Some(uuid) = &self.nodes.first()?.survey.ca_uuid {
+            return Some(uuid);
+        }
+
         let mut nodes = self.nodes.iter();
         let enrolment = nodes.find_map(|node| node.survey.enrolment.as_ref())?;
         Some(&enrolment.cluster)

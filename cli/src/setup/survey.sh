@@ -1,6 +1,6 @@
 # Prints what `quorate install` needs to know about this machine, as JSON. Changes nothing.
 #
-#   survey ENROLMENT SOURCES INVITATIONS [NAME-TO-RESOLVE]
+#   survey ENROLMENT SOURCES SHARED-DIR [NAME-TO-RESOLVE]
 # shellcheck shell=sh
 
 for program in apt-get dpkg-query systemctl; do
@@ -41,8 +41,7 @@ cat <<END
   "present": [${present#,}],
   "enrolment": $(cat "$1" 2>/dev/null || echo null),
   "has_repository": $(is test -e "$2"),
-  "has_invitation": $(is test -e "$3"),
-  "is_proxmox": $(is test -e $ca),
+  "has_shared_dir": $(is test -e "$3"),
   "ca_uuid": ${ca_uuid:-null},
   "is_virtual": $(is systemd-detect-virt),
   "resolves_collector": $(is resolves "${4:-}"),

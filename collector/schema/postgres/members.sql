@@ -2,4 +2,4 @@
 
 CREATE TABLE collector (id TEXT, format BIGINT);
 CREATE TABLE identity_change (number BIGINT PRIMARY KEY, body TEXT, mac BYTEA);
-CREATE TABLE pulse (member TEXT PRIMARY KEY, run BIGINT, counter BIGINT, ca_key BIGINT);
+CREATE TABLE pulse (member TEXT PRIMARY KEY, run BIGINT, counter BIGINT);

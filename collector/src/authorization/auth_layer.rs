@@ -12,7 +12,7 @@ use tonic::{Code, Status};
 use tower::{Layer, Service};
 
 use crate::authorization::peer::{Peer, Stranger};
-use crate::authorization::quota::{QuotaPermit, Quotas};
+use crate::authorization::quota::{PER_CERTIFICATE, Quota, QuotaPermit};
 use crate::authorization::refusal::{RefusalReason, Refusals};
 use crate::authorization::role;
 
@@ -20,7 +20,7 @@ use crate::authorization::role;
 #[derive(Debug, Clone)]
 pub(crate) struct AuthLayer {
     refusals: Arc<Refusals>,
-    pub(crate) quotas: Arc<Quotas>,
+    quota: Arc<Quota>,
     by_role: bool,
 }
 
@@ -29,7 +29,7 @@ impl AuthLayer {
     pub(crate) fn for_peers(refusals: Arc<Refusals>) -> Self {
         Self {
             refusals,
-            quotas: Arc::default(),
+            quota: Arc::new(Quota::new(PER_CERTIFICATE)),
             by_role: true,
         }
     }
@@ -38,7 +38,7 @@ impl AuthLayer {
     pub(crate) fn for_unauthenticated(refusals: Arc<Refusals>) -> Self {
         Self {
             refusals,
-            quotas: Arc::default(),
+            quota: Arc::new(Quota::new(PER_CERTIFICATE)),
             by_role: false,
         }
     }
@@ -56,16 +56,14 @@ impl AuthLayer {
             self.refusals
                 .refuse(RefusalReason::NotAllowed, peer.address, more);
         })?;
-        let turn = self.quotas.turn(&peer.identity, request.uri().path());
+        let turn = self.quota.turn(&peer.identity);
         let turn = turn.inspect_err(|status| {
             let more = format!("{}: {}", peer.identity, status.message());
             self.refusals
                 .refuse(RefusalReason::TooManyQuestions, peer.address, more);
         })?;
         request.extensions_mut().insert(asker);
-        if let Some(turn) = turn {
-            request.extensions_mut().insert(turn);
-        }
+        request.extensions_mut().insert(turn);
         Ok(())
     }
 }

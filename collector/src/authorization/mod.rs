@@ -3,7 +3,7 @@
 pub(crate) mod auth_layer;
 pub(crate) mod concurrency_limit;
 pub mod peer;
-pub mod quota;
+pub(crate) mod quota;
 pub(crate) mod rate_limit;
 pub mod refusal;
 pub mod role;

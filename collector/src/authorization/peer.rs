@@ -6,7 +6,6 @@
 use std::net::SocketAddr;
 
 use facts::identity::Identity;
-use proto::token::Fingerprint;
 use tonic::{Request, Status};
 
 /// A client with a valid certificate.
@@ -15,8 +14,6 @@ pub struct Peer {
     pub identity: Identity,
     /// The certificate's serial number in hex, as stored in identity.db.
     pub serial: String,
-    /// The fingerprint of the CA that signed the certificate.
-    pub ca: Fingerprint,
     pub address: SocketAddr,
 }
 

@@ -73,7 +73,6 @@ reasons! {
     Authority "authority" = "another collector decides for its cluster already",
     NotListed "not-listed" = "its node is not in the nodelist of its cluster",
     NoMemory "no-memory" = "the collector has no memory for one more node",
-    TooOften "too-often" = "it asks for certificates or tokens too often",
     TooManyFailures "too-many-failures" = "too many of its recent attempts failed",
     Unfinished "unfinished" = "its request timed out",
     /// The client left too many responses unread. See `crate::backlog`.

@@ -80,8 +80,6 @@ pub const MATRIX: &[Row] = &[
     ("quorate.v1.Alerts/Acknowledge", [No, No, OwnCluster, No]),
     ("quorate.v1.Fleet/Stream", [OwnNode, No, No, No]),
     ("quorate.v1.Fleet/GetDecider", [OwnNode, No, No, No]),
-    ("quorate.v1.Fleet/Renew", [OwnNode, No, No, No]),
-    ("quorate.v1.Fleet/ClusterToken", [OwnNode, No, No, No]),
     (
         "quorate.v1.Gate/Check",
         [No, OwnCluster, OwnCluster, OwnCluster],

@@ -110,9 +110,6 @@ pub fn write(
             (Some(age), pipe)
         }
     };
-    // CA keys can be added or deleted during the backup. Reading them both before and after copying
-    // identity.db captures every key that the copy refers to.
-    let before = read_ca(state_dir)?;
     let mut tar = tar::Builder::new(&mut pipe);
     // Copy the identities last, so that every node in the ledger has its certificate.
     for name in [LEDGER, IDENTITY] {
@@ -128,9 +125,7 @@ pub fn write(
             fs::remove_file(&copy).map_err(failed)?;
         }
     }
-    let mut keys = before;
-    keys.extend(read_ca(state_dir)?);
-    for (name, bytes) in keys {
+    for (name, bytes) in read_ca(state_dir)? {
         append_bytes(&mut tar, &bytes, &name, now).map_err(failed)?;
     }
     tar.finish().map_err(failed)?;
@@ -182,15 +177,8 @@ fn read_ca(state_dir: &Path) -> Result<BTreeMap<String, Vec<u8>>, BackupError> {
         if !entry.file_type().map_err(failed)?.is_file() {
             continue;
         }
-        match fs::read(entry.path()) {
-            Ok(bytes) => {
-                let name = format!("{CA_DIR}/{}", entry.file_name().to_string_lossy());
-                files.insert(name, bytes);
-            }
-            // The file was just deleted because its CA was retired.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(source) => return Err(failed(source)),
-        }
+        let name = format!("{CA_DIR}/{}", entry.file_name().to_string_lossy());
+        files.insert(name, fs::read(entry.path()).map_err(failed)?);
     }
     Ok(files)
 }

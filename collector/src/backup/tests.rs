@@ -114,10 +114,7 @@ async fn backup_during_writes_restores_consistently() {
     let key = again.join("ca/key.pem").metadata().unwrap();
     assert_eq!(key.permissions().mode() & 0o777, 0o600);
     let back = Identities::open(&again).unwrap();
-    assert_eq!(
-        (back.id(), back.cas().unwrap()),
-        (identities.id(), identities.cas().unwrap())
-    );
+    assert_eq!((back.id(), back.ca()), (identities.id(), identities.ca()));
     assert!(back.epoch() > identities.epoch());
     let ledger = SqlLedger::open(&again.join(LEDGER)).unwrap();
     let snapshot = ledger.snapshot(&cluster()).await.unwrap();

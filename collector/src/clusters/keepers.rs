@@ -34,7 +34,7 @@ const TICKS_PER_ROUND: usize = 8;
 
 #[derive(Debug, thiserror::Error)]
 pub enum KeepersError {
-    #[error("the member {} ({}) decides for this cluster", .0.name, .0.addresses.fleet.join(", "))]
+    #[error("the member {} ({}) decides for this cluster", .0.name, .0.addresses.join(", "))]
     Elsewhere(CollectorMember),
     #[error("no member decides for this cluster just now; try again in a few seconds")]
     NoDecider,
@@ -46,7 +46,7 @@ impl From<KeepersError> for Status {
     fn from(error: KeepersError) -> Self {
         match &error {
             KeepersError::Elsewhere(member) => {
-                proto::redirect::to(&member.addresses.fleet, error.to_string())
+                proto::redirect::to(&member.addresses, error.to_string())
             }
             KeepersError::NoDecider | KeepersError::NotBegun => {
                 Self::unavailable(error.to_string())

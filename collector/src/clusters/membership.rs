@@ -1,10 +1,9 @@
 //! Tracks cluster membership: the nodelist in /etc/pve/corosync.conf that a majority agrees on.
 //!
 //! Only nodes in the last agreed nodelist vote on the next one, so invented names and nodes
-//! enrolled with a stolen token decide nothing. A new node can use the join file at once. A removed
-//! node counts as departed after a minute: it is ignored and gets no certificate or token. It is
-//! revoked a day later; until then, a mistake in corosync.conf can be undone. A new nodelist
-//! without a majority is logged.
+//! enrolled with a stolen token decide nothing. A removed node counts as departed after a minute,
+//! and is ignored. It is revoked a day later; until then, a mistake in corosync.conf can be undone.
+//! A new nodelist without a majority is logged.
 
 mod agreement;
 

@@ -65,7 +65,7 @@ impl ClusterPlacement {
             .filter(|other| self.store_error.is_some() && Some(*other) != decider);
         let members = decider.into_iter().chain(others);
         members
-            .flat_map(|member| member.addresses.fleet.clone())
+            .flat_map(|member| member.addresses.clone())
             .collect()
     }
 
@@ -95,7 +95,7 @@ impl ClusterPlacement {
         };
         let member = |(name, state): (&String, &MemberState)| v1::StoreMember {
             name: name.clone(),
-            addresses: state.member.addresses.fleet.clone(),
+            addresses: state.member.addresses.clone(),
             is_alive: state.is_alive,
             clusters: wanted()
                 .filter(|(_, placed)| placed.decider == *name)

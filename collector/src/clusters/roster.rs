@@ -1,5 +1,4 @@
-//! Sends each cluster's task the enrolment status of its nodes and the trusted CAs whenever
-//! identity.db changes.
+//! Sends each cluster's task the enrolment status of its nodes whenever identity.db changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,7 +9,6 @@ use facts::name::NodeName;
 use facts::text::error_chain;
 use jiff::Timestamp;
 use model::cluster::IdentityRecords;
-use proto::v1;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -18,7 +16,6 @@ use tokio::time::timeout;
 use crate::clusters::keepers::Keepers;
 use crate::identity::expiry::Expiry;
 use crate::identity::node::{KnownCluster, KnownNode, NodeStanding};
-use crate::identity::rotation::Trust;
 use crate::identity::{Identities, IdentityError};
 use crate::keeper::handle::Keeper;
 
@@ -39,13 +36,7 @@ pub enum RosterError {
 }
 
 /// The data in identity.db that the keepers need.
-type Known = (
-    Vec<KnownNode>,
-    Trust,
-    Vec<Expiry>,
-    Option<Timestamp>,
-    Records,
-);
+type Known = (Vec<KnownNode>, Vec<Expiry>, Option<Timestamp>, Records);
 type Records = BTreeMap<ClusterId, IdentityRecords>;
 
 /// Forwards changes in identity.db to the clusters' tasks, and remembers what it last sent.
@@ -63,7 +54,6 @@ struct ClusterRoster {
     keeper: Option<Keeper>,
     nodes: BTreeMap<NodeName, NodeStanding>,
     name: Option<String>,
-    trust: Option<Trust>,
     endings: Vec<String>,
     records: IdentityRecords,
 }
@@ -98,7 +88,7 @@ impl Roster {
     /// Sends the clusters' tasks what has changed. Call this once before serving, so that
     /// revocations are known.
     pub async fn update_keepers(&mut self) -> Result<(), RosterError> {
-        let (nodes, trust, endings, backup, records) = self.known().await?;
+        let (nodes, endings, backup, records) = self.known().await?;
         self.keepers.was_backed_up(backup);
         // Start the clusters side by side, because each one can wait for a ledger that hangs.
         let clusters = BTreeSet::from_iter(nodes.iter().map(|node| node.cluster.id.clone()));
@@ -117,9 +107,7 @@ impl Roster {
                 continue;
             };
             let roster = self.rosters.entry(node.cluster.id.clone()).or_default();
-            roster
-                .update(&keeper, &node.cluster, &trust, &endings)
-                .await;
+            roster.update(&keeper, &node.cluster, &endings).await;
             let records = records.get(&node.cluster.id).cloned().unwrap_or_default();
             if roster.records != records {
                 roster.records = records.clone();
@@ -137,11 +125,10 @@ impl Roster {
         let listed = tokio::task::spawn_blocking(move || {
             let now = Timestamp::now();
             Ok((
-                identities.nodes(now)?,
-                identities.trust()?,
+                identities.nodes()?,
                 identities.endings(now)?,
                 identities.newest_backup()?,
-                identities.identity_records(now)?,
+                identities.identity_records()?,
             ))
         });
         let listed: Result<Result<_, IdentityError>, _> = listed.await;
@@ -150,13 +137,7 @@ impl Roster {
 }
 
 impl ClusterRoster {
-    async fn update(
-        &mut self,
-        keeper: &Keeper,
-        cluster: &KnownCluster,
-        trust: &Trust,
-        endings: &[Expiry],
-    ) {
+    async fn update(&mut self, keeper: &Keeper, cluster: &KnownCluster, endings: &[Expiry]) {
         if !self
             .keeper
             .as_ref()
@@ -166,14 +147,6 @@ impl ClusterRoster {
                 keeper: Some(keeper.clone()),
                 ..Self::default()
             };
-        }
-        if self.trust.as_ref() != Some(trust) {
-            self.trust = Some(trust.clone());
-            let new = v1::NewTrust {
-                trust: trust.cas.iter().map(|ca| ca.to_vec()).collect(),
-                signs: trust.signs.to_vec(),
-            };
-            keeper.new_trust(new).await;
         }
         if self.name.as_ref() != Some(&cluster.name) {
             self.name = Some(cluster.name.clone());

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use facts::text::escape_unprintable;
 use jiff::Timestamp;
-use serde::Serialize;
 
 use super::{ConfigArg, lifetime};
 use crate::exit::{print, print_json};
@@ -21,22 +20,10 @@ pub(crate) struct Args {
     /// Prints JSON
     #[arg(long)]
     json: bool,
-    /// Only check the log: exit code 3 if an entry was changed or is missing
-    #[arg(long, conflicts_with = "since")]
-    verify: bool,
-}
-
-#[derive(Serialize)]
-struct Verified<'a> {
-    entries: usize,
-    newest: Option<&'a AuditEntry>,
 }
 
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let (_, identities) = args.place.open()?;
-    if args.verify {
-        return verified(&identities.verified_audit_log()??, args.json);
-    }
     let since = args.since.map(|ago| Timestamp::now().saturating_sub(ago));
     let since = since.transpose()?.unwrap_or(Timestamp::MIN);
     let entries = identities.audit_log(since)?;
@@ -48,20 +35,4 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         escape_unprintable(&format!("{} {} {}", entry.at, entry.actor, entry.did))
     };
     print(entries.iter().map(line).collect::<Vec<_>>().join("\n"))
-}
-
-fn verified(entries: &[AuditEntry], is_json: bool) -> anyhow::Result<()> {
-    let newest = entries.last();
-    let count = entries.len();
-    if is_json {
-        let entries = count;
-        return print_json(&Verified { entries, newest });
-    }
-    let newest = newest.map_or_else(String::new, |newest| {
-        format!(
-            ". The newest is {} of {}, with the hash {}",
-            newest.number, newest.at, newest.hash
-        )
-    });
-    print(format!("The audit log is intact: {count} entries{newest}"))
 }

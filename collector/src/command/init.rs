@@ -22,7 +22,7 @@ pub(crate) struct Args {
     #[arg(long = "address", value_name = "ADDRESS", value_parser = address)]
     addresses: Vec<String>,
     /// Keep the ledger in this empty PostgreSQL database, for several members: `postgres://USER:PASSWORD@HOST/DATABASE`; `-` reads it
-    /// from standard input
+    /// from standard input, which keeps the password out of `ps`
     #[arg(long, value_name = "URL")]
     store: Option<String>,
 }
@@ -58,9 +58,8 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let token = identities.make_token(None, JOIN_USES, JOIN_LIFETIME, now)?;
     print(format!(
         "Created the collector {}. Its state is in {}: keep that directory and its copies secret.\n\nStart it \
-         (`systemctl start quorate-collector`), then run this on one node of the cluster; the others join \
-         automatically:\n\n    {}\n\nThe token is valid until {:.0}, for {JOIN_USES} nodes. Without Proxmox VE, \
-         leave out --cluster and run it on every node.",
+         (`systemctl start quorate-collector`), then run this on every node of the cluster:\n\n    {}\n\nThe \
+         token is valid until {:.0}, for {JOIN_USES} nodes.",
         identities.id(),
         config.state_dir.display(),
         join_command(&config, &identities, &token)?,
@@ -68,16 +67,17 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     ))
 }
 
-/// Returns the `quorate-agent join` command for a token.
+/// Returns the `quorate-agent join` command for a token. `echo` is part of the shell, so `ps` does
+/// not show the token.
 pub(super) fn join_command(
     config: &Config,
     identities: &Identities,
     token: &NewToken,
 ) -> anyhow::Result<String> {
     Ok(format!(
-        "quorate-agent join {} --token {} --cluster",
-        join_address(config, identities)?,
-        token.token.to_text()
+        "echo {} | quorate-agent join {}",
+        token.token.to_text(),
+        join_address(config, identities)?
     ))
 }
 

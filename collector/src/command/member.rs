@@ -15,8 +15,8 @@ use super::table::table;
 use crate::backup;
 use crate::exit::{note, print, print_json};
 use crate::failover::tables;
+use crate::identity::Identities;
 use crate::identity::member::CollectorMember;
-use crate::identity::{CA_DIR, Identities};
 use crate::sql_backend::postgres::Postgres;
 use crate::sql_backend::sql::SqlAccess;
 
@@ -77,7 +77,7 @@ fn add(args: &AddMemberArgs) -> Result<()> {
     let (config, now) = (args.place.read()?, Timestamp::now());
     let member = CollectorMember {
         name: args.name.to_string(),
-        addresses: config.with_ports(&args.addresses)?,
+        addresses: config.with_ports(&args.addresses)?.fleet,
     };
     ensure!(
         Identities::has_store(&config.state_dir),
@@ -124,7 +124,7 @@ fn list(args: &ListMembersArgs) -> Result<()> {
             .map(|all| all.get(&member.name).copied().unwrap_or_default());
         MemberRow {
             name: member.name,
-            addresses: member.addresses.fleet,
+            addresses: member.addresses,
             is_alive: own.map(|(is_alive, _)| is_alive),
             clusters: own.map(|(_, clusters)| clusters),
         }
@@ -180,25 +180,4 @@ fn remove(args: &RemoveMemberArgs) -> Result<()> {
     print(format!(
         "{name} is removed. Stop it and delete its state directory: it still has the CA's key and the database's password."
     ))
-}
-
-/// Checks that all members have the newest CA's key. A person must copy it: it never passes through
-/// the database.
-pub(super) fn check_ca_keys(identities: &Identities) -> Result<()> {
-    let Some((own, store)) = identities.membership() else {
-        return Ok(());
-    };
-    let (newest, keys) = (
-        identities.newest_ca_key()?,
-        store.transaction(SqlAccess::Read, tables::ca_keys)?,
-    );
-    let names = identities.members()?.into_iter().map(|member| member.name);
-    let lacking =
-        Vec::from_iter(names.filter(|name| name != own && keys.get(name) != Some(&newest.into())));
-    ensure!(
-        lacking.is_empty(),
-        "the new CA's key is missing on {}: copy {CA_DIR}/key-{newest}.pem into the state directory there, with the same owner and mode",
-        lacking.join(", ")
-    );
-    Ok(())
 }

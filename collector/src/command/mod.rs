@@ -3,7 +3,6 @@
 pub(crate) mod alert_test;
 pub(crate) mod audit;
 pub(crate) mod backup;
-pub(crate) mod ca;
 pub(crate) mod check_config;
 pub(crate) mod init;
 pub(crate) mod key;
@@ -12,6 +11,7 @@ pub(crate) mod member;
 pub(crate) mod move_store;
 pub(crate) mod node;
 pub(crate) mod operator;
+pub(crate) mod replace_ca;
 pub(crate) mod reset_ledger;
 pub(crate) mod run;
 pub(crate) mod table;

@@ -24,7 +24,7 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 pub(crate) struct Args {
     #[command(flatten)]
     place: ConfigArg,
-    /// An empty database, `postgres://USER:PASSWORD@HOST1,HOST2/DATABASE`; `-` reads it from standard input
+    /// An empty database, `postgres://USER:PASSWORD@HOST1,HOST2/DATABASE`; `-` reads it from standard input, which keeps the password out of `ps`
     #[arg(long, value_name = "URL")]
     to: String,
 }
@@ -106,7 +106,7 @@ impl TargetStore {
         self.check_empty()?;
         let member = CollectorMember {
             name: host_name().context("this machine has no valid host name")?,
-            addresses: config.own_addresses(&identities)?,
+            addresses: config.own_addresses(&identities)?.fleet,
         };
         let path = config.state_dir.join(LEDGER);
         sqlite_schema::existing(&path)?;

@@ -144,13 +144,12 @@ impl Credentials {
         certificate_pem: String,
         key_pem: String,
     ) -> Result<Self, IdentityError> {
-        let trust = identities.trust_of_people()?;
         Ok(Self {
             collector: identities.id().to_owned(),
-            addresses: identities.with_other_members(own).fleet,
+            addresses: identities.with_other_members(own),
             certificate_pem,
             key_pem,
-            trust_pem: trust.iter().map(|ca| pem(ca)).collect(),
+            trust_pem: pem(identities.ca()),
         })
     }
 }

@@ -29,7 +29,6 @@ use crate::failover::{hand_over, pulse};
 use crate::grpc::alerts::AlertsService;
 use crate::grpc::gate::GateService;
 use crate::grpc::receivers::Receivers;
-use crate::grpc::registrar::Registrar;
 use crate::grpc::routes::routes;
 use crate::health;
 use crate::identity::{Identities, IdentityError};
@@ -209,13 +208,9 @@ async fn services(
     keepers: &Arc<Keepers>,
     receivers: Receivers,
 ) -> anyhow::Result<(Routes, HealthReporter)> {
-    let registrar = Registrar {
-        identities: collector.identities(),
-        advertised: collector.agent_addresses(),
-    };
     Ok(routes(
         Arc::clone(keepers),
-        Arc::new(registrar),
+        collector.fleet_addresses(),
         collector.refusals(),
         receivers,
     )
@@ -292,7 +287,6 @@ fn sources(
         can_write: delivery.can_write.clone(),
         connections: collector.connections(),
         refusals: collector.refusals(),
-        quotas: collector.auth_layer().quotas,
         given: Arc::clone(&gate.given),
         receivers: delivery.receivers(),
     }

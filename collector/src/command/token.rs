@@ -11,7 +11,8 @@ use super::init::{join_address, join_command};
 use super::lifetime;
 use super::table::table;
 use crate::exit::{print, print_json};
-use crate::identity::token::{JOIN_LIFETIME, JOIN_USES, Token, TokenStanding};
+use crate::identity::Identities;
+use crate::identity::token::{JOIN_LIFETIME, JOIN_USES, NewToken, Token, TokenStanding};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum TokenCommand {
@@ -31,9 +32,12 @@ pub(crate) struct CreateToken {
     /// How many nodes can enrol with it
     #[arg(long, value_name = "N", default_value_t = JOIN_USES, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     uses: u32,
-    /// Limit it to the cluster with this id. Default: the first cluster that uses it
-    #[arg(long, value_name = "ID", value_parser = cluster)]
-    cluster: Option<ClusterId>,
+    /// Add nodes to the cluster with this id or name. Without it, the token adds one new cluster
+    #[arg(long, value_name = "CLUSTER")]
+    cluster: Option<String>,
+    /// Let one machine take the name of this enrolled or revoked node. That revokes the old certificate
+    #[arg(long, value_name = "NODE", conflicts_with = "uses")]
+    replace: Option<String>,
     /// Prints JSON
     #[arg(long)]
     json: bool,
@@ -86,9 +90,12 @@ struct NewTokenJson {
 
 fn create(args: &CreateToken) -> anyhow::Result<()> {
     let (config, identities) = args.place.open()?;
-    let now = Timestamp::now();
-    let new = identities.make_token(args.cluster.as_ref(), args.uses, args.lifetime, now)?;
-    let command = join_command(&config, &identities, &new)?;
+    let (new, purpose) = make(args, &identities)?;
+    let mut command = join_command(&config, &identities, &new)?;
+    if args.replace.is_some() {
+        command.push_str(" --replace");
+    }
+
     if args.json {
         return print_json(&NewTokenJson {
             id: new.id,
@@ -96,13 +103,43 @@ fn create(args: &CreateToken) -> anyhow::Result<()> {
             address: join_address(&config, &identities)?,
             command,
             not_after: new.not_after,
-            uses: args.uses,
+            uses: if args.replace.is_some() { 1 } else { args.uses },
         });
     }
     print(format!(
-        "{command}\n\nThe token {} is valid until {:.0}, for {} nodes. It is not shown again.",
-        new.id, new.not_after, args.uses
+        "{command}\n\nThe token {} is valid until {:.0}, {purpose}. It is not shown again.",
+        new.id, new.not_after
     ))
+}
+
+/// Makes the token, and describes what it is for.
+fn make(args: &CreateToken, identities: &Identities) -> anyhow::Result<(NewToken, String)> {
+    let now = Timestamp::now();
+    if let Some(name) = &args.replace {
+        let node = identities.find_node(name, args.cluster.as_deref())?;
+        let new =
+            identities.make_replacement_token(&node.cluster.id, &node.name, args.lifetime, now)?;
+        return Ok((new, format!("to replace {name} once")));
+    }
+
+    let Some(text) = &args.cluster else {
+        let new = identities.make_token(None, args.uses, args.lifetime, now)?;
+        return Ok((
+            new,
+            format!(
+                "for {} nodes of a new cluster (a known one needs --cluster)",
+                args.uses
+            ),
+        ));
+    };
+
+    // An id can also be that of a cluster which has not joined yet.
+    let cluster = match ClusterId::new(text) {
+        Ok(id) => id,
+        Err(_) => identities.find_cluster(text)?.id,
+    };
+    let new = identities.make_token(Some(&cluster), args.uses, args.lifetime, now)?;
+    Ok((new, format!("for {} new nodes of {text}", args.uses)))
 }
 
 #[derive(Serialize)]
@@ -126,7 +163,14 @@ fn list(args: &ListTokens) -> anyhow::Result<()> {
         return print_json(&tokens);
     }
     let rows: Vec<[String; 6]> = tokens.into_iter().map(row).collect();
-    let heads = ["TOKEN", "KIND", "STATE", "UNTIL", "USES LEFT", "CLUSTER"];
+    let heads = [
+        "TOKEN",
+        "REPLACES",
+        "STATE",
+        "UNTIL",
+        "USES LEFT",
+        "CLUSTER",
+    ];
     print(table(heads, &rows))
 }
 
@@ -139,15 +183,13 @@ fn row(TokenRow { token, standing }: TokenRow) -> [String; 6] {
     };
     [
         token.id,
-        token.kind.as_str().to_owned(),
+        token
+            .replaces
+            .map_or("-".to_owned(), |node| node.to_string()),
         standing.to_owned(),
         format!("{:.0}", token.not_after),
-        token
-            .uses_left
-            .map_or("once per node".to_owned(), |uses| uses.to_string()),
-        token
-            .cluster
-            .map_or("the first to use it".to_owned(), String::from),
+        token.uses_left.to_string(),
+        token.cluster.map_or("a new one".to_owned(), String::from),
     ]
 }
 

@@ -70,7 +70,7 @@ pub(crate) async fn run(keepers: Arc<Keepers>) {
             continue;
         };
         round = round.wrapping_add(1);
-        let addresses = Vec::from_iter(placement.others().flat_map(|other| &other.addresses.fleet));
+        let addresses = Vec::from_iter(placement.others().flat_map(|other| &other.addresses));
         let Some(address) = addresses.get(round % addresses.len().max(1)) else {
             continue;
         };

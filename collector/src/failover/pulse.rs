@@ -129,7 +129,7 @@ impl MemberPulse {
         // Sync the identities first: a collector that may have missed a revocation must not be in
         // charge of any cluster.
         identities.catch_up()?;
-        let (members, ca_key) = (identities.members()?, identities.newest_ca_key()?);
+        let members = identities.members()?;
         ensure!(
             members.iter().any(|member| member.name == own),
             "the member {own} was removed: stop this collector"
@@ -141,7 +141,7 @@ impl MemberPulse {
         );
         let (run, mut counters, mut deciders, standbys) =
             store.transaction(SqlAccess::Write, |sql| {
-                let run = tables::raise_counter(sql, own, self.run, ca_key)?;
+                let run = tables::raise_counter(sql, own, self.run)?;
                 Ok((
                     run,
                     tables::counters(sql)?,

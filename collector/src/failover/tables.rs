@@ -39,26 +39,17 @@ pub(crate) fn owner(sql: &dyn Sql) -> SqlResult<Option<(String, u64)>> {
 
 /// Increments a collector's heartbeat counter and returns the number of its current run (process
 /// start). Pass 0 as `run` on the first call. Returns 0 if a later run has started.
-pub(super) fn raise_counter(sql: &dyn Sql, member: &str, run: u64, ca_key: u32) -> SqlResult<u64> {
+pub(super) fn raise_counter(sql: &dyn Sql, member: &str, run: u64) -> SqlResult<u64> {
     sql.count(
-        "INSERT INTO pulse VALUES (?1, 1, 1, ?3) ON CONFLICT (member) DO UPDATE
-         SET run = CASE ?2 WHEN 0 THEN pulse.run + 1 ELSE ?2 END, counter = pulse.counter + 1, ca_key = ?3
+        "INSERT INTO pulse VALUES (?1, 1, 1) ON CONFLICT (member) DO UPDATE
+         SET run = CASE ?2 WHEN 0 THEN pulse.run + 1 ELSE ?2 END, counter = pulse.counter + 1
          WHERE ?2 = 0 OR pulse.run <= ?2 RETURNING run",
-        params![member, number(run), ca_key],
+        params![member, number(run)],
     )
 }
 
 pub(crate) fn counters(sql: &dyn Sql) -> SqlResult<BTreeMap<String, u64>> {
-    by_name(sql, "SELECT member, counter FROM pulse")
-}
-
-/// Returns, for each member, the newest CA whose key it has.
-pub(crate) fn ca_keys(sql: &dyn Sql) -> SqlResult<BTreeMap<String, u64>> {
-    by_name(sql, "SELECT member, ca_key FROM pulse")
-}
-
-fn by_name(sql: &dyn Sql, select: &str) -> SqlResult<BTreeMap<String, u64>> {
-    sql.query(select, &[])?
+    sql.query("SELECT member, counter FROM pulse", &[])?
         .iter()
         .map(|row| Ok((row.get(0)?, row.count(1)?)))
         .collect()

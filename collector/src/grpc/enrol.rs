@@ -20,16 +20,12 @@ use crate::addresses::AgentAddresses;
 use crate::authorization::peer::Stranger;
 use crate::authorization::rate_limit::RateLimit;
 use crate::authorization::refusal::{RefusalReason, Refusals};
-use crate::clusters::keepers::{Keepers, KeepersError};
-use crate::grpc::witnesses;
+use crate::identity::Identities;
 use crate::identity::ca::ProvenKey;
 use crate::identity::certificate::IssuedCertificate;
 use crate::identity::enrolment::{Applicant, NotEnrolled};
-use crate::identity::machine::{FormerProof, MachineProof};
-use crate::identity::name_claim::{Doubt, Witnesses};
 use crate::identity::node::KnownCluster;
 use crate::identity::nodelist::MAX_NODES;
-use crate::identity::{Identities, IdentityError};
 use crate::tls_listener::handshakes::source;
 
 /// The request size limit. Ample for a key and the nodelist of the largest corosync cluster.
@@ -39,13 +35,12 @@ const MAX_NAME_BYTES: usize = 255;
 /// The most failures per address and minute. Guessing a 160-bit secret is hopeless anyway.
 const MAX_FAILURES: u32 = 30;
 /// The error for every bad token. It is always the same, to reveal nothing about existing tokens.
-const BAD_TOKEN: &str = "this token is invalid or expired: run `quorate-collector token create` on the collector for a new one";
+const BAD_TOKEN: &str = "this token is invalid, expired, or for another cluster or node: run `quorate-collector token create` on the collector for a new one";
 
 /// The implementation of the Enrolment service.
 #[derive(Debug)]
 pub struct Enrol {
     identities: Arc<Identities>,
-    keepers: Arc<Keepers>,
     refusals: Arc<Refusals>,
     failures: Mutex<RateLimit>,
     advertised: AgentAddresses,
@@ -54,13 +49,11 @@ pub struct Enrol {
 impl Enrol {
     pub fn service(
         identities: Arc<Identities>,
-        keepers: Arc<Keepers>,
         refusals: Arc<Refusals>,
         advertised: AgentAddresses,
     ) -> EnrolmentServer<Self> {
         let service = Self {
             identities,
-            keepers,
             refusals,
             failures: Mutex::new(RateLimit::new(MAX_FAILURES)),
             advertised,
@@ -71,26 +64,13 @@ impl Enrol {
     /// Runs the enrolment on a blocking thread, because it writes to disk.
     async fn apply(
         &self,
-        applicant: &Arc<Applicant>,
+        applicant: Applicant,
         stranger: Stranger,
     ) -> Result<Result<IssuedCertificate, NotEnrolled>, Status> {
-        let (identities, applicant) = (Arc::clone(&self.identities), Arc::clone(applicant));
+        let identities = Arc::clone(&self.identities);
         let apply = move || identities.enrol(&applicant, stranger.address, Timestamp::now());
         let applied = tokio::task::spawn_blocking(apply).await;
         applied.map_err(|_| Status::internal("internal error in the collector; its log says why"))
-    }
-
-    async fn witnesses(&self, applicant: &Applicant) -> Option<Witnesses> {
-        let Applicant {
-            cluster,
-            node,
-            request,
-            ..
-        } = applicant;
-        let (identities, of) = (Arc::clone(&self.identities), cluster.id.clone());
-        let nodelist = tokio::task::spawn_blocking(move || identities.nodelist(&of)).await;
-        let voters = nodelist.ok()?.ok()?.voters;
-        witnesses::ask(&self.keepers, voters, &cluster.id, node, request).await
     }
 
     fn failures(&self) -> MutexGuard<'_, RateLimit> {
@@ -139,58 +119,25 @@ impl Enrolment for Enrol {
             let more = format!("{node:?} wants to enrol: {more}");
             self.refusals.refuse(reason, stranger.address, more);
         })?;
-        let applicant = Arc::new(applicant);
-        let mut issued = self.apply(&applicant, stranger).await?;
-        if let Err(NotEnrolled::InDoubt {
-            doubt: Doubt::Unseen { .. },
-            ..
-        }) = &issued
-        {
-            // The nodes that can confirm the join are connected to the collector in charge of the
-            // cluster, so redirect the client there.
-            if let Err(ref error @ KeepersError::Elsewhere(ref member)) =
-                self.keepers.member_epoch(&applicant.cluster.id)
-            {
-                return Err(proto::redirect::to(
-                    &member.addresses.enrolment,
-                    error.to_string(),
-                ));
-            }
-            let applicant = Applicant {
-                witnesses: self.witnesses(&applicant).await,
-                ..Applicant::clone(&applicant)
-            };
-            issued = self.apply(&Arc::new(applicant), stranger).await?;
-        }
+        let issued = self.apply(applicant, stranger).await?;
         let issued = issued.map_err(|refused| self.refuse(stranger, &node, &refused))?;
-        let credentials = credentials(&self.identities, issued)
-            .map_err(|error| self.refuse(stranger, &node, &NotEnrolled::Identity(error)))?;
+        let credentials = v1::Credentials {
+            chain: vec![issued.der],
+            trust: vec![self.identities.ca().to_vec()],
+        };
         Ok(Response::new(v1::EnrolResponse {
             credentials: Some(credentials),
-            addresses: self.identities.with_other_members(&self.advertised).fleet,
+            addresses: self.identities.with_other_members(&self.advertised),
             authority: Some(self.identities.authority()),
         }))
     }
-}
-
-/// Converts an issued certificate to its wire message.
-pub(crate) fn credentials(
-    identities: &Identities,
-    issued: IssuedCertificate,
-) -> Result<v1::Credentials, IdentityError> {
-    let trust = identities.trust()?;
-    Ok(v1::Credentials {
-        chain: vec![issued.der],
-        trust: trust.cas.iter().map(|ca| ca.to_vec()).collect(),
-        not_after_unix_s: issued.not_after.as_second(),
-    })
 }
 
 /// Returns the refusal reason for the log and the status for the client.
 fn refusal_answer(refused: &NotEnrolled) -> (RefusalReason, Status) {
     match refused {
         NotEnrolled::OtherCa
-        | NotEnrolled::RetiredCa
+        | NotEnrolled::OtherNode { .. }
         | NotEnrolled::UnknownToken
         | NotEnrolled::ExpiredToken { .. }
         | NotEnrolled::UsedUpToken { .. }
@@ -198,7 +145,7 @@ fn refusal_answer(refused: &NotEnrolled) -> (RefusalReason, Status) {
         | NotEnrolled::OtherCluster { .. } => {
             (RefusalReason::Token, Status::unauthenticated(BAD_TOKEN))
         }
-        NotEnrolled::InDoubt { .. } | NotEnrolled::RevokedKey => (
+        NotEnrolled::NameTaken { .. } | NotEnrolled::RevokedKey => (
             RefusalReason::Name,
             Status::failed_precondition(refused.to_string()),
         ),
@@ -206,16 +153,10 @@ fn refusal_answer(refused: &NotEnrolled) -> (RefusalReason, Status) {
             RefusalReason::Authority,
             Status::failed_precondition(refused.to_string()),
         ),
-        NotEnrolled::ReplacedCa { .. } | NotEnrolled::TooMany => (
+        NotEnrolled::ReplacedCa { .. }
+        | NotEnrolled::KnownCluster { .. }
+        | NotEnrolled::TooMany => (
             RefusalReason::Cluster,
-            Status::failed_precondition(refused.to_string()),
-        ),
-        NotEnrolled::TooOften(_) => (
-            RefusalReason::TooOften,
-            Status::resource_exhausted(refused.to_string()),
-        ),
-        NotEnrolled::NotListed { .. } => (
-            RefusalReason::Token,
             Status::failed_precondition(refused.to_string()),
         ),
         NotEnrolled::Identity(_) => (
@@ -268,31 +209,12 @@ pub fn applicant(request: v1::EnrolRequest) -> Result<Applicant, Status> {
         node,
         nodelist,
         key,
-        request: request.certificate_request,
-        machine: request.machine.map(machine),
-        former: request.former.map(former),
-        witnesses: None,
         authority: request.authority,
     })
 }
 
-fn machine(proof: v1::MachineProof) -> MachineProof {
-    MachineProof {
-        certificate: proof.certificate.into(),
-        ca: proof.ca.into(),
-        signature: proof.signature,
-    }
-}
-
-fn former(proof: v1::FormerCertificate) -> FormerProof {
-    FormerProof {
-        certificate: proof.certificate.into(),
-        signature: proof.signature,
-    }
-}
-
-/// Parses the node names of a cluster, as sent by an enrolling or enrolled node.
-pub(crate) fn nodelist(names: Vec<String>) -> Result<BTreeSet<NodeName>, Status> {
+/// Parses the node names of a cluster.
+fn nodelist(names: Vec<String>) -> Result<BTreeSet<NodeName>, Status> {
     if names.len() > MAX_NODES {
         return Err(Status::invalid_argument(format!(
             "nodelist: {} names are more than {MAX_NODES}",

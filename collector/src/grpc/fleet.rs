@@ -11,9 +11,7 @@ use facts::name::NodeName;
 use prost::Message as _;
 use proto::broken::BrokenOff;
 use proto::codec::MAX_MESSAGE_BYTES;
-use proto::token::Fingerprint;
 use proto::v1;
-use proto::v1::agent_message::Message;
 use proto::v1::fleet_server::{Fleet, FleetServer};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::timeout;
@@ -39,37 +37,13 @@ const HELLO_WITHIN: Duration = Duration::from_secs(10);
 /// agent needs only one.
 const MAX_WITHOUT_HELLO: usize = 4;
 
-/// The certificate and token operations that the Fleet service delegates.
-#[tonic::async_trait]
-pub trait IdentityService: Send + Sync + 'static {
-    async fn renew(
-        &self,
-        peer: &Peer,
-        request: v1::RenewRequest,
-    ) -> Result<v1::RenewResponse, Status>;
-
-    async fn cluster_token(
-        &self,
-        peer: &Peer,
-        request: v1::ClusterTokenRequest,
-    ) -> Result<v1::ClusterTokenResponse, Status>;
-
-    /// Records that this peer's agent opened a stream and trusts these CAs.
-    async fn spoke(&self, peer: &Peer, trust: Vec<Fingerprint>);
-
-    /// Returns the addresses at which agents reach this collector.
-    fn addresses(&self) -> Vec<String> {
-        Vec::new()
-    }
-
-    /// Records that the agent has now stored these CAs.
-    async fn keeps_trust(&self, peer: &Peer, trust: Vec<Fingerprint>);
-}
+/// Returns the addresses at which agents reach this collector.
+pub type FleetAddresses = Arc<dyn Fn() -> Vec<String> + Send + Sync>;
 
 /// The implementation of the Fleet service.
 pub struct FleetService {
     keepers: Arc<Keepers>,
-    identities: Arc<dyn IdentityService>,
+    addresses: FleetAddresses,
     refusals: Arc<Refusals>,
     without_hello: ConcurrencyLimit,
 }
@@ -83,33 +57,18 @@ impl std::fmt::Debug for FleetService {
 impl FleetService {
     pub fn service(
         keepers: Arc<Keepers>,
-        identities: Arc<dyn IdentityService>,
+        addresses: FleetAddresses,
         refusals: Arc<Refusals>,
     ) -> FleetServer<Self> {
         FleetServer::new(Self {
             keepers,
-            identities,
+            addresses,
             refusals,
             without_hello: ConcurrencyLimit::new(MAX_WITHOUT_HELLO),
         })
         // Older agents compress each message.
         .accept_compressed(CompressionEncoding::Deflate)
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
-    }
-}
-
-impl FleetService {
-    /// Counts and logs a refused request for a certificate or token.
-    fn refused(&self, peer: &Peer, status: Status) -> Status {
-        let reason = match status.code() {
-            Code::PermissionDenied => RefusalReason::NotListed,
-            Code::ResourceExhausted => RefusalReason::TooOften,
-            Code::InvalidArgument => RefusalReason::BadRequest,
-            _ => return status,
-        };
-        let more = format!("{}: {}", peer.identity, status.message());
-        self.refusals.refuse(reason, peer.address, more);
-        status
     }
 }
 
@@ -135,7 +94,7 @@ impl Fleet for FleetService {
             cluster,
             node,
             peer,
-            identities: Arc::clone(&self.identities),
+            addresses: Arc::clone(&self.addresses),
             keepers: Arc::clone(&self.keepers),
             refusals: Arc::clone(&self.refusals),
             messages: request.into_inner(),
@@ -161,33 +120,6 @@ impl Fleet for FleetService {
             epoch: placed.epoch,
         }))
     }
-
-    async fn renew(
-        &self,
-        request: Request<v1::RenewRequest>,
-    ) -> Result<Response<v1::RenewResponse>, Status> {
-        let peer = peer(&request)?;
-        speaker(&peer)?;
-        let renewed = self.identities.renew(&peer, request.into_inner()).await;
-        renewed
-            .map(Response::new)
-            .map_err(|status| self.refused(&peer, status))
-    }
-
-    async fn cluster_token(
-        &self,
-        request: Request<v1::ClusterTokenRequest>,
-    ) -> Result<Response<v1::ClusterTokenResponse>, Status> {
-        let peer = peer(&request)?;
-        speaker(&peer)?;
-        let minted = self
-            .identities
-            .cluster_token(&peer, request.into_inner())
-            .await;
-        minted
-            .map(Response::new)
-            .map_err(|status| self.refused(&peer, status))
-    }
 }
 
 /// The state of one agent's stream.
@@ -195,7 +127,7 @@ struct AgentStream {
     cluster: ClusterId,
     node: NodeName,
     peer: Peer,
-    identities: Arc<dyn IdentityService>,
+    addresses: FleetAddresses,
     keepers: Arc<Keepers>,
     refusals: Arc<Refusals>,
     messages: Streaming<v1::AgentMessage>,
@@ -259,9 +191,6 @@ impl AgentStream {
         let first = first.ok_or(StreamRefusal::NoHello)?;
         let version = self.keepers.version();
         let mut greeting = hello::check(first, &self.cluster, &self.node, version)?;
-        greeting.ca = Some(self.peer.ca);
-        let trust = greeting.trust.clone();
-        self.identities.spoke(&self.peer, trust).await;
         let keeper = self
             .keepers
             .keeper_or_live_decider(&self.cluster, &self.node)
@@ -278,7 +207,7 @@ impl AgentStream {
                 why: full.to_string(),
             })?;
         }
-        greeting.addresses = self.identities.addresses();
+        greeting.addresses = (self.addresses)();
         Ok((keeper, greeting))
     }
 
@@ -290,11 +219,6 @@ impl AgentStream {
             };
             let taken = match message {
                 Ok(Some(message)) => {
-                    if let Some(Message::TrustKept(kept)) = &message.message
-                        && let Ok(trust) = hello::fingerprints("trust_kept.trust", &kept.trust)
-                    {
-                        self.identities.keeps_trust(&self.peer, trust).await;
-                    }
                     let bytes = message.encoded_len();
                     let taken = intake.take(message, keeper.now());
                     taken

@@ -10,19 +10,19 @@ use tonic_health::server::HealthReporter;
 
 use crate::authorization::refusal::Refusals;
 use crate::clusters::keepers::Keepers;
-use crate::grpc::fleet::{FleetService, IdentityService};
+use crate::grpc::fleet::{FleetAddresses, FleetService};
 use crate::grpc::query::QueryService;
 use crate::grpc::receivers::Receivers;
 
 /// Builds the routes. Add more services with [`Routes::add_service`].
 pub async fn routes(
     keepers: Arc<Keepers>,
-    identities: Arc<dyn IdentityService>,
+    addresses: FleetAddresses,
     refusals: Arc<Refusals>,
     receivers: Receivers,
 ) -> Result<(Routes, HealthReporter), tonic_reflection::server::Error> {
     let (health, health_service) = tonic_health::server::health_reporter();
-    let fleet = FleetService::service(Arc::clone(&keepers), identities, refusals);
+    let fleet = FleetService::service(Arc::clone(&keepers), addresses, refusals);
     let query = QueryService::service(keepers, receivers);
     serving(&health, &fleet).await;
     serving(&health, &query).await;

@@ -1,8 +1,10 @@
 //! The collector's certificate authority.
 //!
-//! The key never leaves `ca/key.pem` (mode 0600; `ca/key-2.pem` for the second CA, and so on).
-//! Anyone who reads that file can impersonate any node or person; see docs/collector.md. The
-//! certificate file next to it is only informational: identity.db is authoritative.
+//! The key never leaves `ca/key.pem` (mode 0600). Anyone who reads that file can impersonate the
+//! collector. The certificate file next to it is only informational: identity.db is authoritative.
+//!
+//! Only the certificates of people expire. All others are valid at any time, so that neither a wrong
+//! clock nor years without power lock a node out. They end when they are revoked.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
@@ -26,22 +28,16 @@ use rustls::pki_types::{
 use rustls::sign::CertifiedKey;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
-use super::rotation::file;
+use super::certificate::IssuedCertificate;
 use super::{IdentityError, random};
 
 pub(crate) const DIR: &str = "ca";
-const KEY: &str = "key";
-const CERTIFICATE: &str = "certificate";
-const DAY_S: u64 = 86_400;
+const KEY: &str = "key.pem";
+const CERTIFICATE: &str = "certificate.pem";
 /// The length of a PEM line (RFC 7468).
 const LINE: usize = 64;
-const CA_LIFETIME: Duration = Duration::from_secs(3_652 * DAY_S);
-/// The lifetime of the collector's own certificate. It is renewed at each start, and well before it
-/// expires.
-pub const SERVER_LIFETIME: Duration = Duration::from_secs(30 * DAY_S);
-/// How long before its creation a certificate becomes valid, because a node's clock may be behind
-/// the collector's.
-const BACKDATED: Duration = Duration::from_secs(3_600);
+/// The end of a certificate that does not expire: the year 9999.
+pub(super) const NEVER: Timestamp = Timestamp::constant(253_370_764_800, 0);
 /// The key types allowed for nodes.
 const KEYS: [&rcgen::SignatureAlgorithm; 3] = [
     &rcgen::PKCS_ECDSA_P256_SHA256,
@@ -57,10 +53,12 @@ pub enum CaError {
     Write { path: PathBuf, source: io::Error },
     #[error("{} is damaged, or was not written by `quorate-collector init`", path.display())]
     Parse { path: PathBuf, source: rcgen::Error },
-    #[error("{} is not the key of this CA: restore it from a backup", path.display())]
+    #[error(
+        "{} is not the key of this CA: restore it from a backup, or repeat an interrupted `quorate-collector \
+         replace-ca`. If another member replaced the CA, set this one up again with `quorate-collector member add`",
+        path.display()
+    )]
     OtherKey { path: PathBuf },
-    #[error("cannot remove {}", path.display())]
-    Remove { path: PathBuf, source: io::Error },
     #[error("cannot sign {what}")]
     Sign {
         what: &'static str,
@@ -105,15 +103,6 @@ impl ProvenKey {
     }
 }
 
-/// A newly signed certificate.
-#[derive(Debug)]
-pub(super) struct SignedCertificate {
-    pub(super) der: CertificateDer<'static>,
-    /// The serial number in hex.
-    pub(super) serial: String,
-    pub(super) not_after: Timestamp,
-}
-
 /// A CA with its private key.
 #[derive(Debug)]
 pub struct Ca {
@@ -122,12 +111,10 @@ pub struct Ca {
 }
 
 impl Ca {
-    /// Creates a CA, overwriting any files left by an interrupted `init`.
+    /// Creates a CA, and overwrites the files of an earlier one.
     pub(super) fn make(
         state_dir: &Path,
-        number: u32,
         collector: &str,
-        now: Timestamp,
     ) -> Result<CertificateDer<'static>, IdentityError> {
         let dir = state_dir.join(DIR);
         super::make_dir(&dir)?;
@@ -136,13 +123,15 @@ impl Ca {
             source,
         };
         let key = KeyPair::generate().map_err(sign)?;
-        let (mut params, _) = living(now, CA_LIFETIME)?;
-        params.distinguished_name = called(&subject(collector, number));
+        let mut params = valid_until(NEVER);
+        // Each CA has its own name, so that a certificate of an earlier one fails as an unknown issuer.
+        let name = format!("Quorate collector {collector} {}", to_hex(&random::<4>()?));
+        params.distinguished_name = called(&name);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let certificate = params.self_signed(&key).map_err(sign)?;
-        write(&file(state_dir, KEY, number), &key.serialize_pem(), 0o600)?;
-        let path = file(state_dir, CERTIFICATE, number);
+        write(&dir.join(KEY), &key.serialize_pem(), 0o600)?;
+        let path = dir.join(CERTIFICATE);
         write(&path, &certificate.pem(), 0o644)?;
         // Sync, so that a power cut cannot leave a database without its CA.
         let synced = fs::File::open(&dir).and_then(|dir| dir.sync_all());
@@ -150,12 +139,8 @@ impl Ca {
         Ok(certificate.der().clone())
     }
 
-    pub(super) fn read(
-        state_dir: &Path,
-        number: u32,
-        der: CertificateDer<'static>,
-    ) -> Result<Self, CaError> {
-        let path = file(state_dir, KEY, number);
+    pub(super) fn read(state_dir: &Path, der: CertificateDer<'static>) -> Result<Self, CaError> {
+        let path = state_dir.join(DIR).join(KEY);
         let text = fs::read_to_string(&path).map_err(|source| CaError::Read {
             path: path.clone(),
             source,
@@ -172,23 +157,14 @@ impl Ca {
         Ok(Self { issuer, der })
     }
 
-    pub fn der(&self) -> &CertificateDer<'static> {
-        &self.der
-    }
-
-    pub fn fingerprint(&self) -> Fingerprint {
-        fingerprint(&self.der)
-    }
-
     /// Signs a client certificate. Clients present it alone, without the CA's certificate.
     pub(super) fn sign(
         &self,
         identity: &Identity,
         key: &impl PublicKeyData,
-        now: Timestamp,
-        lifetime: Duration,
-    ) -> Result<SignedCertificate, IdentityError> {
-        let (mut params, not_after) = living(now, lifetime)?;
+        not_after: Timestamp,
+    ) -> Result<IssuedCertificate, IdentityError> {
+        let mut params = valid_until(not_after);
         let uri = identity.to_string().try_into();
         let sign = |source| CaError::Sign {
             what: "a certificate",
@@ -203,27 +179,23 @@ impl Ca {
     /// Creates the collector's server certificate, with a new key that exists only in memory.
     ///
     /// The chain includes the CA, because nodes that are not enrolled know only its fingerprint.
-    pub fn server(&self, now: Timestamp) -> Result<CertifiedKey, IdentityError> {
+    pub fn server(&self) -> Result<CertifiedKey, IdentityError> {
         let sign = |source| CaError::Sign {
             what: "the collector's own certificate",
             source,
         };
         let key = KeyPair::generate().map_err(sign)?;
-        let (mut params, not_after) = living(now, SERVER_LIFETIME)?;
-        // Agents must get in even if this machine's clock is far ahead. The key is new, so an early
-        // start gives nothing away.
-        params.not_before =
-            (params.not_before - SERVER_LIFETIME).max(rcgen::date_time_ymd(1970, 1, 1));
+        let mut params = valid_until(NEVER);
         let name = SERVER_NAME.try_into().map_err(sign)?;
         params.subject_alt_names = vec![SanType::DnsName(name)];
         params.distinguished_name = called(SERVER_NAME);
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-        let signed = self.finish(params, &key, not_after)?;
+        let signed = self.finish(params, &key, NEVER)?;
         let private = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(key.serialize_der()));
         let private = rustls::crypto::ring::sign::any_supported_type(&private);
         let private = private.map_err(CaError::ServerKey)?;
         Ok(CertifiedKey::new(
-            vec![signed.der, self.der.clone()],
+            vec![signed.der.into(), self.der.clone()],
             private,
         ))
     }
@@ -233,7 +205,7 @@ impl Ca {
         mut params: CertificateParams,
         key: &impl PublicKeyData,
         not_after: Timestamp,
-    ) -> Result<SignedCertificate, IdentityError> {
+    ) -> Result<IssuedCertificate, IdentityError> {
         let mut serial = random::<16>()?;
         // Make the serial number positive with a non-zero first byte, so that it is encoded the
         // same everywhere.
@@ -246,8 +218,8 @@ impl Ca {
             what: "a certificate",
             source,
         })?;
-        Ok(SignedCertificate {
-            der: certificate.der().clone(),
+        Ok(IssuedCertificate {
+            der: certificate.der().to_vec(),
             serial: to_hex(&serial),
             not_after,
         })
@@ -264,47 +236,13 @@ impl PublicKeyData for ProvenKey {
     }
 }
 
-/// Returns the parameters and the expiry time of a certificate that is valid from `now`.
-fn living(
-    now: Timestamp,
-    lifetime: Duration,
-) -> Result<(CertificateParams, Timestamp), IdentityError> {
-    let at = |text: Timestamp| u64::try_from(text.as_second()).ok();
-    let out_of_range = || IdentityError::Damaged {
-        what: "time on this machine's clock",
-        text: now.to_string(),
-    };
-    let begin = at(now).ok_or_else(out_of_range)?;
+/// Returns the parameters of a certificate that is valid from 1970 until `not_after`.
+fn valid_until(not_after: Timestamp) -> CertificateParams {
     let epoch = rcgen::date_time_ymd(1970, 1, 1);
-    let not_after = now.checked_add(lifetime).map_err(|_| out_of_range())?;
-    let end = at(not_after).ok_or_else(out_of_range)?;
     let mut params = CertificateParams::default();
-    params.not_before = epoch + Duration::from_secs(begin.saturating_sub(BACKDATED.as_secs()));
-    params.not_after = epoch + Duration::from_secs(end);
-    Ok((params, not_after))
-}
-
-/// Returns a CA's subject. Each CA has its own, so a certificate's issuer identifies the CA.
-fn subject(collector: &str, number: u32) -> String {
-    match number {
-        1 => format!("Quorate collector {collector}"),
-        number => format!("Quorate collector {collector}, CA {number}"),
-    }
-}
-
-/// Returns the validity period of a CA's certificate.
-pub fn lifetime(der: &CertificateDer<'_>) -> Result<(Timestamp, Timestamp), IdentityError> {
-    let damaged = || IdentityError::Damaged {
-        what: "certificate of a CA",
-        text: to_hex(&fingerprint(der)),
-    };
-    let (_, certificate) = X509Certificate::from_der(der).map_err(|_| damaged())?;
-    let validity = certificate.validity();
-    let at = |seconds| Timestamp::from_second(seconds).map_err(|_| damaged());
-    Ok((
-        at(validity.not_before.timestamp())?,
-        at(validity.not_after.timestamp())?,
-    ))
+    params.not_before = epoch;
+    params.not_after = epoch + Duration::try_from(not_after.as_duration()).unwrap_or_default();
+    params
 }
 
 fn is_key_of(key: &KeyPair, der: &CertificateDer<'_>) -> bool {
@@ -314,46 +252,10 @@ fn is_key_of(key: &KeyPair, der: &CertificateDer<'_>) -> bool {
     })
 }
 
-/// Reads the CA certificate from its file, for migrating an old identity.db that does not contain
-/// it.
-pub(super) fn first_certificate(state_dir: &Path) -> Result<CertificateDer<'static>, CaError> {
-    let path = file(state_dir, CERTIFICATE, 1);
-    let text = fs::read_to_string(&path).map_err(|source| CaError::Read {
-        path: path.clone(),
-        source,
-    })?;
-    der_of(&text).ok_or(CaError::Parse {
-        path,
-        source: rcgen::Error::CouldNotParseCertificate,
-    })
-}
-
-/// Deletes the key and certificate of a retired CA.
-pub(super) fn forget_files(state_dir: &Path, number: u32) -> Result<(), CaError> {
-    for what in [KEY, CERTIFICATE] {
-        let path = file(state_dir, what, number);
-        match fs::remove_file(&path) {
-            Err(source) if source.kind() != io::ErrorKind::NotFound => {
-                return Err(CaError::Remove { path, source });
-            }
-            _ => {}
-        }
-    }
-    // Sync, so that a power cut cannot bring the key back.
-    let dir = state_dir.join(DIR);
-    let synced = fs::File::open(&dir).and_then(|dir| dir.sync_all());
-    synced.map_err(|source| CaError::Remove { path: dir, source })
-}
-
 fn called(name: &str) -> DistinguishedName {
     let mut distinguished = DistinguishedName::new();
     distinguished.push(DnType::CommonName, name);
     distinguished
-}
-
-fn der_of(pem: &str) -> Option<CertificateDer<'static>> {
-    use rustls::pki_types::pem::PemObject as _;
-    CertificateDer::from_pem_slice(pem.as_bytes()).ok()
 }
 
 pub(super) fn write(path: &Path, text: &str, mode: u32) -> Result<(), CaError> {

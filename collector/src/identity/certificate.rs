@@ -12,15 +12,9 @@ use proto::token::{Fingerprint, fingerprint};
 use rusqlite::{Connection, OptionalExtension as _, Transaction, params};
 
 use super::audit::AuditActor;
-use super::ca::{Ca, ProvenKey, SignedCertificate};
-use super::node::{NodeStanding, standing_of};
-use super::quota::{TooOften, check_certificates, forget_certificates};
-use super::rotation::{signer, signer_of_people};
+use super::ca::NEVER;
 use super::{DatabaseContext, Identities, IdentityError};
-use crate::authorization::peer::Peer;
 
-/// The lifetime of a node's certificate. Nodes renew it after two thirds of this time.
-pub const NODE_LIFETIME: Duration = Duration::from_secs(30 * 86_400);
 /// The lifetime of an operator's or viewer's certificate.
 pub const PERSON_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
 
@@ -31,8 +25,6 @@ pub struct StoredCertificate {
     pub identity: Identity,
     pub not_after: Timestamp,
     pub revoked: Option<Timestamp>,
-    /// The fingerprint of the signing CA.
-    pub ca: Fingerprint,
 }
 
 /// A certificate in DER, as returned to the requester.
@@ -49,21 +41,7 @@ impl fmt::Display for IssuedCertificate {
     }
 }
 
-#[derive(Debug, thiserror::Error)]
-pub enum NotRenewed {
-    /// The certificate was revoked or expired after the connection was opened.
-    #[error("its certificate is revoked or expired")]
-    NotLiving,
-    #[error("most nodes of its cluster no longer have it in their nodelist")]
-    Left,
-    #[error(transparent)]
-    TooOften(#[from] TooOften),
-    #[error(transparent)]
-    Identity(#[from] IdentityError),
-}
-
-const COLUMNS: &str = "serial, identity, not_after_unix_s, revoked_unix_s, \
-                       (SELECT ca.fingerprint FROM ca WHERE ca.number = certificate.ca)";
+const COLUMNS: &str = "serial, identity, not_after_unix_s, revoked_unix_s";
 
 impl Identities {
     /// Looks up a certificate. Returns `None` if this collector did not issue it.
@@ -76,31 +54,6 @@ impl Identities {
         let found = found.query_row(params![fingerprint(der)], |row| Columns::try_from(row));
         let found = found.optional().doing("looking up a certificate")?;
         found.map(certificate).transpose()
-    }
-
-    /// Issues a new certificate to a peer whose current one is valid.
-    pub fn renew(
-        &self,
-        peer: &Peer,
-        key: &ProvenKey,
-        now: Timestamp,
-    ) -> Result<IssuedCertificate, NotRenewed> {
-        let (identity, serial) = (&peer.identity, peer.serial.as_str());
-        self.act(&peer.actor(), now, |changes| {
-            if !is_valid(changes, serial, now)? {
-                return Err(NotRenewed::NotLiving);
-            }
-            if standing_of(changes, identity)? == Some(NodeStanding::Left) {
-                return Err(NotRenewed::Left);
-            }
-            check_certificates::<NotRenewed>(changes, identity, now)?;
-            forget_certificates(changes, now)?;
-            let token = joined_with(changes, serial)?;
-            let token = token.as_deref();
-            let issued = self.issue(changes, identity, key, token, now, NODE_LIFETIME)?;
-            let did = format!("renewed its certificate: {issued}");
-            Ok((issued, Some(did)))
-        })
     }
 
     /// Creates a key and a certificate for a person, and revokes the certificates that it
@@ -126,9 +79,9 @@ impl Identities {
         })?;
         let hash = fingerprint(rcgen::PublicKeyData::der_bytes(&key));
         let issued = self.act(actor, now, |changes| {
-            let ca = signer_of_people(changes, self.state_dir())?;
-            let signed = ca.sign(identity, &key, now, PERSON_LIFETIME)?;
-            let issued = keep(changes, identity, (&ca, signed), hash, None, now)?;
+            let not_after = now.checked_add(PERSON_LIFETIME).unwrap_or(NEVER);
+            let issued = self.signer()?.sign(identity, &key, not_after)?;
+            store(changes, identity, &issued, hash, None, now)?;
             let mut did = format!("made a certificate for {identity}: {issued}");
             for older in overridden_by(changes, identity)? {
                 revoke(changes, &older, "other rights", now)?;
@@ -184,20 +137,6 @@ impl Identities {
             .cloned()
             .collect())
     }
-
-    pub(super) fn issue(
-        &self,
-        changes: &Transaction<'_>,
-        identity: &Identity,
-        key: &ProvenKey,
-        token: Option<&str>,
-        now: Timestamp,
-        lifetime: Duration,
-    ) -> Result<IssuedCertificate, IdentityError> {
-        let ca = signer(changes, self.state_dir())?;
-        let signed = ca.sign(identity, key, now, lifetime)?;
-        keep(changes, identity, (&ca, signed), key.hash(), token, now)
-    }
 }
 
 /// Returns the command that gives a person a new file with the same rights.
@@ -238,81 +177,41 @@ fn overridden_by(
     Ok(identities.filter(is_overridden).collect())
 }
 
-fn keep(
+pub(super) fn store(
     changes: &Transaction<'_>,
     identity: &Identity,
-    (ca, signed): (&Ca, SignedCertificate),
-    key_hash: [u8; 32],
+    issued: &IssuedCertificate,
+    key_hash: Fingerprint,
     token: Option<&str>,
     now: Timestamp,
-) -> Result<IssuedCertificate, IdentityError> {
-    changes
-        .execute(
-            "INSERT INTO certificate (serial, fingerprint, identity, key_hash, token, made_unix_s, not_after_unix_s, ca)
-             VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, (SELECT number FROM ca WHERE fingerprint = ?8))",
-            params![
-                signed.serial,
-                fingerprint(&signed.der),
-                identity.to_string(),
-                key_hash,
-                token,
-                now.as_second(),
-                signed.not_after.as_second(),
-                ca.fingerprint()
-            ],
-        )
-        .doing("saving a certificate")?;
-    Ok(IssuedCertificate {
-        serial: signed.serial,
-        der: signed.der.to_vec(),
-        not_after: signed.not_after,
-    })
+) -> Result<(), IdentityError> {
+    let sql = "INSERT INTO certificate (serial, fingerprint, der, identity, key_hash, token, made_unix_s, not_after_unix_s)
+               VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)";
+    let row = params![
+        issued.serial,
+        fingerprint(&issued.der),
+        issued.der,
+        identity.to_string(),
+        key_hash,
+        token,
+        now.as_second(),
+        issued.not_after.as_second()
+    ];
+    changes.execute(sql, row).doing("saving a certificate")?;
+    Ok(())
 }
 
-/// Returns the latest expiry time among an identity's valid certificates.
-pub(super) fn valid_until(
+/// Returns the fingerprint of a node's valid certificate. A node has at most one.
+pub(super) fn valid_fingerprint(
     connection: &Connection,
-    identity: &Identity,
-    now: Timestamp,
-) -> Result<Option<Timestamp>, IdentityError> {
-    let until: Option<i64> = connection
-        .prepare_cached(
-            "SELECT max(not_after_unix_s) FROM certificate
-             WHERE identity = ?1 AND revoked_unix_s IS NULL AND not_after_unix_s > ?2",
-        )
-        .and_then(|mut until| {
-            until.query_row(params![identity.to_string(), now.as_second()], |row| {
-                row.get(0)
-            })
-        })
-        .doing("looking for valid certificates")?;
-    until.map(time).transpose()
-}
-
-pub(super) fn is_valid(
-    connection: &Connection,
-    serial: &str,
-    now: Timestamp,
-) -> Result<bool, IdentityError> {
-    connection
-        .query_row(
-            "SELECT EXISTS (SELECT 1 FROM certificate
-             WHERE serial = ?1 AND revoked_unix_s IS NULL AND not_after_unix_s > ?2)",
-            params![serial, now.as_second()],
-            |row| row.get(0),
-        )
-        .doing("looking for a valid certificate")
-}
-
-/// Returns the token that the holder of this certificate enrolled with.
-fn joined_with(connection: &Connection, serial: &str) -> Result<Option<String>, IdentityError> {
-    connection
-        .query_row(
-            "SELECT token FROM certificate WHERE serial = ?1",
-            params![serial],
-            |row| row.get(0),
-        )
-        .doing("looking up a certificate")
+    node: &Identity,
+) -> Result<Option<Fingerprint>, IdentityError> {
+    let sql = "SELECT fingerprint FROM certificate WHERE identity = ?1 AND revoked_unix_s IS NULL";
+    let mut query = connection
+        .prepare_cached(sql)
+        .doing("looking up a certificate")?;
+    let found = query.query_row(params![node.to_string()], |row| row.get(0));
+    found.optional().doing("looking up a certificate")
 }
 
 /// Revokes all certificates of an identity and returns how many were not revoked before.
@@ -331,10 +230,10 @@ pub(super) fn revoke(
         .doing("revoking a certificate")
 }
 
-type Columns = (String, String, i64, Option<i64>, Fingerprint);
+type Columns = (String, String, i64, Option<i64>);
 
 fn certificate(
-    (serial, identity, not_after, revoked, ca): Columns,
+    (serial, identity, not_after, revoked): Columns,
 ) -> Result<StoredCertificate, IdentityError> {
     let parsed = Identity::parse(&identity).map_err(|_| IdentityError::Damaged {
         what: "identity",
@@ -345,7 +244,6 @@ fn certificate(
         identity: parsed,
         not_after: time(not_after)?,
         revoked: revoked.map(time).transpose()?,
-        ca,
     })
 }
 

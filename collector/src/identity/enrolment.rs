@@ -9,26 +9,19 @@ use std::net::SocketAddr;
 use facts::identity::{ClusterId, Identity};
 use facts::name::NodeName;
 use jiff::Timestamp;
-use proto::token::JoinToken;
+use proto::token::{JoinToken, fingerprint};
 use proto::v1;
-use rusqlite::{Transaction, params};
+use rusqlite::{OptionalExtension as _, Transaction, params};
 
 use super::audit::AuditActor;
-use super::ca::ProvenKey;
-use super::certificate::{IssuedCertificate, NODE_LIFETIME, revoke};
-use super::machine::{FormerProof, Joining, MachineProof, former_name};
-use super::name_claim::{Doubt, Witnesses, check_machine, leave_former};
+use super::ca::{NEVER, ProvenKey};
+use super::certificate::{self, IssuedCertificate};
 use super::node::{
     KnownCluster, NodeStanding, add_cluster, clusters, names, set_standing, standing_of,
 };
-use super::nodelist::{self, MAX_NODES, is_listed};
-use super::quota::{TooOften, check_certificates, forget_certificates};
-use super::rotation::{CaStanding, cas};
-use super::token::{Token, TokenKind, TokenStanding, find};
+use super::nodelist::{self, MAX_NODES};
+use super::token::{self, Token, TokenStanding};
 use super::{DatabaseContext, Identities, IdentityError};
-
-/// The revocation reason for the old certificate of a node that joins again.
-pub(super) const NEW_MACHINE: &str = "enrolled anew";
 
 /// A node that wants to enrol, and its request.
 #[derive(Debug, Clone)]
@@ -39,26 +32,8 @@ pub struct Applicant {
     /// All names in the node's corosync.conf; empty if it has none.
     pub nodelist: BTreeSet<NodeName>,
     pub key: ProvenKey,
-    /// The signing request for `key`, in DER.
-    pub request: Vec<u8>,
-    pub machine: Option<MachineProof>,
-    pub former: Option<FormerProof>,
-    /// How many other nodes confirmed that the request is announced in the cluster's shared
-    /// `/etc/pve`; `None` if they were not asked yet.
-    pub witnesses: Option<Witnesses>,
     /// The collector that, according to the node, is already in charge of its cluster.
     pub authority: Option<v1::Authority>,
-}
-
-impl Applicant {
-    pub(super) fn joining(&self) -> Joining<'_> {
-        Joining {
-            collector_ca: self.token.ca(),
-            cluster: self.cluster.id.as_str(),
-            node: self.node.as_str(),
-            request: &self.request,
-        }
-    }
 }
 
 /// The reason why an enrolment is refused.
@@ -66,10 +41,8 @@ impl Applicant {
 /// These messages are for the log. [`crate::grpc::enrol`] decides what the client is told.
 #[derive(Debug, thiserror::Error)]
 pub enum NotEnrolled {
-    #[error("its token was made by another collector, or its CA's fingerprint was changed")]
+    #[error("its token was made by another collector, or before the CA was replaced")]
     OtherCa,
-    #[error("its token was made before the CA was replaced: make another one")]
-    RetiredCa,
     #[error("its token is not known here")]
     UnknownToken,
     #[error("its token {id} has expired")]
@@ -80,37 +53,33 @@ pub enum NotEnrolled {
     RevokedToken { id: String },
     #[error("its token {id} is for another cluster")]
     OtherCluster { id: String },
+    #[error("its token {id} is for another node")]
+    OtherNode { id: String },
     #[error(
-        "{node} is not in the nodelist that most nodes of its cluster report: add it to the cluster first, or \
-         give it its own token (`quorate-collector token create`)"
+        "its token is for a new cluster, and this one is known. Run `quorate install` again, or make a token with \
+         `quorate-collector token create --cluster {cluster}`"
     )]
-    NotListed { node: NodeName },
+    KnownCluster { cluster: ClusterId },
     #[error("its cluster has reached the limit of {MAX_NODES} nodes")]
     TooMany,
-    #[error(transparent)]
-    TooOften(#[from] TooOften),
     #[error("its key was revoked: join again, with a new one")]
     RevokedKey,
     #[error(
-        "{doubt}. If you know this machine, run `quorate-collector node approve {} --key {key}` on the collector, and join again",
-        doubt.node()
+        "the name {node} is taken or was revoked. To give it to this machine, run `quorate install` again, or make \
+         a token with `quorate-collector token create --replace {node} --cluster {cluster}`"
     )]
-    InDoubt { doubt: Doubt, key: String },
+    NameTaken { node: NodeName, cluster: ClusterId },
     #[error(
         "the node is enrolled with collector {known}, and this one is {own}. To change the collector, first run \
          `quorate-agent leave` on every node"
     )]
     OtherAuthority { known: String, own: String },
     #[error(
-        "a cluster {name:?} with the same node names already has the id {known}, not {claimed}. If its CA was \
+        "a cluster {name:?} with the same node names is known under another id. If its CA was \
          replaced, or this is another cluster, give it its own token: `quorate-collector token create --cluster \
          {claimed}`"
     )]
-    ReplacedCa {
-        name: String,
-        known: ClusterId,
-        claimed: ClusterId,
-    },
+    ReplacedCa { name: String, claimed: ClusterId },
     #[error(transparent)]
     Identity(#[from] IdentityError),
 }
@@ -122,57 +91,49 @@ impl Identities {
         from: SocketAddr,
         now: Timestamp,
     ) -> Result<IssuedCertificate, NotEnrolled> {
-        let identity = Identity::node(applicant.cluster.id.clone(), applicant.node.clone());
-        if let Some(proof) = &applicant.former
-            && former_name(proof, &self.trust()?.cas, applicant.joining()).is_some()
-        {
-            self.check_former_certificate(&proof.certificate, from, now);
+        if applicant.token.ca() != fingerprint(self.ca()) {
+            return Err(NotEnrolled::OtherCa);
         }
-        let enrolled = self.try_enrol(applicant, &identity, from, now);
-        if let Err(NotEnrolled::InDoubt { key, .. }) = &enrolled {
-            self.await_approval(&identity, key, now)?;
-        }
-        enrolled
-    }
-
-    fn try_enrol(
-        &self,
-        applicant: &Applicant,
-        identity: &Identity,
-        from: SocketAddr,
-        now: Timestamp,
-    ) -> Result<IssuedCertificate, NotEnrolled> {
+        let Applicant {
+            cluster, node, key, ..
+        } = applicant;
+        let identity = Identity::node(cluster.id.clone(), node.clone());
         let actor = AuditActor::remote(identity.to_string(), from);
+
         self.act(&actor, now, |changes| {
-            check_ca(changes, &applicant.token)?;
-            let token = find(changes, &applicant.token)?.ok_or(NotEnrolled::UnknownToken)?;
-            let enrolled = |issued: IssuedCertificate| {
-                let (cluster, token) = (&applicant.cluster, &token.id);
-                let did =
-                    format!("enrolled in the cluster {cluster} with the token {token}: {issued}");
-                (issued, Some(did))
-            };
-            check_certificates::<NotEnrolled>(changes, identity, now)?;
-            forget_certificates(changes, now)?;
-            if asked_before(changes, &token, identity, applicant, now)? {
-                // The node is retrying because our response was lost. A retry with the same key and
-                // token does not count as another use of the token.
-                let again = self.issue_node(changes, identity, applicant, &token, now)?;
-                return Ok(enrolled(again));
+            let token = token::find(changes, &applicant.token)?.ok_or(NotEnrolled::UnknownToken)?;
+            if let Some(issued) = earlier_answer(changes, &token, &identity, key, now)? {
+                return Ok((issued, None));
             }
-            check_token(changes, &token, applicant, now)?;
+
+            check_token(&token, applicant, now)?;
             self.check_authority(applicant)?;
             check_cluster(changes, &token, applicant, now)?;
-            check_machine(changes, &token, identity, applicant, now)?;
-            check_number(changes, identity)?;
+            check_name(changes, &token, &identity, applicant)?;
+            check_number(changes, &identity)?;
+
+            // In this order, so that a replacement cannot keep the old key.
+            certificate::revoke(changes, &identity, "replaced", now)?;
+            check_key(changes, key)?;
+
             spend(changes, &token, applicant)?;
-            if revoke(changes, identity, NEW_MACHINE, now)? > 0 {
-                tracing::warn!("{identity} joined again: its old certificate is revoked");
-            }
-            set_standing(changes, identity, NodeStanding::Enrolled, now)?;
-            leave_former(changes, identity, applicant, now)?;
-            let issued = self.issue_node(changes, identity, applicant, &token, now)?;
-            Ok(enrolled(issued))
+            token::revoke_unused(changes, &cluster.id, node, now)?;
+            set_standing(changes, &identity, NodeStanding::Enrolled, now)?;
+            let issued = self.signer()?.sign(&identity, key, NEVER)?;
+            certificate::store(
+                changes,
+                &identity,
+                &issued,
+                key.hash(),
+                Some(&token.id),
+                now,
+            )?;
+
+            let did = format!(
+                "enrolled in the cluster {cluster} with the token {}: {}",
+                token.id, issued.serial
+            );
+            Ok((issued, Some(did)))
         })
     }
 
@@ -186,85 +147,63 @@ impl Identities {
             _ => Ok(()),
         }
     }
-
-    fn issue_node(
-        &self,
-        changes: &Transaction<'_>,
-        identity: &Identity,
-        applicant: &Applicant,
-        token: &Token,
-        now: Timestamp,
-    ) -> Result<IssuedCertificate, IdentityError> {
-        let token = Some(token.id.as_str());
-        self.issue(changes, identity, &applicant.key, token, now, NODE_LIFETIME)
-    }
 }
 
-/// Checks the CA fingerprint in the token. A retired CA and another collector's CA give different
-/// errors.
-fn check_ca(changes: &Transaction<'_>, token: &JoinToken) -> Result<(), NotEnrolled> {
-    let known = cas(changes)?.into_iter();
-    let known = known.filter(|known| known.fingerprint == token.ca());
-    match known.map(|known| known.standing).next() {
-        None => Err(NotEnrolled::OtherCa),
-        Some(CaStanding::Retired) => Err(NotEnrolled::RetiredCa),
-        Some(_) => Ok(()),
-    }
-}
-
-/// Returns whether this key already has a valid certificate from this token.
-fn asked_before(
+/// Returns the valid certificate that this key already got with this token. A node asks again if
+/// the answer was lost, and that is no further use of the token.
+fn earlier_answer(
     changes: &Transaction<'_>,
     token: &Token,
     identity: &Identity,
-    applicant: &Applicant,
+    key: &ProvenKey,
     now: Timestamp,
-) -> Result<bool, IdentityError> {
-    let is_over = [TokenStanding::Expired, TokenStanding::Revoked].contains(&token.standing(now));
-    if is_over || standing_of(changes, identity)? != Some(NodeStanding::Enrolled) {
-        return Ok(false);
+) -> Result<Option<IssuedCertificate>, IdentityError> {
+    if matches!(
+        token.standing(now),
+        TokenStanding::Expired | TokenStanding::Revoked
+    ) {
+        return Ok(None);
     }
-    changes
-        .query_row(
-            "SELECT EXISTS (SELECT 1 FROM certificate
-             WHERE identity = ?1 AND token = ?2 AND key_hash = ?3 AND revoked_unix_s IS NULL AND not_after_unix_s > ?4)",
-            params![
-                identity.to_string(),
-                token.id,
-                applicant.key.hash(),
-                now.as_second()
-            ],
-            |row| row.get(0),
-        )
-        .doing("looking for an earlier answer")
+
+    let sql = "SELECT serial, der FROM certificate
+               WHERE identity = ?1 AND token = ?2 AND key_hash = ?3 AND revoked_unix_s IS NULL";
+    let values = params![identity.to_string(), token.id, key.hash()];
+    let found = changes.query_row(sql, values, |row| {
+        Ok(IssuedCertificate {
+            serial: row.get(0)?,
+            der: row.get(1)?,
+            not_after: NEVER,
+        })
+    });
+    found.optional().doing("looking for an earlier answer")
 }
 
-fn check_token(
-    changes: &Transaction<'_>,
-    token: &Token,
-    applicant: &Applicant,
-    now: Timestamp,
-) -> Result<(), NotEnrolled> {
-    let id = || token.id.clone();
+/// Checks that the token is valid for this cluster and node. This comes first, because later errors
+/// reveal which clusters and nodes exist.
+fn check_token(token: &Token, applicant: &Applicant, now: Timestamp) -> Result<(), NotEnrolled> {
+    let id = token.id.clone();
     match token.standing(now) {
         TokenStanding::Good => {}
-        TokenStanding::Expired => return Err(NotEnrolled::ExpiredToken { id: id() }),
-        TokenStanding::UsedUp => return Err(NotEnrolled::UsedUpToken { id: id() }),
-        TokenStanding::Revoked => return Err(NotEnrolled::RevokedToken { id: id() }),
+        TokenStanding::Expired => return Err(NotEnrolled::ExpiredToken { id }),
+        TokenStanding::UsedUp => return Err(NotEnrolled::UsedUpToken { id }),
+        TokenStanding::Revoked => return Err(NotEnrolled::RevokedToken { id }),
     }
-    if token.kind == TokenKind::ClusterFile
-        && !is_listed(changes, &applicant.cluster.id, &applicant.node)?
+
+    if let Some(cluster) = &token.cluster
+        && *cluster != applicant.cluster.id
     {
-        let node = applicant.node.clone();
-        return Err(NotEnrolled::NotListed { node });
+        return Err(NotEnrolled::OtherCluster { id });
+    }
+    if let Some(node) = &token.replaces
+        && *node != applicant.node
+    {
+        return Err(NotEnrolled::OtherNode { id });
     }
     Ok(())
 }
 
-/// Checks that the token is for this cluster: the one it was created for, or the first to use it.
-///
-/// An unknown cluster is added, unless it looks like a known cluster whose Proxmox VE CA was
-/// replaced. In that case an operator must create a token for exactly this cluster id.
+/// Adds the cluster if it is new. A token that names no cluster opens no known one: it may have been
+/// given to the owner of another cluster.
 fn check_cluster(
     changes: &Transaction<'_>,
     token: &Token,
@@ -273,33 +212,63 @@ fn check_cluster(
 ) -> Result<(), NotEnrolled> {
     let claimed = &applicant.cluster;
     let known = clusters(changes)?;
-    let is_known = known.iter().any(|cluster| cluster.id == claimed.id);
-    let is_for_it = token.cluster.as_ref() == Some(&claimed.id);
-    if !is_known && !is_for_it {
-        for cluster in known.into_iter().filter(|known| known.name == claimed.name) {
-            let is_shared = names(changes, &cluster.id)?
+    if known.iter().any(|cluster| cluster.id == claimed.id) {
+        return match token.cluster {
+            Some(_) => Ok(()),
+            None => Err(NotEnrolled::KnownCluster {
+                cluster: claimed.id.clone(),
+            }),
+        };
+    }
+
+    let mut nodes = applicant.nodelist.clone();
+    nodes.insert(applicant.node.clone());
+
+    // A cluster gets a new id with a new Proxmox VE CA. It must not appear twice by accident.
+    for cluster in known {
+        if token.cluster.is_none()
+            && cluster.name == claimed.name
+            && names(changes, &cluster.id)?
                 .iter()
-                .any(|(name, _, _)| applicant.nodelist.contains(name) || *name == applicant.node);
-            if is_shared {
-                return Err(NotEnrolled::ReplacedCa {
-                    name: cluster.name,
-                    known: cluster.id,
-                    claimed: claimed.id.clone(),
-                });
-            }
+                .any(|(name, ..)| nodes.contains(name))
+        {
+            return Err(NotEnrolled::ReplacedCa {
+                name: cluster.name,
+                claimed: claimed.id.clone(),
+            });
         }
     }
-    if token.cluster.is_some() && !is_for_it {
-        let id = token.id.clone();
-        return Err(NotEnrolled::OtherCluster { id });
-    }
-    if is_known {
+
+    add_cluster(changes, claimed, now)?;
+    Ok(nodelist::add(changes, &claimed.id, &nodes)?)
+}
+
+fn check_name(
+    changes: &Transaction<'_>,
+    token: &Token,
+    identity: &Identity,
+    applicant: &Applicant,
+) -> Result<(), NotEnrolled> {
+    let is_free = matches!(
+        standing_of(changes, identity)?,
+        None | Some(NodeStanding::Removed)
+    );
+    if is_free || token.replaces.as_ref() == Some(&applicant.node) {
         return Ok(());
     }
-    add_cluster(changes, claimed, now)?;
-    let mut names = applicant.nodelist.clone();
-    names.insert(applicant.node.clone());
-    Ok(nodelist::add(changes, &claimed.id, &names)?)
+    Err(NotEnrolled::NameTaken {
+        node: applicant.node.clone(),
+        cluster: applicant.cluster.id.clone(),
+    })
+}
+
+fn check_key(changes: &Transaction<'_>, key: &ProvenKey) -> Result<(), NotEnrolled> {
+    let sql = "SELECT EXISTS (SELECT 1 FROM certificate WHERE key_hash = ?1 AND revoked_unix_s IS NOT NULL)";
+    let is_revoked = changes.query_row(sql, [key.hash()], |row| row.get(0));
+    if is_revoked.doing("looking for a revoked key")? {
+        return Err(NotEnrolled::RevokedKey);
+    }
+    Ok(())
 }
 
 fn check_number(changes: &Transaction<'_>, identity: &Identity) -> Result<(), NotEnrolled> {
@@ -320,8 +289,7 @@ fn check_number(changes: &Transaction<'_>, identity: &Identity) -> Result<(), No
     Ok(())
 }
 
-/// Counts a use of an operator's token and binds the token to this cluster. A join file's token has
-/// no use limit within its cluster.
+/// Counts a use of the token, and binds it to this cluster.
 fn spend(
     changes: &Transaction<'_>,
     token: &Token,

@@ -18,7 +18,8 @@ use crate::sql_backend::sql::{Sql, SqlResult, SqlRow};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CollectorMember {
     pub name: String,
-    pub addresses: AgentAddresses,
+    /// The addresses of its listener for agents and people.
+    pub addresses: Vec<String>,
 }
 
 impl Identities {
@@ -48,7 +49,6 @@ impl Identities {
                 return Ok(());
             }
             self.write_here(|copy| replica.apply(copy, &changes))?;
-            self.forget_keys()?;
             if changes.len() < replica::READ_AT_ONCE {
                 return Ok(());
             }
@@ -56,16 +56,12 @@ impl Identities {
     }
 
     pub(crate) fn members(&self) -> Result<Vec<CollectorMember>, IdentityError> {
-        let rows = self.reader().query(
-            "SELECT name, fleet, enrolment FROM member ORDER BY name",
-            &[],
-        )?;
-        let list = |text: String| text.split_whitespace().map(str::to_owned).collect();
+        let rows = self
+            .reader()
+            .query("SELECT name, addresses FROM member ORDER BY name", &[])?;
         let member = |row: &SqlRow| {
-            let addresses = AgentAddresses {
-                fleet: list(row.get(1)?),
-                enrolment: list(row.get(2)?),
-            };
+            let text: String = row.get(1)?;
+            let addresses = text.split_whitespace().map(str::to_owned).collect();
             Ok(CollectorMember {
                 name: row.get(0)?,
                 addresses,
@@ -75,16 +71,15 @@ impl Identities {
     }
 
     /// Returns `own`, followed by the addresses of the other members.
-    pub(crate) fn with_other_members(&self, own: &AgentAddresses) -> AgentAddresses {
-        let mut all = own.clone();
+    pub(crate) fn with_other_members(&self, own: &AgentAddresses) -> Vec<String> {
+        let mut all = own.fleet.clone();
         let Some((own, _)) = self.membership() else {
             return all;
         };
         // If the members cannot be read, return only this member's own addresses.
         let members = self.members().unwrap_or_default().into_iter();
         for other in members.filter(|member| member.name != own) {
-            all.fleet.extend(other.addresses.fleet);
-            all.enrolment.extend(other.addresses.enrolment);
+            all.extend(other.addresses);
         }
         all
     }
@@ -123,6 +118,12 @@ impl Identities {
         )?)
     }
 
+    /// Writes a new key for the replicated changes. Takes effect on the next `open`.
+    pub(super) fn make_store_key(&self) -> Result<(), IdentityError> {
+        let path = self.state_dir().join(CA_DIR).join(KEY_FILE);
+        Ok(ca::write(&path, &to_hex(&random::<32>()?), 0o600)?)
+    }
+
     /// Turns this standalone collector into the first member of a replicated one, using the
     /// PostgreSQL URL saved earlier. Takes effect on the next `open`.
     pub(crate) fn become_first_member(
@@ -130,11 +131,7 @@ impl Identities {
         member: &CollectorMember,
         now: Timestamp,
     ) -> Result<(), IdentityError> {
-        ca::write(
-            &self.state_dir().join(CA_DIR).join(KEY_FILE),
-            &to_hex(&random::<32>()?),
-            0o600,
-        )?;
+        self.make_store_key()?;
         self.act(&AuditActor::terminal(), now, |changes| {
             insert(&**changes, member)?;
             changes.query("INSERT INTO replica VALUES (?1)", params![member.name])?;
@@ -162,26 +159,17 @@ impl Identities {
         self.write_here(|copy| {
             copy.query("UPDATE replica SET member = ?1", params![name])?;
             copy.script("DELETE FROM address")?;
-            for address in &member.addresses.fleet {
+            for address in &member.addresses {
                 copy.query("INSERT INTO address (text) VALUES (?1)", params![address])?;
             }
             Ok(())
         })
     }
-
-    /// Returns the sequence number of the newest CA whose key is on this machine.
-    pub(crate) fn newest_ca_key(&self) -> Result<u32, IdentityError> {
-        let known = self.cas()?.into_iter();
-        let here =
-            known.filter(|one| ca::Ca::read(self.state_dir(), one.number, one.der.clone()).is_ok());
-        Ok(here.map(|one| one.number).max().unwrap_or_default())
-    }
 }
 
 fn insert(changes: &dyn Sql, member: &CollectorMember) -> SqlResult<()> {
-    let AgentAddresses { fleet, enrolment } = &member.addresses;
     changes.execute(
-        "INSERT INTO member VALUES (?1, ?2, ?3) ON CONFLICT (name) DO UPDATE SET fleet = ?2, enrolment = ?3",
-        params![member.name, fleet.join(" "), enrolment.join(" ")],
+        "INSERT INTO member VALUES (?1, ?2) ON CONFLICT (name) DO UPDATE SET addresses = ?2",
+        params![member.name, member.addresses.join(" ")],
     )
 }

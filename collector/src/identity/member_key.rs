@@ -65,7 +65,11 @@ impl Identities {
         };
         let MemberKey { certificate, key } = &replica.member_key;
         let (chain, key) = (vec![certificate.clone()], key.clone_key().into());
-        Ok(Some(proto::tls::client(chain, key, &self.trust()?.cas)?))
+        Ok(Some(proto::tls::client(
+            chain,
+            key,
+            std::slice::from_ref(self.ca()),
+        )?))
     }
 }
 

@@ -2,33 +2,25 @@
 //!
 //! Everything is stored in `identity.db` (SQLite) and `ca/` in the state directory. Commands write
 //! there directly, even while the collector runs, and the collector polls for changes
-//! ([`crate::identity_watch`]). Nothing is cached, so there is a single source of truth. Monitoring
-//! data is stored elsewhere.
+//! ([`crate::identity_watch`]). Only the collector's id and CA are cached. Monitoring data
+//! is stored elsewhere.
 
 pub(crate) mod access_token;
-pub mod approval;
 pub mod audit;
 pub mod ca;
-pub mod ca_dependents;
 pub mod certificate;
-mod cluster_token;
 pub mod enrolment;
 pub mod expiry;
 pub(crate) mod login_binding;
-pub mod machine;
 pub mod member;
 mod member_key;
-pub mod name_claim;
 pub mod node;
 pub mod nodelist;
-pub mod quota;
 mod read_only;
-mod replaced;
 mod replica;
 mod reserve;
-pub mod revocation;
+mod revocation;
 mod root;
-pub mod rotation;
 mod row_changes;
 mod schema;
 pub mod token;
@@ -41,22 +33,18 @@ use std::time::Duration;
 use jiff::Timestamp;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use rusqlite::{Connection, OpenFlags, Transaction, TransactionBehavior, params};
+use rustls::pki_types::CertificateDer;
 
-use crate::authorization::rate_limit::RateLimit;
 use crate::sql_backend::sql::DatabaseError;
 use crate::sql_backend::sqlite::keep_query_plans;
 use audit::AuditActor;
 use ca::{Ca, CaError};
-use rotation::CaStanding;
 
 /// The database's file name in the state directory.
 pub(crate) const DATABASE: &str = "identity.db";
 pub(crate) use ca::DIR as CA_DIR;
 /// SQLite's busy timeout: how long to wait for another writer.
 const BUSY: Duration = Duration::from_secs(5);
-/// How often per minute an agent can report a changed set of trusted CAs. A CA rotation needs three
-/// changes.
-const TRUST_CHANGES_PER_MINUTE: u32 = 12;
 
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
@@ -103,8 +91,8 @@ pub enum IdentityError {
     Damaged { what: &'static str, text: String },
     #[error(transparent)]
     Ca(#[from] CaError),
-    #[error("identity.db holds no CA that signs: it was changed by hand, or is damaged")]
-    NoCa,
+    #[error("the CA was replaced: the collector must restart")]
+    CaReplaced,
     #[error("cannot get random numbers from the system")]
     NoRandom,
     #[error("cannot share the identities with the other members")]
@@ -138,7 +126,7 @@ impl<T> DatabaseContext<T> for Result<T, rusqlite::Error> {
     }
 }
 
-/// The handle to identity.db: the collector's own id and CAs, and the certificates and tokens that
+/// The handle to identity.db: the collector's own id and CA, and the certificates and tokens that
 /// it has issued.
 #[derive(Debug)]
 pub struct Identities {
@@ -149,8 +137,6 @@ pub struct Identities {
     writer: Mutex<Connection>,
     /// A separate connection, so that certificate lookups do not wait for a writer.
     reader: Mutex<Connection>,
-    /// Limits how often each agent can change its report of trusted CAs.
-    trust_changes: Mutex<RateLimit<String>>,
     replica: Option<replica::IdentityReplica>,
 }
 
@@ -168,7 +154,7 @@ impl Identities {
             path: state_dir.to_owned(),
         };
         let mut writer = connect(&path, OpenFlags::default())?;
-        schema::prepare(&mut writer, &path, now)?;
+        schema::prepare(&mut writer, &path)?;
         // A concurrent `init` waits here, and then sees the row.
         let row = writer
             .transaction_with_behavior(TransactionBehavior::Immediate)
@@ -177,11 +163,10 @@ impl Identities {
             return Err(made_already);
         }
         let id = uuid()?;
-        let first = Ca::make(state_dir, 1, &id, now)?;
-        rotation::add(&row, 1, first, CaStanding::Signing, now)?;
+        let ca = Ca::make(state_dir, &id)?;
         row.execute(
-            "INSERT INTO collector (one, id, epoch, made_unix_s) VALUES (1, ?1, 1, ?2)",
-            params![id, now.as_second()],
+            "INSERT INTO collector (one, id, epoch, ca, made_unix_s) VALUES (1, ?1, 1, ?2, ?3)",
+            params![id, ca.as_ref(), now.as_second()],
         )
         .doing("saving the collector's id")?;
         for address in addresses {
@@ -203,11 +188,10 @@ impl Identities {
         }
         let here = OpenFlags::default() & !OpenFlags::SQLITE_OPEN_CREATE;
         let mut writer = connect(&path, here)?;
-        schema::prepare(&mut writer, &path, Timestamp::now())?;
+        schema::prepare(&mut writer, &path)?;
         let own = schema::collector(&writer)?.ok_or_else(not_made)?;
         Ok(Self {
             own,
-            trust_changes: Mutex::new(RateLimit::new(TRUST_CHANGES_PER_MINUTE)),
             replica: replica::IdentityReplica::open(state_dir, &writer)?,
             reader: Mutex::new(connect(&path, here)?),
             read_only: writer
@@ -222,6 +206,24 @@ impl Identities {
     /// The collector's id, a UUID.
     pub fn id(&self) -> &str {
         &self.own.id
+    }
+
+    /// The CA's certificate, as it was when the database was opened.
+    pub fn ca(&self) -> &CertificateDer<'static> {
+        &self.own.ca
+    }
+
+    /// Loads the CA with its key.
+    pub fn signer(&self) -> Result<Ca, IdentityError> {
+        Ok(Ca::read(self.state_dir(), self.ca().clone())?)
+    }
+
+    /// Fails if another process or member has replaced the CA.
+    pub(crate) fn check_ca(&self) -> Result<(), IdentityError> {
+        match schema::collector(&self.reader())? {
+            Some(stored) if stored.ca != self.own.ca => Err(IdentityError::CaReplaced),
+            _ => Ok(()),
+        }
     }
 
     /// Raises the epoch after a restore, above any that this collector or a copy of it has had.
@@ -306,6 +308,10 @@ impl Identities {
     /// Opens a separate read-only connection, for example to poll for changes.
     pub(crate) fn watcher(&self) -> Result<Connection, IdentityError> {
         connect(&self.path, OpenFlags::SQLITE_OPEN_READ_ONLY)
+    }
+
+    fn state_dir(&self) -> &Path {
+        self.path.parent().unwrap_or(&self.path)
     }
 
     fn reader(&self) -> MutexGuard<'_, Connection> {

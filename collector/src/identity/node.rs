@@ -5,12 +5,12 @@ use std::fmt;
 use facts::identity::{ClusterId, Identity};
 use facts::name::NodeName;
 use jiff::Timestamp;
+use proto::hex::to_hex;
 use rusqlite::{Connection, OptionalExtension as _, Transaction, params};
-use rustls::pki_types::CertificateDer;
 use serde::Serialize;
 
 use super::audit::AuditActor;
-use super::certificate::{time, valid_until};
+use super::certificate::{time, valid_fingerprint};
 use super::{DatabaseContext, Identities, IdentityError};
 
 /// The enrolment state of a node.
@@ -21,7 +21,7 @@ pub enum NodeStanding {
     Enrolled,
     /// The node is no longer in the cluster's nodelist, and will be revoked.
     Left,
-    /// An operator revoked the node. The name needs approval to enrol again.
+    /// An operator revoked the node. Only a token for its name can enrol it again.
     Revoked,
     /// The node was revoked because it left the cluster.
     Removed,
@@ -59,8 +59,8 @@ pub struct KnownNode {
     pub name: NodeName,
     pub standing: NodeStanding,
     pub since: Timestamp,
-    /// The expiry time of the node's valid certificate, if it has one.
-    pub certified_until: Option<Timestamp>,
+    /// The SHA-256 of the node's valid certificate in hex, if it has one.
+    pub certificate: Option<String>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -108,7 +108,7 @@ impl Identities {
         })
     }
 
-    pub fn nodes(&self, now: Timestamp) -> Result<Vec<KnownNode>, IdentityError> {
+    pub fn nodes(&self) -> Result<Vec<KnownNode>, IdentityError> {
         let mut all = Vec::new();
         // Open a new connection: TLS handshakes use the shared one and would have to wait.
         let mut reader = self.watcher()?;
@@ -118,7 +118,7 @@ impl Identities {
                 let identity = Identity::node(cluster.id.clone(), name.clone());
                 all.push(KnownNode {
                     cluster: cluster.clone(),
-                    certified_until: valid_until(&reader, &identity, now)?,
+                    certificate: valid_fingerprint(&reader, &identity)?.map(|hash| to_hex(&hash)),
                     name,
                     standing,
                     since,
@@ -148,14 +148,9 @@ impl Identities {
     }
 
     /// Finds the only node with this name, optionally within the cluster with this id or name.
-    pub fn find_node(
-        &self,
-        name: &str,
-        cluster: Option<&str>,
-        now: Timestamp,
-    ) -> Result<KnownNode, NodeError> {
+    pub fn find_node(&self, name: &str, cluster: Option<&str>) -> Result<KnownNode, NodeError> {
         let within = cluster.map(|text| self.find_cluster(text)).transpose()?;
-        let mut fitting = self.nodes(now)?;
+        let mut fitting = self.nodes()?;
         fitting.retain(|node| {
             node.name.as_str() == name
                 && within
@@ -240,36 +235,6 @@ pub(super) fn add_cluster(
             params![cluster.id.as_str(), cluster.name, now.as_second()],
         )
         .doing("saving a cluster")?;
-    Ok(())
-}
-
-/// Returns the Proxmox VE CA that certifies a cluster's machines, if it is known.
-pub(super) fn machine_ca(
-    connection: &Connection,
-    cluster: &ClusterId,
-) -> Result<Option<CertificateDer<'static>>, IdentityError> {
-    let der: Option<Option<Vec<u8>>> = connection
-        .query_row(
-            "SELECT machine_ca FROM cluster WHERE id = ?1",
-            params![cluster.as_str()],
-            |row| row.get(0),
-        )
-        .optional()
-        .doing("looking up a cluster's CA")?;
-    Ok(der.flatten().map(CertificateDer::from))
-}
-
-pub(super) fn keep_machine_ca(
-    changes: &Transaction<'_>,
-    cluster: &ClusterId,
-    ca: &CertificateDer<'_>,
-) -> Result<(), IdentityError> {
-    changes
-        .execute(
-            "UPDATE cluster SET machine_ca = ?1 WHERE id = ?2",
-            params![ca.as_ref(), cluster.as_str()],
-        )
-        .doing("saving a cluster's CA")?;
     Ok(())
 }
 

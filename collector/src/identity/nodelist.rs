@@ -1,7 +1,7 @@
 //! Stores each cluster's nodelist (the node names in corosync.conf), as last reported by a majority
 //! of its nodes.
 //!
-//! The list determines who can use the join file, who votes on the next list, and who has left.
+//! The list determines who votes on the next list and who has left.
 //! Until the nodes report one, the list of the first node that joined applies.
 
 use std::collections::BTreeSet;
@@ -145,20 +145,6 @@ pub(super) fn add(
             .doing("changing a nodelist")?;
     }
     Ok(())
-}
-
-pub(super) fn is_listed(
-    connection: &Connection,
-    cluster: &ClusterId,
-    name: &NodeName,
-) -> Result<bool, IdentityError> {
-    connection
-        .query_row(
-            "SELECT EXISTS (SELECT 1 FROM nodelist WHERE cluster = ?1 AND name = ?2)",
-            params![cluster.as_str(), name.as_str()],
-            |row| row.get(0),
-        )
-        .doing("looking up a nodelist")
 }
 
 fn listed(

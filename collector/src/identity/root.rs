@@ -1,7 +1,6 @@
 //! The certificate of root on the collector's machine, who runs `quorate` without an operator's file.
 //!
-//! It is issued on first use, and replaced when it no longer works. So it never holds up a change of
-//! the CA, and needs no reminder.
+//! It is issued on first use, and replaced when it no longer works. So it needs no reminder.
 
 use std::io::{self, Write as _};
 use std::path::Path;
@@ -90,16 +89,13 @@ mod tests {
     }
 
     #[test]
-    fn root_follows_a_change_of_the_ca_without_blocking_it() {
+    fn root_follows_a_change_of_the_ca() {
         let dir = tempfile::tempdir().unwrap();
         let identities = Identities::init(dir.path(), &[], day(0)).unwrap();
-        identities.root_pem(day(0)).unwrap();
-        let new = identities.rotate(day(1)).unwrap().ca;
-        identities.switch(false, day(1)).unwrap();
-        identities.retire(false, day(1)).unwrap();
-        let text = identities.root_pem(day(1)).unwrap();
-        let der = CertificateDer::from_pem_slice(text.as_bytes()).unwrap();
-        let known = identities.certificate(&der).unwrap().unwrap();
-        assert_eq!((known.ca, known.revoked), (new.fingerprint, None));
+        let old = identities.root_pem(day(0)).unwrap();
+        identities.replace_ca(day(1)).unwrap();
+
+        let identities = Identities::open(dir.path()).unwrap();
+        assert_ne!(identities.root_pem(day(1)).unwrap(), old);
     }
 }

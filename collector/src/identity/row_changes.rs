@@ -8,7 +8,7 @@ use crate::sql_backend::sql::{Sql as _, SqlResult};
 /// its addresses, its replication position and its position in the audit log.
 const SHARED_COLUMNS: &str = "
     SELECT list.name, col.name, col.type FROM sqlite_schema AS list, pragma_table_info(list.name) AS col
-    WHERE list.type = 'table' AND list.name NOT LIKE 'sqlite_%' AND list.name NOT IN ('address', 'replica', 'identity_change') AND col.name != 'logged'
+    WHERE list.type = 'table' AND list.name NOT LIKE 'sqlite_%' AND list.name NOT IN ('address', 'replica', 'identity_change', 'audit_position')
     ORDER BY list.name, col.cid";
 
 /// Starts recording this connection's changes. Rows keep their rowid, which orders them by age.

@@ -1,13 +1,8 @@
-use std::collections::BTreeSet;
-
 use facts::identity::{ClusterId, Identity};
 use facts::name::NodeName;
 
-use super::token::{NewToken, TokenStanding};
+use super::token::NewToken;
 use super::*;
-use crate::authorization::peer::Peer;
-
-mod rotation;
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -49,31 +44,8 @@ fn enrol(
         nodelist: ["pve-01", "pve-02", "pve-09"].map(name).into(),
         authority: None,
         key: ca::ProvenKey::of_request(request.der()).unwrap(),
-        request: request.der().to_vec(),
-        machine: None,
-        former: None,
-        witnesses: None,
     };
     identities.enrol(&applicant, ([192, 0, 2, 1], 4711).into(), now)
-}
-
-fn peer(identities: &Identities, issued: &certificate::IssuedCertificate) -> Peer {
-    let known = identities.certificate(&issued.der).unwrap().unwrap();
-    Peer {
-        identity: known.identity,
-        serial: known.serial,
-        ca: known.ca,
-        address: ([192, 0, 2, 1], 4711).into(),
-    }
-}
-
-/// Requests a cluster token as the node with this certificate.
-fn make_cluster_token(
-    identities: &Identities,
-    issued: &certificate::IssuedCertificate,
-    now: Timestamp,
-) -> Result<NewToken, token::TokenError> {
-    identities.make_cluster_token(&peer(identities, issued), &cluster(), now)
 }
 
 #[test]
@@ -90,13 +62,13 @@ fn generated_id_is_a_uuid() {
 fn database_is_private_and_survives_a_restart() {
     use std::os::unix::fs::PermissionsExt as _;
     let (dir, identities) = new_identities();
-    let (id, ca) = (identities.authority(), identities.signs().unwrap());
+    let (id, ca) = (identities.authority(), identities.ca().clone());
     let path = dir.path().join(DATABASE);
     let mode = path.metadata().unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
     drop(identities);
     let again = Identities::open(dir.path()).unwrap();
-    assert_eq!((again.authority(), again.signs().unwrap()), (id, ca));
+    assert_eq!((again.authority(), again.ca().clone()), (id, ca));
     let twice = Identities::init(dir.path(), &[], at(1)).unwrap_err();
     assert!(matches!(twice, IdentityError::MadeAlready { .. }));
 }
@@ -113,7 +85,7 @@ fn a_database_of_a_newer_version_is_refused() {
             refused,
             IdentityError::Newer {
                 found: 99,
-                known: 6,
+                known: 1,
                 ..
             }
         ),
@@ -150,46 +122,47 @@ fn enrolment_is_open_while_a_token_is_valid() {
     let short = identities.make_token(None, 2, HOUR, at(0)).unwrap();
     assert!(is_open(0));
     assert!(!is_open(1));
-    let issued = enrol(&identities, &short, "pve-01", at(0)).unwrap();
+    enrol(&identities, &short, "pve-01", at(0)).unwrap();
     assert!(is_open(0));
-    enrol(&identities, &short, "pve-02", at(0)).unwrap();
+    identities.revoke_token(&short.id, at(0)).unwrap();
     assert!(!is_open(0));
+}
 
-    // A reinstalled node can rejoin with the join file until its token expires.
-    make_cluster_token(&identities, &issued, at(1)).unwrap();
-    assert!(is_open(1));
-    assert!(!is_open(721));
+/// Each thread has its own connection to the database, as separate processes have.
+fn winners(dir: &Path, token: &NewToken, names: [&str; 4]) -> usize {
+    let start = std::sync::Barrier::new(names.len());
+    let join = |node| {
+        let identities = Identities::open(dir).unwrap();
+        start.wait();
+        enrol(&identities, token, node, at(0)).is_ok()
+    };
+    std::thread::scope(|scope| {
+        let threads = names.map(|node| scope.spawn(move || join(node)));
+        threads
+            .into_iter()
+            .map(|thread| usize::from(thread.join().unwrap()))
+            .sum()
+    })
 }
 
 #[test]
-fn revoked_node_cannot_renew_or_get_tokens() {
-    let (_dir, identities) = new_identities();
+fn race_for_a_name_or_a_token_has_one_winner() {
+    let (dir, identities) = new_identities();
     let token = identities.make_token(None, 2, HOUR, at(0)).unwrap();
-    let issued = enrol(&identities, &token, "pve-01", at(0)).unwrap();
-    identities.revoke_node("pve-01", None, at(0)).unwrap();
-    let key = rcgen::KeyPair::generate().unwrap();
-    let request = rcgen::CertificateParams::default()
-        .serialize_request(&key)
-        .unwrap();
-    let key = ca::ProvenKey::of_request(request.der()).unwrap();
-    let renewed = identities.renew(&peer(&identities, &issued), &key, at(0));
-    assert!(matches!(renewed, Err(certificate::NotRenewed::NotLiving)));
-    let asked = make_cluster_token(&identities, &issued, at(0));
-    assert!(matches!(asked, Err(token::TokenError::NotLiving)));
+    assert_eq!(winners(dir.path(), &token, ["pve-01"; 4]), 1);
+    assert_eq!(winners(dir.path(), &token, ["a", "b", "c", "d"]), 1);
+
+    let token = identities.make_replacement_token(&cluster(), &name("pve-01"), HOUR, at(0));
+    assert_eq!(winners(dir.path(), &token.unwrap(), ["pve-01"; 4]), 1);
 }
 
 #[test]
-fn excess_cluster_tokens_are_revoked() {
-    let (_dir, identities) = new_identities();
-    let token = identities.make_token(None, 1, HOUR, at(0)).unwrap();
-    let issued = enrol(&identities, &token, "pve-01", at(0)).unwrap();
-    for hour in 0..70 {
-        let made = make_cluster_token(&identities, &issued, at(hour));
-        made.unwrap();
-    }
-    let tokens = identities.tokens().unwrap();
-    let good = tokens
-        .iter()
-        .filter(|token| token.standing(at(0)) == TokenStanding::Good);
-    assert_eq!(good.count(), 64);
+fn interrupted_replacement_of_the_ca_can_be_repeated() {
+    let (dir, identities) = new_identities();
+    Ca::make(dir.path(), identities.id()).unwrap();
+    let error = identities.signer().unwrap_err();
+    assert!(error.to_string().contains("replace-ca"), "{error}");
+
+    identities.replace_ca(at(1)).unwrap();
+    Identities::open(dir.path()).unwrap().signer().unwrap();
 }

@@ -6,43 +6,23 @@
 use std::time::Duration;
 
 use facts::identity::ClusterId;
+use facts::name::NodeName;
 use jiff::Timestamp;
 use proto::hex::to_hex;
-use proto::token::{BadToken, JoinToken};
+use proto::token::{BadToken, JoinToken, fingerprint};
 use rusqlite::{Connection, OptionalExtension as _, Transaction, params};
 use serde::Serialize;
 
 use super::audit::AuditActor;
 use super::certificate::time;
-use super::quota::TooOften;
-use super::rotation::trust;
 use super::{DatabaseContext, Identities, IdentityError, random};
 
-/// The default lifetime of an operator's token.
+/// The default lifetime of a token.
 pub const JOIN_LIFETIME: Duration = Duration::from_secs(86_400);
 /// The default number of nodes that can enrol with one token. A Proxmox VE cluster rarely has more.
 pub const JOIN_USES: u32 = 32;
 /// How long an expired token stays in the list.
 const REMEMBERED_S: i64 = 30 * 86_400;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum TokenKind {
-    /// Made by an operator.
-    Join,
-    /// Requested by a node for its cluster's shared join file. Valid for nodes in the corosync
-    /// nodelist that prove their machine's identity.
-    ClusterFile,
-}
-
-impl TokenKind {
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Join => "join",
-            Self::ClusterFile => "cluster_file",
-        }
-    }
-}
 
 /// The state of a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -59,12 +39,13 @@ pub enum TokenStanding {
 pub struct Token {
     /// The id by which the token is listed and revoked. It reveals nothing about the secret.
     pub id: String,
-    pub kind: TokenKind,
-    /// The cluster that the token is limited to. `None` until a node of some cluster first uses it.
+    /// The cluster that the token is limited to. `None` until it has added a new cluster.
     pub cluster: Option<ClusterId>,
+    /// The only name that can join with the token, even if it is taken. With `None`, any free name can.
+    pub replaces: Option<NodeName>,
     pub not_after: Timestamp,
-    /// How many more nodes can enrol with the token; `None` if unlimited.
-    pub uses_left: Option<u32>,
+    /// How many more nodes can enrol with the token.
+    pub uses_left: u32,
     pub revoked: Option<Timestamp>,
 }
 
@@ -74,7 +55,7 @@ impl Token {
             TokenStanding::Revoked
         } else if self.not_after <= now {
             TokenStanding::Expired
-        } else if self.uses_left == Some(0) {
+        } else if self.uses_left == 0 {
             TokenStanding::UsedUp
         } else {
             TokenStanding::Good
@@ -98,20 +79,14 @@ pub enum TokenError {
     Mint(#[source] BadToken),
     #[error("{} s is not a valid lifetime for a token", lifetime.as_secs())]
     Lifetime { lifetime: Duration },
-    #[error("the requesting node's certificate is revoked or expired")]
-    NotLiving,
-    #[error("the requesting node is not in the nodelist that most nodes of its cluster report")]
-    NotListed,
-    #[error(transparent)]
-    TooOften(#[from] TooOften),
     #[error(transparent)]
     Identity(#[from] IdentityError),
 }
 
-const COLUMNS: &str = "id, kind, cluster, not_after_unix_s, uses_left, revoked_unix_s";
+const COLUMNS: &str = "id, replaces, cluster, not_after_unix_s, uses_left, revoked_unix_s";
 
 impl Identities {
-    /// Makes a token for `quorate-agent join`.
+    /// Makes a token for free names in `cluster`, or else in one new cluster.
     pub fn make_token(
         &self,
         cluster: Option<&ClusterId>,
@@ -119,12 +94,55 @@ impl Identities {
         lifetime: Duration,
         now: Timestamp,
     ) -> Result<NewToken, TokenError> {
+        self.insert_token(cluster, None, uses, lifetime, now)
+    }
+
+    /// Makes a token with which one machine can take the name of this node.
+    pub fn make_replacement_token(
+        &self,
+        cluster: &ClusterId,
+        node: &NodeName,
+        lifetime: Duration,
+        now: Timestamp,
+    ) -> Result<NewToken, TokenError> {
+        self.insert_token(Some(cluster), Some(node), 1, lifetime, now)
+    }
+
+    fn insert_token(
+        &self,
+        cluster: Option<&ClusterId>,
+        replaces: Option<&NodeName>,
+        uses: u32,
+        lifetime: Duration,
+        now: Timestamp,
+    ) -> Result<NewToken, TokenError> {
+        let new = NewToken {
+            id: to_hex(&random::<4>()?),
+            token: JoinToken::mint(fingerprint(self.ca())).map_err(TokenError::Mint)?,
+            not_after: now
+                .checked_add(lifetime)
+                .map_err(|_| TokenError::Lifetime { lifetime })?,
+        };
+        let (id, until) = (&new.id, new.not_after);
+        let did = match replaces {
+            Some(node) => format!("made the token {id} to replace {node}, until {until:.0}"),
+            None => format!("made the token {id} for {uses} nodes, until {until:.0}"),
+        };
+
+        let sql = "INSERT INTO token (id, secret_hash, cluster, replaces, made_unix_s, not_after_unix_s, uses_left)
+                   VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)";
         self.act(&AuditActor::terminal(), now, |changes| {
             forget_old(changes, now)?;
-            let new = self.mint(changes, lifetime, now)?;
-            keep(changes, &new, TokenKind::Join, cluster, Some(uses), now)?;
-            let (id, until) = (&new.id, new.not_after);
-            let did = format!("made the token {id} for {uses} nodes, until {until:.0}");
+            let row = params![
+                new.id,
+                new.token.secret_hash(),
+                cluster.map(ClusterId::as_str),
+                replaces.map(NodeName::as_str),
+                now.as_second(),
+                until.as_second(),
+                uses
+            ];
+            changes.execute(sql, row).doing("saving a token")?;
             Ok((new, Some(did)))
         })
     }
@@ -151,63 +169,38 @@ impl Identities {
         })
     }
 
-    /// Returns whether any token is valid. The enrolment listener runs only then.
+    /// Returns whether the enrolment listener should run. A token that is used up still counts,
+    /// because its last node asks again if the answer was lost.
     pub fn is_enrolment_open(&self, now: Timestamp) -> Result<bool, IdentityError> {
         let reader = self.reader();
         let mut row = reader
             .prepare_cached(
                 "SELECT EXISTS (
                     SELECT 1 FROM token
-                    WHERE revoked_unix_s IS NULL AND not_after_unix_s > ?1 AND coalesce(uses_left, 1) > 0
+                    WHERE revoked_unix_s IS NULL AND not_after_unix_s > ?1
                  )",
             )
             .doing("looking for valid tokens")?;
         row.query_row(params![now.as_second()], |row| row.get(0))
             .doing("looking for valid tokens")
     }
-
-    /// Creates a token. It contains the fingerprint of the signing CA, by which a joining node
-    /// recognises the collector.
-    pub(super) fn mint(
-        &self,
-        changes: &Transaction<'_>,
-        lifetime: Duration,
-        now: Timestamp,
-    ) -> Result<NewToken, TokenError> {
-        let ca = trust(changes)?.signs;
-        Ok(NewToken {
-            id: to_hex(&random::<4>()?),
-            token: JoinToken::mint(ca).map_err(TokenError::Mint)?,
-            not_after: now
-                .checked_add(lifetime)
-                .map_err(|_| TokenError::Lifetime { lifetime })?,
-        })
-    }
 }
 
-pub(super) fn keep(
+/// Revokes the tokens that could still replace this node.
+pub(super) fn revoke_unused(
     changes: &Transaction<'_>,
-    new: &NewToken,
-    kind: TokenKind,
-    cluster: Option<&ClusterId>,
-    uses: Option<u32>,
+    cluster: &ClusterId,
+    node: &NodeName,
     now: Timestamp,
 ) -> Result<(), IdentityError> {
+    let sql = "UPDATE token SET revoked_unix_s = ?1
+               WHERE cluster = ?2 AND replaces = ?3 AND uses_left > 0 AND revoked_unix_s IS NULL";
     changes
         .execute(
-            "INSERT INTO token (id, secret_hash, kind, cluster, made_unix_s, not_after_unix_s, uses_left)
-             VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)",
-            params![
-                new.id,
-                new.token.secret_hash(),
-                kind.as_str(),
-                cluster.map(ClusterId::as_str),
-                now.as_second(),
-                new.not_after.as_second(),
-                uses
-            ],
+            sql,
+            params![now.as_second(), cluster.as_str(), node.as_str()],
         )
-        .doing("saving a token")?;
+        .doing("revoking the tokens of a node")?;
     Ok(())
 }
 
@@ -226,16 +219,11 @@ pub(super) fn find(
 
 /// Deletes tokens that expired long ago. Clients notice no difference, because expired and unknown
 /// tokens get the same error.
-///
-/// A token stays while a node that joined with it has a valid certificate: revoking the node that
-/// requested the token must still find that node.
-pub(super) fn forget_old(changes: &Transaction<'_>, now: Timestamp) -> Result<(), IdentityError> {
+fn forget_old(changes: &Transaction<'_>, now: Timestamp) -> Result<(), IdentityError> {
     changes
         .execute(
-            "DELETE FROM token WHERE not_after_unix_s < ?1 AND NOT EXISTS (
-                SELECT 1 FROM certificate WHERE certificate.token = token.id
-                  AND certificate.revoked_unix_s IS NULL AND certificate.not_after_unix_s > ?2)",
-            params![now.as_second() - REMEMBERED_S, now.as_second()],
+            "DELETE FROM token WHERE not_after_unix_s < ?1",
+            params![now.as_second() - REMEMBERED_S],
         )
         .doing("deleting old tokens")?;
     Ok(())
@@ -243,26 +231,19 @@ pub(super) fn forget_old(changes: &Transaction<'_>, now: Timestamp) -> Result<()
 
 type Columns = (
     String,
-    String,
+    Option<String>,
     Option<String>,
     i64,
-    Option<u32>,
+    u32,
     Option<i64>,
 );
 
 fn token(
-    (id, kind, cluster, not_after, uses_left, revoked): Columns,
+    (id, replaces, cluster, not_after, uses_left, revoked): Columns,
 ) -> Result<Token, IdentityError> {
-    let kind = [TokenKind::Join, TokenKind::ClusterFile]
-        .into_iter()
-        .find(|known| known.as_str() == kind)
-        .ok_or(IdentityError::Damaged {
-            what: "kind of token",
-            text: kind,
-        })?;
     Ok(Token {
         id,
-        kind,
+        replaces: replaces.map(super::node::node_name).transpose()?,
         cluster: cluster.map(super::node::cluster_id).transpose()?,
         not_after: time(not_after)?,
         uses_left,

@@ -272,7 +272,6 @@ impl Actor {
             KeeperCommand::Forgotten(node) => self.state.forgotten(&node),
             KeeperCommand::IdentityRecords(records) => self.state.set_identity_records(records),
             KeeperCommand::EndsSoon(sentences) => self.state.ends_soon(sentences),
-            KeeperCommand::NewTrust(trust) => self.state.new_trust(*trust),
             // Sending fails only if the caller has stopped waiting.
             KeeperCommand::Turn(taken) => drop(taken.send(())),
             KeeperCommand::Refresh(done) => {

@@ -89,7 +89,6 @@ pub(super) enum KeeperCommand {
     Forgotten(NodeName),
     IdentityRecords(IdentityRecords),
     EndsSoon(Vec<String>),
-    NewTrust(Box<v1::NewTrust>),
     /// A liveness check.
     Turn(oneshot::Sender<()>),
     /// A liveness check that first runs the rules if their findings are outdated.
@@ -314,14 +313,9 @@ impl Keeper {
         self.send(KeeperCommand::Forgotten(node)).await;
     }
 
-    /// Sets the revocations, and the uses of replaced certificates.
+    /// Sets the revocations.
     pub async fn set_identity_records(&self, records: IdentityRecords) {
         self.send(KeeperCommand::IdentityRecords(records)).await;
-    }
-
-    /// Sets the CAs that agents should trust, and which of them signs.
-    pub async fn new_trust(&self, trust: v1::NewTrust) {
-        self.send(KeeperCommand::NewTrust(Box::new(trust))).await;
     }
 
     /// Sets the warnings about items, such as certificates, that expire within a month and do not

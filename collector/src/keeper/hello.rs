@@ -3,7 +3,6 @@
 use facts::identity::{ClusterId, is_uuid};
 use facts::name::NodeName;
 use facts::text::is_unprintable;
-use proto::token::{FINGERPRINT_BYTES, Fingerprint};
 use proto::v1;
 
 use super::refusal::StreamRefusal;
@@ -14,8 +13,6 @@ const MINORS_OLDER: u64 = 2;
 const MAX_NAME_BYTES: usize = 255;
 const MAX_INSTANCE_BYTES: usize = 64;
 const MAX_VERSION_BYTES: usize = 64;
-/// The most CA certificates that an agent can trust at once.
-const MAX_CAS: usize = 8;
 /// The longest plausible uptime: a hundred years.
 pub(super) const MAX_BOOTTIME_MS: u64 = 100 * 366 * 86_400_000;
 /// The largest event number that the ledger can store.
@@ -33,10 +30,6 @@ pub struct Greeting {
     pub spool_next: u64,
     pub authority: Option<v1::Authority>,
     pub instance: Vec<u8>,
-    /// The fingerprints of the CAs that the agent trusts; empty if it reports none.
-    pub trust: Vec<Fingerprint>,
-    /// The CA that signed the stream's certificate, if the stream's handler has set it.
-    pub ca: Option<Fingerprint>,
     /// The collector addresses to send to the agent, set by the stream's handler.
     pub addresses: Vec<String>,
     /// The node's uptime when it sent the Hello.
@@ -106,28 +99,9 @@ pub fn check(
         spool_next: hello.spool_next,
         authority: hello.authority,
         instance: hello.instance,
-        trust: fingerprints("hello.trust", &hello.trust)?,
-        ca: None,
         addresses: Vec::new(),
         boottime_ms,
     })
-}
-
-/// Parses the fingerprints of the CAs that an agent trusts.
-pub fn fingerprints(
-    field: &'static str,
-    claimed: &[Vec<u8>],
-) -> Result<Vec<Fingerprint>, StreamRefusal> {
-    if claimed.len() > MAX_CAS {
-        let why = format!("{} CAs are more than {MAX_CAS}", claimed.len());
-        return Err(StreamRefusal::field(field, why));
-    }
-    let read = claimed.iter().map(|bytes| {
-        let why = |_| format!("{} bytes instead of {FINGERPRINT_BYTES}", bytes.len());
-        let read = Fingerprint::try_from(bytes.as_slice());
-        read.map_err(|bad| StreamRefusal::field(field, why(bad)))
-    });
-    read.collect()
 }
 
 /// Checks that `1 <= spool_first <= spool_next`.

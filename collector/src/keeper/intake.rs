@@ -143,9 +143,8 @@ impl Intake {
                     None => Err(malformed("the answer is empty")),
                 },
             },
-            // Nothing to decode: `TrustKept` goes to the identity service instead, and a message
-            // that is still `Packed` here was compressed twice.
-            Some(Message::TrustKept(_) | Message::Packed(_)) | None => DecodedMessage::Nothing,
+            // A message that is still `Packed` here was compressed twice.
+            Some(Message::Packed(_)) | None => DecodedMessage::Nothing,
         };
         Ok(ArrivedMessage {
             at,

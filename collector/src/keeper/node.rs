@@ -23,8 +23,8 @@ use super::{
 };
 use crate::ledger::decision::SpoolId;
 
-/// The number of stream openings remembered for clone detection. It exceeds a minute's quota of
-/// streams, so a thief cannot push the real agent out of the list.
+/// The number of stream openings remembered for clone detection. A full list counts as a clone, so
+/// a thief cannot hide by pushing the real agent out of it.
 const MAX_OPENINGS: usize = 1_024;
 /// A longer round trip was queued in one direction, so it only gives bounds for the skew.
 const SLOW_ROUND_TRIP_MS: i64 = 200;
@@ -157,7 +157,7 @@ impl NodeState {
         let mut instances = Vec::from_iter(self.openings.iter().map(|(_, instance)| instance));
         instances.dedup();
         let returns = instances.len() - BTreeSet::from_iter(&instances).len();
-        if returns >= CLONE_TIMES {
+        if returns >= CLONE_TIMES || self.openings.len() == MAX_OPENINGS {
             self.cloned_ms = Some(now.mono_ms);
         }
     }

@@ -85,7 +85,6 @@ pub struct KeeperState {
     rules: RuleEngine,
     policy: Arc<Policy>,
     endings: Vec<String>,
-    trust: Option<v1::NewTrust>,
     alerts_asked: Vec<(u64, alert::AlertTransition)>,
     /// The wall clock minus the monotonic clock, when alerts were last decided.
     clock_offset_ms: Option<i64>,
@@ -122,7 +121,6 @@ impl KeeperState {
             leases_asked: Vec::new(),
             policy: Arc::default(),
             endings: Vec::new(),
-            trust: None,
             alerts_asked: Vec::new(),
             clock_offset_ms: None,
 
@@ -165,7 +163,7 @@ impl KeeperState {
         self.touch(name);
     }
 
-    /// Sets the revocations, and the uses of replaced certificates.
+    /// Sets the revocations.
     pub fn set_identity_records(&mut self, records: IdentityRecords) {
         self.rules.set_identity_records(records);
     }
@@ -205,7 +203,6 @@ impl KeeperState {
 
         self.check_authority(now);
         self.welcome(stream, greeting, kept.up_to);
-        self.send_trust(stream, greeting);
         self.touch(name);
     }
 

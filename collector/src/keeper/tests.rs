@@ -18,7 +18,6 @@ use facts::lldp::Neighbour;
 use facts::name::NodeName;
 use facts::report::Family;
 use model::fleet::{FleetFinding, Hearing};
-use proto::token::Fingerprint;
 use proto::v1;
 use v1::agent_message::Message as FromAgent;
 use v1::collector_message::Message as ToAgent;
@@ -66,7 +65,6 @@ fn hello(node: &str) -> v1::Hello {
         spool_next: 1_000_000,
         authority: None,
         instance: b"one".to_vec(),
-        trust: Vec::new(),
     }
 }
 
@@ -185,10 +183,6 @@ impl KeeperHarness {
     }
 
     fn open(&mut self, hello: v1::Hello) -> StreamId {
-        self.open_certified(hello, None)
-    }
-
-    fn open_certified(&mut self, hello: v1::Hello, ca: Option<Fingerprint>) -> StreamId {
         self.streams += 1;
         let stream = StreamId(self.streams);
         let node = name(&hello.node);
@@ -196,8 +190,7 @@ impl KeeperHarness {
             boottime_ms: UP_MS + self.now.mono_ms,
             message: Some(FromAgent::Hello(hello)),
         };
-        let mut greeting = hello::check(message, &cluster(), &node, VERSION).unwrap();
-        greeting.ca = ca;
+        let greeting = hello::check(message, &cluster(), &node, VERSION).unwrap();
         let intake = Intake::new(greeting.version.clone(), greeting.spool);
         self.intakes.insert(stream, intake);
         self.state.opened(stream, &greeting, self.now);
@@ -837,61 +830,6 @@ fn hello_with_authority(node: &str, collector: &str, epoch: u64) -> v1::Hello {
         epoch,
     });
     message
-}
-
-/// Returns the `NewTrust` messages sent to a stream.
-fn sent_trust(harness: &KeeperHarness, stream: StreamId) -> Vec<v1::NewTrust> {
-    let sent = harness
-        .sent
-        .iter()
-        .filter_map(|(to, message)| match message {
-            ToAgent::NewTrust(trust) if *to == stream => Some(trust.clone()),
-            _ => None,
-        });
-    sent.collect()
-}
-
-#[test]
-fn new_ca_certificates_reach_connected_and_outdated_agents() {
-    let (old, new) = (b"old".to_vec(), b"new".to_vec());
-    let known_by = |ca: &[u8]| proto::token::fingerprint(ca);
-    let trust = |cas: &[&Vec<u8>], signs: &[u8]| v1::NewTrust {
-        trust: cas.iter().map(|ca| (*ca).clone()).collect(),
-        signs: known_by(signs).to_vec(),
-    };
-    let mut harness = KeeperHarness::new();
-    let first = harness.open(hello("pve-01"));
-    let both = trust(&[&old, &new], &old);
-    harness.state.new_trust(both.clone());
-    harness.state.new_trust(both.clone());
-    harness.work();
-    assert_eq!(
-        sent_trust(&harness, first),
-        std::slice::from_ref(&both),
-        "once"
-    );
-    let mut knows = |node: &str, cas: &[&[u8]], certified: &[u8]| {
-        let mut hello = hello(node);
-        hello.trust = cas.iter().map(|ca| known_by(ca).to_vec()).collect();
-        let stream = harness.open_certified(hello, Some(known_by(certified)));
-        sent_trust(&harness, stream).len()
-    };
-    assert_eq!(knows("pve-02", &[b"old"], b"old"), 1);
-    assert_eq!(
-        knows("pve-02", &[b"new", b"old"], b"old"),
-        0,
-        "in any order"
-    );
-    assert_eq!(
-        knows("pve-02", &[b"new", b"old"], b"new"),
-        1,
-        "its certificate is of another one"
-    );
-    assert_eq!(
-        knows("pve-03", &[], b"old"),
-        1,
-        "an older agent says nothing"
-    );
 }
 
 #[test]

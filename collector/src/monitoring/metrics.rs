@@ -21,7 +21,6 @@ use jiff::Timestamp;
 use tokio::sync::{Semaphore, watch};
 
 use super::listener::line;
-use crate::authorization::quota::Quotas;
 use crate::authorization::refusal::Refusals;
 use crate::clusters::keepers::Keepers;
 use crate::grpc::receivers::Receivers;
@@ -38,7 +37,6 @@ pub(crate) struct MetricSources {
     /// The connections of agents and people.
     pub(crate) connections: Arc<Connections>,
     pub(crate) refusals: Arc<Refusals>,
-    pub(crate) quotas: Arc<Quotas>,
     pub(crate) given: Arc<AnswerCounts>,
     pub(crate) receivers: Receivers,
 }
@@ -97,7 +95,6 @@ impl MetricsHandler {
             ledger_bytes: *self.ledger_bytes.borrow(),
             connections: self.sources.connections.count(),
             refusals: self.sources.refusals.counts(),
-            over_quota: self.sources.quotas.refused(),
             given: self.sources.given.counts(),
             receivers: (self.sources.receivers)(),
             clusters: clusters.collect(),

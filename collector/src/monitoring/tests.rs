@@ -32,7 +32,6 @@ async fn ask(can_write: bool, method: Method, path: &str, accept: &str) -> Answe
     };
     let keepers = Keepers::new(Arc::new(Memory::new()), None, "0.1.0", 7, own);
     let (handler, _looking) = MetricsHandler::new(MetricSources {
-        quotas: Arc::default(),
         keepers: Arc::new(keepers),
         ledger: "ledger.db".into(),
         can_write: watch::channel(can_write).1,

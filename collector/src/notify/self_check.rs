@@ -243,7 +243,6 @@ mod tests {
     use model::alert::{AlertStep, MessageKind};
 
     use super::*;
-    use crate::addresses::AgentAddresses;
     use crate::clusters::placement::{MemberState, PlacedCluster};
     use crate::identity::member::CollectorMember;
     use crate::keeper::CollectorRole;
@@ -256,7 +255,7 @@ mod tests {
             let state = MemberState {
                 member: CollectorMember {
                     name: name.to_owned(),
-                    addresses: AgentAddresses::new(&[], 1, 2),
+                    addresses: Vec::new(),
                 },
                 is_alive: name != "a",
                 lived_after: None,

@@ -298,7 +298,6 @@ impl Agent {
             spool_next: self.next_number(),
             authority: self.rival.clone(),
             instance: self.instance.to_le_bytes().to_vec(),
-            trust: Vec::new(),
         };
 
         let mut session = Session::new(hello, self.clock(site));

@@ -23,7 +23,6 @@ use tonic::transport::server::Connected;
 
 use super::connections::{ConnectionEntry, Connections};
 use super::handshakes::{Handshakes, MAX_HANDSHAKES, MAX_PER_ADDRESS, source};
-use super::verify::CLIENT_ADDRESS;
 use crate::authorization::peer::{Peer, Stranger};
 use crate::authorization::rate_limit::RateLimit;
 use crate::authorization::refusal::{RefusalReason, Refusals};
@@ -111,7 +110,6 @@ impl Admission for PeerAdmission {
         let peer = Peer {
             identity: known.identity,
             serial: known.serial.clone(),
-            ca: known.ca,
             address,
         };
         Ok(AdmittedClient {
@@ -314,7 +312,7 @@ impl<H: Admission> TlsListener<H> {
     async fn shake(&self, tcp: TcpStream, address: SocketAddr) {
         // If this fails, the connection only has more latency.
         let _ = tcp.set_nodelay(true);
-        let handshake = Box::pin(CLIENT_ADDRESS.scope(address, self.tls.accept(tcp)));
+        let handshake = Box::pin(self.tls.accept(tcp));
         let tls = match timeout(HANDSHAKE, handshake).await {
             Ok(Ok(tls)) => tls,
             Ok(Err(error)) => {

@@ -2,8 +2,8 @@
 //! client certificate; the enrolment listener does not.
 //!
 //! tonic's own TLS accepts version 1.2, resumes sessions (which would let revoked clients back in),
-//! cannot change its certificate, and does not limit handshakes in flight. So this module performs
-//! the handshakes and passes established connections to tonic.
+//! and does not limit handshakes in flight. So this module performs the handshakes and passes
+//! established connections to tonic.
 
 pub mod connections;
 pub(crate) mod handshakes;
@@ -11,19 +11,16 @@ pub mod listener;
 pub(crate) mod members;
 mod verify;
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
-use jiff::{SignedDuration, Timestamp};
 use proto::tls::{ALPN, TlsError, provider};
-use proto::token::Fingerprint;
-use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
-use rustls::sign::CertifiedKey;
+use rustls::server::NoServerSessionStorage;
+use rustls::sign::SingleCertAndKey;
 use rustls::{ServerConfig, version};
 use tonic::transport::Server;
 
-use crate::identity::ca::SERVER_LIFETIME;
-use crate::identity::{Identities, IdentityError};
+use crate::identity::Identities;
 use verify::ClientVerifier;
 
 /// The HTTP/2 ping interval. A client that does not answer a ping in time is disconnected.
@@ -39,89 +36,14 @@ const CONNECTION_WINDOW_BYTES: u32 = 512 << 10;
 /// The maximum number of HTTP/2 streams that a client can reset before the server has accepted
 /// them.
 const RESET_STREAMS: usize = 20;
-/// A smaller step back of the clock does not renew the collector's certificate.
-const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_mins(1);
-
-/// The collector's server certificate. It can be replaced without a restart.
-#[derive(Debug)]
-pub struct OwnCertificate {
-    identities: Arc<Identities>,
-    current: RwLock<ServedCertificate>,
-}
-
-#[derive(Debug, Clone)]
-struct ServedCertificate {
-    key: Arc<CertifiedKey>,
-    /// The fingerprint of the CA that signed this server certificate.
-    ca: Fingerprint,
-    made: Timestamp,
-}
-
-impl ServedCertificate {
-    fn make(identities: &Identities, now: Timestamp) -> Result<Self, IdentityError> {
-        let ca = identities.signing()?;
-        Ok(Self {
-            key: Arc::new(ca.server(now)?),
-            ca: ca.fingerprint(),
-            made: now,
-        })
-    }
-
-    /// Whether it expires soon, or was made before the clock was set back.
-    fn is_due(&self, now: Timestamp) -> bool {
-        let age = now.duration_since(self.made);
-        let is_old = age.unsigned_abs() >= SERVER_LIFETIME / 3 * 2;
-        is_old || age < -CLOCK_TOLERANCE
-    }
-}
-
-impl OwnCertificate {
-    pub fn new(identities: &Arc<Identities>) -> Result<Self, IdentityError> {
-        Ok(Self {
-            current: RwLock::new(ServedCertificate::make(identities, Timestamp::now())?),
-            identities: Arc::clone(identities),
-        })
-    }
-
-    /// Renews the certificate if it is due, or if another CA signs now. Open connections are not
-    /// affected. This runs in every handshake, so that a client with a certificate from a new CA always
-    /// gets a server certificate from it too.
-    pub(crate) fn follow(&self, now: Timestamp) -> Result<(), IdentityError> {
-        let current = self.current();
-        let news = if self.identities.signs()? != current.ca {
-            "the collector's own certificate now comes from the new CA"
-        } else if current.is_due(now) {
-            "the collector renewed its own certificate"
-        } else {
-            return Ok(());
-        };
-        let next = ServedCertificate::make(&self.identities, now)?;
-        *self.current.write().unwrap_or_else(PoisonError::into_inner) = next;
-        tracing::info!("{news}");
-        Ok(())
-    }
-
-    fn current(&self) -> ServedCertificate {
-        let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
-        current.clone()
-    }
-}
-
-impl ResolvesServerCert for OwnCertificate {
-    fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        // On failure the old certificate is used, and the identity watch logs the cause.
-        let _ = self.follow(Timestamp::now());
-        Some(self.current().key)
-    }
-}
 
 /// Builds the TLS configuration for agents and people. Clients need a valid certificate from this
 /// collector.
 pub fn with_certificates(
     identities: &Arc<Identities>,
-    own: Arc<OwnCertificate>,
+    own: Arc<SingleCertAndKey>,
 ) -> Result<Arc<ServerConfig>, TlsError> {
-    let verifier = ClientVerifier::new(Arc::clone(identities));
+    let verifier = ClientVerifier::new(Arc::clone(identities))?;
     let builder = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&version::TLS13])
         .map_err(TlsError::Credentials)?;
@@ -130,7 +52,7 @@ pub fn with_certificates(
 }
 
 /// Builds the TLS configuration for enrolment, where clients have no certificate yet.
-pub fn for_unauthenticated(own: Arc<OwnCertificate>) -> Result<Arc<ServerConfig>, TlsError> {
+pub fn for_unauthenticated(own: Arc<SingleCertAndKey>) -> Result<Arc<ServerConfig>, TlsError> {
     let builder = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&version::TLS13])
         .map_err(TlsError::Credentials)?;
@@ -158,6 +80,3 @@ pub fn server() -> Server {
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .http2_max_pending_accept_reset_streams(Some(RESET_STREAMS))
 }
-
-#[cfg(test)]
-mod tests;

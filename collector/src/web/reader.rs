@@ -23,7 +23,7 @@ use super::live::{PageKey, RenderedPage};
 use super::server::WebServer;
 use super::target::{PagePlace, Target};
 use super::validator::validator;
-use super::visitor::{NO_CA, Visitor};
+use super::visitor::Visitor;
 use crate::authorization::peer::Peer;
 use crate::authorization::quota::QuotaPermit;
 use crate::authorization::refusal::RefusalReason;
@@ -118,7 +118,6 @@ pub(super) fn shared_reader(rights: &str) -> Option<Peer> {
     Some(Peer {
         identity: Identity::parse(rights).ok()?,
         serial: String::new(),
-        ca: NO_CA,
         address: HERE,
     })
 }

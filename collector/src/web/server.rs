@@ -14,7 +14,7 @@ use super::outlook::Outlooks;
 use super::services::LocalServices;
 use super::settings::PageSettings;
 use super::shared::SharedValues;
-use crate::authorization::quota::{Quota, Row};
+use crate::authorization::quota::{Limits, Quota};
 use crate::authorization::rate_limit::RateLimit;
 use crate::authorization::refusal::Refusals;
 use crate::identity::Identities;
@@ -25,9 +25,9 @@ const MAX_FAILED_LOGINS: u32 = 20;
 
 /// The quota per person or wall screen: concurrent requests, and requests per minute. A page open
 /// in a browser counts as one running request.
-const PAGES: Row = ("the page", 32, 300);
+const PAGES: Limits = ("the page", 32, 300);
 /// The same for forwarding to another member. Each request costs a TLS handshake.
-const FORWARDED: Row = ("forwarding to another member", 64, 3_000);
+const FORWARDED: Limits = ("forwarding to another member", 64, 3_000);
 
 /// The state that all requests share.
 pub(crate) struct WebServer {

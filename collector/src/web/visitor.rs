@@ -25,8 +25,6 @@ use crate::identity::certificate::StoredCertificate;
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 const PROXY_SECRET: HeaderName = HeaderName::from_static("x-quorate-proxy-secret");
-/// The placeholder CA fingerprint for clients that use an access key and so have no certificate.
-pub(super) const NO_CA: [u8; 32] = [0; 32];
 
 /// An authenticated person.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -121,7 +119,6 @@ impl WebServer {
         Some(Peer {
             identity: Identity::parse(&holder).ok()?,
             serial: String::new(),
-            ca: NO_CA,
             address,
         })
     }
@@ -158,21 +155,16 @@ impl WebServer {
         is_it: impl Fn(&StoredCertificate) -> bool,
     ) -> Option<Peer> {
         let looked = self.identities.people();
-        let looked = looked.and_then(|people| Ok((people, self.identities.trust()?)));
-        let (people, trust) = looked
+        let people = looked
             .inspect_err(|error| tracing::error!("logins fail: {}", error_chain(error)))
             .ok()?;
         let now = Timestamp::now();
-        let is_good = |known: &StoredCertificate| {
-            let is_trusted = trust.fingerprints.contains(&known.ca);
-            known.revoked.is_none() && known.not_after > now && is_trusted
-        };
+        let is_good = |known: &StoredCertificate| known.revoked.is_none() && known.not_after > now;
         let mut good = people.into_iter().rev().filter(is_good);
         let found = good.find(|known| is_it(known))?;
         Some(Peer {
             identity: found.identity,
             serial: found.serial,
-            ca: found.ca,
             address,
         })
     }

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::alerts::{alerts, silence};
 use crate::fixture::Fixture;
-use crate::program::{collector, complained, done, place_of};
+use crate::program::{done, place_of};
 
 /// Replaces a word that is an id, a date or a time with `_`.
 fn masked(word: &str) -> &str {
@@ -22,7 +22,7 @@ fn masked(word: &str) -> &str {
 }
 
 #[tokio::test]
-async fn audit_log_records_actions_and_detects_tampering() {
+async fn audit_log_records_actions() {
     let fixture = Fixture::whole().await;
     fixture.agent("pve-01").await;
     let operator = fixture.person(Role::Operator, "anna");
@@ -46,7 +46,7 @@ async fn audit_log_records_actions_and_detects_tampering() {
     expect![[r#"
         made the collector
         made the token _ for 1 nodes, until _
-        enrolled in the cluster "pve" _ with the token _ _ until _
+        enrolled in the cluster "pve" _ with the token _ _
         made a certificate for quorate://all/operator/anna: _ until _
         asked to silence rule bond-*, subject pve-01 of the cluster "pve": DONE - silence 1: rule bond-*, subject pve-01: until _ _ UTC, by anna: new cables
         revoked the node pve-01 of the cluster "pve" _"#]].assert_eq(&actions.join("\n"));
@@ -55,22 +55,8 @@ async fn audit_log_records_actions_and_detects_tampering() {
     }
     let silenced = &log[4];
     assert_eq!(silenced["who"], "quorate://all/operator/anna");
-    let hash = silenced["hash"].as_str().unwrap();
     let line = fixture.log.line(silenced["did"].as_str().unwrap()).await;
-    assert!(
-        line.contains("audit=5") && line.contains(&hash[..16]),
-        "{line}"
-    );
-    let verified = done(&config, &["audit", "--verify"]);
-    expect!["The audit log is intact: 6 entries"].assert_eq(verified.split('.').next().unwrap());
-
-    let database = rusqlite::Connection::open(fixture.state.path().join("identity.db")).unwrap();
-    let sql = "UPDATE audit SET who = 'somebody else' WHERE number = 5";
-    database.execute_batch(sql).unwrap();
-    let broken = collector(&config, &["audit", "--verify"]);
-    assert_eq!(broken.status.code(), Some(3));
-    let why = complained(&broken);
-    expect!["error: entry 5 of the audit log was changed"].assert_eq(why.trim_end());
+    assert!(line.contains("audit=5"), "{line}");
 }
 
 #[tokio::test]
@@ -90,7 +76,6 @@ async fn text_cannot_forge_an_audit_line() {
     let config = place_of(fixture.state.path(), dir.path());
     let is_clean = |output: &str| !output.contains(|c| c != '\n' && is_unprintable(c));
     assert!(is_clean(&done(&config, &["audit", "--json"])));
-    done(&config, &["audit", "--verify"]);
     // Text that gets into the file in another way is escaped too.
     let database = rusqlite::Connection::open(fixture.state.path().join("identity.db")).unwrap();
     let sql = "UPDATE audit SET did = ?1 WHERE number = 1";

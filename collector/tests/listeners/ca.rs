@@ -1,65 +1,141 @@
-//! CA rotation over real TLS: which clients are accepted, and which certificate is served, at each
-//! step.
+//! Tests of the CA: its replacement, and that no clock matters to a node.
+
+use std::sync::Arc;
+use std::time::Duration;
 
 use facts::identity::Role;
 use jiff::Timestamp;
-use proto::dial::dial;
+use proto::dial::{DialError, dial};
 use proto::v1;
-use proto::v1::fleet_client::FleetClient;
-use quorate_collector::CONNECTION_CLOSED;
-use rustls::pki_types::PrivateKeyDer;
+use quorate_collector::grpc::enrol::applicant;
+use quorate_collector::identity::Identities;
+use quorate_collector::serve::{ENROLMENT_OPEN_ON, LISTENING_ON};
 use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{PrivateKeyDer, UnixTime};
+use rustls::server::WebPkiClientVerifier;
+use rustls::time_provider::TimeProvider;
+use tonic::Code;
 
-use crate::fixture::{ClientCert, Fixture, csr};
-use quorate_collector::authorization::refusal::RefusalReason;
+use crate::fixture::{ClientCert, Fixture, cluster, request};
+use crate::program::{Running, address, done, place_of};
+use crate::roles::as_root;
 
-pub(crate) async fn renewed(fixture: &Fixture, cert: &ClientCert) -> ClientCert {
-    let key = rcgen::KeyPair::generate().unwrap();
-    let request = v1::RenewRequest {
-        certificate_request: csr(&key),
-    };
-    let mut client = FleetClient::new(fixture.connect(cert).await);
-    let answer = client.renew(request).await.unwrap().into_inner();
-    let answer = v1::EnrolResponse {
-        credentials: answer.credentials,
-        ..v1::EnrolResponse::default()
-    };
-    ClientCert::of(answer, &key)
+#[derive(Debug)]
+struct Year(u64);
+
+impl Year {
+    fn since_1970(&self) -> Duration {
+        Duration::from_hours((self.0 - 1970) * 8_766)
+    }
+}
+
+impl TimeProvider for Year {
+    fn current_time(&self) -> Option<UnixTime> {
+        Some(UnixTime::since_unix_epoch(self.since_1970()))
+    }
 }
 
 #[tokio::test]
-async fn running_collector_follows_each_rotation_step() {
+async fn node_joins_and_connects_whatever_the_clocks_say() {
     let fixture = Fixture::open().await;
-    let now = Timestamp::now();
-    let old = fixture.agent("pve-01").await;
-    let mut opened = fixture.stream(&old).await.unwrap();
-
-    fixture.identities.rotate(now).unwrap();
-    fixture.assert_serves(&old).await;
-    // The collector's certificate is still from the old CA, so both old and new credentials work.
-    let anna = fixture.person(Role::Operator, "anna");
-    fixture.gate(&anna).await;
-
-    fixture.identities.switch(true, now).unwrap();
-    let unknown = dial(&fixture.fleet.to_string(), old.config()).await;
-    assert!(
-        unknown.is_err(),
-        "whoever trusts the old one alone goes no further"
+    let pinned = fixture.token(1).await.ca();
+    let trust = vec![fixture.identities.ca().clone()];
+    let verifier = WebPkiClientVerifier::builder_with_provider(
+        proto::tls::roots(&trust).unwrap(),
+        proto::tls::provider(),
     );
-    let mut updated = old.clone();
-    updated.trust = fixture.identities.trust().unwrap().cas;
-    fixture.assert_serves(&updated).await;
-    opened.answers(2).await;
-    let new = renewed(&fixture, &updated).await;
-    fixture.assert_serves(&new).await;
-    fixture.gate(&anna).await;
+    let verifier = verifier.build().unwrap();
 
-    fixture.identities.retire(true, now).unwrap();
-    opened.ended().await;
-    fixture.log.line(CONNECTION_CLOSED).await;
-    assert!(fixture.stream(&updated).await.is_err());
-    fixture.log.refused(RefusalReason::OtherCa).await;
-    fixture.assert_serves(&new).await;
+    for (node, joined) in [
+        ("pve-01", Year(1971)),
+        ("pve-02", Year(2020)),
+        ("pve-03", Year(2090)),
+    ] {
+        let then = Timestamp::UNIX_EPOCH + joined.since_1970();
+        let token = fixture
+            .identities
+            .make_token(Some(&cluster()), 1, Duration::from_hours(1), then)
+            .unwrap()
+            .token;
+        let key = rcgen::KeyPair::generate().unwrap();
+        let applicant = applicant(request(&token, node, &key)).unwrap();
+        let issued = fixture
+            .identities
+            .enrol(&applicant, fixture.enrolment, then)
+            .unwrap();
+        let cert = ClientCert {
+            chain: vec![issued.der.into()],
+            key: key.serialize_der(),
+            trust: trust.clone(),
+        };
+        fixture.assert_serves(&cert).await;
+
+        for year in [1970, 2200] {
+            let now = Year(year).current_time().unwrap();
+            verifier
+                .verify_client_cert(&cert.chain[0], &[], now)
+                .unwrap();
+
+            for (listener, mut tls) in [
+                (fixture.fleet, Arc::unwrap_or_clone(cert.config())),
+                (fixture.enrolment, proto::tls::stranger(pinned).unwrap()),
+            ] {
+                tls.time_provider = Arc::new(Year(year));
+                dial(&listener.to_string(), Arc::new(tls)).await.unwrap();
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn new_ca_ends_everything_of_the_old_one() {
+    let (mut fixture, mut running, config) = Fixture::program("");
+    let old_node = fixture.agent("pve-01").await;
+    let old_person = fixture.person(Role::Operator, "anna");
+    let old_token = fixture.replacement("pve-01");
+    let authority = fixture.identities.authority();
+    let dir = tempfile::tempdir().unwrap();
+    let with_page = place_of(fixture.state.path(), dir.path());
+    done(&with_page, &["key", "add", "lobby"]);
+
+    // A collector that was not stopped first does not go on with the old CA.
+    done(&config, &["replace-ca"]);
+    running.line("the CA was replaced");
+    drop(running);
+
+    fixture.identities = Identities::open(fixture.state.path()).unwrap();
+    assert_eq!(fixture.identities.authority(), authority);
+    assert!(
+        !fixture
+            .identities
+            .is_enrolment_open(Timestamp::now())
+            .unwrap()
+    );
+    assert!(!done(&with_page, &["key", "list"]).contains("lobby"));
+    assert!(done(&config, &["node", "list"]).contains("must join again"));
+
+    let token = fixture.replacement("pve-01");
+    let mut running = Running::start(&config);
+    fixture.fleet = address(&running.line(LISTENING_ON)).parse().unwrap();
+    fixture.enrolment = address(&running.line(ENROLMENT_OPEN_ON)).parse().unwrap();
+
+    for mut old in [old_node, old_person] {
+        old.trust = vec![fixture.identities.ca().clone()];
+        let refused = dial(&fixture.fleet.to_string(), old.config())
+            .await
+            .unwrap_err();
+        assert!(matches!(refused, DialError::Refused { .. }), "{refused:?}");
+    }
+    let key = rcgen::KeyPair::generate().unwrap();
+    let refused = fixture
+        .ask_to_enrol(&token, request(&old_token, "pve-01", &key))
+        .await;
+    assert_eq!(refused.unwrap_err().code(), Code::Unauthenticated);
+
+    let new = fixture.enrol(&token, "pve-01").await.unwrap();
+    assert_eq!(new.trust, [fixture.identities.ca().clone()]);
+    let leases = as_root(v1::ListLeasesRequest::default());
+    fixture.gate(&new).await.list_leases(leases).await.unwrap();
 }
 
 /// Members copy the tables of identity.db through PostgreSQL.

@@ -10,10 +10,7 @@ const DOCS: &str = include_str!("../../../docs/collector.md");
 const LIMITS: &[(&str, &str, &[&str])] = &[
     ("24 hours, 32 nodes", "identity/token.rs", &["JOIN_LIFETIME: Duration = Duration::from_secs(86_400)", "JOIN_USES: u32 = 32"]),
     ("the last 50,000 changes", "identity/audit.rs", &["MAX_ENTRIES: i64 = 50_000"]),
-    ("Node and collector certificates last 30 days", "identity/certificate.rs", &["NODE_LIFETIME: Duration = Duration::from_secs(30 * 86_400)"]),
-    ("collector certificates last 30 days", "identity/ca.rs", &["SERVER_LIFETIME: Duration = Duration::from_secs(30 * DAY_S)"]),
-    ("a person's every year", "identity/certificate.rs", &["PERSON_LIFETIME: Duration = Duration::from_secs(365 * 86_400)"]),
-    ("10 years", "identity/ca.rs", &["CA_LIFETIME: Duration = Duration::from_secs(3_652 * DAY_S)"]),
+    ("A person's lasts a year", "identity/certificate.rs", &["PERSON_LIFETIME: Duration = Duration::from_secs(365 * 86_400)"]),
     ("the rules see only 256", "../../crates/model/src/cluster/mod.rs", &["MAX_NODES: usize = 256"]),
     ("| memory | 80 %", "process/memory.rs", &["FULL_PERCENT: u64 = 80"]),
     ("60,000; 16 per certificate", "serve.rs", &["MAX_CONNECTIONS: usize = 60_000", "MAX_PER_CERTIFICATE: usize = 16"]),
@@ -25,14 +22,13 @@ const LIMITS: &[(&str, &str, &[&str])] = &[
     ("64 MiB each", "backlog.rs", &["MAX_BYTES: usize = 64 << 20"]),
     ("request or response | 60 s", "backlog.rs", &["TIMEOUT: Duration = Duration::from_secs(60)"]),
     ("per address | 30 a minute", "grpc/enrol.rs", &["MAX_FAILURES: u32 = 30"]),
-    ("10, 20 an hour", "identity/quota.rs", &["CERTIFICATES: u32 = 10", "TOKENS: u32 = 20"]),
+    ("64 at once, 6,000 a minute", "authorization/quota.rs", &["PER_CERTIFICATE: Limits = (\"the collector\", 64, 6_000)"]),
     ("16, 32, 256 MiB", "keeper/fact_limits.rs", &["MAX_FAMILY_BYTES: usize = 16 << 20", "MAX_NODE_BYTES: usize = 32 << 20", "MAX_CLUSTER_BYTES: usize = 256 << 20"]),
     ("one event or request | 64 KiB", "keeper/mod.rs", &["MAX_EVENT_BYTES: usize = 64 << 10"]),
-    ("32 open, 300 a minute", "web/server.rs", &["PAGES: Row = (\"the page\", 32, 300)"]),
+    ("32 open, 300 a minute", "web/server.rs", &["PAGES: Limits = (\"the page\", 32, 300)"]),
     ("90 days, 2,000,000 events per cluster, 4 GiB", "ledger/retention.rs", &["max_age: Duration::from_hours(90 * 24)", "max_events: 2_000_000", "max_bytes: 4 << 30"]),
     ("30 days, 512 MiB each", "verdicts/file.rs", &["MAX_AGE_MS: i64 = 30 * 24 * HOUR_MS", "MAX_BYTES: i64 = 512 << 20"]),
-    ("write only to `/tmp` and the state directory", "../../systemd/quorate-collector.service", &["ProtectSystem=strict", "PrivateTmp=yes", "StateDirectory=quorate/collector"]),
-    ("cannot be in `/home`", "../../systemd/quorate-collector.service", &["ProtectHome=yes"]),
+    ("as the user `quorate`, with a private `/tmp`", "../../systemd/quorate-collector.service", &["User=quorate", "PrivateTmp=yes"]),
 ];
 
 #[test]

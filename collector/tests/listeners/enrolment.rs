@@ -8,13 +8,12 @@ use facts::name::NodeName;
 use jiff::Timestamp;
 use proto::token::JoinToken;
 use proto::v1;
-use proto::v1::fleet_client::FleetClient;
 use quorate_collector::authorization::refusal::RefusalReason;
 use quorate_collector::identity::enrolment::NotEnrolled;
 use quorate_collector::serve::ENROLMENT_CLOSED;
 use tonic::Code;
 
-use crate::fixture::{Fixture, OTHER, cluster, csr, request};
+use crate::fixture::{Fixture, OTHER, cluster, request};
 use crate::program::{collector, complained, done, place_of};
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -46,6 +45,11 @@ async fn enrolment_listener_is_open_only_while_a_valid_token_exists() {
         .unwrap_err();
     let token = fixture.token(1).await;
     fixture.enrol(&token, "pve-01").await.unwrap();
+    let id = fixture.identities.tokens().unwrap().remove(0).id;
+    fixture
+        .identities
+        .revoke_token(&id, Timestamp::now())
+        .unwrap();
     fixture.log.line(ENROLMENT_CLOSED).await;
     tokio::net::TcpStream::connect(fixture.enrolment)
         .await
@@ -96,22 +100,25 @@ async fn token_with_wrong_ca_fingerprint_fails() {
 }
 
 #[tokio::test]
-async fn retried_enrolment_counts_as_one_use_of_the_token() {
+async fn lost_answer_can_be_fetched_with_a_used_up_token() {
     let fixture = Fixture::open().await;
-    let token = fixture.token(2).await;
+    let token = fixture.token(1).await;
     let key = rcgen::KeyPair::generate().unwrap();
     let ask = || fixture.ask_to_enrol(&token, request(&token, "pve-01", &key));
-    ask().await.unwrap();
-    ask().await.unwrap();
-    fixture.enrol(&token, "pve-02").await.unwrap();
-    fixture.log.line(ENROLMENT_CLOSED).await;
+    let first = ask().await.unwrap();
+    // Now the collector has seen that the token is used up.
+    fixture.log.line("enrolled in the cluster").await;
+
+    assert_eq!(ask().await.unwrap(), first);
+    let other_key = fixture.enrol(&token, "pve-01").await.unwrap_err();
+    assert_eq!(other_key.code(), Code::Unauthenticated);
 }
 
 #[tokio::test]
 async fn cluster_with_replaced_ca_needs_a_token_for_its_new_id() {
     let fixture = Fixture::open().await;
-    let token = fixture.token(9).await;
-    fixture.enrol(&token, "pve-01").await.unwrap();
+    fixture.agent("pve-01").await;
+    let token = fixture.token_for(None, 9).await;
     let key = rcgen::KeyPair::generate().unwrap();
     let other = |token: &JoinToken| {
         let mut request = request(token, "pve-02", &key);
@@ -139,44 +146,7 @@ async fn cluster_with_replaced_ca_needs_a_token_for_its_new_id() {
 }
 
 #[tokio::test]
-async fn join_file_token_works_only_for_nodes_in_the_nodelist() {
-    let fixture = Fixture::open().await;
-    let cert = fixture.agent("pve-01").await;
-    fixture.log.line(ENROLMENT_CLOSED).await;
-    let mut fleet = FleetClient::new(fixture.connect(&cert).await);
-    let nodelist = |names: &[&str]| v1::ClusterTokenRequest {
-        nodelist: names.iter().map(|name| (*name).to_owned()).collect(),
-    };
-    let refused = fleet.cluster_token(nodelist(&["pve-02"])).await;
-    assert_eq!(refused.unwrap_err().code(), Code::InvalidArgument);
-    let answer = fleet.cluster_token(nodelist(&["pve-01", "pve-02"])).await;
-    let answer = answer.unwrap().into_inner();
-    assert_eq!(answer.enrolment_addresses, [fixture.enrolment.to_string()]);
-    let token: JoinToken = answer.token.parse().unwrap();
-    let key = rcgen::KeyPair::generate().unwrap();
-    let mut stranger = request(&token, "pve-09", &key);
-    stranger.nodelist.push("pve-09".to_owned());
-    let refused = loop {
-        let refused = fixture
-            .ask_to_enrol(&token, stranger.clone())
-            .await
-            .unwrap_err();
-        // The listener reopens once the collector has noticed the token.
-        if refused.code() != Code::Unavailable {
-            break refused;
-        }
-    };
-    expect!["pve-09 is not in the nodelist that most nodes of its cluster report: add it to the cluster first, or give it its own token (`quorate-collector token create`)"].assert_eq(refused.message());
-    // A node in the nodelist must still prove its machine identity: see machine.rs.
-    let refused = fixture.enrol(&token, "pve-02").await.unwrap_err();
-    assert!(
-        refused.message().contains("node approve pve-02"),
-        "{refused:?}"
-    );
-}
-
-#[tokio::test]
-async fn removed_node_is_refused_and_later_revoked() {
+async fn removed_node_is_revoked_and_frees_its_name() {
     let fixture = Fixture::open().await;
     let token = fixture.token(9).await;
     let stays = fixture.enrol(&token, "pve-01").await.unwrap();
@@ -188,17 +158,6 @@ async fn removed_node_is_refused_and_later_revoked() {
         .identities
         .cut_nodelist(&cluster(), &listed, in_hours(0));
     assert_eq!(left.unwrap(), [NodeName::new("pve-02").unwrap()]);
-    let mut fleet = FleetClient::new(fixture.connect(&leaves).await);
-    let key = rcgen::KeyPair::generate().unwrap();
-    let certificate_request = csr(&key);
-    let renewal = v1::RenewRequest {
-        certificate_request,
-    };
-    let refused = fleet.renew(renewal).await.unwrap_err();
-    assert_eq!(refused.code(), Code::PermissionDenied);
-    let nodelist = vec!["pve-02".to_owned()];
-    let refused = fleet.cluster_token(v1::ClusterTokenRequest { nodelist });
-    assert_eq!(refused.await.unwrap_err().code(), Code::PermissionDenied);
 
     assert_eq!(
         fixture.identities.revoke_left(in_hours(26)).unwrap().len(),
@@ -215,7 +174,7 @@ async fn removed_node_is_refused_and_later_revoked() {
 async fn token_is_bound_to_its_first_cluster() {
     let fixture = Fixture::open().await;
     let there_before = fixture.agent("pve-01").await;
-    let token = fixture.token(9).await;
+    let token = fixture.token_for(None, 9).await;
     let key = rcgen::KeyPair::generate().unwrap();
     let mut of_other = request(&token, "lab-01", &key);
     of_other.cluster = Some(v1::Cluster {
@@ -234,79 +193,6 @@ async fn token_is_bound_to_its_first_cluster() {
     fixture.assert_serves(&there_before).await;
     of_other.node = "lab-02".to_owned();
     fixture.ask_to_enrol(&token, of_other).await.unwrap();
-}
-
-/// An attacker used the key of pve-01 to create a token and enrol a node before the theft was
-/// noticed.
-#[tokio::test]
-async fn revoking_a_node_revokes_its_tokens_and_nodes_enrolled_with_them() {
-    let fixture = Fixture::open().await;
-    let stolen = fixture.agent("pve-01").await;
-    let mut fleet = FleetClient::new(fixture.connect(&stolen).await);
-    let nodelist = ["pve-01", "pve-02", "pve-03"].map(str::to_owned).to_vec();
-    let answer = fleet.cluster_token(v1::ClusterTokenRequest { nodelist });
-    let token: JoinToken = answer.await.unwrap().into_inner().token.parse().unwrap();
-    let honest = fixture.enrol_approved(&token, "pve-02").await.unwrap();
-    fixture.mark_connected(&honest);
-    let made_up = fixture.enrol_approved(&token, "pve-03").await.unwrap();
-    let mut open = fixture.stream(&made_up).await.unwrap();
-
-    let dir = tempfile::tempdir().unwrap();
-    let config = place_of(fixture.state.path(), dir.path());
-    let output = done(&config, &["node", "revoke", "pve-01"]);
-    // The second line has the random ids of the tokens.
-    // The last line is about maintenance, which is unknown: the fixture has no ledger file.
-    let nodes: Vec<&str> = output.lines().skip(2).take(2).collect();
-    expect![[r#"
-        Also revoked these nodes, which joined with its tokens and are not in the nodelist: pve-03
-        Kept these nodes, which joined with its tokens but are in the nodelist: pve-02. If its key was stolen, check that they are your machines"#]].assert_eq(&nodes.join("\n"));
-    open.ended().await;
-    fixture.assert_serves(&honest).await;
-
-    // Create a token so that the enrolment listener opens.
-    fixture.token(1).await;
-    let refused = fixture.enrol_approved(&token, "pve-03").await.unwrap_err();
-    assert_eq!(refused.code(), Code::Unauthenticated);
-    check_token_refused(&fixture, |id| NotEnrolled::RevokedToken { id }).await;
-}
-
-/// Each certificate and token that a node requests adds a row to identity.db, so the requests are
-/// rate-limited.
-#[tokio::test]
-async fn a_stolen_key_does_not_fill_the_disk() {
-    let fixture = Fixture::whole().await;
-    let token = fixture.token(2).await;
-    let stolen = fixture.enrol(&token, "pve-01").await.unwrap();
-    let honest = fixture.enrol(&token, "pve-02").await.unwrap();
-    let mut fleet = FleetClient::new(fixture.connect(&stolen).await);
-    let nodelist: Vec<String> = (1..=512).map(|node| format!("pve-{node:02}")).collect();
-    let key = rcgen::KeyPair::generate().unwrap();
-    let renewal = v1::RenewRequest {
-        certificate_request: csr(&key),
-    };
-    let (mut renewed, mut tokens) = (0, 0);
-    for _ in 0..100 {
-        let nodelist = nodelist.clone();
-        match fleet
-            .cluster_token(v1::ClusterTokenRequest { nodelist })
-            .await
-        {
-            Ok(_) => tokens += 1,
-            Err(refused) => assert_eq!(refused.code(), Code::ResourceExhausted, "{refused:?}"),
-        }
-        match fleet.renew(renewal.clone()).await {
-            Ok(_) => renewed += 1,
-            Err(refused) => assert_eq!(refused.code(), Code::ResourceExhausted, "{refused:?}"),
-        }
-    }
-    assert_eq!((renewed, tokens), (9, 20), "and the one of its enrolment");
-    fixture.log.refused(RefusalReason::TooOften).await;
-
-    let mut fleet = FleetClient::new(fixture.connect(&honest).await);
-    fleet.renew(renewal).await.unwrap();
-    let nodelist = vec!["pve-02".to_owned()];
-    let asked = fleet.cluster_token(v1::ClusterTokenRequest { nodelist });
-    asked.await.unwrap();
 }
 
 #[tokio::test]
@@ -407,7 +293,7 @@ async fn repeated_failures_are_rate_limited() {
 async fn revoking_ambiguous_node_requires_a_cluster() {
     let fixture = Fixture::open().await;
     fixture.agent("pve-01").await;
-    let token = fixture.token(1).await;
+    let token = fixture.token_for(None, 1).await;
     let key = rcgen::KeyPair::generate().unwrap();
     let mut of_other = request(&token, "pve-01", &key);
     of_other.cluster = Some(v1::Cluster {
@@ -425,7 +311,8 @@ async fn revoking_ambiguous_node_requires_a_cluster() {
         assert!(why.contains(words), "{why}");
     }
     let output = done(&config, &["node", "revoke", "pve-01", "--cluster", "lab"]);
-    expect!["revoked pve-01 of the cluster lab; it can join again only after `quorate-collector node approve pve-01`"].assert_eq(output.lines().next().unwrap());
+    expect!["revoked pve-01 of the cluster lab; `quorate install` joins it again"]
+        .assert_eq(output.lines().next().unwrap());
 }
 
 #[tokio::test]

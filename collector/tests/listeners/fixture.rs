@@ -18,15 +18,12 @@ use proto::v1::enrolment_client::EnrolmentClient;
 use proto::v1::fleet_client::FleetClient;
 use proto::v1::fleet_server::{Fleet, FleetServer};
 use proto::v1::gate_client::GateClient;
-use quorate_collector::addresses::AgentAddresses;
-use quorate_collector::authorization::peer::{Peer, peer};
+use quorate_collector::authorization::peer::peer;
 use quorate_collector::authorization::refusal::{RefusalReason, Refusals};
 use quorate_collector::clusters::keepers::Keepers;
 use quorate_collector::grpc::alerts::AlertsService;
 use quorate_collector::grpc::gate::GateService;
 use quorate_collector::grpc::receivers::ReceiverHealth;
-use quorate_collector::grpc::registrar::Registrar;
-use quorate_collector::grpc::renew;
 use quorate_collector::grpc::routes::routes;
 use quorate_collector::identity::Identities;
 use quorate_collector::keeper::CollectorRole;
@@ -41,7 +38,7 @@ use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 use tonic::codegen::tokio_stream::{Stream, StreamExt as _};
 use tonic::service::Routes;
 use tonic::transport::Channel;
-use tonic::{Code, Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status, Streaming};
 use tracing::subscriber::NoSubscriber;
 
 use crate::program::{Running, address, done, place_of};
@@ -174,17 +171,13 @@ impl Fixture {
     /// Starts a collector with a stub Fleet service that answers heartbeats.
     pub(crate) async fn open() -> Self {
         Self::with_services(async |collector: &Collector| {
-            let stub = Stub {
-                identities: collector.identities(),
-                advertised: collector.agent_addresses(),
-            };
             let keepers = Arc::new(keepers(collector));
             let gate = GateService::new(
                 collector.identities(),
                 Arc::clone(&keepers),
                 collector.refusals(),
             );
-            let routes = Routes::new(FleetServer::new(stub)).add_service(gate.service());
+            let routes = Routes::new(FleetServer::new(Stub)).add_service(gate.service());
             (routes, keepers)
         })
         .await
@@ -194,10 +187,6 @@ impl Fixture {
     pub(crate) async fn whole() -> Self {
         Self::with_services(async |collector: &Collector| {
             let keepers = Arc::new(keepers(collector));
-            let registrar = Registrar {
-                identities: collector.identities(),
-                advertised: collector.agent_addresses(),
-            };
             let gate = GateService::new(
                 collector.identities(),
                 Arc::clone(&keepers),
@@ -205,7 +194,7 @@ impl Fixture {
             );
             let routes = routes(
                 Arc::clone(&keepers),
-                Arc::new(registrar),
+                collector.fleet_addresses(),
                 collector.refusals(),
                 Arc::new(receivers),
             );
@@ -288,12 +277,26 @@ impl Fixture {
         (fixture, running, config)
     }
 
-    /// Creates a token and waits until the enrolment listener is open.
+    /// Creates a token for [`CLUSTER`].
     pub(crate) async fn token(&self, uses: u32) -> JoinToken {
+        self.token_for(Some(&cluster()), uses).await
+    }
+
+    /// Creates a token that replaces this node of [`CLUSTER`].
+    pub(crate) fn replacement(&self, node: &str) -> JoinToken {
+        let (node, lifetime) = (NodeName::new(node).unwrap(), Duration::from_hours(1));
+        let new =
+            self.identities
+                .make_replacement_token(&cluster(), &node, lifetime, Timestamp::now());
+        new.unwrap().token
+    }
+
+    /// Creates a token and waits until the enrolment listener is open.
+    pub(crate) async fn token_for(&self, cluster: Option<&ClusterId>, uses: u32) -> JoinToken {
         let lifetime = Duration::from_secs(3_600);
         let new = self
             .identities
-            .make_token(None, uses, lifetime, Timestamp::now())
+            .make_token(cluster, uses, lifetime, Timestamp::now())
             .unwrap();
         self.log.line(ENROLMENT_OPEN_ON).await;
         new.token
@@ -304,26 +307,6 @@ impl Fixture {
         let request = request(token, node, &key);
         let answer = self.ask_to_enrol(token, request).await?;
         Ok(ClientCert::of(answer, &key))
-    }
-
-    /// Enrols a node. If the collector asks for an operator's approval, gives it without any check.
-    pub(crate) async fn enrol_approved(
-        &self,
-        token: &JoinToken,
-        node: &str,
-    ) -> Result<ClientCert, Status> {
-        let key = rcgen::KeyPair::generate().unwrap();
-        loop {
-            match self.ask_to_enrol(token, request(token, node, &key)).await {
-                // The listener reopens once the collector has noticed the token.
-                Err(refused) if refused.code() == Code::Unavailable => {}
-                Err(refused) if refused.code() == Code::FailedPrecondition => {
-                    let now = Timestamp::now();
-                    self.identities.approve(node, None, None, now).unwrap();
-                }
-                answer => return Ok(ClientCert::of(answer?, &key)),
-            }
-        }
     }
 
     pub(crate) async fn ask_to_enrol(
@@ -354,21 +337,8 @@ impl Fixture {
         ClientCert {
             chain: vec![CertificateDer::from(issued.der)],
             key: key.serialize_der(),
-            trust: self.identities.trust().unwrap().cas,
+            trust: vec![self.identities.ca().clone()],
         }
-    }
-
-    /// Records in identity.db that the node has connected, without opening a stream.
-    pub(crate) fn mark_connected(&self, cert: &ClientCert) {
-        let certificate = self.identities.certificate(&cert.chain[0]).unwrap();
-        let certificate = certificate.unwrap();
-        let peer = Peer {
-            identity: certificate.identity,
-            serial: certificate.serial,
-            ca: certificate.ca,
-            address: self.fleet,
-        };
-        self.identities.spoke(&peer, &[], Timestamp::now()).unwrap();
     }
 
     /// Connects to the listener for agents and people. In TLS 1.3 a refusal can arrive before or
@@ -502,8 +472,6 @@ pub(crate) fn request(token: &JoinToken, node: &str, key: &rcgen::KeyPair) -> v1
         ],
         agent: None,
         authority: None,
-        machine: None,
-        former: None,
     }
 }
 
@@ -511,10 +479,7 @@ fn ders(ders: Vec<Vec<u8>>) -> Vec<CertificateDer<'static>> {
     ders.into_iter().map(CertificateDer::from).collect()
 }
 
-struct Stub {
-    identities: Arc<Identities>,
-    advertised: AgentAddresses,
-}
+struct Stub;
 
 #[tonic::async_trait]
 impl Fleet for Stub {
@@ -548,30 +513,5 @@ impl Fleet for Stub {
             Err(status) => Some(Err(status)),
         });
         Ok(Response::new(Box::pin(answers)))
-    }
-
-    async fn renew(
-        &self,
-        request: Request<v1::RenewRequest>,
-    ) -> Result<Response<v1::RenewResponse>, Status> {
-        let peer = peer(&request)?;
-        let request = request.into_inner();
-        renew::renew(&self.identities, &peer, &request, Timestamp::now()).map(Response::new)
-    }
-
-    async fn cluster_token(
-        &self,
-        request: Request<v1::ClusterTokenRequest>,
-    ) -> Result<Response<v1::ClusterTokenResponse>, Status> {
-        let peer = peer(&request)?;
-        let request = request.into_inner();
-        renew::cluster_token(
-            &self.identities,
-            &self.advertised,
-            &peer,
-            request,
-            Timestamp::now(),
-        )
-        .map(Response::new)
     }
 }

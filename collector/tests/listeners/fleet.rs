@@ -10,7 +10,6 @@ use tokio::sync::mpsc;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status, Streaming};
 
-use crate::ca::renewed;
 use crate::fixture::{CLUSTER, ClientCert, Fixture, OTHER, VERSION};
 
 pub(crate) fn hello(node: &str, version: &str) -> v1::Hello {
@@ -30,7 +29,6 @@ pub(crate) fn hello(node: &str, version: &str) -> v1::Hello {
         spool_next: 100,
         authority: None,
         instance: vec![1],
-        trust: Vec::new(),
     }
 }
 
@@ -257,22 +255,4 @@ async fn root_on_a_node_can_query_but_its_agent_cannot() {
     let header = proto::role::ON_BEHALF_OF;
     as_root.metadata_mut().insert(header, root);
     query.get_status(as_root).await.unwrap();
-}
-
-#[tokio::test]
-async fn using_renewed_certificate_revokes_the_old_one() {
-    let fixture = Fixture::whole().await;
-    let old = fixture.agent("pve-01").await;
-    let stolen = fixture.connect(&old).await;
-    let new = renewed(&fixture, &old).await;
-    // The old certificate still works, because the new one might not have reached the agent.
-    let hello = || hello("pve-01", VERSION);
-    Line::open(&fixture, &old, hello()).await.unwrap();
-    Line::open(&fixture, &new, hello()).await.unwrap();
-    let refused = Line::open(&fixture, &old, hello()).await;
-    assert!(refused.is_err(), "it is good still");
-    fixture.log.refused(RefusalReason::Revoked).await;
-    let renewal = v1::RenewRequest::default();
-    FleetClient::new(stolen).renew(renewal).await.unwrap_err();
-    Line::open(&fixture, &new, hello()).await.unwrap();
 }

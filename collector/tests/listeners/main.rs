@@ -19,7 +19,7 @@ mod enrolment;
 mod fixture;
 mod fleet;
 mod flood;
-mod machine;
+mod join_attacks;
 mod page;
 mod program;
 mod refusal;

@@ -121,10 +121,10 @@ fn init_works_once_and_prints_join_command() {
 
     let text = done(&config, &["init", "--address", "quorate.example"]);
     assert!(
-        text.contains("    quorate-agent join quorate.example:"),
+        text.contains(" | quorate-agent join quorate.example:"),
         "{text}"
     );
-    assert!(text.contains(" --token quorate1_"), "{text}");
+    assert!(text.contains("    echo quorate1_"), "{text}");
     let key = dir.path().join("state/ca/key.pem");
     let mode = |path: &Path| path.metadata().unwrap().permissions().mode() & 0o777;
     assert_eq!(mode(&key), 0o600);

@@ -10,7 +10,6 @@ use jiff::Timestamp;
 use proto::dial::dial;
 use proto::tls::{ALPN, provider, roots};
 use proto::v1;
-use proto::v1::fleet_client::FleetClient;
 use proto::v1::gate_client::GateClient;
 use quorate_collector::CONNECTION_CLOSED;
 use quorate_collector::authorization::refusal::RefusalReason;
@@ -19,7 +18,7 @@ use rustls::ClientConfig;
 use rustls::pki_types::CertificateDer;
 use tonic::Status;
 
-use crate::fixture::{ClientCert, Fixture, csr};
+use crate::fixture::{ClientCert, Fixture};
 use crate::wait::wait_until;
 
 /// Makes one call. In TLS 1.3 the client finishes its handshake before the server checks the
@@ -41,7 +40,7 @@ fn person(identities: &Identities, trust: &Identities, at: Timestamp) -> ClientC
     ClientCert {
         chain: vec![CertificateDer::from(issued.der)],
         key: key.serialize_der(),
-        trust: trust.trust().unwrap().cas,
+        trust: vec![trust.ca().clone()],
     }
 }
 
@@ -98,7 +97,7 @@ async fn unrecorded_certificate_is_refused() {
     let database = rusqlite::Connection::open(stolen.path().join("identity.db")).unwrap();
     let theirs = fixture.state.path().join("identity.db");
     let copied = database.execute_batch(&format!(
-        "ATTACH '{}' AS theirs; DELETE FROM main.ca; INSERT INTO main.ca SELECT * FROM theirs.ca;",
+        "ATTACH '{}' AS theirs; UPDATE main.collector SET ca = (SELECT ca FROM theirs.collector);",
         theirs.display()
     ));
     copied.unwrap();
@@ -186,37 +185,4 @@ async fn oversized_request_is_refused() {
     assert!(line.contains("/quorate.v1.Gate/Check"), "{line}");
     assert_eq!(fixture.refusals.count(RefusalReason::TooLarge), 1);
     fixture.assert_serves(&good).await;
-}
-
-#[tokio::test]
-async fn certificate_renewal_keeps_the_agent_stream_open() {
-    let fixture = Fixture::open().await;
-    let cert = fixture.agent("pve-01").await;
-    let mut open = fixture.stream(&cert).await.unwrap();
-    let key = rcgen::KeyPair::generate().unwrap();
-    let request = v1::RenewRequest {
-        certificate_request: csr(&key),
-    };
-    let mut fleet = FleetClient::new(fixture.connect(&cert).await);
-    let answer = fleet.renew(request).await.unwrap().into_inner();
-    let credentials = answer.credentials.unwrap();
-    let renewed = ClientCert {
-        chain: credentials
-            .chain
-            .into_iter()
-            .map(CertificateDer::from)
-            .collect(),
-        key: key.serialize_der(),
-        trust: cert.trust.clone(),
-    };
-    assert_ne!(renewed.chain, cert.chain);
-    fixture.assert_serves(&renewed).await;
-    open.answers(2).await;
-
-    // Both certificates belong to one node, so revoking the node ends both streams.
-    let mut new = fixture.stream(&renewed).await.unwrap();
-    let now = Timestamp::now();
-    fixture.identities.revoke_node("pve-01", None, now).unwrap();
-    open.ended().await;
-    new.ended().await;
 }

@@ -4,16 +4,13 @@ use expect_test::expect;
 use facts::identity::Role;
 use proto::role::ON_BEHALF_OF;
 use proto::v1;
-use proto::v1::fleet_client::FleetClient;
 use proto::v1::query_client::QueryClient;
-use quorate_collector::authorization::quota;
 use quorate_collector::authorization::refusal::RefusalReason;
 use quorate_collector::authorization::role::{Caller, MATRIX};
 use tonic::{Code, Request};
 
 use crate::fixture::Fixture;
 
-const COLLECTOR: &str = include_str!("../../../docs/collector.md");
 const SECURITY: &str = include_str!("../../../docs/security.md");
 
 #[test]
@@ -35,22 +32,6 @@ fn role_table_matches_the_docs() {
         })
         .collect();
     assert_eq!(rows, expect, "docs/security.md, below {head}");
-}
-
-#[test]
-fn quotas_match_the_docs() {
-    let row = |(method, at_once, per_minute): &quota::Row| {
-        format!("| `{method}` | {at_once} | {per_minute} |")
-    };
-    let rows: Vec<String> = quota::QUOTAS.iter().map(row).collect();
-    for (method, _) in quorate_collector::authorization::role::MATRIX {
-        assert!(
-            quota::QUOTAS.iter().any(|row| row.0 == *method),
-            "{method} has no quota"
-        );
-    }
-    let head = "| method | at the same time | a minute |\n| --- | --- | --- |\n";
-    assert!(COLLECTOR.contains(&format!("{head}{}\n\n", rows.join("\n"))));
 }
 
 /// A method that is missing from the permission table is denied to everybody, which could go
@@ -163,17 +144,6 @@ async fn node_root_cannot_accept_warnings() {
 }
 
 #[tokio::test]
-async fn operator_cannot_create_certificates_or_tokens() {
-    let fixture = Fixture::whole().await;
-    let anna = fixture.person(Role::Operator, "anna");
-    let mut fleet = FleetClient::new(fixture.connect(&anna).await);
-    let refused = fleet.renew(v1::RenewRequest::default()).await;
-    assert_eq!(refused.unwrap_err().code(), Code::PermissionDenied);
-    let refused = fleet.cluster_token(v1::ClusterTokenRequest::default());
-    assert_eq!(refused.await.unwrap_err().code(), Code::PermissionDenied);
-}
-
-#[tokio::test]
 async fn agent_cannot_call_the_gate() {
     let fixture = Fixture::open().await;
     let cert = fixture.agent("pve-01").await;
@@ -239,26 +209,28 @@ async fn operator_can_break_a_lease_but_cannot_open_an_agent_stream() {
 }
 
 #[tokio::test]
+#[ignore = "slow: makes 6,000 calls"]
 async fn quota_limits_only_the_busy_viewer() {
     let fixture = Fixture::whole().await;
     let (viewer, other) = (
         fixture.person(Role::Viewer, "grafana"),
         fixture.person(Role::Viewer, "anna"),
     );
-    let ask = async |cert| {
-        let channel = fixture.connect(cert).await;
-        let request = v1::ListRisksRequest::default();
-        QueryClient::new(channel).list_risks(request).await
+    let busy = fixture.connect(&viewer).await;
+    let is_over_quota = async |channel| {
+        let answer = QueryClient::new(channel)
+            .list_risks(v1::ListRisksRequest::default())
+            .await;
+        answer.unwrap_err().code() == Code::ResourceExhausted
     };
-    let mut refused = 0;
-    for _ in 0..40 {
-        let answer = ask(&viewer).await.unwrap_err();
-        refused += usize::from(answer.code() == Code::ResourceExhausted);
+    for _ in 0..6_000 {
+        assert!(!is_over_quota(busy.clone()).await);
     }
-    assert_eq!(refused, 10);
-    assert_ne!(
-        ask(&other).await.unwrap_err().code(),
-        Code::ResourceExhausted
-    );
+    assert!(is_over_quota(busy).await);
+
+    // The limit covers other methods and connections too.
+    let refused = fixture.gate(&viewer).await.check(check(&["pve-01"])).await;
+    assert_eq!(refused.unwrap_err().code(), Code::ResourceExhausted);
+    assert!(!is_over_quota(fixture.connect(&other).await).await);
     fixture.log.refused(RefusalReason::TooManyQuestions).await;
 }

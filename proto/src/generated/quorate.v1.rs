@@ -3909,394 +3909,12 @@ pub struct Software {
     #[prost(string, repeated, tag = "2")]
     pub capabilities: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct EnrolRequest {
-    /// The token as it was given to `quorate-agent join`.
-    #[prost(string, tag = "1")]
-    pub token: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "2")]
-    pub cluster: ::core::option::Option<Cluster>,
-    /// The node's name in corosync.conf.
-    #[prost(string, tag = "3")]
-    pub node: ::prost::alloc::string::String,
-    /// PKCS#10, DER. Only the public key and the signature are used. The name comes from the fields
-    /// above and the token.
-    #[prost(bytes = "vec", tag = "4")]
-    pub certificate_request: ::prost::alloc::vec::Vec<u8>,
-    /// All node names in corosync.conf. A token from the cluster's join file is valid only for these.
-    #[prost(string, repeated, tag = "5")]
-    pub nodelist: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(message, optional, tag = "6")]
-    pub agent: ::core::option::Option<Software>,
-    /// The collector that this node is already enrolled with in this cluster, if any. Any other
-    /// collector fails with FAILED_PRECONDITION.
-    #[prost(message, optional, tag = "7")]
-    pub authority: ::core::option::Option<Authority>,
-    /// Not set without Proxmox VE.
-    #[prost(message, optional, tag = "8")]
-    pub machine: ::core::option::Option<MachineProof>,
-    /// Not set if this collector never issued a certificate to the node.
-    #[prost(message, optional, tag = "9")]
-    pub former: ::core::option::Option<FormerCertificate>,
-}
-/// Proves that the caller has this node's Proxmox VE key. proto/src/machine.rs defines the signed
-/// text.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct MachineProof {
-    /// The node's own certificate (pve-ssl.pem), DER.
-    #[prost(bytes = "vec", tag = "1")]
-    pub certificate: ::prost::alloc::vec::Vec<u8>,
-    /// The cluster's CA, which signed it (pve-root-ca.pem), DER.
-    #[prost(bytes = "vec", tag = "2")]
-    pub ca: ::prost::alloc::vec::Vec<u8>,
-    /// Made with the certificate's key: RSA PKCS#1 v1.5 or ECDSA P-256, both with SHA-256.
-    #[prost(bytes = "vec", tag = "3")]
-    pub signature: ::prost::alloc::vec::Vec<u8>,
-}
-/// Proves that the caller is the machine that joined before. It signs the same text as MachineProof.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct FormerCertificate {
-    /// The node's newest certificate from this collector, DER. It can be expired.
-    #[prost(bytes = "vec", tag = "1")]
-    pub certificate: ::prost::alloc::vec::Vec<u8>,
-    /// Made with the certificate's key: ECDSA P-256 with SHA-256.
-    #[prost(bytes = "vec", tag = "2")]
-    pub signature: ::prost::alloc::vec::Vec<u8>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct EnrolResponse {
-    #[prost(message, optional, tag = "1")]
-    pub credentials: ::core::option::Option<Credentials>,
-    /// The addresses of the Fleet listener, as HOST:PORT. The agent uses the first that answers.
-    #[prost(string, repeated, tag = "2")]
-    pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The collector that answers, and its epoch.
-    #[prost(message, optional, tag = "3")]
-    pub authority: ::core::option::Option<Authority>,
-}
-/// A node's certificate chain and the CAs to trust.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Credentials {
-    /// The certificate chain, DER, starting with the node's own certificate.
-    #[prost(bytes = "vec", repeated, tag = "1")]
-    pub chain: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
-    /// The CAs to trust for the collector's certificate, DER. They replace the previous ones.
-    #[prost(bytes = "vec", repeated, tag = "2")]
-    pub trust: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
-    /// When the certificate expires, in Unix seconds.
-    #[prost(int64, tag = "3")]
-    pub not_after_unix_s: i64,
-}
-/// Generated client implementations.
-pub mod enrolment_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    #[derive(Debug, Clone)]
-    pub struct EnrolmentClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl EnrolmentClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> EnrolmentClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> EnrolmentClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            EnrolmentClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Exchanges a token for a certificate for this node and cluster.
-        ///
-        /// Fails with UNAUTHENTICATED if the token is unknown, expired, used up or not valid for this
-        /// name. Fails with FAILED_PRECONDITION if an operator must first check the cluster, or approve a
-        /// node that cannot prove its identity (`quorate-collector node approve`). INVALID_ARGUMENT names
-        /// the invalid field.
-        pub async fn enrol(
-            &mut self,
-            request: impl tonic::IntoRequest<super::EnrolRequest>,
-        ) -> std::result::Result<tonic::Response<super::EnrolResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::BoundedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/quorate.v1.Enrolment/Enrol",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.Enrolment", "Enrol"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-#[cfg(feature = "server")]
-pub mod enrolment_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with EnrolmentServer.
-    #[async_trait]
-    pub trait Enrolment: std::marker::Send + std::marker::Sync + 'static {
-        /// Exchanges a token for a certificate for this node and cluster.
-        ///
-        /// Fails with UNAUTHENTICATED if the token is unknown, expired, used up or not valid for this
-        /// name. Fails with FAILED_PRECONDITION if an operator must first check the cluster, or approve a
-        /// node that cannot prove its identity (`quorate-collector node approve`). INVALID_ARGUMENT names
-        /// the invalid field.
-        async fn enrol(
-            &self,
-            request: tonic::Request<super::EnrolRequest>,
-        ) -> std::result::Result<tonic::Response<super::EnrolResponse>, tonic::Status>;
-    }
-    #[derive(Debug)]
-    pub struct EnrolmentServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> EnrolmentServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for EnrolmentServer<T>
-    where
-        T: Enrolment,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/quorate.v1.Enrolment/Enrol" => {
-                    #[allow(non_camel_case_types)]
-                    struct EnrolSvc<T: Enrolment>(pub Arc<T>);
-                    impl<T: Enrolment> tonic::server::UnaryService<super::EnrolRequest>
-                    for EnrolSvc<T> {
-                        type Response = super::EnrolResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::EnrolRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Enrolment>::enrol(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = EnrolSvc(inner);
-                        let codec = crate::codec::BoundedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for EnrolmentServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "quorate.v1.Enrolment";
-    impl<T> tonic::server::NamedService for EnrolmentServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AgentMessage {
     /// The node's CLOCK_BOOTTIME when this message was created, in milliseconds.
     #[prost(uint64, tag = "1")]
     pub boottime_ms: u64,
-    #[prost(oneof = "agent_message::Message", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "agent_message::Message", tags = "2, 3, 4, 5, 6, 7, 9")]
     pub message: ::core::option::Option<agent_message::Message>,
 }
 /// Nested message and enum types in `AgentMessage`.
@@ -4315,8 +3933,6 @@ pub mod agent_message {
         Events(super::Events),
         #[prost(message, tag = "7")]
         ProbeAnswer(super::ProbeAnswer),
-        #[prost(message, tag = "8")]
-        TrustKept(super::TrustKept),
         /// Another AgentMessage, compressed with raw deflate. gRPC compression would add overhead to
         /// every heartbeat.
         #[prost(bytes, tag = "9")]
@@ -4325,7 +3941,7 @@ pub mod agent_message {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CollectorMessage {
-    #[prost(oneof = "collector_message::Message", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "collector_message::Message", tags = "1, 2, 3, 4, 5")]
     pub message: ::core::option::Option<collector_message::Message>,
 }
 /// Nested message and enum types in `CollectorMessage`.
@@ -4342,8 +3958,6 @@ pub mod collector_message {
         SendReport(super::SendReport),
         #[prost(message, tag = "5")]
         Probe(super::Probe),
-        #[prost(message, tag = "6")]
-        NewTrust(super::NewTrust),
     }
 }
 /// The first message of a stream.
@@ -4373,10 +3987,6 @@ pub struct Hello {
     /// A random id of the agent process. It distinguishes two processes that share a certificate.
     #[prost(bytes = "vec", tag = "9")]
     pub instance: ::prost::alloc::vec::Vec<u8>,
-    /// The SHA-256 of each CA that the agent trusts for this collector, as in TrustKept. If empty, the
-    /// collector assumes that the agent trusts no new CA yet.
-    #[prost(bytes = "vec", repeated, tag = "10")]
-    pub trust: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Welcome {
@@ -4546,7 +4156,7 @@ pub struct Probe {
     /// Chosen by the collector, and repeated in the answer.
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    #[prost(oneof = "probe::Question", tags = "2, 4, 5, 6, 7")]
+    #[prost(oneof = "probe::Question", tags = "2, 4, 6, 7")]
     pub question: ::core::option::Option<probe::Question>,
 }
 /// Nested message and enum types in `Probe`.
@@ -4557,8 +4167,6 @@ pub mod probe {
         EtcPve(super::EtcPve),
         #[prost(message, tag = "4")]
         CephOkToStop(super::CephOkToStop),
-        #[prost(message, tag = "5")]
-        JoiningNode(super::JoiningNode),
         #[prost(message, tag = "6")]
         WhoDecides(super::WhoDecides),
         #[prost(message, tag = "7")]
@@ -4575,13 +4183,6 @@ pub struct NetworkTestStep {
 /// Checks if /etc/pve responds.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EtcPve {}
-/// Reads the certificate request that a joining node announced in /etc/pve. The answer is its
-/// SHA-256 in hex, or null.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct JoiningNode {
-    #[prost(string, tag = "1")]
-    pub node: ::prost::alloc::string::String,
-}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CephOkToStop {
     #[prost(enumeration = "ceph_ok_to_stop::Kind", tag = "1")]
@@ -4653,56 +4254,6 @@ pub mod probe_answer {
         #[prost(message, tag = "3")]
         Failed(super::ReadError),
     }
-}
-/// The CAs to trust from now on, DER. Sent when the set or the signing CA changes. Also sent after
-/// Welcome if Hello lists other CAs, or the agent's certificate is not from the signing CA.
-///
-/// The agent accepts the set only if one of the CAs signed the collector's certificate on this
-/// connection. It answers with TrustKept after it has written them to disk.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NewTrust {
-    #[prost(bytes = "vec", repeated, tag = "1")]
-    pub trust: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
-    /// The SHA-256 of the signing CA, or empty. An agent with a certificate from another CA renews it
-    /// soon.
-    #[prost(bytes = "vec", tag = "2")]
-    pub signs: ::prost::alloc::vec::Vec<u8>,
-}
-/// The SHA-256 of each CA that the agent trusts. Sent after they are written to disk.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TrustKept {
-    #[prost(bytes = "vec", repeated, tag = "1")]
-    pub trust: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RenewRequest {
-    /// PKCS#10, DER, with a new key.
-    #[prost(bytes = "vec", tag = "1")]
-    pub certificate_request: ::prost::alloc::vec::Vec<u8>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RenewResponse {
-    #[prost(message, optional, tag = "1")]
-    pub credentials: ::core::option::Option<Credentials>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ClusterTokenRequest {
-    /// All node names in corosync.conf. The token is valid only for these.
-    #[prost(string, repeated, tag = "1")]
-    pub nodelist: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ClusterTokenResponse {
-    /// The token for `quorate-agent join`. The collector stores only its hash, so every call returns a
-    /// new token. Earlier tokens stay valid until they expire.
-    #[prost(string, tag = "1")]
-    pub token: ::prost::alloc::string::String,
-    /// When the token expires, in Unix seconds.
-    #[prost(int64, tag = "2")]
-    pub not_after_unix_s: i64,
-    /// The addresses of the Enrolment listener, as HOST:PORT. The agent uses the first that answers.
-    #[prost(string, repeated, tag = "3")]
-    pub enrolment_addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Call GetDecider at another member. The answer is `\["MEMBER", EPOCH\]`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4867,59 +4418,6 @@ pub mod fleet_client {
                 .insert(GrpcMethod::new("quorate.v1.Fleet", "GetDecider"));
             self.inner.unary(req, path, codec).await
         }
-        /// Issues a new certificate for the calling node. The old one stays valid until it expires.
-        /// Streams that use it end at that time, so reconnect with the new one earlier.
-        ///
-        /// Fails with INVALID_ARGUMENT for an invalid field, and PERMISSION_DENIED if the node was
-        /// revoked.
-        pub async fn renew(
-            &mut self,
-            request: impl tonic::IntoRequest<super::RenewRequest>,
-        ) -> std::result::Result<tonic::Response<super::RenewResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::BoundedCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/quorate.v1.Fleet/Renew");
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Fleet", "Renew"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Issues a token for the join file of the caller's cluster, without an operator. Each node of
-        /// that cluster can use it once. While its cluster is quorate, a node requests a new token well
-        /// before the old one expires, and when the nodelist changes.
-        ///
-        /// Fails with INVALID_ARGUMENT if the nodelist is invalid or lacks the caller, and
-        /// PERMISSION_DENIED if the node was revoked.
-        pub async fn cluster_token(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ClusterTokenRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ClusterTokenResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::BoundedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/quorate.v1.Fleet/ClusterToken",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.Fleet", "ClusterToken"));
-            self.inner.unary(req, path, codec).await
-        }
     }
 }
 /// Generated server implementations.
@@ -4961,28 +4459,6 @@ pub mod fleet_server {
             request: tonic::Request<super::GetDeciderRequest>,
         ) -> std::result::Result<
             tonic::Response<super::GetDeciderResponse>,
-            tonic::Status,
-        >;
-        /// Issues a new certificate for the calling node. The old one stays valid until it expires.
-        /// Streams that use it end at that time, so reconnect with the new one earlier.
-        ///
-        /// Fails with INVALID_ARGUMENT for an invalid field, and PERMISSION_DENIED if the node was
-        /// revoked.
-        async fn renew(
-            &self,
-            request: tonic::Request<super::RenewRequest>,
-        ) -> std::result::Result<tonic::Response<super::RenewResponse>, tonic::Status>;
-        /// Issues a token for the join file of the caller's cluster, without an operator. Each node of
-        /// that cluster can use it once. While its cluster is quorate, a node requests a new token well
-        /// before the old one expires, and when the nodelist changes.
-        ///
-        /// Fails with INVALID_ARGUMENT if the nodelist is invalid or lacks the caller, and
-        /// PERMISSION_DENIED if the node was revoked.
-        async fn cluster_token(
-            &self,
-            request: tonic::Request<super::ClusterTokenRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ClusterTokenResponse>,
             tonic::Status,
         >;
     }
@@ -5136,94 +4612,6 @@ pub mod fleet_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetDeciderSvc(inner);
-                        let codec = crate::codec::BoundedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.Fleet/Renew" => {
-                    #[allow(non_camel_case_types)]
-                    struct RenewSvc<T: Fleet>(pub Arc<T>);
-                    impl<T: Fleet> tonic::server::UnaryService<super::RenewRequest>
-                    for RenewSvc<T> {
-                        type Response = super::RenewResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::RenewRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Fleet>::renew(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = RenewSvc(inner);
-                        let codec = crate::codec::BoundedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.Fleet/ClusterToken" => {
-                    #[allow(non_camel_case_types)]
-                    struct ClusterTokenSvc<T: Fleet>(pub Arc<T>);
-                    impl<
-                        T: Fleet,
-                    > tonic::server::UnaryService<super::ClusterTokenRequest>
-                    for ClusterTokenSvc<T> {
-                        type Response = super::ClusterTokenResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ClusterTokenRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Fleet>::cluster_token(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ClusterTokenSvc(inner);
                         let codec = crate::codec::BoundedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -7949,6 +7337,359 @@ impl DiagnosisSection {
             "DIAGNOSIS_SECTION_RESTART" => Some(Self::Restart),
             _ => None,
         }
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EnrolRequest {
+    /// The token as it was given to `quorate-agent join`.
+    #[prost(string, tag = "1")]
+    pub token: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub cluster: ::core::option::Option<Cluster>,
+    /// The node's name in corosync.conf.
+    #[prost(string, tag = "3")]
+    pub node: ::prost::alloc::string::String,
+    /// PKCS#10, DER. Only the public key and the signature are used. The name comes from the fields
+    /// above and the token.
+    #[prost(bytes = "vec", tag = "4")]
+    pub certificate_request: ::prost::alloc::vec::Vec<u8>,
+    /// All node names in corosync.conf.
+    #[prost(string, repeated, tag = "5")]
+    pub nodelist: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "6")]
+    pub agent: ::core::option::Option<Software>,
+    /// The collector that this node is already enrolled with in this cluster, if any. Any other
+    /// collector fails with FAILED_PRECONDITION.
+    #[prost(message, optional, tag = "7")]
+    pub authority: ::core::option::Option<Authority>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EnrolResponse {
+    #[prost(message, optional, tag = "1")]
+    pub credentials: ::core::option::Option<Credentials>,
+    /// The addresses of the Fleet listener, as HOST:PORT. The agent uses the first that answers.
+    #[prost(string, repeated, tag = "2")]
+    pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The collector that answers, and its epoch.
+    #[prost(message, optional, tag = "3")]
+    pub authority: ::core::option::Option<Authority>,
+}
+/// A node's certificate chain and the CAs to trust.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Credentials {
+    /// The certificate chain, DER, starting with the node's own certificate.
+    #[prost(bytes = "vec", repeated, tag = "1")]
+    pub chain: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// The CAs to trust for the collector's certificate, DER.
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    pub trust: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+}
+/// Generated client implementations.
+pub mod enrolment_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct EnrolmentClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl EnrolmentClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> EnrolmentClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> EnrolmentClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            EnrolmentClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Exchanges a token for a certificate for this node and cluster.
+        ///
+        /// The certificate does not expire. A repeated request with the same token and key gets the same
+        /// certificate.
+        ///
+        /// Fails with UNAUTHENTICATED if the token is unknown, expired, used up, or for another cluster or
+        /// node. Fails with FAILED_PRECONDITION if the name is taken, or if the cluster needs a token of
+        /// its own. INVALID_ARGUMENT names the invalid field.
+        pub async fn enrol(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EnrolRequest>,
+        ) -> std::result::Result<tonic::Response<super::EnrolResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Enrolment/Enrol",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Enrolment", "Enrol"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+#[cfg(feature = "server")]
+pub mod enrolment_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with EnrolmentServer.
+    #[async_trait]
+    pub trait Enrolment: std::marker::Send + std::marker::Sync + 'static {
+        /// Exchanges a token for a certificate for this node and cluster.
+        ///
+        /// The certificate does not expire. A repeated request with the same token and key gets the same
+        /// certificate.
+        ///
+        /// Fails with UNAUTHENTICATED if the token is unknown, expired, used up, or for another cluster or
+        /// node. Fails with FAILED_PRECONDITION if the name is taken, or if the cluster needs a token of
+        /// its own. INVALID_ARGUMENT names the invalid field.
+        async fn enrol(
+            &self,
+            request: tonic::Request<super::EnrolRequest>,
+        ) -> std::result::Result<tonic::Response<super::EnrolResponse>, tonic::Status>;
+    }
+    #[derive(Debug)]
+    pub struct EnrolmentServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> EnrolmentServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for EnrolmentServer<T>
+    where
+        T: Enrolment,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/quorate.v1.Enrolment/Enrol" => {
+                    #[allow(non_camel_case_types)]
+                    struct EnrolSvc<T: Enrolment>(pub Arc<T>);
+                    impl<T: Enrolment> tonic::server::UnaryService<super::EnrolRequest>
+                    for EnrolSvc<T> {
+                        type Response = super::EnrolResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::EnrolRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Enrolment>::enrol(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EnrolSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for EnrolmentServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "quorate.v1.Enrolment";
+    impl<T> tonic::server::NamedService for EnrolmentServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Runs inside the lab machine. Tests the packages on a whole cluster, in which each node and the
-# collector is a container with systemd. It installs the packages, enrols one node by hand and the
-# others by the timer, fails a port and a switch, upgrades while the nodes log, and purges
+# collector is a container with systemd. It installs the packages, enrols the
+# nodes, fails a port and a switch, upgrades while the nodes log, and purges
 # everything.
 #
 #   init RESULTS
@@ -169,19 +169,16 @@ TOML
 
 join_all() {
   local command
-  command=$(on collector grep -o 'quorate-agent join .*' /root/init | head -n 1)
-  record "  as init prints it: ${command%%--token*}--token …${command##* }"
-  # shellcheck disable=SC2086 # a command as it was printed
-  check 'the command that init printed joins pve-01' on pve-01 $command
-  check 'the invitation is in /etc/pve' test -s "$pve/priv/quorate/join.json"
-  wait_for 'the other nodes have followed by the timer, and quorate status shows all of them' status_matches \
+  command=$(on collector grep -o 'echo .*quorate-agent join .*' /root/init | head -n 1)
+  record "  as init prints it: echo … |${command#*|}"
+  check 'the command that init printed joins every node' all run_printed "$command"
+  wait_for 'quorate status shows all of them' status_matches \
     ".clusters[0].nodes | length == $nodes and all(.[]; .agent_state == \"connected\" and .total_votes == $nodes and
       (.links | length == 2 and all(.[]; .peers_connected == $nodes - 1)))"
   check 'every agent runs by its unit' all agent_is active
   check 'in its sandbox' all is_confined
-  check 'no node looks for an invitation any more' all timer_is_stopped
 }
-timer_is_stopped() { ! on "$1" systemctl is-active quorate-agent-join.timer; }
+run_printed() { on "$2" sh -c "$1"; }
 # Checks the sandbox: only CAP_NET_ADMIN, no new privileges, a seccomp filter and a read-only /.
 is_confined() {
   local pid

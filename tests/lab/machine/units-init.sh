@@ -251,7 +251,7 @@ poll 60 'it reports the reload' status_matches quorate-collector.service 'Reload
 token=$(quorate-collector token create --json | jq -r .token)
 listens() { (exec 3<>/dev/tcp/127.0.0.1/7461) 2>/dev/null; }
 poll 60 'the enrolment' listens
-quorate-agent join 127.0.0.1 --token "$token" --cluster-id "$cluster_id" >/dev/null
+echo "$token" | quorate-agent join 127.0.0.1 --cluster-id "$cluster_id" >/dev/null
 poll 120 'the agent says that its collector is connected' status_matches quorate-agent.service 'its collector is connected'
 poll 120 'the collector reports the node' status_matches quorate-collector.service '^1 of .* nodes report'
 kill -KILL "$(systemctl show -P MainPID quorate-agent.service)"

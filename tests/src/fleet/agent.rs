@@ -271,7 +271,6 @@ impl Agent {
             spool_next: self.spool.next(),
             authority: self.authority.clone(),
             instance: self.instance.clone(),
-            trust: Vec::new(),
         };
         sender.send(message(Said::Hello(hello))?).await?;
         let mut client = FleetClient::new(channel);
@@ -329,7 +328,7 @@ impl Agent {
                     .push_back(message(Said::ProbeAnswer(answer))?);
             }
             // A newer collector can send unknown messages.
-            Some(Answer::Welcome(_) | Answer::EventsKept(_) | Answer::NewTrust(_)) | None => {}
+            Some(Answer::Welcome(_) | Answer::EventsKept(_)) | None => {}
         }
         Ok(())
     }

@@ -163,8 +163,6 @@ async fn one(channel: Channel, name: &Name) -> Result<Enrolled> {
         nodelist: name.nodelist.to_vec(),
         agent: Some(software(env!("CARGO_PKG_VERSION"))),
         authority: None,
-        machine: None,
-        former: None,
     };
     let answer = EnrolmentClient::new(channel)
         .enrol(request)

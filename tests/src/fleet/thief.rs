@@ -20,7 +20,6 @@ use proto::v1::event::Event as Kind;
 use proto::v1::fleet_client::FleetClient;
 use proto::v1::gate_client::GateClient;
 use proto::v1::query_client::QueryClient;
-use rcgen::{CertificateParams, KeyPair};
 use rustls::ClientConfig;
 use serde_json::json;
 use tokio::io::AsyncWriteExt as _;
@@ -91,7 +90,6 @@ const ATTACKS: &[Attack] = &[
         Box::pin(many_empty_facts(thief))
     }),
     ("events", |thief| Box::pin(events(thief))),
-    ("certificates", |thief| Box::pin(certificates(thief))),
     ("questions", |thief| Box::pin(questions(thief))),
 ];
 
@@ -220,21 +218,6 @@ async fn events(thief: Arc<Thief>) -> Result<()> {
         };
         sender.send(message(Said::Events(events))?).await?;
     }
-    Ok(())
-}
-
-async fn certificates(thief: Arc<Thief>) -> Result<()> {
-    let mut client = FleetClient::new(thief.channel().await?);
-    let request = CertificateParams::new(Vec::new())?.serialize_request(&KeyPair::generate()?)?;
-    let certificate_request = request.der().to_vec();
-    let renewal = v1::RenewRequest {
-        certificate_request,
-    };
-    let nodelist = vec![thief.enrolled.node.clone()];
-    let token = v1::ClusterTokenRequest { nodelist };
-    let renewed = client.renew(renewal).await;
-    client.cluster_token(token).await?;
-    renewed?;
     Ok(())
 }
 

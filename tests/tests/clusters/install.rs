@@ -5,7 +5,8 @@
 use std::process::Output;
 
 use quorate_tests::{
-    CLUSTER_ID, Rack, agent_binary, collector_binary, give_cluster_id, terminal_binary,
+    CLUSTER_ID, Rack, TIMEOUT, agent_binary, collector_binary, give_cluster_id, terminal_binary,
+    wait_until,
 };
 use serde_json::Value;
 use tempfile::TempDir;
@@ -37,7 +38,7 @@ impl Site {
             let output = setup.arg(shared.path()).args(&programs).output().unwrap();
             assert!(output.status.success(), "{}", text(&output));
         }
-        std::fs::create_dir_all(rack.path("pve-01", "/etc/pve/priv").unwrap()).unwrap();
+        std::fs::create_dir_all(rack.path("pve-01", "/etc/pve/priv/quorate").unwrap()).unwrap();
         rack.wait_for_cluster().unwrap();
         Self { rack, shared }
     }
@@ -61,6 +62,11 @@ impl Site {
         })
     }
 
+    fn enrolment_file(&self, node: &str, name: &str) -> Vec<u8> {
+        let path = format!("/var/lib/quorate/agent/enrolment/current/{name}");
+        std::fs::read(self.rack.path(node, &path).unwrap()).unwrap()
+    }
+
     fn has(&self, machine: &str, path: &str) -> bool {
         self.rack.path(machine, path).unwrap().exists()
     }
@@ -68,7 +74,6 @@ impl Site {
     #[track_caller]
     fn check_works(&self, collector: &str, output: &Output) {
         assert!(self.has(collector, "/run/alerts"));
-        assert!(self.has("pve-01", "/etc/pve/priv/quorate/join.json"));
         let printed = text(output);
         assert!(printed.contains("ssh -N -L 7462:"), "{printed}");
         assert!(!printed.contains("quorate1_"), "{printed}");
@@ -115,7 +120,8 @@ fn install_stops_at_a_failure_continues_and_is_removed() {
     site.check_works(MONITOR, &output);
     site.uninstall(&outside);
 
-    let heartbeat = "--yes --heartbeat-url http://127.0.0.1:9/ping";
+    site.run("pve-01", "echo http://127.0.0.1:9/ping >url", 0);
+    let heartbeat = "--yes --heartbeat-url-file url";
     let output = site.run("pve-01", &install("pve-02", heartbeat), 0);
     assert_eq!(site.packages(), [2, 3, 2, 0]);
     site.check_works("pve-02", &output);
@@ -125,4 +131,68 @@ fn install_stops_at_a_failure_continues_and_is_removed() {
         0,
     );
     site.uninstall("pve-02");
+}
+
+#[test]
+#[ignore = "long: needs root"]
+fn install_brings_back_nodes_and_replaces_the_ca() {
+    let site = Site::new();
+    let command = install(&site.rack.address(MONITOR, 0).unwrap(), "--yes");
+    site.run("pve-01", &command, 0);
+    site.run(
+        MONITOR,
+        "quorate silence add --rule bond-degraded --until 1d --reason earlier",
+        0,
+    );
+    site.run(
+        MONITOR,
+        "quorate-collector operator add anna --out anna.json",
+        0,
+    );
+
+    // One node is installed again, and another one is revoked.
+    let untouched = site.enrolment_file("pve-01", "key.pem");
+    site.run(
+        "pve-02",
+        "PATH=$PATH:/usr/sbin:/sbin dpkg --purge quorate-agent quorate",
+        0,
+    );
+    assert!(!site.has("pve-02", "/var/lib/quorate/agent"));
+    site.run(MONITOR, "quorate-collector node revoke pve-03", 0);
+    let output = site.run("pve-01", &command, 0);
+    site.check_works(MONITOR, &output);
+    assert!(text(&output).contains("REVOKED"));
+    assert_eq!(site.enrolment_file("pve-01", "key.pem"), untouched);
+
+    site.run("pve-01", "ip address add 192.0.2.1/32 dev lo", 0);
+    let has_event =
+        || text(&site.run(MONITOR, "quorate events --lines all", 0)).contains("192.0.2.1");
+    wait_until("the event", TIMEOUT, || Ok(has_event().then_some(()))).unwrap();
+
+    // The procedure "Replace the CA" of docs/operate.md.
+    let stolen = site.enrolment_file("pve-01", "trust.pem");
+    site.run(MONITOR, "quorate status --identity anna.json", 0);
+    site.run(
+        MONITOR,
+        "systemctl stop quorate-collector && quorate-collector replace-ca",
+        0,
+    );
+    let output = site.run("pve-01", &command, 0);
+    site.check_works(MONITOR, &output);
+
+    let new = site
+        .run(
+            MONITOR,
+            "cat /var/lib/quorate/collector/ca/certificate.pem",
+            0,
+        )
+        .stdout;
+    assert_ne!(new, stolen);
+    for node in site.rack.nodes() {
+        assert_eq!(site.enrolment_file(node, "trust.pem"), new);
+    }
+    site.run(MONITOR, "quorate status --identity anna.json", 3);
+    site.run(MONITOR, "quorate silence list | grep earlier", 0);
+    assert!(has_event());
+    site.run(MONITOR, "! quorate-collector token list | grep good", 0);
 }

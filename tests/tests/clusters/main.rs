@@ -16,7 +16,6 @@
 mod alerts;
 mod automation;
 mod backup;
-mod ca;
 mod ceph;
 mod chats;
 mod check;

@@ -4,7 +4,6 @@ use std::path::PathBuf;
 
 use expect_test::{Expect, expect};
 use facts::text::error_chain;
-use jiff::SignedDuration;
 use tonic::Status;
 
 use super::*;
@@ -48,25 +47,7 @@ impl JoinFixture {
     }
 
     async fn join(&self, invitation: &Invitation, replace: bool) -> Result<JoinOutcome, String> {
-        self.join_at(invitation, replace, Timestamp::now()).await
-    }
-
-    async fn join_at(
-        &self,
-        invitation: &Invitation,
-        replace: bool,
-        now: Timestamp,
-    ) -> Result<JoinOutcome, String> {
-        let host = Host::live_below(self.root.path(), &Timeouts::new(Timeouts::FOR_REPORT));
-        let joined = join(
-            &host,
-            &self.state_dir(),
-            &self.member,
-            invitation,
-            replace,
-            now,
-        )
-        .await;
+        let joined = join(&self.state_dir(), &self.member, invitation, replace).await;
         joined.map_err(|error| error_chain(&error))
     }
 
@@ -266,7 +247,6 @@ async fn error_for_unreachable_collector_includes_hints() {
 #[tokio::test]
 async fn invalid_answer_is_not_stored() {
     let fixture = JoinFixture::start().await;
-    let day = SignedDuration::from_hours(24);
     let tamper = |tamper| fixture.collector.answers(|answers| answers.tamper = tamper);
     tamper(|answer| answer.credentials = None);
     fixture
@@ -305,39 +285,36 @@ async fn invalid_answer_is_not_stored() {
         credentials.chain = credentials.trust.clone();
     });
     fixture.check_refused(&expect!["the collector's answer is invalid: its certificate is for nothing, not for quorate://0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c/node/pve-01"]).await;
-    tamper(|_| {});
-    fixture
-        .collector
-        .answers(|answers| answers.certificate_life = (day, day * 30));
-    fixture.check_refused(&expect!["the collector's answer is invalid: its certificate is valid from TIME to TIME, and this node's clock says TIME"]).await;
 }
 
 #[tokio::test]
-async fn expired_enrolment_is_replaced() {
-    let fixture = JoinFixture::start().await;
+async fn moved_or_renamed_node_joins_again() {
+    let mut fixture = JoinFixture::start().await;
     fixture.enrolled().await;
-    let later = Timestamp::now() + SignedDuration::from_hours(24 * 40);
-    assert!(fixture.stored().unwrap().not_after() < later);
-    let (from, to) = (
-        SignedDuration::from_hours(24 * 39),
-        SignedDuration::from_hours(24 * 69),
-    );
-    fixture
-        .collector
-        .answers(|answers| answers.certificate_life = (from, to));
-    let invitation = fixture.invitation();
-    let joined = fixture.join_at(&invitation, false, later).await;
-    assert!(matches!(joined, Ok(JoinOutcome::Now(_))));
+
+    fixture.member.cluster = facts::identity::ClusterId::new(OTHER).unwrap();
+    assert_eq!(fixture.enrolled().await.cluster.as_str(), OTHER);
+
+    fixture.member.node = facts::name::NodeName::new("pve-02").unwrap();
+    assert_eq!(fixture.enrolled().await.node.as_str(), "pve-02");
 }
 
+/// A thief with the old CA's key can still have a stream while the node joins the new CA.
 #[tokio::test]
-async fn expired_collector_certificate_error_suggests_checking_the_clocks() {
+async fn stream_of_the_old_ca_cannot_change_the_new_enrolment() {
     let fixture = JoinFixture::start().await;
-    let late = FakeCollector::start_until(2001).await;
-    let invitation = Invitation {
-        address: late.address(),
-        token: late.token(),
-    };
-    let why = fixture.join(&invitation, false).await.unwrap_err();
-    expect!["the certificate of the collector at ADDRESS is not valid at this node's time (TIME): check the clocks of both machines"].assert_eq(&masked(&why));
+    let old = fixture.enrolled().await;
+    let replaced = FakeCollector::start().await;
+    fixture
+        .join(&invitation_of(&replaced), false)
+        .await
+        .unwrap();
+
+    let thief = "192.0.2.1:7460".to_owned();
+    old.store_addresses(vec![thief.clone()], thief).unwrap_err();
+    old.store_epoch(99).unwrap_err();
+
+    let new = fixture.stored().unwrap();
+    assert!(new.needs_new_stream(&old));
+    assert!(!new.trusts(fixture.collector.token().ca()));
 }

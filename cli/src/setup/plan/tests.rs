@@ -12,7 +12,6 @@ fn host(name: &str, architecture: &str) -> Host {
         survey: Survey {
             architecture: architecture.to_owned(),
             installed: vec!["lldpd".to_owned()],
-            is_proxmox: true,
             resolves_collector: true,
             ..Survey::default()
         },
@@ -43,15 +42,16 @@ fn install(host: &mut Host, packages: &[&str]) {
 
 fn enrol(node: &mut Host) {
     install(node, &[AGENT, CLI]);
-    let enrolment = json!({"cluster": "ours", "authority": {"collector": "id"}});
+    let enrolment =
+        json!({"cluster": "ours", "certificate": "current", "authority": {"collector": "id"}});
     node.survey.enrolment = serde_json::from_value(enrolment).unwrap();
-    node.survey.has_invitation = true;
+    node.survey.has_shared_dir = true;
 }
 
 fn collector_of(clusters: &[&str]) -> Host {
     let mut host = host("monitor", "arm64");
     install(&mut host, &[COLLECTOR, CLI]);
-    let row = |id: &&str| json!({"cluster": {"id": id, "name": id}});
+    let row = |id: &&str| json!({"cluster": {"id": id, "name": id}, "name": "pve-01", "standing": "enrolled", "certificate": "current"});
     host.survey.is_collector_set_up = true;
     host.survey.collector_nodes =
         serde_json::from_value(clusters.iter().map(row).collect()).unwrap();
@@ -92,12 +92,10 @@ fn collector_inside_is_planned_with_its_limits() {
           pve-03
             install quorate-agent
             join the collector
-          pve-01
-            invite future nodes through /etc/pve
 
         No network, corosync or guest is changed. At the end, the first receiver of alerts gets a test.
 
-        The collector runs inside the cluster. While pve-03 is down or cut off, you get no alerts, no page and no GO. `quorate check pve-03` says NO-GO until you run `quorate accept collector-here pve-03 --until 365d --reason TEXT`. To hear when the collector stops, add --heartbeat-url with the URL of an outside dead man's switch, such as Healthchecks or Uptime Kuma.
+        The collector runs inside the cluster. While pve-03 is down or cut off, you get no alerts, no page and no GO. `quorate check pve-03` says NO-GO until you run `quorate accept collector-here pve-03 --until 365d --reason TEXT`. To hear when the collector stops, add --heartbeat-url-file with the URL of an outside dead man's switch, such as Healthchecks or Uptime Kuma.
 
         lldpd is missing on pve-02. With it, Quorate knows the switch and port of each cable: it reports a dead switch by name, and finds links that share a switch. It is not installed now, because it announces the node on every port. To add it at any time: `apt install lldpd`.
     "#]];
@@ -121,8 +119,6 @@ fn second_run_plans_what_is_left() {
           pve-03
             install quorate-agent
             join the collector
-          pve-01
-            invite future nodes through /etc/pve
 
         No network, corosync or guest is changed. At the end, the first receiver of alerts gets a test.
     "#]];
@@ -181,7 +177,7 @@ fn removal_stops_all_services_first_and_ends_on_this_node() {
             remove Quorate's apt repository
             purge quorate-collector, quorate
           pve-01
-            remove the invitation from /etc/pve
+            remove /etc/pve/priv/quorate
             remove Quorate's apt repository
             purge quorate-agent, quorate
 
@@ -208,4 +204,41 @@ fn collector_is_removed_after_the_agents_are_gone() {
         site.nodes[0].survey.ca_uuid = ca_uuid.map(str::to_owned);
         assert_eq!(Plan::uninstall(&site).is_ok(), is_ours);
     }
+}
+
+#[test]
+fn node_without_the_accepted_certificate_joins_again() {
+    for (cluster, standing, certificate, expected) in [
+        ("ours", "enrolled", Some("other"), NameState::Taken),
+        ("ours", "enrolled", None, NameState::Taken),
+        ("ours", "revoked", None, NameState::Revoked),
+        ("other", "enrolled", Some("current"), NameState::Free),
+    ] {
+        let mut collector = collector_of(&[cluster]);
+        let known = &mut collector.survey.collector_nodes.as_mut().unwrap()[0];
+        known.standing = standing.to_owned();
+        known.certificate = certificate.map(str::to_owned);
+        let mut site = site(outside(collector));
+        enrol(&mut site.nodes[0]);
+
+        let action = join_or_check(&site, &site.nodes[0]);
+        assert!(
+            matches!(action, Action::Join(name) if name == expected),
+            "{action}"
+        );
+    }
+}
+
+#[test]
+fn node_from_another_cluster_joins_this_one() {
+    let mut site = site(outside(collector_of(&["new"])));
+    site.nodes[0].survey.ca_uuid = Some("new".to_owned());
+    enrol(&mut site.nodes[1]);
+
+    let text = plan(&site, &repository()).unwrap().render(None);
+    assert!(text.contains("pve-02\n    join the collector\n"), "{text}");
+    assert!(
+        text.contains("pve-02 reported for another cluster"),
+        "{text}"
+    );
 }

@@ -1,9 +1,6 @@
-//! Sends messages to agents, such as heartbeat answers and the CAs to trust.
-
-use std::collections::BTreeSet;
+//! Sends messages to agents, such as heartbeat answers.
 
 use facts::name::NodeName;
-use proto::token::{Fingerprint, fingerprint};
 use proto::v1;
 use v1::collector_message::Message;
 
@@ -15,33 +12,6 @@ use crate::keeper::{
 };
 
 impl KeeperState {
-    /// Sets the trusted CAs, for connected agents and for those that connect later.
-    pub fn new_trust(&mut self, trust: v1::NewTrust) {
-        if self.trust.as_ref() == Some(&trust) {
-            return;
-        }
-        let streams: Vec<StreamId> = self.streams.keys().copied().collect();
-        for stream in streams {
-            self.send(stream, Message::NewTrust(trust.clone()));
-        }
-        self.trust = Some(trust);
-    }
-
-    /// Sends the trusted CAs to an agent that has other ones, or whose certificate is not from the
-    /// signing CA. The agent may have been offline during the change.
-    pub(super) fn send_trust(&mut self, stream: StreamId, greeting: &Greeting) {
-        let Some(trust) = &self.trust else {
-            return;
-        };
-        let wanted: BTreeSet<Fingerprint> = trust.trust.iter().map(|ca| fingerprint(ca)).collect();
-        let reported: BTreeSet<Fingerprint> = greeting.trust.iter().copied().collect();
-        let is_signed = greeting.ca.is_none_or(|ca| trust.signs == ca);
-        if reported != wanted || !is_signed {
-            let trust = trust.clone();
-            self.send(stream, Message::NewTrust(trust));
-        }
-    }
-
     pub(super) fn welcome(
         &mut self,
         stream: StreamId,

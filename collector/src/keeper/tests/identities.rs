@@ -1,7 +1,6 @@
 //! Tests of the alerts about copied keys.
 
 use model::alert::{Grouping, MessageKind, Policy, Route};
-use model::cluster::IdentityRecords;
 use model::finding::Severity;
 
 use super::*;
@@ -46,21 +45,14 @@ fn connect(harness: &mut KeeperHarness, instances: &[u8]) {
 }
 
 #[test]
-fn replaced_certificate_is_an_alert_until_the_node_is_revoked() {
+fn flood_of_streams_is_an_alert() {
     let mut harness = harness();
-    connect(&mut harness, b"a");
-    harness.state.set_identity_records(IdentityRecords {
-        replaced_used_from: [(name("pve-01"), "192.0.2.1".to_owned())].into(),
-        ..IdentityRecords::default()
-    });
+    for instance in 0..1_024_u16 {
+        let mut hello = hello("pve-01");
+        hello.instance = instance.to_be_bytes().to_vec();
+        harness.open(hello);
+    }
     assert_eq!(messages_after(&mut harness, 20), [MessageKind::Opened]);
-    assert_eq!(messages_after(&mut harness, 900), [MessageKind::Opened]);
-    harness
-        .state
-        .set_identity_records(IdentityRecords::default());
-    harness.state.revoked(&name("pve-01"));
-    let both = [MessageKind::Opened, MessageKind::Over];
-    assert_eq!(messages_after(&mut harness, 60), both);
 }
 
 #[test]

@@ -31,12 +31,6 @@ pub(super) fn refusals(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     }
 }
 
-pub(super) fn over_quota(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    for (method, count) in &picture.over_quota {
-        lines.add(&[method], *count);
-    }
-}
-
 pub(super) fn verdicts(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     for (answer, count) in picture.given {
         lines.add(&[answer], count);

@@ -18,7 +18,6 @@ pub(super) struct MetricsSnapshot {
     pub(super) ledger_bytes: Option<u64>,
     pub(super) connections: usize,
     pub(super) refusals: Vec<(RefusalReason, u64)>,
-    pub(super) over_quota: Vec<(&'static str, u64)>,
     pub(super) given: [(&'static str, u64); 4],
     pub(super) receivers: Vec<ReceiverHealth>,
     pub(super) clusters: Vec<ClusterMetrics>,

@@ -34,8 +34,6 @@ families! {
         "Open connections of agents and people.";
     "quorate_refusals_total" "counter" &["reason"], own::refusals:
         "Refused connections and requests, by reason.";
-    "quorate_over_quota_total" "counter" &["method"], own::over_quota:
-        "Calls that were over the quota of their method.";
     "quorate_verdicts_total" "counter" &["answer"], own::verdicts:
         "Verdicts by answer: GO, WARN, NO-GO, UNKNOWN.";
     "quorate_receiver_failing" "gauge" &["receiver", "kind"], own::receivers_failing:

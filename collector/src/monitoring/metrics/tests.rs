@@ -104,7 +104,6 @@ fn picture(views: Vec<ClusterView>) -> MetricsSnapshot {
         ledger_bytes: Some(4_096),
         connections: 3,
         refusals: vec![(RefusalReason::NoCertificate, 2)],
-        over_quota: vec![("quorate.v1.Gate/Check", 1)],
         given: [("GO", 1), ("WARN", 0), ("NO-GO", 2), ("UNKNOWN", 0)],
         receivers: vec![
             ReceiverHealth {
@@ -154,8 +153,6 @@ fn rendered_metrics_match_the_expected_text() {
         quorate_connections 3
         # TYPE quorate_refusals_total counter
         quorate_refusals_total{reason="no-certificate"} 2
-        # TYPE quorate_over_quota_total counter
-        quorate_over_quota_total{method="quorate.v1.Gate/Check"} 1
         # TYPE quorate_verdicts_total counter
         quorate_verdicts_total{answer="GO"} 1
         quorate_verdicts_total{answer="WARN"} 0

@@ -20,8 +20,6 @@ pub struct NodeIdentities {
 pub struct IdentityRecords {
     /// The time of each node's last revocation, even if it has joined again since.
     pub revoked_unix_ms: BTreeMap<NodeName, i64>,
-    /// The nodes whose replaced certificate was used recently, with the address of that client.
-    pub replaced_used_from: BTreeMap<NodeName, String>,
 }
 
 impl NodeIdentities {

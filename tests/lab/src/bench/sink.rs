@@ -11,7 +11,7 @@ use proto::v1::{self, agent_message, collector_message::Message};
 use quorate_collector::identity::Identities;
 use quorate_collector::tls_listener::connections::Connections;
 use quorate_collector::tls_listener::listener::{self, PeerAdmission};
-use quorate_collector::tls_listener::{OwnCertificate, server, with_certificates};
+use quorate_collector::tls_listener::{server, with_certificates};
 use tokio::sync::mpsc;
 use tonic::codegen::tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
@@ -28,7 +28,7 @@ pub(super) fn start(state_dir: &Path, syncs: bool) -> Result<tokio::runtime::Run
     let runtime = tokio::runtime::Runtime::new()?;
     let _inside = runtime.enter();
     let identities = Arc::new(Identities::open(state_dir)?);
-    let tls = with_certificates(&identities, Arc::new(OwnCertificate::new(&identities)?))?;
+    let tls = with_certificates(&identities, Arc::new(identities.signer()?.server()?.into()))?;
     let socket = listener::bind(([0; 4], 7460).into())?;
     let incoming = listener::open(
         socket,
@@ -121,20 +121,6 @@ impl Fleet for EventSink {
         &self,
         _: Request<v1::GetDeciderRequest>,
     ) -> Result<Response<v1::GetDeciderResponse>, Status> {
-        Err(Status::unimplemented(""))
-    }
-
-    async fn renew(
-        &self,
-        _: Request<v1::RenewRequest>,
-    ) -> Result<Response<v1::RenewResponse>, Status> {
-        Err(Status::unimplemented(""))
-    }
-
-    async fn cluster_token(
-        &self,
-        _: Request<v1::ClusterTokenRequest>,
-    ) -> Result<Response<v1::ClusterTokenResponse>, Status> {
         Err(Status::unimplemented(""))
     }
 }

@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::os::unix::net::UnixStream;
 
 use anyhow::{Context as _, Result, ensure};
-use quorate_tests::{Collector, Rack, TIMEOUT, give_cluster_id, wait_until};
+use quorate_tests::{Agent, Collector, Rack, TIMEOUT, give_cluster_id, wait_until};
 use serde_json::Value;
 
 use xtask::shell;
@@ -33,9 +33,9 @@ impl BenchUplink {
         give_cluster_id(rack, CLUSTER)?;
         let collector = Collector::start(rack, links)?;
         let invitation = collector.token(rack, &[])?;
-        let mut join = rack.command(node, agent)?;
         let (enrolment, token) = (&invitation.enrolment, &invitation.token);
-        shell::output(join.args(["join", enrolment, "--token", token]))?;
+        let mut join = Agent::join_command(rack, node, agent, enrolment, token)?;
+        shell::output(&mut join)?;
         Ok(Self { collector })
     }
 

@@ -1,7 +1,7 @@
 //! `cargo xtask lab packages`: tests the packages on a whole site, as an admin would use them.
 //!
 //! The lab machine runs a systemd container for each node and one for the collector. The scripts
-//! install the packages with dpkg, join one node and let the timer join the others. They then pull
+//! install the packages with dpkg, and join the nodes with the command of `init`. They then pull
 //! a port, kill a switch, upgrade to the next version and purge everything.
 
 use std::fs;

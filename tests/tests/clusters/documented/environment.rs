@@ -1,15 +1,12 @@
 //! The environment for documented commands: three nodes, a collector machine and a spare machine.
 //! Only what the containers lack is faked: `systemctl` starts and stops the unit's program,
-//! `/etc/pve` is copied to the other nodes, and `ssh` does nothing.
+//! and `ssh` does nothing.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Output;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::sleep;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use nix::sys::signal::Signal;
@@ -24,20 +21,17 @@ use serde_json::Value;
 use super::workspace;
 
 const NODES: usize = 3;
-const SYNCED_EVERY: Duration = Duration::from_millis(20);
 const LINKS: usize = 2;
 const TOKEN_MS: u32 = 2_000;
 /// Machine names from the documents. A spare machine is the target when a collector moves.
 const COLLECTOR: &str = "collector";
 const OTHER: &str = "other";
 const NODE: &str = "pve-01";
-const NODES_BEGIN: &str = "pve-";
 pub(super) const LEDGER: &str = "/var/lib/quorate/collector/ledger.db";
 const CONFIG: &str = "/etc/quorate/collector.toml";
 /// The home directory for commands. Contains the repository's examples folder.
 const HOME: &str = "/run/home";
 const IDENTITY: &str = "/run/home/.config/quorate/identity.json";
-const JOIN_FILE: &str = "/etc/pve/priv/quorate/join.json";
 /// The directory for installed programs, in every container.
 const BIN: &str = "/run/documented";
 const SSH: &str = "#!/bin/sh\nexit 0\n";
@@ -201,6 +195,12 @@ impl Environment {
     }
 
     fn one(&mut self, place: &str, command: &str) -> Result<()> {
+        if let Some((first, rest)) = command.split_once(" && ")
+            && first.starts_with("systemctl ")
+        {
+            self.one(place, first)?;
+            return self.one(place, rest);
+        }
         if let Some(words) = command.strip_prefix("systemctl ") {
             return words
                 .split("; systemctl ")
@@ -210,9 +210,7 @@ impl Environment {
             self.cwd.insert(place.to_owned(), dir.to_owned());
             return Ok(());
         }
-        let output = if command == "quorate-collector ca show" {
-            self.repeat_until_nodes_are_ready(place, command)?
-        } else if follows(command) {
+        let output = if follows(command) {
             // Cause an event for the command to print, because a healthy cluster produces none.
             let mut happens = self.rack.command(NODE, "sh")?;
             let mut happens = happens.args(["-c", HAPPENS]).spawn()?;
@@ -235,15 +233,6 @@ impl Environment {
         };
         ensure!(is_fine, "exit code {code:?}:\n{printed}");
         self.remember_output(place, command, &printed)
-    }
-
-    /// Repeats the command until all nodes are ready.
-    fn repeat_until_nodes_are_ready(&self, place: &str, command: &str) -> Result<Output> {
-        wait_until("all nodes to be ready", TIMEOUT, || {
-            let output = self.shell(place, command)?;
-            let printed = String::from_utf8_lossy(&output.stdout);
-            Ok((!printed.contains(NODES_BEGIN)).then_some(output))
-        })
     }
 
     fn shell(&self, place: &str, command: &str) -> Result<Output> {
@@ -270,8 +259,8 @@ impl Environment {
             let token = words.find(|word| word.starts_with("quorate1_"));
             let token = token.context("init printed no token")?.to_owned();
             self.filled_in
-                .retain(|(words, _)| !words.starts_with("--token"));
-            self.fill_in("--token …", &format!("--token {token}"));
+                .retain(|(words, _)| !words.starts_with("quorate1_"));
+            self.fill_in("quorate1_…", &token);
         }
         if place != OTHER && command.starts_with("quorate-collector backup") {
             let backup = "/run/root/quorate.tar";
@@ -316,7 +305,6 @@ impl Environment {
                 let program = self.start(place, unit)?;
                 self.running.insert(key, program);
             }
-            "quorate-agent-join.timer" => self.join_found(place)?,
             _ => bail!("there is no unit {unit}"),
         }
         Ok(())
@@ -345,44 +333,12 @@ impl Environment {
         Ok(String::from_utf8_lossy(&output.stderr).into_owned())
     }
 
-    /// Enrols and starts the agent on every node that is not enrolled yet, as the systemd timer and
-    /// the agent's unit would.
-    pub(super) fn others_join(&mut self) -> Result<()> {
+    /// Starts the agent on every node, as `quorate-agent join` does under systemd.
+    pub(super) fn start_agents(&mut self) -> Result<()> {
         let nodes: Vec<String> = self.rack.nodes().map(str::to_owned).collect();
         for node in nodes {
-            if node != NODE {
-                self.join_found(&node)?;
-            }
             self.systemctl(&node, "start quorate-agent")?;
         }
-        Ok(())
-    }
-
-    fn join_found(&self, node: &str) -> Result<()> {
-        if node != NODE {
-            let invitation = fs::read_to_string(self.rack.path(NODE, JOIN_FILE)?)?;
-            self.write(node, JOIN_FILE, &invitation)?;
-            let mode = fs::Permissions::from_mode(0o600);
-            fs::set_permissions(self.rack.path(node, JOIN_FILE)?, mode)?;
-        }
-        let request = format!("/etc/pve/priv/quorate/joining-{node}");
-        let paths = self.rack.nodes().map(|node| self.rack.path(node, &request));
-        let paths = paths.collect::<Result<Vec<_>>>()?;
-        let own = self.rack.path(node, &request)?;
-        let is_over = AtomicBool::new(false);
-        let output = std::thread::scope(|scope| {
-            scope.spawn(|| {
-                while !is_over.load(Ordering::Relaxed) {
-                    carry(&own, &paths);
-                    sleep(SYNCED_EVERY);
-                }
-            });
-            let output = self.shell(node, "quorate-agent join --found");
-            is_over.store(true, Ordering::Relaxed);
-            output
-        })?;
-        let stderr = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "{node} does not join: {stderr}");
         Ok(())
     }
 
@@ -451,14 +407,4 @@ impl Environment {
 
 fn follows(command: &str) -> bool {
     FOLLOWS.iter().any(|begin| command.starts_with(begin))
-}
-
-/// Copies the joining node's announcement to the other nodes. A node without that directory is not
-/// enrolled.
-fn carry(own: &Path, all: &[PathBuf]) {
-    if let Ok(request) = fs::read(own) {
-        for path in all.iter().filter(|path| *path != own) {
-            let _ = fs::write(path, &request);
-        }
-    }
 }

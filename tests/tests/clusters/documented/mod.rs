@@ -108,10 +108,10 @@ fn install_by_hand(environment: &mut Environment) -> Vec<Documented> {
     let mut set_up = to_run(&OPERATED);
     let joined = set_up
         .iter()
-        .position(|one| one.command.starts_with("quorate-agent join"));
+        .position(|one| one.command.contains("quorate-agent join"));
     let later = set_up.split_off(joined.unwrap() + 1);
     environment.run_all(&set_up).unwrap();
-    environment.others_join().unwrap();
+    environment.start_agents().unwrap();
     environment.wait_for_all().unwrap();
     later
 }
@@ -121,12 +121,15 @@ fn install_by_hand(environment: &mut Environment) -> Vec<Documented> {
 fn administration_commands_in_docs_run() {
     let mut environment = Environment::build().unwrap();
     for documented in &install_by_hand(&mut environment) {
+        // The rest locks the nodes out until `quorate install`, which `install.rs` tests.
+        if documented.command.ends_with("replace-ca") {
+            environment.wait_for_all().unwrap();
+        }
         if documented.command == "cd /var/lib/quorate/collector" {
             newer_form(&mut environment);
         }
         environment.run(documented).unwrap();
     }
-    environment.wait_for_all().unwrap();
 }
 
 /// Simulates an upgrade by a newer collector: leaves a copy of the old database, and a database

@@ -10,8 +10,6 @@ mod site;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use quorate_tests::{TIMEOUT, wait_until};
-
 use super::text;
 use site::{MemberSite, wait};
 
@@ -140,12 +138,6 @@ fn members_share_identities_and_reject_forged_ones() {
         )) == "1"
     });
 
-    first.command(rack, &["ca", "rotate"]).unwrap();
-    let switch = || first.command(rack, &["ca", "switch", "--force"]);
-    assert!(switch().unwrap_err().to_string().contains("key-2.pem"));
-    let key = |member: &quorate_tests::Collector| member.state(rack, "ca/key-2.pem").unwrap();
-    std::fs::copy(key(first), key(second)).unwrap();
-
     // Forge a change directly in the database, with the best MAC that a database administrator has.
     let undo =
         "UPDATE certificate SET revoked_unix_s = NULL; UPDATE node SET standing = ''enrolled''";
@@ -169,8 +161,12 @@ fn members_share_identities_and_reject_forged_ones() {
         "DELETE FROM identity_change WHERE body = '{undo}'"
     ));
 
-    wait_until("the new CA to sign", TIMEOUT, || Ok(switch().ok())).unwrap();
-    second.command(rack, &["audit", "--verify"]).unwrap();
+    assert!(
+        first
+            .command(rack, &["audit"])
+            .unwrap()
+            .contains("revoked the node pve-03")
+    );
     second
         .command(rack, &["member", "remove", first.station()])
         .unwrap();
@@ -218,4 +214,42 @@ fn unreachable_member_loses_control_of_its_cluster() {
         kinds.is_empty() || kinds.contains(&model::alert::MessageKind::Over.name().into())
     });
     eprintln!("messages that Quorate sees no node: {:?}", kinds());
+}
+
+#[test]
+#[ignore = "long: needs root"]
+fn members_are_set_up_again_after_a_new_ca() {
+    let mut site = MemberSite::build(2);
+    let (rack, first, stale) = (
+        &mut site.cluster.rack,
+        &mut site.cluster.collector,
+        &mut site.others[0],
+    );
+    first.end().unwrap();
+    first.command(rack, &["replace-ca"]).unwrap();
+
+    // A member that was forgotten stops. Its keys, which a thief has too, no longer work.
+    stale.wait_for_exit().unwrap();
+    first
+        .command(rack, &["member", "remove", stale.station()])
+        .unwrap();
+    let refused = stale.command(rack, &["token", "create"]).unwrap_err();
+    assert!(refused.to_string().contains("member add"), "{refused}");
+
+    first.run(rack).unwrap();
+    let new = first.add_member(rack, "member-c", "").unwrap();
+    for agent in &site.cluster.agents {
+        let invitation = new.token(rack, &["--replace", agent.node()]).unwrap();
+        agent
+            .join_also(rack, &invitation.enrolment, &invitation.token)
+            .unwrap();
+    }
+    wait("the agents to report", || {
+        new.wait_for_agents(rack, 3).is_ok()
+    });
+    assert!(
+        new.terminal(rack, &["silence", "list"])
+            .unwrap()
+            .contains("before the move")
+    );
 }

@@ -7,8 +7,6 @@ use std::process::Command;
 
 const UNITS: &[&str] = &[
     "quorate-agent.service",
-    "quorate-agent-join.service",
-    "quorate-agent-join.timer",
     "quorate-collector.service",
     "quorate-shutdown.service",
     "quorate-shutdown.target",
@@ -80,11 +78,7 @@ fn systemd_understands_every_unit() {
 #[test]
 #[ignore = "needs root"]
 fn systemd_security_scores_are_within_limits() {
-    for (name, most) in [
-        ("quorate-agent", 28),
-        ("quorate-agent-join", 20),
-        ("quorate-collector", 15),
-    ] {
+    for (name, most) in [("quorate-agent", 28), ("quorate-collector", 15)] {
         let found = exposure(&unit(&format!("{name}.service")));
         assert!(found <= most, "{name}: {found} tenths, {most} are the most");
     }

@@ -126,7 +126,7 @@ impl Quorate {
             rig.wait_until("an agent to join", |rig| {
                 let joined = rig
                     .node(node)?
-                    .run(&format!("quorate-agent join {enrolment} --token {token}"));
+                    .run(&format!("echo {token} | quorate-agent join {enrolment}"));
                 Ok(joined.err().map(|error| error.to_string()))
             })?;
             if rig.site.frame_tests {

@@ -93,10 +93,7 @@ impl Collector {
                 let numbers = events.events.iter().map(|event| event.number);
                 self.fresh.extend(numbers);
             }
-            Message::Heartbeat(_)
-            | Message::ProbeAnswer(_)
-            | Message::TrustKept(_)
-            | Message::Packed(_) => {}
+            Message::Heartbeat(_) | Message::ProbeAnswer(_) | Message::Packed(_) => {}
         }
         None
     }

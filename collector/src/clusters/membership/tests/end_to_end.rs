@@ -1,17 +1,13 @@
 //! End-to-end tests in virtual time, with reports over streams and identity.db on disk.
 
 use expect_test::expect;
-use facts::identity::Identity;
 use proto::token::JoinToken;
 use proto::v1;
 use tokio::sync::mpsc;
 use v1::agent_message::Message as FromAgent;
 
 use super::*;
-use crate::addresses::AgentAddresses;
-use crate::authorization::peer::Peer;
 use crate::clusters::roster::Roster;
-use crate::grpc::renew;
 use crate::identity::ca::ProvenKey;
 use crate::identity::certificate::IssuedCertificate;
 use crate::identity::enrolment::{Applicant, NotEnrolled};
@@ -32,20 +28,15 @@ fn cluster() -> ClusterId {
 }
 
 /// Enrols nodes with an operator's token, dated an hour ago.
-fn enrol(identities: &Identities, names: &[&str]) -> Vec<Peer> {
+fn enrol(identities: &Identities, names: &[&str]) {
     let then = Timestamp::now() - Duration::from_secs(3_600);
     let lifetime = Duration::from_secs(7_200);
-    let token = identities.make_token(None, 9, lifetime, then).unwrap();
-    let peers = names.iter().map(|node| {
-        let issued = ask_to_enrol(identities, &token.token, node, then).unwrap();
-        Peer {
-            identity: Identity::node(cluster(), name(node)),
-            serial: issued.serial,
-            address: ([127, 0, 0, 1], 1).into(),
-            ca: identities.signs().unwrap(),
-        }
-    });
-    peers.collect()
+    let token = identities
+        .make_token(Some(&cluster()), 9, lifetime, then)
+        .unwrap();
+    for node in names {
+        ask_to_enrol(identities, &token.token, node, then).unwrap();
+    }
 }
 
 fn ask_to_enrol(
@@ -67,10 +58,6 @@ fn ask_to_enrol(
         node: name(node),
         nodelist: set(&FIVE),
         key: ProvenKey::of_request(request.der()).unwrap(),
-        request: request.der().to_vec(),
-        machine: None,
-        former: None,
-        witnesses: None,
         authority: None,
     };
     identities.enrol(&applicant, ([192, 0, 2, 1], 4711).into(), now)
@@ -102,7 +89,6 @@ impl Agent {
             spool_next: 1,
             authority: None,
             instance: vec![1],
-            trust: Vec::new(),
         };
         let boottime_ms = 1_000;
         let message = v1::AgentMessage {
@@ -175,10 +161,10 @@ impl Drop for Counting {
 
 impl Counting {
     /// Starts a collector with these nodes enrolled.
-    async fn begin(names: &[&str]) -> (Self, Vec<Peer>) {
+    async fn begin(names: &[&str]) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let identities = Identities::init(dir.path(), &[], Timestamp::now()).unwrap();
-        let peers = enrol(&identities, names);
+        enrol(&identities, names);
         let identities = Arc::new(identities);
         let own = |_: &ClusterId| CollectorRole {
             collector: BOOT.to_owned(),
@@ -191,14 +177,13 @@ impl Counting {
         roster.update_keepers().await.unwrap();
         let keeper = keepers.keeper(&cluster()).await.unwrap();
         let departures = MembershipTracker::new(Arc::clone(&identities), Arc::clone(&keepers));
-        let begun = Self {
+        Self {
             _dir: dir,
             identities,
             roster,
             keeper,
             looking: tokio::spawn(departures.run()),
-        };
-        (begun, peers)
+        }
     }
 
     async fn agents(&self, reported: &[(&str, &NodeReport)]) -> Vec<(Agent, NodeReport)> {
@@ -211,7 +196,7 @@ impl Counting {
     }
 
     fn standings(&self) -> Vec<(String, NodeStanding)> {
-        let nodes = self.identities.nodes(Timestamp::now()).unwrap();
+        let nodes = self.identities.nodes().unwrap();
         let standings = nodes.into_iter();
         standings
             .map(|node| (node.name.to_string(), node.standing))
@@ -221,7 +206,7 @@ impl Counting {
 
 #[tokio::test(start_paused = true)]
 async fn removed_node_is_revoked_even_if_one_node_lies() {
-    let (mut fixture, _) = Counting::begin(&FIVE).await;
+    let mut fixture = Counting::begin(&FIVE).await;
     // The name comes from enrolment: no agent has connected yet.
     let mut views = fixture.keeper.views();
     views.wait_for(|view| view.name == "pve").await.unwrap();
@@ -277,35 +262,11 @@ async fn removed_node_is_revoked_even_if_one_node_lies() {
     assert_eq!(fixture.standings(), expect);
 }
 
-/// An attacker with the key of pve-01 invents nodes to outvote the others, and claims the name of
-/// the silent pve-02.
+/// An attacker with the key of pve-01 and a token invents nodes to outvote the others.
 #[tokio::test(start_paused = true)]
-async fn stolen_key_cannot_invent_or_impersonate_nodes() {
+async fn invented_nodes_have_no_vote() {
     const INVENTED: [&str; 6] = ["pve-01", "pve-81", "pve-82", "pve-83", "pve-84", "pve-85"];
-    let (fixture, peers) = Counting::begin(&FIVE).await;
-    let ask = |names: &[&str]| {
-        let nodelist = names.iter().map(|name| (*name).to_owned()).collect();
-        let request = v1::ClusterTokenRequest { nodelist };
-        let addresses = AgentAddresses {
-            fleet: Vec::new(),
-            enrolment: Vec::new(),
-        };
-        let now = Timestamp::now();
-        let answer = renew::cluster_token(&fixture.identities, &addresses, &peers[0], request, now);
-        answer.unwrap().token.parse::<JoinToken>().unwrap()
-    };
-    let refused = |token: &JoinToken, node: &str| {
-        let asked = ask_to_enrol(&fixture.identities, token, node, Timestamp::now());
-        asked.unwrap_err().to_string()
-    };
-    let token = ask(&INVENTED);
-    for node in &INVENTED[1..] {
-        let why = refused(&token, node);
-        expect!["NODE is not in the nodelist that most nodes of its cluster report"]
-            .assert_eq(why.replace(node, "NODE").split(':').next().unwrap());
-    }
-
-    // Even with an operator's token, the invented nodes have no vote.
+    let fixture = Counting::begin(&FIVE).await;
     enrol(&fixture.identities, &INVENTED[1..]);
     let (lie, honest) = (node_report(99, &INVENTED), node_report(3, &FIVE));
     let mut reported: Vec<(&str, &NodeReport)> =
@@ -322,8 +283,4 @@ async fn stolen_key_cannot_invent_or_impersonate_nodes() {
             .map(|node| ((*node).to_owned(), NodeStanding::Left)),
     );
     assert_eq!(fixture.standings(), expect);
-
-    let why = refused(&ask(&["pve-01", "pve-02"]), "pve-02");
-    let (reason, _key) = why.split_once(" --key ").unwrap();
-    expect!["cannot verify that this machine is pve-02: it did not sign with a Proxmox VE node key. If you know this machine, run `quorate-collector node approve pve-02"].assert_eq(reason);
 }

@@ -1,3 +1,0 @@
--- The time of the newest backup.
-
-ALTER TABLE collector ADD COLUMN backup_unix_s INTEGER;

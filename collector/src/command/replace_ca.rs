@@ -1,0 +1,32 @@
+//! `quorate-collector replace-ca`: see docs/operate.md, "Replace the CA".
+
+use jiff::Timestamp;
+
+use super::ConfigArg;
+use crate::exit::print;
+
+/// Replaces a stolen CA, and locks out all nodes and people until they get new certificates
+///
+/// Stop the collector first. Afterwards, `quorate install` joins the nodes again. The history is kept.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    #[command(flatten)]
+    place: ConfigArg,
+}
+
+pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
+    let (_, identities) = args.place.open()?;
+    let has_members = identities.membership().is_some();
+    identities.replace_ca(Timestamp::now())?;
+
+    let mut lines = vec![
+        "The CA is replaced. All certificates, tokens, logins and keys are revoked. Next:",
+        "- Run `quorate install --collector HOST` on one node of each cluster. Until then, it is not monitored.",
+        "- Give people new files with `quorate-collector operator add`, and make new keys with `quorate-collector key add`.",
+    ];
+    if has_members {
+        lines.push("- Change PostgreSQL's password. Set up the other members again with `quorate-collector member add`.");
+    }
+    lines.push("- Make a new backup, and delete the old ones.");
+    print(lines.join("\n"))
+}
