@@ -13,6 +13,7 @@ use crate::rack::Rack;
 
 const JOURNALD: &str = "/lib/systemd/systemd-journald";
 const SOCKET: &str = "/run/systemd/journal/socket";
+const SYSLOG_SOCKET: &str = "/run/systemd/journal/dev-log";
 const CGROUPS: &str = "/sys/fs/cgroup";
 const SETTINGS: &str = "/etc/systemd/journald.conf.d";
 
@@ -36,12 +37,22 @@ impl Journal {
             .output()?;
         let stderr = String::from_utf8_lossy(&mounted.stderr);
         ensure!(mounted.status.success(), "{CGROUPS} of {node}: {stderr}");
-        let running = rack.start(node, JOURNALD, &[])?;
+        // The namespace hides the unit that runs the tests, whose lines the agent would ignore.
+        let running = rack.start(node, "unshare", &["--cgroup", JOURNALD])?;
         let socket = rack.path(node, SOCKET)?;
         wait_until("journald to listen", TIMEOUT, || {
             Ok(socket.exists().then_some(()))
         })?;
         Ok(Self { _running: running })
+    }
+
+    /// Logs a warning as root, under the name of `program`.
+    pub fn log(rack: &Rack, node: &str, program: &str, message: &str) -> Result<()> {
+        let mut logger = rack.command(node, "logger")?;
+        logger.args(["--socket-errors=on", "--socket", SYSLOG_SOCKET]);
+        logger.args(["-p", "daemon.warning", "-t", program, "--", message]);
+        ensure!(logger.status()?.success(), "logger failed on {node}");
+        Ok(())
     }
 }
 

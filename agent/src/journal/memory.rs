@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use facts::journal::{Journal, JournalEvent, track_distress};
+use facts::journal::{Journal, JournalEvent, track_standing};
 use facts::read_error::ReadError;
 use facts::reading::{Problem, Reading};
 use jiff::Timestamp;
@@ -37,7 +37,7 @@ pub(super) struct JournalMemory {
     /// where dropping the oldest is cheap.
     journal: Journal,
     events: VecDeque<JournalEvent>,
-    /// The signs of distress among the dropped events. A failure often floods the journal.
+    /// The dropped events that are still in effect. A failure often floods the journal.
     older: Vec<JournalEvent>,
     problems: VecDeque<Problem>,
     complaint: Option<String>,
@@ -79,7 +79,7 @@ impl JournalMemory {
         if self.events.len() >= MAX_SHOWN
             && let Some(oldest) = self.events.pop_front()
         {
-            track_distress(&mut self.older, oldest);
+            track_standing(&mut self.older, oldest);
             self.journal.events_dropped += 1;
         }
         self.events.push_back(event);
@@ -239,6 +239,34 @@ mod tests {
                 before,
                 "between two looks nothing hangs"
             );
+        }
+    }
+
+    #[test]
+    fn flood_ends_no_alarm() {
+        use facts::journal::Meaning::{CardHung, CardIsBack, WatchdogIsFed, WatchdogNear};
+        let mut shown = JournalMemory::new();
+        shown.known();
+
+        for (meaning, card, expected) in [
+            (WatchdogNear, "", vec![WatchdogNear]),
+            (CardHung, "eno1", vec![WatchdogNear, CardHung]),
+            (WatchdogIsFed, "", vec![CardHung]),
+            (CardIsBack, "eno1", vec![CardHung, CardIsBack]),
+        ] {
+            shown.push(JournalEvent {
+                meaning: Some(meaning),
+                card: facts::name::IfaceName::new(card).ok(),
+                ..JournalEvent::default()
+            });
+            for _ in 0..2 * MAX_SHOWN {
+                shown.push(JournalEvent::default());
+            }
+
+            let reading = shown.reading(Instant::now());
+            let standing = reading.known().unwrap().standing();
+            let meanings = standing.iter().filter_map(|line| line.meaning.clone());
+            assert_eq!(Vec::from_iter(meanings), expected);
         }
     }
 }

@@ -10,7 +10,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use facts::journal::JournalEvent;
-use facts::parse::journal::{MAX_LINE_BYTES, OneOrMany, one, programs};
+use facts::parse::journal::{FIELDS, MAX_LINE_BYTES, OneOrMany, one, programs};
 use facts::text::error_chain;
 use nix::time::{ClockId, clock_gettime};
 
@@ -22,8 +22,8 @@ use crate::host::stream::{CommandStream, StuckCommand, take_line};
 use crate::spool::{JournalGap, NewRecord, RecordKind};
 
 const JOURNALCTL: &str = "/usr/bin/journalctl";
-/// The fields that journalctl is asked to print.
-const FIELDS: &str = "_HOSTNAME,_TRANSPORT,SYSLOG_IDENTIFIER,_SYSTEMD_UNIT,_COMM,UNIT,_PID,SYSLOG_PID,PRIORITY,MESSAGE";
+/// Leaves out the lines of other accounts, so that these cannot use up [`FIRST_ENTRIES`].
+const ROOT_OR_KERNEL: [&str; 3] = ["_UID=0", "+", "_TRANSPORT=kernel"];
 /// Number of entries of this boot to read when there is no cursor to resume from.
 const FIRST_ENTRIES: &str = "5000";
 /// Maximum records and bytes in one write to the on-disk queue, so that a long backlog is never in
@@ -264,6 +264,7 @@ impl JournalReader {
         for program in programs() {
             args.extend(["-t".to_owned(), program.to_owned()]);
         }
+        args.extend(ROOT_OR_KERNEL.map(str::to_owned));
         args
     }
 

@@ -83,7 +83,9 @@ pub fn restarts(node: &NodeName, lines: &[JournalEvent]) -> Vec<Restart> {
             .skip(at)
             .take_while(|line| line.time.is_none_or(|time| time <= boots_until));
         let cause = match cause(&end.collect::<Vec<_>>()) {
-            Cause::Power if begin.any(|line| line.message.contains("PStore dmesg")) => {
+            Cause::Power
+                if begin.any(|line| is_line(line, "systemd-pstore", &["PStore dmesg"])) =>
+            {
                 Cause::Kernel
             }
             cause => cause,
@@ -113,15 +115,17 @@ fn cause(end: &[&JournalEvent]) -> Cause {
         "will reboot now",
         "will power off now",
     ];
-    let logged = |program, phrases| end.iter().any(|line| is_line(line, program, phrases));
     let of_watchdog = end
         .iter()
         .rfind(|line| line.is_alarm() || line.meaning == Some(Meaning::WatchdogIsFed));
-    if logged("systemd", &SHUTDOWN[..]) {
+    if end.iter().any(|line| is_line(line, "systemd", &SHUTDOWN)) {
         Cause::Asked
     } else if of_watchdog.is_some_and(|line| line.is_alarm()) {
         watchdog_cause(end)
-    } else if logged("kernel", &["Kernel panic", "Oops", "BUG: "][..]) {
+    } else if end
+        .iter()
+        .any(|line| line.meaning == Some(Meaning::KernelFault))
+    {
         Cause::Kernel
     } else {
         Cause::Power
@@ -242,7 +246,7 @@ mod tests {
             let transport = if *program == "kernel" { "kernel" } else { "syslog" };
             let comm = if *program == "systemd" { r#","_PID":"1""# } else { "" };
             format!(
-                r#"{{"__REALTIME_TIMESTAMP":"{}","SYSLOG_IDENTIFIER":"{program}","_TRANSPORT":"{transport}","_UID":"0","MESSAGE":"{message}"{comm}}}"#,
+                r#"{{"__REALTIME_TIMESTAMP":"{}","SYSLOG_IDENTIFIER":"{program}","_TRANSPORT":"{transport}","_UID":"0","SYSLOG_FACILITY":"0","MESSAGE":"{message}"{comm}}}"#,
                 (1_800_000_000 + second) * 1_000_000
             )
         });

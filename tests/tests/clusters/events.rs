@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use expect_test::expect;
-use quorate_tests::{Program, TIMEOUT, TestCluster, terminal_binary, wait_until};
+use quorate_tests::{Journal, Program, TIMEOUT, TestCluster, terminal_binary, wait_until};
 use serde_json::Value;
 
 const NODES: usize = 3;
@@ -89,10 +89,8 @@ fn received(lines: &[Value]) -> BTreeMap<String, Vec<u64>> {
 #[ignore = "needs root"]
 fn watchdog_alarm_opens_incident_before_the_node_resets() {
     let cluster = TestCluster::with_journals(NODES, LINKS).unwrap();
-    let mut says = cluster.rack.command("pve-02", "systemd-cat").unwrap();
     let alarm = "client (PID 7) watchdog is about to expire";
-    says.args(["--identifier", "watchdog-mux", "echo", alarm]);
-    assert!(says.status().unwrap().success());
+    Journal::log(&cluster.rack, "pve-02", "watchdog-mux", alarm).unwrap();
     cluster
         .wait_for_status("the alarm to be reported", |status| {
             let incidents = status["incidents"].to_string();

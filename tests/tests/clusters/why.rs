@@ -52,13 +52,7 @@ fn boot_and_say(cluster: &mut TestCluster, number: usize, lines: &str) -> Journa
     {
         let (head, message) = line.split_once("]: ").unwrap();
         let program = head.split([' ', '[']).nth(2).unwrap();
-        let mut say = cluster.rack.command(node, "systemd-cat").unwrap();
-        assert!(
-            say.args(["-p", "warning", "-t", program, "echo", message])
-                .status()
-                .unwrap()
-                .success()
-        );
+        Journal::log(&cluster.rack, node, program, message).unwrap();
     }
     let events = || text(&ask(cluster, &["events", "-n", "all", "--json"]));
     wait_until("the last line", TIMEOUT, || {

@@ -11,7 +11,7 @@ fn reader(start: Start) -> JournalReader {
 fn entry(reader: &JournalReader, number: u64, monotonic_us: u64) -> String {
     let boot = reader.boot_id.replace('-', "");
     format!(
-        r#"{{"__CURSOR":"s=a;i={number:x};b={boot};m={monotonic_us:x};t=643f8b3e6c1a0;x=5","SYSLOG_IDENTIFIER":"corosync","MESSAGE":"line {number}"}}"#
+        r#"{{"__CURSOR":"s=a;i={number:x};b={boot};m={monotonic_us:x};t=643f8b3e6c1a0;x=5","_UID":"0","SYSLOG_IDENTIFIER":"corosync","MESSAGE":"line {number}"}}"#
     )
 }
 

@@ -12,7 +12,7 @@ words! {
         /// Another node is being fenced.
         Fencing = "fencing",
         QuorumLost = "quorum_lost",
-        /// A bond has no active port.
+        /// A bond has no active port. The bond can be a container's, so this opens no incident.
         NoActivePort = "no_active_port",
         /// The kernel started, so the node has booted.
         Started = "started",
@@ -24,7 +24,7 @@ words! {
         PeerUnreachable = "peer_unreachable",
         /// A network card stopped transmitting, but its link stays up.
         CardHung = "card_hung",
-        /// A bond lost a port.
+        /// A bond lost a port. This too can be a container's.
         PortLost = "port_lost",
         CarrierLost = "carrier_lost",
         QdeviceLost = "qdevice_lost",
@@ -40,6 +40,8 @@ words! {
         HaLoopSlow = "ha_loop_slow",
         /// corosync or pmxcfs died of a signal that means a bug or damaged files.
         DaemonCrashed = "daemon_crashed",
+        /// The kernel panicked, or found a bug of its own.
+        KernelFault = "kernel_fault",
         /// corosync serves no client until `MembershipComplete`.
         MembershipForming = "membership_forming",
         MembershipComplete = "membership_complete",

@@ -4,6 +4,7 @@
 mod distress;
 mod exit;
 mod meaning;
+mod returned_frame;
 mod standing;
 
 use jiff::Timestamp;
@@ -14,6 +15,8 @@ use crate::name::IfaceName;
 pub use distress::{DISTRESS_MINUTES, track_distress};
 pub use exit::Daemon;
 pub use meaning::Meaning;
+pub use returned_frame::ReturnedFrame;
+pub use standing::track_standing;
 
 /// The maximum number of events per journal. The newest are kept.
 pub const MAX_EVENTS: usize = 5_000;

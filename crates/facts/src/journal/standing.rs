@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use super::{Journal, JournalEvent, Meaning};
+use super::{Journal, JournalEvent, Meaning, track_distress};
 use crate::name::IfaceName;
 
 /// The maximum number of events still in effect that are kept per node. The newest are kept.
@@ -17,6 +17,31 @@ const LOOP_LINES: usize = 40;
 const LOOP_SPAN_MS: RangeInclusive<i64> = 10_000..=60_000;
 /// The maximum number of ports whose loops are kept. Those with the newest lines are kept.
 const MAX_LOOPS: usize = 4;
+
+/// Like [`track_distress`], but also keeps the watchdog's alarm and each card's last hang. Any user
+/// can make the kernel or pmxcfs fill the journal, and that must end nothing.
+pub fn track_standing(kept: &mut Vec<JournalEvent>, event: JournalEvent) {
+    match event.meaning {
+        Some(Meaning::WatchdogIsFed) => kept.retain(|line| !line.is_alarm()),
+        Some(Meaning::WatchdogNear | Meaning::WatchdogRanOut) => {
+            kept.retain(|line| !line.is_alarm());
+            kept.push(event);
+        }
+        Some(Meaning::CardHung) => {
+            kept.retain(|line| line.card != event.card);
+            if kept.len() < MAX_EVENTS {
+                kept.push(event);
+            }
+        }
+        Some(Meaning::CardIsBack) => {
+            let last = kept.iter().rfind(|line| line.card == event.card);
+            if last.is_some_and(|line| line.meaning == Some(Meaning::CardHung)) {
+                kept.push(event);
+            }
+        }
+        _ => track_distress(kept, event),
+    }
+}
 
 impl Journal {
     pub fn only_standing(mut self) -> Self {

@@ -211,7 +211,15 @@ impl ClusterFixture {
 
     /// Appends a line to the node's journal, as the agent's parser classifies it.
     pub fn log(&mut self, node: &str, program: &str, message: &str) -> &mut Self {
-        let entry = serde_json::json!({"SYSLOG_IDENTIFIER": program, "MESSAGE": message});
+        let entry = serde_json::json!({
+            "SYSLOG_IDENTIFIER": program,
+            "MESSAGE": message,
+            "_TRANSPORT": if program == "kernel" { "kernel" } else { "syslog" },
+            "_UID": "0",
+            "_PID": "1",
+            "_KERNEL_DEVICE": "+pci:0000:00:1f.6",
+            "SYSLOG_FACILITY": "0",
+        });
         let entry = facts::parse::journal::one(&entry.to_string()).unwrap();
         let mut event = entry.event.unwrap();
         event.time = Timestamp::from_millisecond(self.now.unix_ms).ok();

@@ -28,7 +28,6 @@ fn words(meaning: &Meaning) -> Option<&'static str> {
         Meaning::FencesItself => "gave up the HA lock to be fenced",
         Meaning::Fencing => "saw a node fenced",
         Meaning::QuorumLost => "lost quorum",
-        Meaning::NoActivePort => "had a bond without any active port",
         Meaning::Started => "restarted",
         Meaning::WatchdogNear => "nearly let the HA watchdog expire",
         Meaning::HaLockLost => "lost the HA lock",
@@ -36,10 +35,13 @@ fn words(meaning: &Meaning) -> Option<&'static str> {
         Meaning::CorosyncPaused => "did not let corosync run in time",
         Meaning::PeerUnreachable => "lost all corosync links to a peer",
         Meaning::CardHung => "had a network card that hung",
-        Meaning::PortLost => "had a bond that lost a port",
         Meaning::CarrierLost => "had a network card that lost its carrier",
         Meaning::QdeviceLost => "lost the qdevice",
-        Meaning::PmxcfsFailed
+        // A container's bond logs the same lines as the node's. The cards' lines show the same faults.
+        Meaning::NoActivePort
+        | Meaning::PortLost
+        | Meaning::KernelFault
+        | Meaning::PmxcfsFailed
         | Meaning::PmxcfsRetries
         | Meaning::PmxcfsWriteLost
         | Meaning::LoopbackFailed
@@ -106,7 +108,7 @@ impl History {
     pub(super) fn severity(&self) -> Severity {
         match self.who.keys().next() {
             None => Severity::Info,
-            Some(worst) if *worst <= Meaning::NoActivePort => Severity::Critical,
+            Some(worst) if *worst <= Meaning::QuorumLost => Severity::Critical,
             Some(_) => Severity::Warning,
         }
     }
@@ -248,13 +250,13 @@ mod tests {
         ];
         let steps = super::steps(&incidents, &first, AT + 3_600_000);
         fold(&mut incidents, &steps);
-        let more = [late_line("pve-03", 0, Meaning::PortLost)];
+        let more = [late_line("pve-03", 0, Meaning::CarrierLost)];
         let steps = super::steps(&incidents, &more, AT + 3_601_000);
         fold(&mut incidents, &steps);
         let open: Vec<_> = incidents.open().collect();
         assert_eq!(open.len(), 1);
         assert_eq!(open[0].said.severity, Severity::Critical);
-        expect!["from 2027-01-15 08:00:00 to 2027-01-15 08:01:00 UTC, reported late: pve-01 and pve-02 lost quorum; pve-03 had a bond that lost a port"].assert_eq(&open[0].said.text.to_string());
+        expect!["from 2027-01-15 08:00:00 to 2027-01-15 08:01:00 UTC, reported late: pve-01 and pve-02 lost quorum; pve-03 had a network card that lost its carrier"].assert_eq(&open[0].said.text.to_string());
         let lines: Vec<i64> = open[0].lines.iter().map(|line| line.at_unix_ms).collect();
         assert!(lines.is_sorted(), "{lines:?}");
     }
@@ -287,14 +289,20 @@ mod tests {
     #[test]
     fn capped_flood_of_late_events_still_lists_every_node() {
         let flood: Vec<LateLine> = (0..10_000)
-            .map(|number| late_line("pve-01", number, Meaning::PortLost))
-            .chain([late_line("pve-08", 0, Meaning::PortLost)])
+            .map(|number| late_line("pve-01", number, Meaning::CarrierLost))
+            .chain([late_line("pve-08", 0, Meaning::CarrierLost)])
             .collect();
         let steps = super::steps(&Incidents::default(), &flood, AT);
         assert_eq!(steps.len() as u64, 1 + MAX_RECORDED + 1);
         let mut incidents = Incidents::default();
         fold(&mut incidents, &steps);
         let open = incidents.open().next().unwrap();
-        expect!["from 2027-01-15 08:00:00 to 2027-01-15 08:00:39 UTC, reported late: pve-01 and pve-08 had a bond that lost a port"].assert_eq(&open.said.text.to_string());
+        expect!["from 2027-01-15 08:00:00 to 2027-01-15 08:00:39 UTC, reported late: pve-01 and pve-08 had a network card that lost its carrier"].assert_eq(&open.said.text.to_string());
+    }
+
+    #[test]
+    fn bond_lines_open_no_incident() {
+        assert_eq!(words(&Meaning::NoActivePort), None);
+        assert_eq!(words(&Meaning::PortLost), None);
     }
 }

@@ -421,6 +421,8 @@ impl Simulator {
         let message = format!("e1000e 0000:00:1f.6 {}: {text}", self.card(port)?.name);
         let entry = json!({
             "_TRANSPORT": "kernel",
+            "_KERNEL_DEVICE": "+pci:0000:00:1f.6",
+            "SYSLOG_FACILITY": "0",
             "SYSLOG_IDENTIFIER": "kernel",
             "MESSAGE": message,
             "__REALTIME_TIMESTAMP": self.clock.now().as_microsecond().to_string(),

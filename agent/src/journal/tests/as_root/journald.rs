@@ -20,13 +20,17 @@ static COUNT: AtomicU32 = AtomicU32::new(0);
 pub(super) struct Journald {
     namespace: String,
     child: Child,
-    /// A directory of links to the test binary. Running it through a link sets the process name, by
-    /// which journal entries are identified.
+    /// A directory of links to the test binary. Running it through a link sets the process name.
     programs: tempfile::TempDir,
 }
 
 impl Journald {
     pub(super) fn start() -> Self {
+        Self::start_with("")
+    }
+
+    /// Like `start`, with more lines for journald.conf.
+    pub(super) fn start_with(more: &str) -> Self {
         let count = COUNT.fetch_add(1, Ordering::Relaxed);
         let namespace = format!("quorate-test-{}-{count}", std::process::id());
         let settings = conf_dir(&namespace);
@@ -35,7 +39,7 @@ impl Journald {
         let text = "[Journal]\nStorage=volatile\nRateLimitIntervalSec=0\nRuntimeMaxFileSize=1M\n\
                     RuntimeMaxUse=400M\nRuntimeMaxFiles=1000\nForwardToSyslog=no\n\
                     MaxRetentionSec=1day\n";
-        std::fs::write(settings.join("test.conf"), text).unwrap();
+        std::fs::write(settings.join("test.conf"), [text, more].concat()).unwrap();
         let mut journald = Self {
             child: spawn(&namespace),
             namespace,
@@ -111,7 +115,7 @@ impl Journald {
         wait_until(|| self.holds(name, last));
     }
 
-    fn holds(&self, name: &str, line: &str) -> bool {
+    pub(super) fn holds(&self, name: &str, line: &str) -> bool {
         let mut journalctl = Command::new("/usr/bin/journalctl");
         let namespace = format!("--namespace={}", self.namespace);
         let output = journalctl
@@ -158,13 +162,14 @@ fn conf_dir(namespace: &str) -> PathBuf {
 }
 
 fn spawn(namespace: &str) -> Child {
-    Command::new("/lib/systemd/systemd-journald")
-        .arg(namespace)
+    // The cgroup namespace hides the unit that runs the tests, whose lines the agent would ignore.
+    Command::new("unshare")
+        .args(["--cgroup", "/lib/systemd/systemd-journald", namespace])
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()
-        .expect("systemd-journald (Debian package systemd) is needed")
+        .expect("unshare (Debian package util-linux) is needed")
 }
 
 pub(super) fn send(sender: &UnixDatagram, name: &str, message: &str) {

@@ -3,7 +3,8 @@
 //! specific to the driver: tg3, igb, igc, ixgbe, i40e, ice, e1000, e1000e, bnx2, bnx2x, bnxt_en,
 //! r8169 and all of phylib, mlx4_en, mlx5_core, be2net, qede, cxgb4, atlantic.
 
-use crate::journal::Meaning;
+use super::kernel::PROCESS_NAME_BYTES;
+use crate::journal::{Meaning, ReturnedFrame};
 use crate::name::IfaceName;
 
 /// A quick filter: every relevant message contains one of these fragments.
@@ -23,24 +24,32 @@ const DRIVERS_BY_NAME: [&str; 14] = [
     "mlx4_en", "r8169", "sky2",
 ];
 
-/// Returns the meaning of the message and the card that it refers to.
-pub(super) fn meaning(message: &str) -> Option<(Meaning, IfaceName)> {
-    if let Some(port) = port_of_returned_frame(message) {
-        return Some((Meaning::OwnFrameReturned, IfaceName::new(port).ok()?));
+/// Returns the meaning of the message and the card that it refers to. `has_device` says that the
+/// kernel attributes the line to a piece of hardware, which no name in its text can cause.
+pub(super) fn meaning(message: &str, has_device: bool) -> Option<(Meaning, IfaceName)> {
+    if let Some(frame) = ReturnedFrame::parse(message) {
+        return Some((Meaning::OwnFrameReturned, frame.port));
     }
     if !WORDS.iter().any(|word| message.contains(word)) {
         return None;
     }
-    let card = Card::parse(message)?;
-    let meaning = card.trouble().or_else(|| card.link())?;
-    Some((meaning, IfaceName::new(card.iface.trim()).ok()?))
+
+    if has_device && let Some(card) = Card::with_bus_id(message) {
+        return card.meaning();
+    }
+
+    // A process can be called `tg3: a link up`.
+    if without_device(message.get(..PROCESS_NAME_BYTES)?).is_some() {
+        return None;
+    }
+    without_device(message)
 }
 
-/// Parses `vmbr0: received packet on bond0 with own address as source address (addr:…, vlan:0)`.
-fn port_of_returned_frame(message: &str) -> Option<&str> {
-    let (_, rest) = message.split_once(": received packet on ")?;
-    let (port, _) = rest.split_once(" with own address as source address")?;
-    Some(port)
+fn without_device(message: &str) -> Option<(Meaning, IfaceName)> {
+    Card::after_driver_prefix(message)
+        .or_else(|| Card::in_brackets(message))
+        .or_else(|| Card::after_watchdog_prefix(message))?
+        .meaning()
 }
 
 /// A message split into the interface name and the driver's text.
@@ -50,11 +59,9 @@ struct Card<'a> {
 }
 
 impl<'a> Card<'a> {
-    fn parse(message: &'a str) -> Option<Self> {
-        Self::with_bus_id(message)
-            .or_else(|| Self::after_driver_prefix(message))
-            .or_else(|| Self::in_brackets(message))
-            .or_else(|| Self::after_watchdog_prefix(message))
+    fn meaning(&self) -> Option<(Meaning, IfaceName)> {
+        let meaning = self.trouble().or_else(|| self.link())?;
+        Some((meaning, IfaceName::new(self.iface.trim()).ok()?))
     }
 
     /// Parses a message with a bus id, such as `tg3 0000:02:00.0 eno3: Link is down` or
@@ -98,7 +105,9 @@ impl<'a> Card<'a> {
 
     /// Parses the format of the qede driver: `[qede_link_update:2451(eno1)]Link is up`.
     fn in_brackets(message: &'a str) -> Option<Self> {
-        let (_, after_location) = message.strip_prefix('[')?.split_once('(')?;
+        let (_, after_location) = message
+            .strip_prefix("[qede_link_update:")?
+            .split_once('(')?;
         let (iface, what) = after_location.split_once(")]")?;
         Some(Self { iface, what })
     }
@@ -126,7 +135,7 @@ impl<'a> Card<'a> {
             return Some(Meaning::CardHung);
         }
         let is_reset = what.starts_with("Reset adapter")
-            || what.contains("initiating reset due to tx timeout");
+            || what.starts_with("initiating reset due to tx timeout");
         is_reset.then_some(Meaning::CardIsBack)
     }
 

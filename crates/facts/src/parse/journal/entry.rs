@@ -14,8 +14,14 @@ pub(super) struct JournalFields {
     pub(super) transport: Option<String>,
     pub(super) identifier: Option<String>,
     pub(super) unit: Option<String>,
-    pub(super) comm: Option<String>,
+    pub(super) cgroup: Option<String>,
+    pub(super) uid: Option<String>,
     pub(super) pid: Option<String>,
+    /// The process id that the sender claims.
+    pub(super) syslog_pid: Option<String>,
+    pub(super) facility: Option<String>,
+    /// The hardware whose driver wrote a kernel line.
+    pub(super) device: Option<String>,
     pub(super) priority: Option<String>,
     /// The entry's text. `None` if the journal omitted it because it is too large.
     pub(super) message: Option<String>,
@@ -66,7 +72,7 @@ impl JournalFields {
         let program = self.program()?;
         let message = self.message.as_deref().unwrap_or_default();
         let of_card = (program == LogProgram::Kernel)
-            .then(|| card::meaning(message))
+            .then(|| card::meaning(message, self.device.is_some()))
             .flatten();
         let (meaning, card) = match of_card {
             Some((meaning, card)) => (Some(meaning), Some(card)),
@@ -90,39 +96,58 @@ impl JournalFields {
         })
     }
 
-    /// Identifies the sender by the journal's trusted fields, which must agree with the name that
-    /// the sender claims. This rejects `logger -t kernel`, or corosync's text quoted by a shell.
+    /// Identifies the sender. Anybody can claim an identifier, so the fields that journald adds must
+    /// confirm it. `_COMM` confirms nothing: a process chooses its own name.
     fn program(&self) -> Option<LogProgram> {
-        // Old journals may lack the identifier.
-        let name = self.identifier.as_deref().or(self.comm.as_deref())?;
+        let name = self.identifier.as_deref()?;
         let program = LogProgram::named(name)?;
-        let is_it = match program {
-            // If the entry has no transport field, only the kernel's entries lack a process id.
-            LogProgram::Kernel => match self.transport.as_deref() {
-                Some(transport) => transport == "kernel",
-                None => self.pid.is_none(),
-            },
-            // Each user also runs a systemd instance. The system's instance is process 1.
-            LogProgram::Systemd if name == "systemd" => {
-                self.pid.as_deref().is_none_or(|pid| pid == "1")
-            }
-            LogProgram::Systemd => self
-                .unit
-                .as_deref()
-                .is_none_or(|unit| ["systemd-logind.service", "init.scope"].contains(&unit)),
-            _ => {
-                let unit = match name {
-                    "pmxcfs" => "pve-cluster",
-                    name => name,
-                };
-                let own = self
-                    .unit
-                    .as_deref()
-                    .and_then(|unit| unit.strip_suffix(".service"));
-                self.unit.is_none() || own == Some(unit) || self.comm.as_deref() == Some(name)
-            }
+
+        let is_confirmed = match name {
+            "kernel" => self.is_from_kernel(),
+            "systemd" | "systemd-shutdown" => self.is_from_init(),
+            "pmxcfs" => self.is_from_service("pve-cluster"),
+            service => self.is_from_service(service),
         };
-        is_it.then_some(program)
+        is_confirmed.then_some(program)
+    }
+
+    fn came_by(&self, transport: &str) -> bool {
+        self.transport.as_deref() == Some(transport)
+    }
+
+    fn is_from_root(&self) -> bool {
+        self.uid.as_deref() == Some("0")
+    }
+
+    /// A write to `/dev/kmsg` has the kernel's transport too, but never its facility.
+    fn is_from_kernel(&self) -> bool {
+        self.came_by("kernel") && self.facility.as_deref() == Some("0")
+    }
+
+    /// Users and containers run their own systemd, which is not process 1 here. While journald is
+    /// down, process 1 logs to `/dev/kmsg`, which only root can write.
+    fn is_from_init(&self) -> bool {
+        if self.came_by("kernel") {
+            return self.syslog_pid.as_deref() == Some("1");
+        }
+        self.is_from_root() && self.pid.as_deref() == Some("1")
+    }
+
+    fn is_from_service(&self, service: &str) -> bool {
+        if !self.is_from_root() {
+            return false;
+        }
+
+        match (&self.unit, &self.cgroup) {
+            // A user's own units all appear as `user@UID.service`.
+            (Some(unit), _) => unit.strip_suffix(".service") == Some(service),
+            // A container has a control group, but no unit of this node.
+            (None, Some(cgroup)) => cgroup == "/",
+            // The process exited before journald looked it up, so these are a daemon's last words.
+            // A service's output keeps its unit even then. Other output can be that of a setuid
+            // program, which a user has connected to the journal.
+            (None, None) => !self.came_by("stdout"),
+        }
     }
 }
 

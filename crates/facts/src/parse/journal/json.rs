@@ -7,8 +7,16 @@ use serde_json::{Map, Value};
 
 use crate::parse::journal::entry::JournalFields;
 
+/// The fields that the parser needs, for `journalctl --output-fields`.
+pub const FIELDS: &str = "_TRANSPORT,_SYSTEMD_UNIT,_SYSTEMD_CGROUP,_UID,_PID,_KERNEL_DEVICE,\
+    SYSLOG_IDENTIFIER,SYSLOG_PID,SYSLOG_FACILITY,PRIORITY,MESSAGE";
+
 pub(super) fn read(text: &str) -> Result<JournalFields, serde_json::Error> {
     let mut fields: Map<String, Value> = serde_json::from_str(text)?;
+    // An overlong unit or control group must not pass for a missing one.
+    let [unit, cgroup] = ["_SYSTEMD_UNIT", "_SYSTEMD_CGROUP"]
+        .map(|name| Some(text_of(fields.remove(name)?).unwrap_or_default()));
+
     let mut take = |name: &str| text_of(fields.remove(name)?);
     let cursor = take("__CURSOR");
     let stamp = take("__REALTIME_TIMESTAMP").and_then(|stamp| exact(&stamp));
@@ -18,10 +26,13 @@ pub(super) fn read(text: &str) -> Result<JournalFields, serde_json::Error> {
         boot_id: take("_BOOT_ID"),
         transport: take("_TRANSPORT"),
         identifier: take("SYSLOG_IDENTIFIER"),
-        unit: take("_SYSTEMD_UNIT"),
-        comm: take("_COMM"),
-        // `_PID` comes from the journal and is trusted. `SYSLOG_PID` is only the sender's claim.
-        pid: take("_PID").or_else(|| take("SYSLOG_PID")),
+        unit,
+        cgroup,
+        uid: take("_UID"),
+        pid: take("_PID"),
+        syslog_pid: take("SYSLOG_PID"),
+        facility: take("SYSLOG_FACILITY"),
+        device: take("_KERNEL_DEVICE"),
         priority: take("PRIORITY"),
         message: take("MESSAGE"),
     })

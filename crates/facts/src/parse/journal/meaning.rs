@@ -4,6 +4,7 @@
 use crate::journal::Meaning;
 
 use super::entry::LogProgram;
+use super::kernel;
 
 type Row = (&'static str, Meaning);
 
@@ -34,8 +35,9 @@ const QDEVICE: &[Row] = &[
 ];
 const PMXCFS: &[Row] = &[
     ("node lost quorum", Meaning::QuorumLost),
-    // `begin`, `commit` or `rollback`.
-    (" transaction failed: ", Meaning::PmxcfsFailed),
+    ("begin transaction failed: ", Meaning::PmxcfsFailed),
+    ("commit transaction failed: ", Meaning::PmxcfsFailed),
+    ("rollback transaction failed: ", Meaning::PmxcfsFailed),
     ("sqlite3_step failed: ", Meaning::PmxcfsFailed),
     ("delete_inode failed: ", Meaning::PmxcfsFailed),
     ("serious internal error", Meaning::PmxcfsFailed),
@@ -43,13 +45,11 @@ const PMXCFS: &[Row] = &[
     // Logged once a second. `retried 1 times` is normal when a node joins.
     ("cpg_send_message retry ", Meaning::PmxcfsRetries),
     ("cpg_join retry ", Meaning::PmxcfsRetries),
-    (
-        "[dcdb] crit: cpg_send_message failed",
-        Meaning::PmxcfsWriteLost,
-    ),
     ("resolved node name ", Meaning::PmxcfsRestarts),
     ("teardown filesystem", Meaning::PmxcfsRestarts),
 ];
+/// The same words from `[status]` concern only statistics.
+const WRITE_LOST: &str = "[dcdb] crit: cpg_send_message failed";
 const WATCHDOG: &[Row] = &[
     ("watchdog is about to expire", Meaning::WatchdogNear),
     ("watchdog expired", Meaning::WatchdogRanOut),
@@ -72,24 +72,14 @@ const HA: &[Row] = &[
     // ha-manager before version 4 writes "need" instead of "needs".
     ("node need to be fenced", Meaning::FencesItself),
     ("node needs to be fenced", Meaning::FencesItself),
-    ("Try to fence node", Meaning::Fencing),
+    ("FENCE: Try to fence node", Meaning::Fencing),
     ("loop took too long", Meaning::HaLoopSlow),
     // The spelling until March 2026, and so in all of Proxmox VE 8.
     ("loop take too long", Meaning::HaLoopSlow),
 ];
-const KERNEL: &[Row] = &[
-    ("Linux version ", Meaning::Started),
-    ("softdog: Initiating ", Meaning::WatchdogRanOut),
-    (
-        "now running without any active interface",
-        Meaning::NoActivePort,
-    ),
-    ("link status definitely down", Meaning::PortLost),
-    // A bond with ARP monitoring logs this phrase when it loses a port.
-    ("interface is now down", Meaning::PortLost),
-];
 
-/// Kernel and systemd messages are kept only if they match these lists or have a meaning.
+/// Kernel lines without a meaning are kept only if they contain one of these phrases. People read
+/// them, but no rule does.
 const KEPT_OF_KERNEL: &[&str] = &[
     ": (slave ",
     "active interface",
@@ -97,26 +87,32 @@ const KEPT_OF_KERNEL: &[&str] = &[
     "topology change detected",
     "watchdog did not stop",
     " blocked for more than ",
-    "soft lockup - CPU",
     "Killed process ",
-    "Kernel panic",
     "Oops",
     "BUG: ",
     "was downgraded",
 ];
+/// The beginnings of systemd's lines about a boot or a shutdown.
 const KEPT_OF_SYSTEMD: &[&str] = &[
     "Shutting down",
-    "shutting down",
-    "ebooting",
-    "owering ",
-    "alting",
-    "will reboot now",
-    "will power off now",
-    "will halt now",
+    "Rebooting",
+    "Powering ",
+    "Halting",
+    "Forcibly rebooting",
+    "Forcibly powering off",
+    "System is shutting down",
+    "System is rebooting",
+    "System is powering down",
+    "System is halting",
+    "The system will reboot now",
+    "The system will power off now",
+    "The system will halt now",
     "Startup finished in ",
     // The last messages of a crashed kernel, found at the next boot.
     "PStore dmesg",
-    // The units that quorum depends on.
+];
+/// The units that quorum depends on.
+const KEPT_UNITS: &[&str] = &[
     "corosync.service",
     "corosync-qdevice.service",
     "pve-cluster.service",
@@ -126,20 +122,55 @@ const KEPT_OF_SYSTEMD: &[&str] = &[
     "networking.service",
     "openvswitch-switch.service",
 ];
+/// The words that systemd puts before the name of a unit.
+const JOB_WORDS: &[&str] = &[
+    "Starting ",
+    "Started ",
+    "Finished ",
+    "Stopping ",
+    "Stopped ",
+    "Reloading ",
+    "Reloaded ",
+    "Reload failed for ",
+    "Failed to start ",
+    "Dependency failed for ",
+    "Timed out starting ",
+    "Timed out stopping ",
+];
 
+/// A phrase counts only at the start of the program's text. Further on, pmxcfs quotes file names, and
+/// the HA manager quotes the errors of guests.
 pub(super) fn classify(program: LogProgram, message: &str) -> Option<Meaning> {
-    let rows = match program {
-        LogProgram::Kernel => KERNEL,
-        LogProgram::Corosync => COROSYNC,
-        LogProgram::Qdevice => QDEVICE,
-        LogProgram::Pmxcfs => PMXCFS,
-        LogProgram::Watchdog => WATCHDOG,
-        LogProgram::Ha => HA,
-        LogProgram::Systemd if is_crash(message) => return Some(Meaning::DaemonCrashed),
-        LogProgram::Systemd => &[],
+    let (rows, text) = match program {
+        LogProgram::Kernel => return kernel::classify(message),
+        LogProgram::Systemd => return is_crash(message).then_some(Meaning::DaemonCrashed),
+        LogProgram::Corosync => return of_corosync(message),
+        LogProgram::Pmxcfs if message.starts_with(WRITE_LOST) => {
+            return Some(Meaning::PmxcfsWriteLost);
+        }
+        // `[status] notice: node lost quorum`
+        LogProgram::Pmxcfs => (PMXCFS, message.strip_prefix('[')?.split_once(": ")?.1),
+        LogProgram::Qdevice => (QDEVICE, message),
+        LogProgram::Watchdog => (WATCHDOG, without_client(message)),
+        LogProgram::Ha => (HA, message),
     };
-    let row = rows.iter().find(|(words, _)| message.contains(words));
+    let row = rows.iter().find(|(words, _)| text.starts_with(words));
     row.map(|(_, meaning)| meaning.clone())
+}
+
+/// Corosync quotes no foreign text, so a phrase counts anywhere after the subsystem: `[KNET  ] …`.
+fn of_corosync(message: &str) -> Option<Meaning> {
+    let text = message.trim_start().strip_prefix('[')?;
+    let row = COROSYNC.iter().find(|(words, _)| text.contains(words));
+    row.map(|(_, meaning)| meaning.clone())
+}
+
+/// Removes `client ` or `client (PID 1234) ` from the start of a line of watchdog-mux.
+fn without_client(message: &str) -> &str {
+    if let Some(rest) = message.strip_prefix("client (PID ") {
+        return rest.split_once(") ").map_or(rest, |(_, text)| text);
+    }
+    message.strip_prefix("client ").unwrap_or(message)
 }
 
 /// Matches `corosync.service: Main process exited, code=killed, status=11/SEGV`. `KILL` is left out,
@@ -154,12 +185,29 @@ fn is_crash(message: &str) -> bool {
 
 /// Whether to keep an unclassified message, which no monitoring rule looks for.
 pub(super) fn is_kept(program: LogProgram, message: &str) -> bool {
-    let kept = match program {
-        LogProgram::Kernel => KEPT_OF_KERNEL,
-        LogProgram::Systemd => KEPT_OF_SYSTEMD,
+    match program {
+        LogProgram::Kernel => KEPT_OF_KERNEL.iter().any(|words| message.contains(words)),
+        LogProgram::Systemd => {
+            KEPT_OF_SYSTEMD
+                .iter()
+                .any(|words| message.starts_with(words))
+                || is_about_kept_unit(message)
+        }
         // The agent's own `corosync -t` logs syntax errors under corosync's name.
-        LogProgram::Corosync => return !message.contains(crate::parse::corosync_test::INPUT),
-        _ => return true,
-    };
-    kept.iter().any(|words| message.contains(words))
+        LogProgram::Corosync => !message.contains(crate::parse::corosync_test::INPUT),
+        _ => true,
+    }
+}
+
+/// Compares the whole name, because a user's mount can be called `tmp-corosync.service.mount`.
+fn is_about_kept_unit(message: &str) -> bool {
+    let text = JOB_WORDS
+        .iter()
+        .find_map(|words| message.strip_prefix(words));
+    let unit = text
+        .unwrap_or(message)
+        .split(' ')
+        .next()
+        .unwrap_or_default();
+    KEPT_UNITS.contains(&unit.trim_end_matches([':', '.']))
 }

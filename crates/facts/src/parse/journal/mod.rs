@@ -4,6 +4,7 @@
 mod card;
 mod entry;
 mod json;
+mod kernel;
 mod meaning;
 
 #[cfg(test)]
@@ -14,6 +15,7 @@ use jiff::Timestamp;
 use crate::journal::{Journal, JournalEvent, MAX_EVENTS};
 use crate::text::{BadLine, BadLines, Parsed, Unreadable, lines};
 pub use entry::programs;
+pub use json::FIELDS;
 
 /// The longest line that is read. `journalctl` itself leaves out fields of more than 4 kB unless
 /// told otherwise.

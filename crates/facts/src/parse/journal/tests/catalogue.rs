@@ -8,10 +8,16 @@ const NOTHING: &str = "";
 const NOT_KEPT: &str = "-";
 
 /// Builds a journal entry. `sender` is `corosync[1234]`, or a program name without a process id.
-fn entry(sender: &str, message: &str) -> String {
+pub(super) fn entry(sender: &str, message: &str) -> String {
     let (identifier, pid) = sender.split_once('[').unwrap_or((sender, ""));
     let pid = Some(pid.trim_end_matches(']')).filter(|pid| !pid.is_empty());
-    serde_json::json!({"SYSLOG_IDENTIFIER": identifier, "_PID": pid, "MESSAGE": message}).to_string()
+    if sender == "kernel" {
+        let device = message.contains(" 0000:").then_some("+pci:0000:02:00.0");
+        return serde_json::json!({
+            "SYSLOG_IDENTIFIER": sender, "_TRANSPORT": "kernel", "SYSLOG_FACILITY": "0", "_KERNEL_DEVICE": device, "MESSAGE": message,
+        }).to_string();
+    }
+    serde_json::json!({"SYSLOG_IDENTIFIER": identifier, "_UID": "0", "_PID": pid, "MESSAGE": message}).to_string()
 }
 
 fn meaning(sender: &str, message: &str) -> (String, Option<String>) {
@@ -48,7 +54,7 @@ fn classifies_bond_and_system_messages() {
         ("softdog: Initiating system reboot", "watchdog_ran_out"),
         ("watchdog: watchdog0: watchdog did not stop!", NOTHING),
         ("INFO: task kworker/u8:2:1234 blocked for more than 120 seconds.", NOTHING),
-        ("watchdog: BUG: soft lockup - CPU#3 stuck for 22s! [corosync:1234]", NOTHING),
+        ("watchdog: BUG: soft lockup - CPU#3 stuck for 22s! [corosync:1234]", "kernel_fault"),
         ("Out of memory: Killed process 1234 (corosync) total-vm:1kB", NOTHING),
     ]);
 }
@@ -226,6 +232,6 @@ fn ignores_same_text_from_other_programs() {
     check("logger", &[("bond0: active interface up!", NOT_KEPT)]);
     check("kernel[4002]", &[("bond0: active interface up!", NOT_KEPT)]);
     check("sshd[9]", &[("[KNET  ] host: host: 2 has no active links", NOT_KEPT)]);
-    let borrowed = r#"{"SYSLOG_IDENTIFIER":"systemd-logind","_SYSTEMD_UNIT":"session-4.scope","_COMM":"logger","MESSAGE":"System is rebooting."}"#;
+    let borrowed = r#"{"SYSLOG_IDENTIFIER":"systemd-logind","_SYSTEMD_UNIT":"session-4.scope","_UID":"0","MESSAGE":"System is rebooting."}"#;
     assert_eq!(read(borrowed).value.events, []);
 }

@@ -1,8 +1,10 @@
 //! Tests for the journal parser.
 
-// `catalogue` is a table with one message per line, so rustfmt must not wrap it.
+// These are tables with one message per line, so rustfmt must not wrap them.
 #[rustfmt::skip]
 mod catalogue;
+#[rustfmt::skip]
+mod forged;
 
 use expect_test::expect;
 
@@ -78,7 +80,7 @@ fn malformed_json_field_does_not_affect_the_entry() {
         r#""_COMM":["corosync","other"],"_HOSTNAME":[112,118,101],"__REALTIME_TIMESTAMP":"soon""#,
         r#""_BOOT_ID":[[1,2],null,"x",-1,2.5,{"a":1}]"#,
     ] {
-        let line = format!(r#"{{"SYSLOG_IDENTIFIER":"corosync",{message},{rest}}}"#);
+        let line = format!(r#"{{"_UID":"0","SYSLOG_IDENTIFIER":"corosync",{message},{rest}}}"#);
         assert_eq!(meanings(&line), [Some(Meaning::PeerUnreachable)], "{line}");
     }
     let bytes: Vec<String> = "[status] notice: node lost quorum"
@@ -86,14 +88,13 @@ fn malformed_json_field_does_not_affect_the_entry() {
         .map(|byte| byte.to_string())
         .collect();
     let line = format!(
-        r#"{{"SYSLOG_IDENTIFIER":"pmxcfs","MESSAGE":[{}]}}"#,
+        r#"{{"_UID":"0","SYSLOG_IDENTIFIER":"pmxcfs","MESSAGE":[{}]}}"#,
         bytes.join(",")
     );
     assert_eq!(meanings(&line), [Some(Meaning::QuorumLost)]);
-    let several =
-        r#"{"SYSLOG_IDENTIFIER":"pmxcfs","MESSAGE":["[status] notice: node lost quorum","x"]}"#;
+    let several = r#"{"_UID":"0","SYSLOG_IDENTIFIER":"pmxcfs","MESSAGE":["[status] notice: node lost quorum","x"]}"#;
     assert_eq!(meanings(several), [Some(Meaning::QuorumLost)]);
-    let too_large = r#"{"SYSLOG_IDENTIFIER":"pmxcfs","MESSAGE":null}"#;
+    let too_large = r#"{"_UID":"0","SYSLOG_IDENTIFIER":"pmxcfs","MESSAGE":null}"#;
     assert_eq!(meanings(too_large), [None]);
 }
 
@@ -126,7 +127,9 @@ fn non_journal_text_gives_specific_errors() {
 fn keeps_newest_events_and_counts_the_rest() {
     let entry = |pid: usize| {
         let text = "x".repeat(2_000);
-        format!(r#"{{"SYSLOG_IDENTIFIER":"corosync","__CURSOR":"{pid}","MESSAGE":"{text}"}}"#)
+        format!(
+            r#"{{"_UID":"0","SYSLOG_IDENTIFIER":"corosync","__CURSOR":"{pid}","MESSAGE":"{text}"}}"#
+        )
     };
     let mut all: Vec<String> = (0..MAX_EVENTS + 10).map(entry).collect();
     all.push("y".repeat(MAX_LINE_BYTES + 1));
