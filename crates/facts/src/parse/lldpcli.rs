@@ -4,7 +4,7 @@
 use serde::Deserialize;
 
 use crate::lldp::{Chassis, Neighbour};
-use crate::name::{IfaceName, VlanId};
+use crate::name::{IfaceName, VlanId, is_guest_interface};
 use crate::text::Unreadable;
 
 #[derive(Deserialize)]
@@ -57,13 +57,15 @@ struct Vlan {
     id: String,
 }
 
-/// Parses all neighbours of a node. An empty list is a valid result.
+/// Parses the neighbours of a node, without its guests, which can announce anything. An empty list
+/// is a valid result.
 pub fn parse(text: &str) -> Result<Vec<Neighbour>, Unreadable> {
     let answer: LldpAnswer = Unreadable::unless_json(text)?;
     let entries = answer
         .lldp
         .into_iter()
-        .flat_map(|entries| entries.interface);
+        .flat_map(|entries| entries.interface)
+        .filter(|interface| !is_guest_interface(interface.name.as_str()));
     Ok(entries.map(LldpInterface::neighbour).collect())
 }
 
@@ -127,5 +129,11 @@ mod tests {
         assert!(parse("{}").is_err());
         let whole = fixture!("one-neighbour.json0");
         assert!(parse(&whole[..whole.len() / 2]).is_err());
+    }
+
+    #[test]
+    fn guest_is_no_switch() {
+        let text = r#"{"lldp": [{"interface": [{"name": "tap100i0"}, {"name": "eno1"}]}]}"#;
+        assert_eq!(parse(text).unwrap().len(), 1);
     }
 }

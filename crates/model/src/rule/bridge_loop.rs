@@ -1,19 +1,25 @@
 //! Finds loops: a bridge keeps receiving the frames that its node sent.
 //!
 //! Every node on the looped network can see that, so several nodes make one finding.
+//!
+//! A guest causes the same lines if it sends frames with a node's address, also on the uplinks of
+//! other nodes. So a loop is critical, and explains other faults, only while corosync suffers.
 
 use std::collections::BTreeSet;
 
 use super::membership::listed;
 use super::switch_ports::{SwitchPort, switches};
-use super::{Scene, stack};
+use super::{
+    Scene, corosync_latency, corosync_link_down, corosync_link_flapping, corosync_network_down,
+    corosync_packet_loss, stack,
+};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
-use facts::journal::JournalEvent;
+use facts::journal::{JournalEvent, ReturnedFrame};
 use facts::link::Link;
-use facts::name::{IfaceName, LinkNumber};
+use facts::name::{IfaceName, LinkNumber, guest_of_interface, is_guest_interface};
 use facts::report::{Facts as _, Family};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -46,26 +52,103 @@ struct Sighting<'a> {
 }
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    let seen: Vec<Sighting<'_>> = scene.nodes().filter_map(Sighting::of).collect();
-    let found = match seen.as_slice() {
-        [] => None,
-        [one] => of_one_node(one),
-        several => Some(of_several_nodes(scene, several)),
-    };
-    let Some(found) = found else {
+    let mut found = Vec::from_iter(of_uplinks(scene));
+    for node in scene.nodes() {
+        for (port, line) in current_loops(&node) {
+            found.extend(of_guest(&node, &port, line));
+        }
+    }
+    found
+}
+
+/// Returns the ports of the node's own bridges that show a loop now, each with its newest line.
+fn current_loops(node: &FreshNode<'_>) -> Vec<(IfaceName, String)> {
+    let (Some(journal), Some(links)) = (node.journal(), node.links()) else {
         return Vec::new();
     };
-    let found = found
+
+    let mut loops = Vec::new();
+    for (port, lines) in journal.loops() {
+        let newest = lines.into_iter().rfind(|line| is_of_node(line, links));
+        if let Some(line) = newest
+            && node
+                .age_of_line_ms(line)
+                .is_some_and(|ms| ms.unsigned_abs() < ENDED_MS)
+        {
+            loops.push((port.clone(), line.message.clone()));
+        }
+    }
+    loops
+}
+
+fn is_of_node(line: &JournalEvent, links: &[Link]) -> bool {
+    ReturnedFrame::parse(&line.message).is_some_and(|frame| frame.belongs_to(links))
+}
+
+fn of_guest(node: &FreshNode<'_>, port: &IfaceName, line: String) -> Option<Finding> {
+    let guest = guest_of_interface(port.as_str())?;
+    let name = node.name();
+    let text = Text::new(
+        format!("guest {guest} sends frames with the address of {name}"),
+        format!("they arrive at {port}"),
+    );
+    let found = Finding::new(
+        Severity::Warning,
+        Thing::Iface(name.clone(), port.clone()),
+        text,
+    )
+    .seen_in(name, Family::Journal, line)
+    .remedy(format!(
+        "Check whether guest {guest} bridges two of its interfaces. The MAC filter of its firewall \
+             stops such frames."
+    ));
+    Some(found)
+}
+
+/// Whether corosync has a fault on something that the loop floods.
+fn hurts_corosync(scene: &Scene<'_>, seen: &[Sighting<'_>], flooded: &Finding) -> bool {
+    for sighting in seen {
+        if sighting.node.node.past.lost_quorum_ms.is_some() && !sighting.corosync_links().is_empty()
+        {
+            return true;
+        }
+    }
+
+    let faults = [
+        corosync_latency::evaluate(scene),
+        corosync_link_down::evaluate(scene),
+        corosync_link_flapping::evaluate(scene),
+        corosync_network_down::evaluate(scene),
+        corosync_packet_loss::evaluate(scene),
+    ];
+    let mut symptoms = faults.iter().flatten().flat_map(|fault| &fault.symptoms);
+    symptoms.any(|symptom| flooded.takes.iter().any(|thing| thing.holds(symptom)))
+}
+
+fn of_uplinks(scene: &Scene<'_>) -> Option<Finding> {
+    let seen: Vec<Sighting<'_>> = scene.nodes().filter_map(Sighting::of).collect();
+    let found = match seen.as_slice() {
+        [] => return None,
+        [one] => of_one_node(one)?,
+        several => of_several_nodes(scene, several),
+    };
+    let mut found = found
         .is_loss_of(seen.iter().flat_map(Sighting::things))
         .takes(seen.iter().flat_map(|one| one.flooded.iter().cloned()))
         .remedy(
             "Undo the last change of cables, switch ports or bridges. Look for two cables between the same switches, \
              a bridge with two uplinks, a guest that bridges two interfaces, or a bond mode that the switch does not match.",
         );
-    let words = |found: Finding, one: &Sighting<'_>| {
-        found.seen_in(one.node.name(), Family::Journal, one.line.clone())
-    };
-    vec![seen.iter().fold(found, words)]
+    for sighting in &seen {
+        found = found.seen_in(sighting.node.name(), Family::Journal, sighting.line.clone());
+    }
+
+    if hurts_corosync(scene, &seen, &found) {
+        found.severity = Severity::Critical;
+    } else {
+        found.takes.clear();
+    }
+    Some(found)
 }
 
 fn of_one_node(one: &Sighting<'_>) -> Option<Finding> {
@@ -77,7 +160,7 @@ fn of_one_node(one: &Sighting<'_>) -> Option<Finding> {
         ),
         "the node keeps receiving its own frames",
     );
-    let found = Finding::new(Severity::Critical, one.things().next()?, text);
+    let found = Finding::new(Severity::Warning, one.things().next()?, text);
     Some(found.settles_in(ONE_NODE_SETTLES_MS))
 }
 
@@ -101,7 +184,7 @@ fn of_several_nodes(scene: &Scene<'_>, seen: &[Sighting<'_>]) -> Finding {
         "{nodes} keep receiving their own frames on {}",
         listed(ports)
     );
-    Finding::new(Severity::Critical, subject, Text::new(what, detail))
+    Finding::new(Severity::Warning, subject, Text::new(what, detail))
         .affects(seen.iter().map(|one| one.node.name()))
         .takes(links.into_iter().map(Thing::Network))
 }
@@ -120,17 +203,11 @@ fn shared_switch(scene: &Scene<'_>, seen: &[Sighting<'_>]) -> Option<String> {
 
 impl<'a> Sighting<'a> {
     fn of(node: FreshNode<'a>) -> Option<Self> {
-        let is_recent = |line: &&JournalEvent| {
-            node.age_of_line_ms(line)
-                .is_some_and(|ms| ms.unsigned_abs() < ENDED_MS)
-        };
-        let loops = node.journal()?.loops().into_iter();
-        let (ports, lines): (Vec<IfaceName>, Vec<&JournalEvent>) = loops
-            .filter_map(|(port, lines)| {
-                Some((port.clone(), lines.last().copied().filter(is_recent)?))
-            })
-            .unzip();
-        let line = lines.first()?.message.clone();
+        let mut loops = current_loops(&node);
+        loops.retain(|(port, _)| !is_guest_interface(port.as_str()));
+        let (ports, lines): (Vec<IfaceName>, Vec<String>) = loops.into_iter().unzip();
+        let line = lines.into_iter().next()?;
+
         let links = node.links().into_iter().flatten();
         let bridges = links
             .filter(|link| ports.contains(&link.name))
@@ -179,14 +256,19 @@ mod tests {
     use jiff::Timestamp;
 
     use super::*;
-    use crate::cluster::testing::{ClusterFixture, iface, known};
+    use crate::cluster::network_testing::link;
+    use crate::cluster::testing::{ClusterFixture, iface, known, mac, value};
+
+    const BRIDGE_MAC: &str = "02:00:00:00:99:01";
 
     /// Logs lines at the kernel's limit: ten every five seconds, up to now.
     fn log(fixture: &mut ClusterFixture, node: &str, port: &str, lines: i64) {
         let now_ms = fixture.now.unix_ms;
         let line = |age: i64| JournalEvent {
             time: Timestamp::from_millisecond(now_ms - age / 10 * 5_000).ok(),
-            message: format!("vmbr0: received packet on {port} with own address as source address"),
+            message: format!(
+                "vmbr0: received packet on {port} with own address as source address (addr:{BRIDGE_MAC}, vlan:0)"
+            ),
             meaning: Some(Meaning::OwnFrameReturned),
             card: Some(iface(port)),
             ..JournalEvent::default()
@@ -197,15 +279,62 @@ mod tests {
             ..Journal::default()
         };
         fixture.edit(node, |report| {
-            report.journal = known(journal.only_standing())
+            report.journal = known(journal.only_standing());
+            link(report, "vmbr0").mac = Some(mac(BRIDGE_MAC));
+            if !is_guest_interface(port) {
+                link(report, port).master = Some(iface("vmbr0"));
+            }
         });
+    }
+
+    /// Takes a corosync link between pve-01 and pve-03 down.
+    fn cut(fixture: &mut ClusterFixture, link: usize) {
+        for (node, peer) in [("pve-01", 3), ("pve-03", 1)] {
+            fixture.edit(node, |report| {
+                let links = value(&mut report.corosync).links.as_mut().unwrap();
+                let mut peers = links[link].peers.iter_mut().flatten();
+                peers.find(|other| other.node_id == peer).unwrap().connected = Some(false);
+            });
+        }
+    }
+
+    #[test]
+    fn critical_only_while_corosync_suffers() {
+        for (link, expected) in [(0, "critical pve-03/bond0"), (1, "warning pve-03/bond0")] {
+            let mut fixture = ClusterFixture::with_nodes(3);
+            log(&mut fixture, "pve-03", "bond0", 60);
+            cut(&mut fixture, link);
+            assert_eq!(fixture.found(RULE), [expected]);
+        }
+    }
+
+    #[test]
+    fn guest_ports_are_never_critical() {
+        for port in ["tap100i0", "veth100i0", "fwpr100p0"] {
+            let mut fixture = ClusterFixture::with_nodes(3);
+            log(&mut fixture, "pve-01", port, 60);
+            log(&mut fixture, "pve-03", port, 60);
+            cut(&mut fixture, 0);
+            let expected = ["pve-01", "pve-03"].map(|node| format!("warning {node}/{port}"));
+            assert_eq!(fixture.found(RULE), expected);
+        }
+    }
+
+    #[test]
+    fn ignores_bridge_of_a_container() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        log(&mut fixture, "pve-03", "bond0", 60);
+        fixture.edit("pve-03", |report| {
+            link(report, "vmbr0").mac = Some(mac("02:00:00:00:99:02"));
+        });
+        assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]
     fn reports_sustained_lines_until_they_stop() {
         let mut fixture = ClusterFixture::with_nodes(3);
         log(&mut fixture, "pve-03", "bond0", 60);
-        expect!["critical pve-03/bond0: network loop at bond0 of pve-03: the node keeps receiving its own frames"].assert_eq(&fixture.sentences(RULE));
+        expect!["warning pve-03/bond0: network loop at bond0 of pve-03: the node keeps receiving its own frames"].assert_eq(&fixture.sentences(RULE));
         assert!(fixture.advance_s(30).found(RULE).is_empty());
     }
 
@@ -223,19 +352,18 @@ mod tests {
         let mut fixture = ClusterFixture::with_nodes(3);
         log(&mut fixture, "pve-01", "bond0", 60);
         log(&mut fixture, "pve-02", "bond0", 60);
-        expect!["critical corosync network 0: network loop on corosync network 0: pve-01, pve-02 keep receiving their own frames on bond0"].assert_eq(&fixture.sentences(RULE));
+        expect!["warning corosync network 0: network loop on corosync network 0: pve-01, pve-02 keep receiving their own frames on bond0"].assert_eq(&fixture.sentences(RULE));
         // Unlike the bond, this port leads to a single switch.
         log(&mut fixture, "pve-01", "eno3", 60);
         log(&mut fixture, "pve-02", "eno3", 60);
-        assert_eq!(fixture.found(RULE), ["critical switch sw-b"]);
-        log(&mut fixture, "pve-02", "tap100i0", 60);
-        assert_eq!(fixture.found(RULE), ["critical the cluster"]);
+        assert_eq!(fixture.found(RULE), ["warning switch sw-b"]);
     }
 
     #[test]
     fn explains_only_the_corosync_links_on_its_bridge() {
         let mut fixture = ClusterFixture::with_nodes(3);
         log(&mut fixture, "pve-03", "bond0", 60);
+        cut(&mut fixture, 0);
         let found = crate::rule::findings_of(RULE, &fixture.scene());
         let explains = |link: u8| {
             let [from, to] = ["pve-01", "pve-03"].map(crate::cluster::testing::name);
