@@ -2,6 +2,8 @@
 
 use std::process::ExitCode;
 
+use facts::shell;
+
 use crate::exit::finish;
 use crate::identity::enrolled::{EnrolledError, NodeEnrolment};
 use crate::identity::node_paths::PathArgs;
@@ -35,9 +37,9 @@ pub(crate) fn leave(args: &Args) -> anyhow::Result<Vec<String>> {
     NodeEnrolment::remove(&place.state_dir)?;
     Ok(vec![format!(
         "{} left the collector at {}. If the agent runs, restart it: `systemctl restart quorate-agent`. The \
-         certificate stays valid; to revoke it: `quorate-collector node revoke {}`.",
+         certificate stays valid; to revoke it: `{}`.",
         enrolled.node,
         first_address(&enrolled),
-        enrolled.node
+        shell!("quorate-collector node revoke {}", enrolled.node)
     )])
 }

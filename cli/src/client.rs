@@ -20,6 +20,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use facts::shell;
 use facts::text::error_chain;
 use proto::dial::DialError;
 use proto::tls::{self, TlsError};
@@ -109,9 +110,9 @@ pub(crate) enum ClientError {
     #[error("{} cannot be read", path.display())]
     Read { path: PathBuf, source: io::Error },
     #[error(
-        "others can read {} (mode {mode:04o}), and it holds a key: run `chmod 600 {}`; if somebody could have read it, make a new one",
+        "others can read {} (mode {mode:04o}), and it holds a key: run `{}`; if somebody could have read it, make a new one",
         path.display(),
-        path.display()
+        shell!("chmod 600 {}", path.display())
     )]
     OthersMayRead { path: PathBuf, mode: u32 },
     #[error("{} is not an operator's file", path.display())]

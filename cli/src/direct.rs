@@ -10,6 +10,7 @@ use facts::journal::JournalEvent;
 use facts::name::{BadName, NodeName};
 use facts::parse::journal;
 use facts::report::NodeReport;
+use facts::shell;
 use facts::text::{Unreadable, error_chain, escape_unprintable};
 use jiff::Timestamp;
 use model::cluster::{Cluster, NodeFacts, Now};
@@ -224,12 +225,13 @@ fn agent_path() -> Result<PathBuf, DirectError> {
 }
 
 fn own_agent_script(root: Option<&PathBuf>) -> Result<String, DirectError> {
-    let word = |path: &Path| ssh::quote(&path.to_string_lossy());
-    let root = root.map_or_else(String::new, |root| format!(" --root={}", word(root)));
-    Ok(format!(
-        "exec {} snapshot --json{root}",
-        word(&agent_path()?)
-    ))
+    let mut command = shell!("exec")
+        .exact_arg(&agent_path()?.to_string_lossy())
+        .words("snapshot --json");
+    if let Some(root) = root {
+        command = command.exact_arg(&format!("--root={}", root.display()));
+    }
+    Ok(command.to_string())
 }
 
 fn sent_agent_script(agent: &[u8]) -> String {
@@ -287,7 +289,9 @@ fn unread(node: &Node, error: &DirectError) -> UnreadNode {
     let name = &node.name;
     let remedy = match error {
         DirectError::Ssh(SshError::Failed(_) | SshError::NoAddress) => format!(
-            "Check that {name} runs, and try `ssh root@{name}`. After a host key error, run `pvecm updatecerts` there."
+            "Check that {name} runs, and try `{}`. After a host key error, run `pvecm updatecerts` \
+             there.",
+            shell!("ssh root@{}", name)
         ),
         _ => format!("Run `quorate doctor --local` on {name}."),
     };

@@ -12,6 +12,7 @@ use facts::corosync_conf::{ConfCopy, CorosyncConf, node_names};
 use facts::members::Members;
 use facts::name::NodeName;
 use facts::parse;
+use facts::shell;
 use facts::text::escape_unprintable;
 use tokio::io::AsyncWriteExt as _;
 
@@ -144,8 +145,8 @@ impl Node {
         }
         let options = options.into_iter().map(|option| format!("-o{option}"));
         let fixed = ["-T", "-e", "none"].map(str::to_owned);
-        let target = format!("root@{address}");
-        fixed.into_iter().chain(options).chain([target]).collect()
+        let target = ["--".to_owned(), format!("root@{address}")];
+        fixed.into_iter().chain(options).chain(target).collect()
     }
 }
 
@@ -163,7 +164,11 @@ impl Shell {
         let (program, args, script) = match self {
             Self::Local => ("sh", &["-c".to_owned()][..], script.to_owned()),
             // Root's login shell need not be a POSIX shell.
-            Self::Remote(args) => ("ssh", &args[..], format!("exec sh -c {}", quote(script))),
+            Self::Remote(args) => (
+                "ssh",
+                &args[..],
+                shell!("exec sh -c").exact_arg(script).to_string(),
+            ),
         };
         let mut command = Command::new(program);
         command.args(args).arg(script);
@@ -226,11 +231,6 @@ impl Shell {
     }
 }
 
-/// Quotes `word` for a POSIX shell.
-pub(crate) fn quote(word: &str) -> String {
-    format!("'{}'", word.replace('\'', r"'\''"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -263,5 +263,23 @@ mod tests {
     fn hanging_script_times_out() {
         let error = Shell::Local.run("exec sleep 600", &[], Duration::from_millis(1));
         assert!(matches!(error, Err(SshError::Timeout(_))));
+    }
+
+    #[test]
+    fn real_shell_reads_quoted_words_unchanged() {
+        for word in [
+            "",
+            "a b",
+            "it's",
+            "$(id);`id`",
+            "a\\\nb",
+            "*",
+            "~",
+            "#",
+            "-n",
+        ] {
+            let script = shell!("printf %s").exact_arg(word).to_string();
+            assert_eq!(Shell::Local.run(&script, &[], AMPLE).unwrap(), word);
+        }
     }
 }

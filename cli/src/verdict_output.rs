@@ -1,6 +1,7 @@
 //! The text and the exit code of a verdict.
 
 use facts::name_list::group_by_words;
+use facts::shell;
 use proto::v1;
 use proto::verdict_layout::{Row, Section};
 
@@ -63,8 +64,8 @@ fn lines(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>) -> Stri
     }
     let valid = format!("this answer is valid for {} s", verdict.valid_ms / 1_000);
     let replay = format!(
-        "to see it again: `quorate replay {}`",
-        terminal::foreign(verdict.id())
+        "to see it again: `{}`",
+        shell!("quorate replay {}", verdict.id())
     );
     let last = [
         (may && !is_replayed && verdict.valid_ms > 0, valid),

@@ -8,6 +8,7 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use facts::shell;
 use facts::text::error_chain;
 use jiff::Timestamp;
 use serde::Serialize;
@@ -61,7 +62,11 @@ fn print_summary(dir: &Path, taken: usize) -> io::Result<()> {
         out,
         "captured {taken} files into {dir}; capture.json there lists what is missing, and why"
     )?;
-    writeln!(out, "examine it with: quorate-agent snapshot --root {dir}")?;
+    writeln!(
+        out,
+        "examine it with: {}",
+        shell!("quorate-agent snapshot --root {}", dir)
+    )?;
     out.flush()
 }
 

@@ -9,6 +9,7 @@ use std::process::{Command, ExitCode, ExitStatus};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use facts::shell;
 use facts::text::{error_chain, is_unprintable};
 use model::gate::ReasonKind;
 use proto::v1;
@@ -294,9 +295,10 @@ impl Guard<'_> {
         outcome.code = code;
         if code != 0 {
             print_status(&format!(
-                "the command exited with {code}; still waiting for {}, because it could be going down. If nothing was \
-                 done: `quorate maintenance end {} --not-rebooted`",
-                self.args.node, self.args.node
+                "the command exited with {code}; still waiting for {}, because it could be going down. \
+                 If nothing was done: `{}`",
+                self.args.node,
+                shell!("quorate maintenance end {} --not-rebooted", self.args.node)
             ));
         }
     }
@@ -440,7 +442,7 @@ impl Guard<'_> {
             let node = &self.args.node;
             let remedy = match self.args.is_rollout {
                 true => "Run this again to repeat the test".to_owned(),
-                false => format!("`quorate maintenance end {node}` ends it"),
+                false => format!("`{}` ends it", shell!("quorate maintenance end {}", node)),
             };
             outcome.sentence = format!(
                 "{node} is back and healthy, and `{verify}` exited with {code}; the maintenance stays open. {remedy}"
@@ -454,8 +456,9 @@ impl Guard<'_> {
         outcome.sentence = if outcome.is_lease_held == Some(true) {
             outcome.code = NOT_BACK;
             format!(
-                "{} is back and healthy, but the maintenance is still open: run `quorate maintenance end {}`",
-                self.args.node, self.args.node
+                "{} is back and healthy, but the maintenance is still open: run `{}`",
+                self.args.node,
+                shell!("quorate maintenance end {}", self.args.node)
             )
         } else {
             format!(

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use facts::shell;
 use facts::text::error_chain;
 use proto::v1;
 use serde::Deserialize;
@@ -155,8 +156,8 @@ fn page(link: Link, ssh_login: &str, collector: &str) -> String {
     let address = address.and_then(|text| text.parse::<SocketAddr>().ok());
     let start = match address.filter(|address| address.ip().is_loopback()) {
         Some(address) => format!(
-            "To open the page, run this on your workstation:\n  ssh -N -L {}:{address} {ssh_login}\nand then open",
-            address.port()
+            "To open the page, run this on your workstation:\n  {}\nand then open",
+            shell!("ssh -N -L {}:{} {}", address.port(), address, ssh_login)
         ),
         None => "To see the page, open".to_owned(),
     };

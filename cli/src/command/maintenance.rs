@@ -4,6 +4,8 @@ use std::fmt::Write as _;
 use std::process::ExitCode;
 
 use clap::Subcommand;
+use facts::shell;
+use facts::shell_command::ShellCommand;
 use jiff::SignedDuration;
 use model::kind::ReasonKind;
 use proto::v1;
@@ -220,25 +222,29 @@ fn next_steps(lease: &v1::Lease, action: ActionArg, verdict: &v1::Verdict) -> Ve
     } else {
         lines.push("If you go on, you risk an outage.".to_owned());
     }
-    let name = lease.nodes.first().cloned();
-    let name = name.unwrap_or_else(|| format!("--switch {}", lease.switch()));
+    let end = match lease.nodes.first() {
+        Some(node) => shell!("quorate maintenance end {} --not-rebooted", node),
+        None => shell!(
+            "quorate maintenance end --switch {} --not-rebooted",
+            lease.switch()
+        ),
+    };
     let settles_s = lease.settles_ms / 1_000;
     let planned = terminal::age(u64::from(lease.planned_s) * 1_000);
     lines.extend([
         format!("The reservation ends by itself after the reboot, once all is healthy for {settles_s} s."),
         format!("If you need more than {planned}, the reservation stays, and Quorate sends a warning."),
-        format!("To end it without a reboot: `quorate maintenance end {name} --not-rebooted`"),
+        format!("To end it without a reboot: `{end}`"),
     ]);
     lines
 }
 
 fn work_steps(lease: &v1::Lease, action: ActionArg, stops_ceph: bool) -> Vec<String> {
-    let check =
-        |what: String| format!("Check again right before you start: `quorate check {what}`");
+    let check = |command: ShellCommand| format!("Check again right before you start: `{command}`");
     let node = match lease.nodes.as_slice() {
         [] => {
             return vec![
-                check(format!("--switch {}", lease.switch())),
+                check(shell!("quorate check --switch {}", lease.switch())),
                 "Work on the switch.".to_owned(),
             ];
         }
@@ -247,21 +253,26 @@ fn work_steps(lease: &v1::Lease, action: ActionArg, stops_ceph: bool) -> Vec<Str
     };
     let (verb, option) = match action {
         ActionArg::Reboot => ("Reboot", ""),
-        ActionArg::Shutdown => ("Shut down", " --action shutdown"),
-        ActionArg::Upgrade => ("Upgrade", " --action upgrade"),
-        ActionArg::Network => ("Change the network of", " --action network"),
+        ActionArg::Shutdown => ("Shut down", "--action shutdown"),
+        ActionArg::Upgrade => ("Upgrade", "--action upgrade"),
+        ActionArg::Network => ("Change the network of", "--action network"),
     };
-    let ha = "ha-manager crm-command node-maintenance";
     let with_ceph = |step: &str| stops_ceph.then(|| step.to_owned());
     let steps = [
         Some(format!(
-            "Migrate the guests that must keep running. With HA: `{ha} enable {node}`"
+            "Migrate the guests that must keep running. With HA: `{}`",
+            shell!("ha-manager crm-command node-maintenance enable {}", node)
         )),
         with_ceph("Keep Ceph from moving data meanwhile: `ceph osd set noout`"),
-        Some(check(lease.nodes.join(" ") + option)),
+        Some(check(
+            shell!("quorate check").args(&lease.nodes).words(option),
+        )),
         Some(format!("{verb} {}.", lease.target())),
         with_ceph("When the OSDs are up again, or if you cancel: `ceph osd unset noout`"),
-        Some(format!("With HA, afterwards: `{ha} disable {node}`")),
+        Some(format!(
+            "With HA, afterwards: `{}`",
+            shell!("ha-manager crm-command node-maintenance disable {}", node)
+        )),
     ];
     steps.into_iter().flatten().collect()
 }

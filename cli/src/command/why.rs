@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use facts::journal::JournalEvent;
 use facts::name::NodeName;
 use facts::name_list::listed;
+use facts::shell;
 use facts::text::error_chain;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -243,7 +244,10 @@ fn add_incidents(story: &mut Story, incidents: &[v1::Incident], args: &Args) {
 /// `it lasted 3 min in 2 outages; pve-02 was reset`
 fn outcome(one: &v1::Incident) -> String {
     if one.closed_unix_ms.is_none() {
-        return format!("not resolved yet, see `quorate incidents {}`", one.number);
+        return format!(
+            "not resolved yet, see `{}`",
+            shell!("quorate incidents {}", one.number)
+        );
     }
     let lasted = lasting(i64::try_from(one.lasted_ms).unwrap_or(i64::MAX));
     let lasted = match one.periods.len() {

@@ -5,9 +5,10 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use facts::shell;
 use serde::de::DeserializeOwned;
 
-use crate::ssh::{Shell, SshError, quote};
+use crate::ssh::{Shell, SshError};
 use crate::terminal;
 
 /// The time limit for everything but apt.
@@ -188,10 +189,14 @@ impl Machine {
         input: &[u8],
         timeout: Option<Duration>,
     ) -> Result<String, SetupError> {
-        let args: Vec<String> = args.iter().map(|arg| quote(arg)).collect();
-        let mut script = format!("{PRELUDE}; set -- {}\n{script}", args.join(" "));
+        let set = args
+            .iter()
+            .fold(shell!("set --"), |set, arg| set.exact_arg(arg));
+        let mut script = format!("{PRELUDE}; {set}\n{script}");
         if self.needs_sudo {
-            script = format!("exec sudo -n -H sh -c {}", quote(&script));
+            script = shell!("exec sudo -n -H sh -c")
+                .exact_arg(&script)
+                .to_string();
         }
         let timeout = timeout.unwrap_or(TIMEOUT);
         let output = self.shell.output(&script, input, timeout)?;

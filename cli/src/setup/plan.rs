@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use facts::name_list::listed;
+use facts::shell;
 
 use super::machine::SetupError;
 use super::site::{CollectorPlace, Host, SHARED_DIR, Site};
@@ -307,8 +308,9 @@ fn install_notes(site: &Site, source: &Source, settings: &CollectorSettings) -> 
             let node = host.name();
             format!(
                 "The collector runs inside the cluster. While {node} is down or cut off, you get no alerts, no page \
-                 and no GO. `quorate check {node}` says NO-GO until you run \
-                 `quorate accept collector-here {node} --until 365d --reason TEXT`."
+                 and no GO. `{}` says NO-GO until you run `{}`.",
+shell!("quorate check {}", node),
+shell!("quorate accept collector-here {} --until 365d --reason TEXT", node)
             )
         }),
         Some(CollectorPlace::Outside(host)) if host.survey.is_virtual => Some(format!(

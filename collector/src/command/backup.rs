@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use facts::shell;
 use facts::text::error_chain;
 use jiff::Timestamp;
 
@@ -74,15 +75,15 @@ pub(crate) fn backup(args: &Backup) -> anyhow::Result<()> {
         None => ("It holds the CA's key: keep it secret.", ""),
         Some(_) => (
             "It is encrypted: you need the age key to restore it.",
-            " --identity KEYFILE",
+            "--identity KEYFILE",
         ),
     };
     print(format!(
         "{} is a backup of {} ({bytes} bytes). {secret}\nTo restore it into an empty state directory: \
-         `quorate-collector restore {}{identity}`",
+         `{}`",
         args.file.display(),
         config.state_dir.display(),
-        args.file.display()
+        shell!("quorate-collector restore {}", args.file.display()).words(identity)
     ))
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use facts::name::NodeName;
+use facts::shell;
 use facts::text::error_chain;
 use jiff::Timestamp;
 use serde::Serialize;
@@ -88,9 +89,10 @@ fn add(args: &AddMemberArgs) -> Result<()> {
     args.place.open()?.1.add_member(&member, now)?;
     let (name, file) = (&member.name, args.out.display());
     print(format!(
-        "{name} is a member. Copy {file} and collector.toml to it, and run there:\n\n    \
-         quorate-collector restore {file} --member {name}\n    systemctl start quorate-collector\n\n\
-         Then delete {file} on both machines: it holds the CA's key."
+        "{name} is a member. Copy {file} and collector.toml to it, and run there:\n\n    {}\n    \
+         systemctl start quorate-collector\n\nThen delete {file} on both machines: it holds the CA's \
+         key.",
+        shell!("quorate-collector restore {} --member {}", file, name)
     ))
 }
 

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail};
 use facts::identity::{ClusterId, Identity, IdentityName, Role};
 use facts::name::NodeName;
+use facts::shell;
 use facts::text::error_chain;
 use jiff::Timestamp;
 use serde::Serialize;
@@ -119,8 +120,8 @@ pub(crate) fn run(command: &OperatorCommand) -> anyhow::Result<()> {
                 bail!("{name} is not bound to a user of the provider");
             }
             print(format!(
-                "unbound {name}. Its sessions stay open: to end them, run `quorate-collector operator revoke {}`",
-                name.shell_word()
+                "unbound {name}. Its sessions stay open: to end them, run `{}`",
+                shell!("quorate-collector operator revoke").exact_arg(name.as_str())
             ))
         }
     }

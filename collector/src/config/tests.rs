@@ -128,7 +128,7 @@ fn all_declaration_errors_are_reported_with_line_numbers() {
             collector.toml:11: `switch.name` is missing
             collector.toml:12: `switch.ports` must be a list of ports in quotes, such as ["pve-0[1-8]/eno1"], and is a text
             collector.toml:14: `dependency.service` must be "qdevice" or "collector", and is "dns"
-            collector.toml:15: `dependency.on` must be "external", the name of a node, or "guest 105": "a node" is not a node name: 1 to 63 letters, digits, '-', '_' or '.'
+            collector.toml:15: `dependency.on` must be "external", the name of a node, or "guest 105": "a node" is not a node name: 1 to 63 letters, digits, '-', '_' or '.', with a letter or digit first
             collector.toml:16: `dependency.on` is missing
             collector.toml:19: `dependency.service` is qdevice in two [[dependency]]: keep only one
         "#]],

@@ -130,8 +130,8 @@ pub(crate) fn message(known: &LeaseView<'_>, answers: &PlanAnswers) -> Result<v1
     let commands = commands.map(|it| v1::RolloutCommand {
         purpose: it.purpose,
         node: it.node.map(|node| node.to_string()),
-        command: it.command,
-        undo: it.undo,
+        command: it.command.to_string(),
+        undo: it.undo.to_string(),
     });
     let mut message = v1::Rollout {
         state: v1::RolloutState::Planned.into(),

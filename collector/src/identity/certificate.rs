@@ -7,6 +7,8 @@ use std::fmt;
 use std::time::Duration;
 
 use facts::identity::{Identity, Role};
+use facts::shell;
+use facts::shell_command::ShellCommand;
 use jiff::Timestamp;
 use proto::token::{Fingerprint, fingerprint};
 use rusqlite::{Connection, OptionalExtension as _, Transaction, params};
@@ -140,15 +142,15 @@ impl Identities {
 }
 
 /// Returns the command that gives a person a new file with the same rights.
-pub(crate) fn new_file_command(person: &Identity) -> String {
-    let name = person.name().shell_word();
-    let role = match person.role() {
-        Role::Viewer => " --role viewer",
-        Role::Operator | Role::Node => "",
-    };
-    let cluster = person.cluster().map(|id| format!(" --cluster {id}"));
-    let cluster = cluster.unwrap_or_default();
-    format!("quorate-collector operator add {name}{role}{cluster} --out FILE")
+pub(crate) fn new_file_command(person: &Identity) -> ShellCommand {
+    let mut command = shell!("quorate-collector operator add").exact_arg(person.name().as_str());
+    if person.role() == Role::Viewer {
+        command = command.words("--role viewer");
+    }
+    if let Some(cluster) = person.cluster() {
+        command = command.words("--cluster").arg(cluster);
+    }
+    command.words("--out FILE")
 }
 
 fn people(connection: &Connection) -> Result<Vec<StoredCertificate>, IdentityError> {

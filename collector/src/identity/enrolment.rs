@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 
 use facts::identity::{ClusterId, Identity};
 use facts::name::NodeName;
+use facts::shell;
 use jiff::Timestamp;
 use proto::token::{JoinToken, fingerprint};
 use proto::v1;
@@ -56,8 +57,8 @@ pub enum NotEnrolled {
     #[error("its token {id} is for another node")]
     OtherNode { id: String },
     #[error(
-        "its token is for a new cluster, and this one is known. Run `quorate install` again, or make a token with \
-         `quorate-collector token create --cluster {cluster}`"
+        "its token is for a new cluster, and this one is known. Run `quorate install` again, or make a token with `{}`",
+        shell!("quorate-collector token create --cluster {}", cluster)
     )]
     KnownCluster { cluster: ClusterId },
     #[error("its cluster has reached the limit of {MAX_NODES} nodes")]
@@ -66,7 +67,8 @@ pub enum NotEnrolled {
     RevokedKey,
     #[error(
         "the name {node} is taken or was revoked. To give it to this machine, run `quorate install` again, or make \
-         a token with `quorate-collector token create --replace {node} --cluster {cluster}`"
+         a token with `{}`",
+        shell!("quorate-collector token create --replace {} --cluster {}", node, cluster)
     )]
     NameTaken { node: NodeName, cluster: ClusterId },
     #[error(

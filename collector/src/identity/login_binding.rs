@@ -6,6 +6,7 @@
 use std::net::SocketAddr;
 
 use facts::identity::{Identity, IdentityName};
+use facts::shell;
 use jiff::Timestamp;
 use rusqlite::{Connection, OptionalExtension as _, params};
 
@@ -23,14 +24,14 @@ pub(crate) struct ProviderUser {
 pub(crate) enum BindingError {
     #[error(
         "The account {0} belongs to another user of the provider. If it is yours, ask an administrator to run \
-         `quorate-collector operator unbind {word}`.",
-        word = .0.shell_word()
+         `{command}`.",
+        command = shell!("quorate-collector operator unbind").exact_arg(.0.as_str())
     )]
     OtherUser(IdentityName),
     #[error(
         "You logged in as {0} before. If your name has changed, ask an administrator to run \
-         `quorate-collector operator unbind {word}`.",
-        word = .0.shell_word()
+         `{command}`.",
+        command = shell!("quorate-collector operator unbind").exact_arg(.0.as_str())
     )]
     OtherAccount(IdentityName),
     #[error(transparent)]

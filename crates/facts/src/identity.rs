@@ -188,16 +188,6 @@ impl IdentityName {
     pub fn as_str(&self) -> &str {
         &self.0
     }
-
-    /// Returns the name as one word for a shell, for commands that people copy.
-    pub fn shell_word(&self) -> String {
-        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.@+:".contains(c);
-        if self.0.chars().all(is_plain) {
-            self.0.to_string()
-        } else {
-            format!("'{}'", self.0.replace('\'', r"'\''"))
-        }
-    }
 }
 
 impl From<NodeName> for IdentityName {
@@ -392,7 +382,7 @@ mod tests {
         refuse(
             &format!("quorate://{UUID}/node/anna@example.com"),
             &expect![[
-                r#""anna@example.com" is not a node name: 1 to 63 letters, digits, '-', '_' or '.'"#
+                r#""anna@example.com" is not a node name: 1 to 63 letters, digits, '-', '_' or '.', with a letter or digit first"#
             ]],
         );
     }

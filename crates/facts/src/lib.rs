@@ -9,6 +9,7 @@ pub mod name;
 pub mod name_list;
 pub mod read_error;
 pub mod reading;
+pub mod shell_command;
 pub mod text;
 pub mod word;
 

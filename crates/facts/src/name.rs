@@ -13,7 +13,9 @@ pub use quorum::node_id::NodeId;
 /// An invalid name or id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadName {
-    #[error("{name:?} is not a node name: 1 to 63 letters, digits, '-', '_' or '.'")]
+    #[error(
+        "{name:?} is not a node name: 1 to 63 letters, digits, '-', '_' or '.', with a letter or digit first"
+    )]
     Node { name: String },
     #[error("{name:?} is not an interface name: 1 to 15 bytes without '/' or blanks")]
     Iface { name: String },
@@ -29,10 +31,12 @@ pub enum BadName {
 pub struct NodeName(Arc<str>);
 
 impl NodeName {
-    /// Validates a node name. Accepts what corosync accepts as a host name, dots included.
+    /// Validates a node name. It is a host name, dots included, so it is safe in a path and as an
+    /// argument of a command.
     pub fn new(name: impl Into<String>) -> Result<Self, BadName> {
         let name = name.into();
         let fits = (1..=63).contains(&name.len())
+            && name.starts_with(|first: char| first.is_ascii_alphanumeric())
             && name
                 .bytes()
                 .all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
@@ -217,5 +221,12 @@ mod tests {
         let why = NodeName::new("pve 3").unwrap_err().to_string();
         assert!(why.contains("\"pve 3\""), "{why}");
         assert!(refused.to_string().contains(&why), "{refused}");
+    }
+
+    #[test]
+    fn node_name_is_no_option_or_path() {
+        for name in ["-Fevil.conf", "--", "..", "a;id", "a/b"] {
+            assert!(NodeName::new(name).is_err(), "{name}");
+        }
     }
 }

@@ -8,6 +8,7 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::ops::Deref;
 
+use facts::shell;
 use serde::{Serialize, Serializer};
 
 pub(crate) use crate::kind::ReasonKind;
@@ -67,8 +68,8 @@ impl Rule {
         };
         let accept = match self.gate.counts_as() {
             Some(kind) if self.acceptable => format!(
-                "- To accept it: `quorate accept {} SUBJECT`.\n",
-                kind.name()
+                "- To accept it: `{}`.\n",
+                shell!("quorate accept {} SUBJECT", kind.name())
             ),
             _ => String::new(),
         };

@@ -1,11 +1,11 @@
 //! Formats simulated failures as URL values, display names and command-line options.
 
 use facts::name::enumerated;
+use facts::shell;
 use proto::v1::failure::Part;
 use proto::v1::{Absent, Failure, NodeInterface, SwitchLink};
 
 use crate::cabling::Cabling;
-use crate::text::quoted;
 
 const QDEVICE: &str = "device:qdevice";
 const UNKNOWN_SWITCHES: &str = "switches:unknown";
@@ -102,17 +102,17 @@ pub(crate) fn command(failures: &[Failure], cabling: &Cabling) -> String {
             None => options.push((name, Vec::from_iter(value))),
         }
     }
-    let mut words = vec!["quorate what-if".to_owned()];
+    let mut command = shell!("quorate what-if");
     for (name, values) in options {
-        words.push(name.to_owned());
+        command = command.words(name);
         if !values.is_empty() {
-            words.push(quoted(&values.join(",")));
+            command = command.arg(values.join(","));
         }
     }
     if failures.iter().any(|failure| failure.is_mute) {
-        words.push("--mute".to_owned());
+        command = command.words("--mute");
     }
-    words.join(" ")
+    command.to_string()
 }
 
 /// The option of `quorate what-if` for this part, with its value if it takes one.

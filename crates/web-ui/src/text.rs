@@ -69,12 +69,3 @@ pub(crate) fn cut(name: &str, max_chars: usize) -> String {
     let last = name.chars().skip(count - last);
     first.chain(['…']).chain(last).collect()
 }
-
-/// Quotes a value for a shell, if needed.
-pub(crate) fn quoted(value: &str) -> String {
-    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-._:/,@".contains(letter);
-    match value.chars().all(is_plain) {
-        true => value.to_owned(),
-        false => format!("'{}'", value.replace('\'', r"'\''")),
-    }
-}

@@ -2,6 +2,8 @@
 //! history.
 
 use askama::Template;
+use facts::shell;
+use facts::shell_command::ShellCommand;
 use proto::v1::failure::Part;
 use proto::v1::{
     Answer, BondStatus, ClusterStatus, Failure, HistoryEntry, Incident, NodeStatus, Subject,
@@ -152,14 +154,11 @@ impl ThingPage<'_> {
             .maintenance_of(&self.take_down.target.form_target())
     }
 
-    fn command(&self) -> String {
+    fn command(&self) -> ShellCommand {
         match &self.take_down.target {
-            TakeDownTarget::Node(name) => format!("quorate check {name}"),
+            TakeDownTarget::Node(name) => shell!("quorate check {}", name),
             TakeDownTarget::Switch { id, .. } => {
-                format!(
-                    "quorate check --switch {}",
-                    text::quoted(self.cabling.argument(id))
-                )
+                shell!("quorate check --switch {}", self.cabling.argument(id))
             }
         }
     }

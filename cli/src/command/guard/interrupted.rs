@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 use std::thread;
 
+use facts::shell;
 use facts::text::error_chain;
 use proto::v1;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -136,8 +137,10 @@ fn leave(client: &Client, cluster: String, is_json: bool, stage: GuardStage, nam
             ),
         };
         outcome.sentence = format!(
-            "interrupted by {name} while {doing}: the maintenance stays open and blocks other maintenance{not_noted}. \
-             `quorate maintenance list` shows why {node} is not ready; `quorate maintenance end {node}` ends it"
+            "interrupted by {name} while {doing}: the maintenance stays open and blocks other \
+             maintenance{not_noted}. `quorate maintenance list` shows why {node} is not ready; `{}` \
+             ends it",
+            shell!("quorate maintenance end {}", node)
         );
         outcome.lease = lease;
         outcome.is_lease_held = Some(true);

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use anstyle::Style;
 use facts::identity::short_name;
 use facts::name_list::group_by_words;
+use facts::shell;
 use proto::v1;
 
 use crate::command::severity;
@@ -57,20 +58,20 @@ fn render_cluster(status: &v1::ClusterStatus, all: bool, width: Option<usize>, t
             text.push_str(&terminal::wrap(&format!("    {line}"), INDENT, width));
         };
         add_line(&format!(
-            "{}; background: `quorate explain {}`",
+            "{}; background: `{}`",
             since(one),
-            terminal::foreign(&one.rule)
+            shell!("quorate explain {}", one.rule)
         ));
         notes(one).iter().for_each(|line| add_line(line));
         match effects(status, one).count() {
             0 => {}
             1 => add_line(&format!(
-                "it causes 1 more incident: see quorate incidents {}",
-                one.number
+                "it causes 1 more incident: see {}",
+                shell!("quorate incidents {}", one.number)
             )),
             many => add_line(&format!(
-                "it causes {many} more incidents: see quorate incidents {}",
-                one.number
+                "it causes {many} more incidents: see {}",
+                shell!("quorate incidents {}", one.number)
             )),
         }
         evidence(one).for_each(|line| add_line(&format!("seen on {line}")));
@@ -107,9 +108,9 @@ pub(super) fn render_incident(
         add_line(&format!("caused by {cause}"));
     }
     add_line(&format!(
-        "found by the rule {}: `quorate explain {}` says what it means",
+        "found by the rule {}: `{}` says what it means",
         terminal::foreign(&one.rule),
-        terminal::foreign(&one.rule)
+        shell!("quorate explain {}", one.rule)
     ));
     waiting(status, width, &mut text);
     section("Evidence", evidence(one), width, &mut text);

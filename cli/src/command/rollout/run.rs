@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use facts::name::NodeName;
 use facts::name_list::listed;
+use facts::shell;
 use facts::text::error_chain;
 use proto::v1::{self, GuestFate, RolloutNodeState as State};
 
@@ -77,7 +78,8 @@ fn node_command(text: &str) -> Result<String, String> {
     match text.contains(PLACEHOLDER) {
         true => Ok(text.to_owned()),
         false => Err(format!(
-            "it runs on this machine, so it must name the node: `ssh {PLACEHOLDER} ...`"
+            "it runs on this machine, so it must name the node: `{}`",
+            shell!("ssh {} ...", PLACEHOLDER)
         )),
     }
 }
@@ -382,7 +384,10 @@ impl<'a> Runner<'a> {
             };
             let sentence = format!("{name} is not done: {}", node.detail);
             if begun.elapsed() > limit {
-                let skip = format!("`quorate rollout skip {name} --reason TEXT` leaves it out");
+                let skip = format!(
+                    "`{}` leaves it out",
+                    shell!("quorate rollout skip {} --reason TEXT", name)
+                );
                 return Err(Stop::new(NOT_BACK, format!("{sentence}; {skip}")));
             }
             if sentence != printed {

@@ -6,6 +6,7 @@ use std::fmt;
 use facts::name::NodeName;
 use facts::reading::Reading;
 use facts::report::{Fact, Family};
+use facts::shell;
 use model::fleet::Hearing;
 
 use crate::identity::nodelist::{MAX_NODES, Nodelist};
@@ -58,8 +59,9 @@ impl fmt::Display for TooFew {
         match missing.first() {
             Some(one) => write!(
                 f,
-                ". If {one} has left, run `quorate-collector node revoke {one}`; if not, check \
-                 /etc/pve/corosync.conf and the agent there"
+                ". If {one} has left, run `{}`; if not, check \
+                 /etc/pve/corosync.conf and the agent there",
+                shell!("quorate-collector node revoke {}", one)
             ),
             None => write!(f, ". Check the agents of the other nodes"),
         }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::http::StatusCode;
 use axum::response::Response;
 use facts::identity::{BadIdentity, Identity, IdentityName, Role};
+use facts::shell;
 use facts::text::error_chain;
 use jiff::Timestamp;
 
@@ -28,9 +29,9 @@ pub(super) enum NoAccount {
     #[error("{0}. Ask an administrator to choose another claim for `oidc.user`.")]
     BadName(#[from] BadIdentity),
     #[error(
-        "Quorate has no user {0}. Ask an administrator to run `quorate-collector operator add {word} --role viewer`, \
+        "Quorate has no user {0}. Ask an administrator to run `{command}`, \
          or the same with the role operator.",
-        word = .0.shell_word()
+        command = shell!("quorate-collector operator add").exact_arg(.0.as_str()).words("--role viewer")
     )]
     Unknown(IdentityName),
     #[error(transparent)]

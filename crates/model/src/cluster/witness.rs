@@ -20,6 +20,7 @@ use facts::corosync_conf::CorosyncConf;
 use facts::ha::{Armed, Ha};
 use facts::name::NodeName;
 use facts::report::{Fact, Facts as _, Family};
+use facts::shell;
 
 /// The number of witnesses that good news needs.
 pub const NEEDED: usize = 2;
@@ -349,8 +350,9 @@ impl<'a> Dispute<'a> {
     pub(crate) fn remedy(&self) -> String {
         match self.dissenter() {
             Some(node) => format!(
-                "If this lasts, check the agent and the clock of {node}. If it is broken or its key was stolen, run \
-                 `quorate-collector node revoke {node}`."
+                "If this lasts, check the agent and the clock of {node}. If it is broken or its key \
+                 was stolen, run `{}`.",
+                shell!("quorate-collector node revoke {}", node)
             ),
             None => "If this lasts, compare `quorate-agent snapshot` on these nodes with their real state. If one is broken \
                      or its key was stolen, run `quorate-collector node revoke NAME`."

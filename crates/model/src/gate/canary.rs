@@ -18,6 +18,8 @@ use facts::kernel::version_numbers;
 use facts::name::IfaceName;
 use facts::name_list::listed;
 use facts::report::Facts as _;
+use facts::shell;
+use facts::shell_command::ShellCommand;
 
 /// The maximum number of packages that a remedy names. The next verdict names the rest.
 const MAX_NAMED: usize = 20;
@@ -179,18 +181,24 @@ fn reason(
         });
         let names = |all: &[(&String, &String)]| {
             let names = all.iter().take(MAX_NAMED).map(|(name, _)| name.as_str());
-            (!all.is_empty()).then(|| Vec::from_iter(names).join(" "))
+            (!all.is_empty()).then(|| ShellCommand::default().args(names))
         };
-        let hold = |names| format!("Hold back the update with `apt-mark hold {names}`.");
+        let hold = |names| {
+            let command = shell!("apt-mark hold").append(&names);
+            format!("Hold back the update with `{command}`.")
+        };
         let downgrade = |names| format!("Downgrade and hold what is already installed: `{names}`.");
         steps.extend(names(&waiting).map(hold));
         steps.extend(names(&installed).map(downgrade));
     }
     let kind = ReasonKind::CanaryFailed;
     steps.push(format!(
-        "If the cause is fixed in another way: `quorate accept {} {} --until 30d --reason TEXT`.",
-        kind.name(),
-        regression.node
+        "If the cause is fixed in another way: `{}`.",
+        shell!(
+            "quorate accept {} {} --until 30d --reason TEXT",
+            kind.name(),
+            regression.node
+        )
     ));
     let text = Text::new(regression.headline(damage), detail);
     Reason::blocker(kind, Thing::Node(regression.node.clone()), text).remedy_in_steps(steps)

@@ -8,6 +8,7 @@ use crate::purpose::Purpose;
 use crate::text::Text;
 use crate::topology::{ServicePlace, SharedService, claims, place};
 use facts::name::NodeName;
+use facts::shell;
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     reasons.extend(collector(case));
@@ -55,9 +56,9 @@ fn collector(case: &Case<'_>) -> Option<Reason> {
             );
             let subject = Thing::Node(name.clone());
             Some(Reason::blocker(ReasonKind::CollectorHere, subject, text).remedy(format!(
-                "Move the collector or its guest off {name}, ideally to a machine outside the cluster. If it has to stay, \
-                 do without alerts and verdicts while {name} is down: \
-                 `quorate accept collector-here {name} --until 365d --reason TEXT`."
+                "Move the collector or its guest off {name}, ideally to a machine outside the cluster. \
+                 If it has to stay, do without alerts and verdicts while {name} is down: `{}`.",
+                shell!("quorate accept collector-here {} --until 365d --reason TEXT", name)
             )))
         }
         (Some(name), None) => {

@@ -15,6 +15,7 @@ use crate::text::Text;
 use facts::guests::Guest;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 /// The maximum number of guests that a headline names.
 const MAX_IN_HEADLINE: usize = 3;
@@ -253,10 +254,16 @@ fn problem(case: &Case<'_>, outcome: &GuestOutcome, obstacle: &Obstacle) -> Reas
     if matches!(obstacle.cause, Cause::MissingFile { .. }) {
         return reason.remedy(remedy(id, obstacle));
     }
-    let stop = format!("Or stop the guest meanwhile: `ha-manager set {id} --state stopped`.");
+    let stop = format!(
+        "Or stop the guest meanwhile: `{}`.",
+        shell!("ha-manager set {} --state stopped", id)
+    );
     reason
         .remedy_in_steps([remedy(id, obstacle), stop])
-        .undo(format!("`ha-manager set {id} --state started`"))
+        .undo(format!(
+            "`{}`",
+            shell!("ha-manager set {} --state started", id)
+        ))
 }
 
 fn remedy(id: &str, Obstacle { node, cause, .. }: &Obstacle) -> String {
@@ -280,7 +287,8 @@ fn remedy(id: &str, Obstacle { node, cause, .. }: &Obstacle) -> String {
             format!("Change the guest's processor, or {elsewhere}.")
         }
         Cause::Memory { .. } => format!(
-            "Free memory on {node}, or migrate the guest first: `ha-manager migrate {id} NODE`."
+            "Free memory on {node}, or migrate the guest first: `{}`.",
+            shell!("ha-manager migrate {} NODE", id)
         ),
         Cause::NoNodeOnline => "`ha-manager status` shows the state of the other nodes.".to_owned(),
         Cause::Pinned | Cause::KeptApart(_) => {

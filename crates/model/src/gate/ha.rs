@@ -16,6 +16,7 @@ use crate::text::Text;
 use facts::ha::{Armed, Ha, HaNodeState, HaService, LrmState, ServiceState};
 use facts::name::NodeName;
 use facts::report::Family;
+use facts::shell;
 
 /// Proof that HA's handling of every service on the targets is known, and that nothing holds up
 /// their shutdown.
@@ -191,12 +192,16 @@ fn in_maintenance<'a>(
     let others =
         all.filter(|(node, state)| **state == HaNodeState::Maintenance && !case.is_target(node));
     others.map(move |(node, _)| {
-        let text = Text::new(format!("{node} is in HA maintenance"), "somebody could take it down at any moment");
+        let text = Text::new(
+            format!("{node} is in HA maintenance"),
+            "somebody could take it down at any moment",
+        );
         let seen = case.evidence(report.witness, Family::Ha, format!("{node}: maintenance"));
         Reason::warning(ReasonKind::NodeGoing, Thing::Node(node.clone()), text)
             .seen(seen)
             .remedy(format!(
-                "Ask who works on {node}. `ha-manager crm-command node-maintenance disable {node}` ends it."
+                "Ask who works on {node}. `{}` ends it.",
+                shell!("ha-manager crm-command node-maintenance disable {}", node)
             ))
     })
 }
@@ -286,18 +291,16 @@ fn watchdog(
         "if the change cuts it off for a minute, it resets itself",
     );
     Some(
-        Reason::warning(
-            ReasonKind::WatchdogArmed,
-            Thing::Node(name.clone()),
-            text,
-        )
-        .seen(case.evidence(witness, Family::Ha, "lrm_status"))
-        .remedy(format!(
-            "`ha-manager crm-command node-maintenance enable {name}` moves its services away first."
-        ))
-        .undo(format!(
-            "`ha-manager crm-command node-maintenance disable {name}`"
-        )),
+        Reason::warning(ReasonKind::WatchdogArmed, Thing::Node(name.clone()), text)
+            .seen(case.evidence(witness, Family::Ha, "lrm_status"))
+            .remedy(format!(
+                "`{}` moves its services away first.",
+                shell!("ha-manager crm-command node-maintenance enable {}", name)
+            ))
+            .undo(format!(
+                "`{}`",
+                shell!("ha-manager crm-command node-maintenance disable {}", name)
+            )),
     )
 }
 

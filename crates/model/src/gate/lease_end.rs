@@ -112,8 +112,8 @@ fn not_its_owner(lease: &Lease, by: &str) -> Option<Reason> {
     let sentence =
         Text::from("it belongs to somebody else, who could still be working").by([lease.owner()]);
     let remedy = format!(
-        "Ask its owner. An operator can end it by force: `quorate maintenance break {} --reason TEXT`.",
-        lease.word()
+        "Ask its owner. An operator can end it by force: `{}`.",
+        lease.break_command()
     );
     Some(Reason::blocker(ReasonKind::LeaseHeld, lease.subject(), sentence).remedy(remedy))
 }
@@ -162,8 +162,8 @@ fn against(
         }
         Reboot::AsPlanned => {
             let remedy = format!(
-                "Reboot first. Or end it without a reboot: `quorate maintenance end {} --not-rebooted`.",
-                lease.word()
+                "Reboot first. Or end it without a reboot: `{}`.",
+                lease.end_command().words("--not-rebooted")
             );
             if lease.state == LeaseState::Granted
                 && let Some(first) = reasons.first_mut()

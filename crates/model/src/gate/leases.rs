@@ -50,9 +50,10 @@ fn held(lease: &Lease) -> Reason {
         "",
     );
     Reason::blocker(ReasonKind::LeaseHeld, lease.subject(), text).remedy(format!(
-        "Wait until it ends; `quorate maintenance list` shows the progress. If nobody works on it any more, end it by force: \
-         `quorate maintenance break {} --reason TEXT`.",
-        lease.word()))
+        "Wait until it ends; `quorate maintenance list` shows the progress. If nobody works on it any \
+         more, end it by force: `{}`.",
+        lease.break_command()
+    ))
 }
 
 fn withdrawn(lease: &Lease) -> Reason {
@@ -61,7 +62,7 @@ fn withdrawn(lease: &Lease) -> Reason {
         &lease.withdrawn_because,
     );
     Reason::blocker(ReasonKind::LeaseWithdrawn, lease.subject(), text).remedy(format!(
-        "Run `quorate maintenance end {}`, fix the problem, and begin again.",
-        lease.word()
+        "Run `{}`, fix the problem, and begin again.",
+        lease.end_command()
     ))
 }

@@ -9,6 +9,7 @@ use crate::text::Text;
 use facts::guests::{Guest, GuestLock};
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
+use facts::shell;
 use facts::tasks::RunningTask;
 
 /// Proof that the tasks and guests of every target are known, and that no task or lock is in the
@@ -88,7 +89,9 @@ fn held(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
             Reason::blocker(ReasonKind::GuestHeld, Thing::Guest(id), text)
                 .seen(case.evidence(node, Family::Guests, format!("lock: {lock}")))
                 .remedy(format!(
-                    "Wait until it is done. If nothing runs any more, `qm unlock {id}` (`pct unlock {id}`) unlocks it."
+                    "Wait until it is done. If nothing runs any more, `{}` (`{}`) unlocks it.",
+                    shell!("qm unlock {}", id),
+                    shell!("pct unlock {}", id)
                 )),
         );
     }

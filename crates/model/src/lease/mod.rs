@@ -26,6 +26,8 @@ use canary::{MAX_REGRESSIONS, Regression};
 use facts::identity::short_name;
 use facts::name::{NodeName, enumerated};
 use facts::power::ShutdownKind;
+use facts::shell;
+use facts::shell_command::ShellCommand;
 use rollout::{Rollout, RolloutStep};
 
 pub use crate::answer::OverriddenVerdict;
@@ -346,21 +348,29 @@ impl Lease {
         }
     }
 
-    /// The argument for `quorate maintenance end`: `pve-02`, `--switch sw-b`.
-    pub fn word(&self) -> String {
-        match (&self.grant.switch, self.grant.nodes.first()) {
-            (Some(switch), _) => format!("--switch {}", switch.name),
-            (None, Some(node)) => node.to_string(),
-            (None, None) => String::new(),
+    pub fn end_command(&self) -> ShellCommand {
+        self.with_target(shell!("quorate maintenance end"))
+    }
+
+    pub fn break_command(&self) -> ShellCommand {
+        self.with_target(shell!("quorate maintenance break"))
+            .words("--reason TEXT")
+    }
+
+    /// Appends `pve-02` or `--switch sw-b`.
+    fn with_target(&self, command: ShellCommand) -> ShellCommand {
+        match &self.grant.switch {
+            Some(switch) => command.words("--switch").arg(&switch.name),
+            None => command.args(self.grant.nodes.first()),
         }
     }
 
     /// The advice for a lease whose node was revoked.
     pub fn break_advice(&self) -> String {
         format!(
-            "If nobody works on {}, run `quorate maintenance break {} --reason TEXT`.",
+            "If nobody works on {}, run `{}`.",
             self.names(),
-            self.word()
+            self.break_command()
         )
     }
 

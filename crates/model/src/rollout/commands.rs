@@ -14,6 +14,8 @@ use facts::ceph::DaemonKind;
 use facts::name::NodeName;
 use facts::name_list::listed;
 use facts::report::Facts as _;
+use facts::shell;
+use facts::shell_command::ShellCommand;
 
 /// A running guest of a node that is about to be updated.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,18 +76,18 @@ pub struct Command {
     pub purpose: String,
     /// The node on which it runs. `None` for the operator's own machine.
     pub node: Option<NodeName>,
-    pub command: String,
+    pub command: ShellCommand,
     /// The command that reverts it, on the same machine. Can be empty.
-    pub undo: String,
+    pub undo: ShellCommand,
 }
 
 impl Command {
-    fn new(purpose: &str, command: impl Into<String>, undo: impl Into<String>) -> Self {
+    fn new(purpose: &str, command: ShellCommand, undo: ShellCommand) -> Self {
         Self {
             purpose: purpose.to_owned(),
             node: None,
-            command: command.into(),
-            undo: undo.into(),
+            command,
+            undo,
         }
     }
 
@@ -104,10 +106,10 @@ pub fn commands(scene: &Scene<'_>, progress: &Progress<'_>) -> Vec<Command> {
     let name = &next.name;
     let mut all = Vec::new();
     if progress.rollout.is_none() {
-        let undo = "quorate rollout cancel --reason TEXT";
+        let undo = shell!("quorate rollout cancel --reason TEXT");
         all.push(Command::new(
             "Track the progress",
-            "quorate rollout start",
+            shell!("quorate rollout start"),
             undo,
         ));
     }
@@ -115,14 +117,17 @@ pub fn commands(scene: &Scene<'_>, progress: &Progress<'_>) -> Vec<Command> {
         all.extend(accept_collector(scene, next));
         all.push(Command::new(
             "Reserve the node",
-            format!("quorate maintenance begin {name} --action upgrade --reason updates"),
-            format!("quorate maintenance end {name} --not-rebooted"),
+            shell!(
+                "quorate maintenance begin {} --action upgrade --reason updates",
+                name
+            ),
+            shell!("quorate maintenance end {} --not-rebooted", name),
         ));
     }
     // These stay in the list after the guests have left, so that their ends are not forgotten.
     let mut settings = Vec::new();
     if node.ha().is_some_and(|ha| ha.has_services()) {
-        let ha = |verb: &str| format!("ha-manager crm-command node-maintenance {verb} {name}");
+        let ha = |verb: &str| shell!("ha-manager crm-command node-maintenance {} {}", verb, name);
         let command = Command::new("Move the HA guests away", ha("enable"), ha("disable"));
         settings.push((command.on(name), "Let the HA guests return"));
     }
@@ -131,7 +136,7 @@ pub fn commands(scene: &Scene<'_>, progress: &Progress<'_>) -> Vec<Command> {
         .into_iter()
         .flat_map(|it| it.daemons.iter().flatten());
     if daemons.any(|it| it.kind == DaemonKind::Osd && it.is_on(name)) {
-        let (set, unset) = ("ceph osd set noout", "ceph osd unset noout");
+        let (set, unset) = (shell!("ceph osd set noout"), shell!("ceph osd unset noout"));
         let command = Command::new("Keep Ceph from moving data", set, unset);
         settings.push((
             command.on(name),
@@ -150,12 +155,12 @@ pub fn commands(scene: &Scene<'_>, progress: &Progress<'_>) -> Vec<Command> {
 fn accept_collector(scene: &Scene<'_>, next: &NodeProgress) -> Option<Command> {
     let (kind, name) = (ReasonKind::CollectorHere, &next.name);
     let is_accepted = scene.is_accepted(kind, Thing::Node(name.clone()));
-    let accept = format!("quorate accept {} {name}", kind.name());
+    let accept = shell!("quorate accept {} {}", kind.name(), name);
     (next.hosts_collector && !is_accepted).then(|| {
         Command::new(
             "Unless you move the collector, do without alerts during the reboot",
-            format!("{accept} --until 1d --reason updates"),
-            format!("{accept} --revoke"),
+            accept.clone().words("--until 1d --reason updates"),
+            accept.words("--revoke"),
         )
     })
 }
@@ -167,18 +172,24 @@ fn migration(guest: &PlannedGuest) -> Option<Command> {
         .first()
         .filter(|_| !guest.has_ha && obstacle.is_none())?;
     let GuestOutcome { id, node: from, .. } = &guest.outcome;
-    let (purpose, program, options) = match id.split_once(':')? {
-        ("ct", number) => ("Restart", format!("pct migrate {number}"), "--restart"),
-        (_, number) => (
+    let (kind, number) = id.split_once(':')?;
+    // The undo passes through two shells, so one level of quotes would not be enough.
+    let number: u32 = number.parse().ok()?;
+    let (purpose, program, options) = match kind {
+        "ct" => ("Restart", shell!("pct migrate {}", number), "--restart"),
+        _ => (
             "Move",
-            format!("qm migrate {number}"),
+            shell!("qm migrate {}", number),
             "--online --with-local-disks",
         ),
     };
     let command = Command::new(
         &format!("{purpose} {id}, so that it runs on {to}"),
-        format!("{program} {to} {options}"),
-        format!("ssh {to} {program} {from} {options}"),
+        program.clone().arg(to).words(options),
+        shell!("ssh {}", to)
+            .append(&program)
+            .arg(from)
+            .words(options),
     );
     Some(command.on(from))
 }
@@ -187,18 +198,17 @@ fn upgrade(next: &NodeProgress, node: &FreshNode<'_>) -> Vec<Command> {
     let name = &next.name;
     let mut all = Vec::new();
     if next.work.updates != Some(0) {
-        let command = Command::new("Install the updates", "apt update && apt dist-upgrade", "");
+        let command = Command::new(
+            "Install the updates",
+            shell!("apt update && apt dist-upgrade"),
+            ShellCommand::default(),
+        );
         all.push(command.on(name));
     }
-    // The version comes from the node, and must not add to a command that root copies.
-    let is_plain = |it: &&String| {
-        it.chars()
-            .all(|it| it.is_ascii_alphanumeric() || ".-+".contains(it))
-    };
-    let running = kernels(node).map(|it| &it.running).filter(is_plain);
-    let undo = running.map(|it| format!("proxmox-boot-tool kernel pin {it} && reboot"));
-    let check = format!("quorate check {name} --action upgrade");
-    all.push(Command::new("Check again", check, ""));
-    all.push(Command::new("Reboot", "reboot", undo.unwrap_or_default()).on(name));
+    let undo = kernels(node)
+        .map(|kernels| shell!("proxmox-boot-tool kernel pin {} && reboot", kernels.running));
+    let check = shell!("quorate check {} --action upgrade", name);
+    all.push(Command::new("Check again", check, ShellCommand::default()));
+    all.push(Command::new("Reboot", shell!("reboot"), undo.unwrap_or_default()).on(name));
     all
 }

@@ -800,7 +800,7 @@ fn guest_without_ha_moves_to_an_updated_node_if_it_can() {
     site.wait(30);
     let listed = |site: &Site| {
         let all = commands(&site.fixture.scene(), &site.progress());
-        Vec::from_iter(all.into_iter().map(|it| it.command)).join("\n")
+        Vec::from_iter(all.into_iter().map(|step| step.command.to_string())).join("\n")
     };
     expect![[r#"
         quorate maintenance begin pve-01 --action upgrade --reason updates
@@ -833,5 +833,5 @@ fn commands_for_the_collectors_node_begin_with_its_acceptance() {
     site.ask(RolloutChange::Start, &["pve-01"]);
     let all = commands(&site.fixture.scene(), &site.progress());
     expect!["quorate accept collector-here pve-01 --until 1d --reason updates"]
-        .assert_eq(&all[0].command);
+        .assert_eq(&all[0].command.to_string());
 }

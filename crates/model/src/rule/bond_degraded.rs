@@ -8,6 +8,7 @@ use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, BondPort, MiiStatus};
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "bond-degraded",
@@ -68,9 +69,9 @@ fn degraded(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     )
     .is_loss_of(lost)
     .remedy(format!(
-        "Check the cable and the switch port of {} on {name}; `ethtool {}` says whether there is a link.",
+        "Check the cable and the switch port of {} on {name}; `{}` says whether there is a link.",
         names.join(", "),
-        names.first().unwrap_or(&""),
+        shell!("ethtool {}", names.first().unwrap_or(&""))
     ));
     let words = |found: Finding, port: &&BondPort| {
         let status = port

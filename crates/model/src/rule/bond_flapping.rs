@@ -7,6 +7,7 @@ use crate::rule_spec::*;
 use crate::text::Text;
 use facts::link::Link;
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "bond-flapping",
@@ -60,9 +61,10 @@ fn flaps(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -> Optio
         .takes(ports)
         .seen_in(name, Family::Links, format!("{}: carrier changed {times}", bond.name))
         .remedy(format!(
-            "All ports of {} fail together: check the switch that they share, and at its log at these times. \
-             `journalctl -k | grep {}` on {name} has them.",
-            bond.name, bond.name
+            "All ports of {} fail together: check the switch that they share, and at its log at these \
+             times. `{}` on {name} has them.",
+            bond.name,
+            shell!("journalctl -k | grep {}", bond.name)
         ));
     Some(found)
 }

@@ -10,6 +10,7 @@ use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, MiiStatus};
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "bond-no-active-port",
@@ -75,8 +76,9 @@ fn dead(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         .is_loss_of(symptoms)
         .takes(stack::taken_with(node, &bond.name))
         .remedy(format!(
-            "Check the cables and switch ports of {}: `ip -s link show master {}` on {name} says which ports have carrier.",
-            bond.name, bond.name
+            "Check the cables and switch ports of {}: `{}` on {name} says which ports have carrier.",
+            bond.name,
+            shell!("ip -s link show master {}", bond.name)
         ));
     let words = |found: Finding, port: &facts::bond::BondPort| {
         found.seen_in(

@@ -9,6 +9,7 @@ use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, BondPort};
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "bond-no-lacp-partner",
@@ -104,10 +105,10 @@ fn bond_alone(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Finding {
     .is_loss_of(ports.clone())
     .takes(ports)
     .remedy(format!(
-        "On the switch, put the ports of {} into one LACP group; a static group does not answer. `cat \
-         /proc/net/bonding/{}` shows the partner as soon as the switch answers.",
+        "On the switch, put the ports of {} into one LACP group; a static group does not answer. `{}` \
+         shows the partner as soon as the switch answers.",
         lacp::names(up),
-        bond.name
+        shell!("cat /proc/net/bonding/{}", bond.name)
     ))
     .undo("Take the switch ports out of the group again.");
     found.seen_in(

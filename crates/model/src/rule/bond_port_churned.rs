@@ -11,6 +11,7 @@ use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, BondPort, Churn, is_passing};
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "bond-port-churned",
@@ -55,13 +56,21 @@ fn churned(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
         ),
         format!("it is churned, and {whose} port state is {state} (63 or 61 is good)"),
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), port.clone()), text)
-        .seen_in(name, Family::Bonds, format!("{port}: churned, {whose} port state {state}"))
-        .remedy(format!(
-            "Check the switch port of {port} and its group: another key, a group that is full, or a port that is \
-             suspended there. `cat /proc/net/bonding/{}` shows what both sides say.",
-            bond.name
-        ));
+    let found = Finding::new(
+        Severity::Warning,
+        Thing::Iface(name.clone(), port.clone()),
+        text,
+    )
+    .seen_in(
+        name,
+        Family::Bonds,
+        format!("{port}: churned, {whose} port state {state}"),
+    )
+    .remedy(format!(
+        "Check the switch port of {port} and its group: another key, a group that is full, or a \
+             port that is suspended there. `{}` shows what both sides say.",
+        shell!("cat /proc/net/bonding/{}", bond.name)
+    ));
     Some(found)
 }
 

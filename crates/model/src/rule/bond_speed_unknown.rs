@@ -8,6 +8,7 @@ use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, BondPort};
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "bond-speed-unknown",
@@ -85,11 +86,16 @@ fn unknown(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
         .seen_in(name, Family::Bonds, format!("{port}: Speed: Unknown"))
         .seen_in(name, Family::Links, format!("{port}: no speed"))
         .remedy(format!(
-            "Run `ethtool {port}` on {name}. Replace the cable or the transceiver; if it stays, take the port out and \
-             put it in again while the other ports of {} are up: `ip link set {port} down`, then `up`.",
-            bond.name
+            "Run `{}` on {name}. Replace the cable or the transceiver; if it stays, take the port out \
+             and put it in again while the other ports of {} are up: `{}`, then `up`.",
+            shell!("ethtool {}", port),
+            bond.name,
+            shell!("ip link set {} down", port)
         ))
-        .undo(format!("`ip link set {port} up` on {name}."));
+        .undo(format!(
+            "`{}` on {name}.",
+            shell!("ip link set {} up", port)
+        ));
     Some(found)
 }
 

@@ -12,6 +12,7 @@ use crate::rule_spec::*;
 use crate::text::Text;
 use facts::corosync_conf::CorosyncConf;
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-expected-lowered",
@@ -54,16 +55,18 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
              both be quorate"
         ),
     );
-    let found = Finding::new(Severity::Critical, Thing::Cluster, text).affects(scene.cluster.nodes.keys())
+    let found = Finding::new(Severity::Critical, Thing::Cluster, text)
+        .affects(scene.cluster.nodes.keys())
         .seen_in(
             node,
             Family::Corosync,
             format!("Expected votes: {expected}"),
         )
         .remedy(format!(
-            "Run `pvecm expected {listed}` on a node once the others are back. Earlier, it can cost quorum."
+            "Run `{}` on a node once the others are back. Earlier, it can cost quorum.",
+            shell!("pvecm expected {}", listed)
         ))
-        .undo(format!("`pvecm expected {expected}`"))
+        .undo(format!("`{}`", shell!("pvecm expected {}", expected)))
         .settles_in(match forced_quorum(lowered, conf) {
             Some(_) => SETTLES_MS,
             None => RELOADS_WITHIN_MS,

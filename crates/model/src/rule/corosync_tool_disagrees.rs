@@ -10,6 +10,7 @@ use crate::rule_spec::*;
 use crate::text::Text;
 use facts::corosync::Corosync;
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-tool-disagrees",
@@ -50,8 +51,10 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         .seen_in(name, Family::Quorumtool, tool)
         .seen_in(name, Family::Corosync, libraries)
         .remedy(format!(
-            "Compare `pvecm status` on {name} with another node's. If it is {name} that differs, restart its agent \
-             (`systemctl restart quorate-agent`). If that changes nothing, reboot it once `quorate check {name}` says GO."
+            "Compare `pvecm status` on {name} with another node's. If it is {name} that differs, \
+             restart its agent (`systemctl restart quorate-agent`). If that changes nothing, reboot it \
+             once `{}` says GO.",
+            shell!("quorate check {}", name)
         ));
     vec![found]
 }

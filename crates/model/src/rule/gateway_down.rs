@@ -13,6 +13,7 @@ use crate::text::Text;
 use crate::topology::Need;
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "gateway-down",
@@ -80,7 +81,9 @@ fn finding(scene: &Scene<'_>, gateway: IpAddr, nodes: &[Witness<'_>]) -> Finding
         ),
     };
     let remedy = format!(
-        "Check the router, then the VLAN and the switch ports of {names}. `ip neigh show {gateway}` shows whether it answers."
+        "Check the router, then the VLAN and the switch ports of {names}. `{}` shows whether it \
+         answers.",
+        shell!("ip neigh show {}", gateway)
     );
     let found = found
         .is_loss_of(

@@ -8,6 +8,7 @@ use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::Family;
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ha-maintenance-lasting",
@@ -55,14 +56,33 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
                 .remedy("When the work is done, run `ha-manager crm-command arm-ha`.")
                 .undo("`ha-manager crm-command disarm-ha freeze`")
         });
-    let in_maintenance = past.maintenance_since_ms.iter().filter_map(|(name, since_ms)| {
-        let text = Text::new(format!("{name} has been in HA maintenance for {} min", lasts(since_ms)?), "it takes no HA services");
-        let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), text)
-            .seen_in(reader, Family::Ha, format!("manager_status: {name} maintenance"))
-            .remedy(format!("When the work is done, run `ha-manager crm-command node-maintenance disable {name}`. A reboot does not end it."))
-            .undo(format!("`ha-manager crm-command node-maintenance enable {name}`"));
-        Some(found)
-    });
+    let in_maintenance = past
+        .maintenance_since_ms
+        .iter()
+        .filter_map(|(name, since_ms)| {
+            let text = Text::new(
+                format!(
+                    "{name} has been in HA maintenance for {} min",
+                    lasts(since_ms)?
+                ),
+                "it takes no HA services",
+            );
+            let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), text)
+                .seen_in(
+                    reader,
+                    Family::Ha,
+                    format!("manager_status: {name} maintenance"),
+                )
+                .remedy(format!(
+                    "When the work is done, run `{}`. A reboot does not end it.",
+                    shell!("ha-manager crm-command node-maintenance disable {}", name)
+                ))
+                .undo(format!(
+                    "`{}`",
+                    shell!("ha-manager crm-command node-maintenance enable {}", name)
+                ));
+            Some(found)
+        });
     disarmed.into_iter().chain(in_maintenance).collect()
 }
 

@@ -12,6 +12,7 @@ use crate::text::Text;
 use facts::ha::{HaService, ServiceState};
 use facts::name::NodeName;
 use facts::report::Family;
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ha-service-error",
@@ -59,10 +60,15 @@ fn finding(reader: &NodeName, id: &str, service: &HaService) -> Finding {
     Finding::new(Severity::Critical, Thing::Service(id.to_owned()), text).affects(&service.node)
         .seen_in(reader, Family::Ha, format!("manager_status: {id} error"))
         .remedy(format!(
-            "Find out why it did not start (`journalctl -u pve-ha-lrm`, the task log), fix that, then `ha-manager set \
-             {id} --state disabled` and `ha-manager set {id} --state started`."
+            "Find out why it did not start (`journalctl -u pve-ha-lrm`, the task log), fix that, then \
+             `{}` and `{}`.",
+            shell!("ha-manager set {} --state disabled", id),
+            shell!("ha-manager set {} --state started", id)
         ))
-        .undo(format!("`ha-manager set {id} --state disabled` leaves it stopped."))
+        .undo(format!(
+            "`{}` leaves it stopped.",
+            shell!("ha-manager set {} --state disabled", id)
+        ))
 }
 
 #[cfg(test)]

@@ -41,9 +41,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .takes(nodes)
         .settles_in(0)
         .remedy(format!(
-            "`quorate maintenance list` shows what is missing. If nobody works on it any more, end it by force: \
-             `quorate maintenance break {} --reason TEXT`.",
-            lease.word()
+            "`quorate maintenance list` shows what is missing. If nobody works on it any more, end it \
+             by force: `{}`.",
+            lease.break_command()
         ));
     vec![found]
 }

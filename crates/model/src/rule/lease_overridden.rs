@@ -31,13 +31,13 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         ),
         &verdict.sentence,
     );
-    let found = Finding::new(Severity::Warning, Thing::Cluster, text).affects(&lease.grant.nodes)
+    let found = Finding::new(Severity::Warning, Thing::Cluster, text)
+        .affects(&lease.grant.nodes)
         .is_loss_of([])
         .settles_in(0)
         .remedy(format!(
-            "Ask its owner if this is intended. If nothing was done yet, `quorate maintenance end {} --not-rebooted` ends it.",
-
-            lease.word()
+            "Ask its owner if this is intended. If nothing was done yet, `{}` ends it.",
+            lease.end_command().words("--not-rebooted")
         ));
     vec![found]
 }

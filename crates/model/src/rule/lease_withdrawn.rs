@@ -28,13 +28,13 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         format!("it is no longer safe to take {names} down"),
         &lease.withdrawn_because,
     );
-    let found = Finding::new(Severity::Warning, Thing::Cluster, text).affects(&lease.grant.nodes)
+    let found = Finding::new(Severity::Warning, Thing::Cluster, text)
+        .affects(&lease.grant.nodes)
         .is_loss_of([])
         .settles_in(0)
         .remedy(format!(
-            "Tell its owner now. Run `quorate maintenance end {}`, fix the problem, and begin again.",
-
-            lease.word()
+            "Tell its owner now. Run `{}`, fix the problem, and begin again.",
+            lease.end_command()
         ));
     vec![found]
 }

@@ -11,6 +11,7 @@ use crate::text::Text;
 use crate::topology::is_nic;
 use facts::link::Link;
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "link-errors",
@@ -60,13 +61,18 @@ fn bad(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<
         format!("{port} of {name} has errors"),
         format!("{summary} within 10 minutes"),
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), port.clone()), text)
-        .seen_in(name, Family::Links, format!("{port}: {summary}"))
-        .remedy(format!(
-            "Replace the cable or the transceiver of {port}, then the switch port; check the switch's counters of the \
-             other side too. `ip -s -s link show {port}` on {name} shows what is counted."
-        ))
-        .undo("Put the old cable or transceiver back.");
+    let found = Finding::new(
+        Severity::Warning,
+        Thing::Iface(name.clone(), port.clone()),
+        text,
+    )
+    .seen_in(name, Family::Links, format!("{port}: {summary}"))
+    .remedy(format!(
+        "Replace the cable or the transceiver of {port}, then the switch port; check the switch's \
+             counters of the other side too. `{}` on {name} shows what is counted.",
+        shell!("ip -s -s link show {}", port)
+    ))
+    .undo("Put the old cable or transceiver back.");
     Some(found)
 }
 

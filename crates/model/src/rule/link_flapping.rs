@@ -11,6 +11,7 @@ use crate::text::Text;
 use crate::topology::is_nic;
 use facts::link::Link;
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "link-flapping",
@@ -61,12 +62,20 @@ fn flaps(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Optio
     let thing = Thing::Iface(name.clone(), port.clone());
     let found = Finding::new(Severity::Warning, thing, text)
         .takes(stack::taken_with(node, port))
-        .seen_in(name, Family::Links, format!("{port}: carrier changed {times}"))
+        .seen_in(
+            name,
+            Family::Links,
+            format!("{port}: carrier changed {times}"),
+        )
         .remedy(format!(
-            "Replace the cable or the transceiver of {port}, then the switch port. Until then `ip link set {port} \
-             down` keeps a bond from using it; only if the bond has another port that is up."
+            "Replace the cable or the transceiver of {port}, then the switch port. Until then `{}` \
+             keeps a bond from using it; only if the bond has another port that is up.",
+            shell!("ip link set {} down", port)
         ))
-        .undo(format!("`ip link set {port} up` on {name}."));
+        .undo(format!(
+            "`{}` on {name}.",
+            shell!("ip link set {} up", port)
+        ));
     Some(found)
 }
 

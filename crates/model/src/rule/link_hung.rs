@@ -13,6 +13,7 @@ use crate::text::Text;
 use facts::journal::{JournalEvent, Meaning};
 use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "link-hung",
@@ -111,10 +112,16 @@ fn finding_for(
     let found = Finding::new(severity, Thing::Iface(name.clone(), iface.clone()), text)
         .seen_in(name, Family::Journal, last.message.clone())
         .remedy(format!(
-            "Only if the node is reachable without {iface}: `ip link set {iface} down`, then `up`. For e1000e, `ethtool \
-             -K {iface} tso off gso off` keeps it from coming back."
+            "Only if the node is reachable without {iface}: `{}`, then `up`. For e1000e, `{}` keeps it \
+             from coming back.",
+            shell!("ip link set {} down", iface),
+            shell!("ethtool -K {} tso off gso off", iface)
         ))
-        .undo(format!("`ethtool -K {iface} tso on gso on`; `ip link set {iface} up`."));
+        .undo(format!(
+            "`{}`; `{}`.",
+            shell!("ethtool -K {} tso on gso on", iface),
+            shell!("ip link set {} up", iface)
+        ));
     Some(if hang.is_past && !hang.is_just_past {
         found
     } else {

@@ -10,6 +10,7 @@ use crate::text::Text;
 use crate::topology::{Failover, Stack};
 use facts::link::Link;
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "link-offload-risky",
@@ -32,13 +33,25 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
             format!("corosync on {name} depends on {port}, a card that can hang"),
             "it is an e1000e with offloading on",
         );
-        Finding::new(Severity::Warning, Thing::Iface(name.clone(), port.clone()), text)
-            .seen_in(name, Family::Links, format!("{port}: driver e1000e, TSO on"))
-            .remedy(format!(
-                "Run `ethtool -K {port} tso off gso off`, and add it as `post-up` to {port} in /etc/network/interfaces. \
-                 The link can drop for a few seconds."
-            ))
-            .undo(format!("`ethtool -K {port} tso on gso on`, and remove the line."))
+        Finding::new(
+            Severity::Warning,
+            Thing::Iface(name.clone(), port.clone()),
+            text,
+        )
+        .seen_in(
+            name,
+            Family::Links,
+            format!("{port}: driver e1000e, TSO on"),
+        )
+        .remedy(format!(
+            "Run `{}`, and add it as `post-up` to {port} in /etc/network/interfaces. The link can \
+                 drop for a few seconds.",
+            shell!("ethtool -K {} tso off gso off", port)
+        ))
+        .undo(format!(
+            "`{}`, and remove the line.",
+            shell!("ethtool -K {} tso on gso on", port)
+        ))
     };
     vital.map(finding).collect()
 }

@@ -10,6 +10,7 @@ use crate::rule_spec::*;
 use crate::text::Text;
 use facts::link::Link;
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "link-slower-than-before",
@@ -50,11 +51,20 @@ fn slower(node: &FreshNode<'_>, link: &Link) -> Option<Finding> {
     // For a bond port, this finding explains two others: ports with different speeds, and a
     // separate LACP aggregator.
     let found = Finding::new(Severity::Warning, subject.clone(), text)
-        .takes([subject]).identified_by([is])
-        .recalls(name, RememberedValue::Speed { port: port.clone(), best_mbps: was })
+        .takes([subject])
+        .identified_by([is])
+        .recalls(
+            name,
+            RememberedValue::Speed {
+                port: port.clone(),
+                best_mbps: was,
+            },
+        )
         .seen_in(name, Family::Links, format!("{port}: {is} Mbps"))
         .remedy(format!(
-            "Replace the cable of {port} and check its switch port; `ethtool {port}` on {name} shows what both sides offer."
+            "Replace the cable of {port} and check its switch port; `{}` on {name} shows what both \
+             sides offer.",
+            shell!("ethtool {}", port)
         ));
     Some(found)
 }

@@ -15,6 +15,7 @@ use crate::topology::is_nic;
 use facts::link::Link;
 use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "link-slower-than-peers",
@@ -128,8 +129,9 @@ fn finding(port: &Peer<'_, u32>, usual: u32, agree: usize, ports: &[Peer<'_, u32
         .takes([thing])
         .identified_by([port.value])
         .remedy(format!(
-            "Replace the cable of {iface} and check its switch port; `ethtool {iface}` on {name} shows what both \
-             sides offer."
+            "Replace the cable of {iface} and check its switch port; `{}` on {name} shows what both \
+             sides offer.",
+            shell!("ethtool {}", iface)
         ))
         .undo("Put the old cable back, or restore the switch port's settings.");
     peers::with_evidence(found, Family::Links, ports, |mbps| format!("{mbps} Mbps"))

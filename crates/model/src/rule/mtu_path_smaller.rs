@@ -14,6 +14,7 @@ use crate::topology::tested::Loss;
 use crate::topology::{Graph, Stack};
 use facts::name::{LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "mtu-path-smaller",
@@ -143,10 +144,10 @@ fn finding(scene: &Scene<'_>, link: LinkNumber, paths: &[PathMtu<'_>]) -> Option
     );
     let found = Finding::new(Severity::Warning, Thing::Network(link), text).identified_by([least.passes, least.set])
         .remedy(format!(
-            "Allow frames of {} bytes on every switch port of this network, or set the interfaces to 1500. `ping -M do \
-             -s {} ADDRESS` between two nodes shows whether it passes.",
+            "Allow frames of {} bytes on every switch port of this network, or set the interfaces to \
+             1500. `{}` between two nodes shows whether it passes.",
             least.set,
-            least.set.saturating_sub(28)
+            shell!("ping -M do -s {} ADDRESS", least.set.saturating_sub(28))
         ))
         .settles_in(SETTLES_MS)
         .undo("Restore the MTU of the switch ports or interfaces.");

@@ -13,6 +13,7 @@ use crate::rule_spec::*;
 use crate::text::Text;
 use facts::link::{Address, Link};
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "mtu-peers-differ",
@@ -160,9 +161,9 @@ fn finding(
     let found = Finding::new(Severity::Warning, subject, text)
         .identified_by([mtu, usual])
         .remedy(format!(
-            "Give {iface} and the interfaces below it `mtu {usual}` in /etc/network/interfaces of {name}; check with \
-             `ifreload -a -s`, then `ping -M do -s {} ADDRESS` to a peer.",
-            usual.saturating_sub(28)
+            "Give {iface} and the interfaces below it `mtu {usual}` in /etc/network/interfaces of \
+             {name}; check with `ifreload -a -s`, then `{}` to a peer.",
+            shell!("ping -M do -s {} ADDRESS", usual.saturating_sub(28))
         ))
         .undo(format!("Restore `mtu {mtu}`."));
     peers::with_evidence(found, Family::Links, mtus, |mtu| format!("mtu {mtu}"))

@@ -6,6 +6,7 @@ use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "node-key-copied",
@@ -35,7 +36,10 @@ fn copied(node: &NodeName) -> Finding {
         .is_loss_of([])
         .settles_in(0)
         .remedy_in_steps([
-            format!("On the collector, run `quorate-collector node revoke {node}`."),
+            format!(
+                "On the collector, run `{}`.",
+                shell!("quorate-collector node revoke {}", node)
+            ),
             format!("Run `quorate install` again, which gives {node} a new key."),
             "See what the key was used for: `quorate-collector audit`.".to_owned(),
         ])

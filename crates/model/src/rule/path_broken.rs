@@ -12,6 +12,7 @@ use crate::text::Text;
 use crate::topology::{Defect, Graph, Need};
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "path-broken",
@@ -138,9 +139,10 @@ fn finding(node: &FreshNode<'_>, subject: Thing, needs: &[(&Need, &Defect)]) -> 
 fn remedy(node: &NodeName, defect: &Defect) -> String {
     match defect {
         Defect::VlanNotCarried { interface, vlan } => format!(
-            "Add VLAN {vlan} to `bridge-vids` (or the `trunks` of Open vSwitch) in /etc/network/interfaces on {node}, \
-             and make the bridge VLAN-aware if it is not. \
-             `bridge vlan show dev {interface}` shows the running VLANs."
+            "Add VLAN {vlan} to `bridge-vids` (or the `trunks` of Open vSwitch) in \
+             /etc/network/interfaces on {node}, and make the bridge VLAN-aware if it is not. `{}` \
+             shows the running VLANs.",
+            shell!("bridge vlan show dev {}", interface)
         ),
         Defect::VlanTaken { vlan, by, .. } => {
             format!(

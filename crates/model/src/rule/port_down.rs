@@ -15,6 +15,7 @@ use crate::topology::{FarEnd, Graph, GraphNode, Need, PathState, PortGrouping, i
 use facts::link::Link;
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "port-down",
@@ -222,7 +223,7 @@ fn finding(graph: &Graph, port: &DownPort<'_>, other_end: Option<&DownPort<'_>>)
         }
         _ if is_disabled => (
             format!("{name} {iface} {what}"),
-            format!("On {name}: `ip link set {iface} up`."),
+            format!("On {name}: `{}`.", shell!("ip link set {} up", iface)),
         ),
         _ => (
             format!("{name} {iface} {what}"),

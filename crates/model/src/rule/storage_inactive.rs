@@ -15,6 +15,7 @@ use crate::text::Text;
 use crate::topology::{Graph, Need};
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "storage-inactive",
@@ -154,7 +155,10 @@ fn finding(scene: &Scene<'_>, id: &str, losses: &[Loss<'_>]) -> Finding {
         .is_loss_of(losses.iter().map(symptom))
         .affects(losses.iter().map(|loss| loss.node))
         .settles_in(SETTLES_MS)
-        .remedy(format!("Check the server of {id} and the path to it. `pvesm status --storage {id}` on a node shows the error."));
+        .remedy(format!(
+            "Check the server of {id} and the path to it. `{}` on a node shows the error.",
+            shell!("pvesm status --storage {}", id)
+        ));
     losses
         .iter()
         .fold(found, |found, loss| match loss.is_unreachable {

@@ -11,6 +11,7 @@ use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "vlan-missing-on-bridge",
@@ -124,8 +125,9 @@ fn finding(
         .identified_by(vlans.bounds())
         .is_loss_of(things(uplink, vlans))
         .remedy(format!(
-            "Compare `bridge-vids` of {bridge} in /etc/network/interfaces of {node} with a peer's; check with \
-             `ifreload -a -s`, and what runs with `bridge vlan show dev {port}`."
+            "Compare `bridge-vids` of {bridge} in /etc/network/interfaces of {node} with a peer's; \
+             check with `ifreload -a -s`, and what runs with `{}`.",
+            shell!("bridge vlan show dev {}", port)
         ))
         .undo("Restore the old `bridge-vids` line.");
     peers::with_evidence(found, Family::Bridges, uplinks, |carried| {

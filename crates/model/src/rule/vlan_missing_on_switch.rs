@@ -13,6 +13,7 @@ use crate::text::Text;
 use facts::lldp::Neighbour;
 use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "vlan-missing-on-switch",
@@ -137,8 +138,9 @@ fn finding(
         .is_loss_of(vlans.iter().map(lost))
         .identified_by(vlans.bounds())
         .remedy(format!(
-            "On {switch}, compare the VLANs of the port{its_port} with those of another node's; `lldpcli show \
-             neighbors ports {port} details` on {node} shows what is announced."
+            "On {switch}, compare the VLANs of the port{its_port} with those of another node's; `{}` \
+             on {node} shows what is announced.",
+            shell!("lldpcli show neighbors ports {} details", port)
         ))
         .undo("Take the VLAN off the switch port again.");
     peers::with_evidence(found, Family::Lldp, announced, |set| {

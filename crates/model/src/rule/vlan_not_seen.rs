@@ -16,6 +16,7 @@ use facts::guests::GuestNet;
 use facts::link::{BridgePortState, Link};
 use facts::name::{IfaceName, VlanId};
 use facts::report::{Facts as _, Family};
+use facts::shell;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "vlan-not-seen",
@@ -252,9 +253,9 @@ fn finding(
         .seen_in(node, Family::Bridges, format!("{bridge}: {what} learnt by {port}"))
         .seen_in(node, Family::Links, format!("{port}: has a link"))
         .remedy(format!(
-            "On the switch, compare the VLANs of the ports of {port} with those of another node; `bridge fdb show br \
-             {bridge} | grep {port}` on {node} shows what is heard. Before a guest moves there, try the VLAN with a \
-             test guest."
+            "On the switch, compare the VLANs of the ports of {port} with those of another node; `{}` \
+             on {node} shows what is heard. Before a guest moves there, try the VLAN with a test guest.",
+            shell!("bridge fdb show br {} | grep {}", bridge, port)
         ))
         .undo("Take the VLAN off the switch port again.");
     Some(others.iter().fold(found, |found, other| {

@@ -27,6 +27,7 @@ use crate::kind::ReasonKind;
 use facts::ceph::OkToStop;
 use facts::name::{NodeName, enumerated};
 use facts::report::Facts as _;
+use facts::shell;
 
 /// The maximum number of placement groups named in a message.
 const FEW_PGS: usize = 5;
@@ -269,11 +270,10 @@ fn by_hand(question: &CephQuestion) -> String {
         CephDaemons::Osd => "osd",
         CephDaemons::Mds => "mds",
     };
-    let ids: Vec<&str> = question.ids.iter().map(String::as_str).collect();
     format!(
-        "Run `quorate check` again, or ask Ceph yourself: `ceph {daemons} ok-to-stop {}` (it stops nothing). \
+        "Run `quorate check` again, or ask Ceph yourself: `{}` (it stops nothing). \
          Go on only if Ceph agrees; if it does not answer, check `ceph -s`.",
-        ids.join(" ")
+        shell!("ceph {} ok-to-stop", daemons).args(&question.ids)
     )
 }
 

@@ -10,6 +10,7 @@ use facts::kernel::{Card, Kernels, Naming, NextDriver, is_same_series};
 use facts::name::IfaceName;
 use facts::name_list::listed;
 use facts::report::Facts as _;
+use facts::shell;
 
 pub(super) fn problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Problem> {
     let graph = node.cluster.graph(node.now);
@@ -120,11 +121,14 @@ fn driver(kernels: &Kernels, card: &Card, if_lost: Outlook) -> Option<Problem> {
     };
     let remedy = match card.is_out_of_tree {
         true => {
-            format!("Install the headers of {version}, and run `dkms autoinstall -k {version}`.")
+            format!(
+                "Install the headers of {version}, and run `{}`.",
+                shell!("dkms autoinstall -k {}", version)
+            )
         }
         false => format!(
-            "`proxmox-boot-tool kernel pin {}` keeps the running kernel.",
-            kernels.running
+            "`{}` keeps the running kernel.",
+            shell!("proxmox-boot-tool kernel pin {}", kernels.running)
         ),
     };
     Some(outlook.because(format!("the next kernel, {version}, {text}"), remedy))

@@ -4,6 +4,7 @@ use super::Outlook::{self, Fails, MightFail};
 use super::Problem;
 use facts::boot::{Boot, FileSystem};
 use facts::kernel::{Kernels, LoaderKind, NextKernel};
+use facts::shell;
 
 /// An initrd is suspect if that of the running kernel is this many times larger.
 const MAX_SHRINKAGE: u64 = 3;
@@ -76,7 +77,8 @@ fn initrd(kernels: &Kernels, next: &NextKernel, root: Option<&FileSystem>) -> Op
     Some(outlook.because(
         format!("the next kernel, {version}, {lack}"),
         format!(
-            "Check `df -h /boot`, then run `update-initramfs -c -k {version}` and `update-grub`."
+            "Check `df -h /boot`, then run `{}` and `update-grub`.",
+            shell!("update-initramfs -c -k {}", version)
         ),
     ))
 }

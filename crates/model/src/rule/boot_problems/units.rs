@@ -8,6 +8,7 @@ use facts::kernel::version_numbers;
 use facts::name::enumerated;
 use facts::report::Facts as _;
 use facts::routes::RouteOrigin;
+use facts::shell;
 use facts::units::{UnitStart, Units, is_essential};
 
 /// This version skips a unit that requires a masked or missing one. Version 252 still queues it.
@@ -46,19 +47,29 @@ fn skipped(node: &FreshNode<'_>, units: &Units, name: &str, start: &UnitStart) -
         ),
         UnitStart::NotEnabled => (
             "is not enabled".to_owned(),
-            format!("Run `systemctl enable {name}`, and check `systemctl get-default`."),
+            format!(
+                "Run `{}`, and check `systemctl get-default`.",
+                shell!("systemctl enable {}", name)
+            ),
         ),
         UnitStart::Masked => (
             "is masked".to_owned(),
-            format!("Run `systemctl unmask {name}`."),
+            format!("Run `{}`.", shell!("systemctl unmask {}", name)),
         ),
         UnitStart::Invalid => (
             "has no or several start commands".to_owned(),
-            format!("Check `systemctl cat {name}`. An override needs an empty `ExecStart=` first."),
+            format!(
+                "Check `{}`. An override needs an empty `ExecStart=` first.",
+                shell!("systemctl cat {}", name)
+            ),
         ),
         UnitStart::Blocked(by) => (
             format!("requires {by}, which cannot start"),
-            format!("Check `systemctl status {by}` and `systemctl cat {name}`."),
+            format!(
+                "Check `{}` and `{}`.",
+                shell!("systemctl status {}", by),
+                shell!("systemctl cat {}", name)
+            ),
         ),
     };
     let is_certain = match start {
