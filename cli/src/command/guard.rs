@@ -74,9 +74,10 @@ pub(crate) struct Args {
     /// The node
     #[arg(value_name = "NODE")]
     pub(super) node: String,
-    /// The reason, shown to your colleagues [default: the command]
-    #[arg(long)]
-    pub(super) reason: Option<String>,
+    /// The reason, shown to your colleagues
+    // The command is no default, because it can contain a password.
+    #[arg(long, default_value = "quorate guard")]
+    pub(super) reason: String,
     /// How long to wait for the node
     #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = seconds)]
     pub(super) planned_s: u32,
@@ -205,11 +206,10 @@ impl Guard<'_> {
     /// `outcome`.
     fn begin(&self, outcome: &mut GuardOutcome) -> Result<Option<v1::Lease>, ClientError> {
         let args = self.args;
-        let command = args.command.join(" ");
-        let reason = args.reason.clone().unwrap_or(command);
         let answer = self.client.begin(v1::BeginRequest {
             check: Some(self.check_request()),
-            reason: reason
+            reason: args
+                .reason
                 .chars()
                 .filter(|ch| !is_unprintable(*ch))
                 .take(200)
@@ -284,7 +284,7 @@ impl Guard<'_> {
     fn run(&self, outcome: &mut GuardOutcome) {
         let mut words = self.args.command.iter();
         let program = words.next().map_or("", String::as_str);
-        let code = match Command::new(program).args(words).status() {
+        let code = match self.progress.run(Command::new(program).args(words)) {
             Ok(status) => code_of(status),
             Err(error) => {
                 print_status(&format!("{program} cannot be run: {error}"));
@@ -426,7 +426,7 @@ impl Guard<'_> {
             return true;
         };
         self.progress.is("--verify ran");
-        let status = Command::new("sh").args(["-c", verify]).status();
+        let status = self.progress.run(Command::new("sh").args(["-c", verify]));
         let code = status.map_or(CANNOT_RUN, code_of);
         outcome.verify_code = Some(code);
         if code != 0 && self.args.is_rollout {

@@ -236,7 +236,7 @@ fn switch_maintenance_suppresses_alerts_until_the_switch_returns() {
 
 #[test]
 #[ignore = "needs root"]
-fn guard_reports_refusal_timeout_and_interruption() {
+fn guard_reports_refusal_and_timeout() {
     let cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let guard = |args: &[&str]| {
         let args = [&["guard", "pve-03"], args].concat();
@@ -269,7 +269,7 @@ fn guard_reports_refusal_timeout_and_interruption() {
     let lease = held(&cluster).unwrap();
     assert_eq!(
         (&lease["reason"], &lease["state"]),
-        (&"sh -c exit 5".into(), &"granted".into())
+        (&"quorate guard".into(), &"granted".into())
     );
     wait_until("the lease to be overdue", TIMEOUT, || {
         Ok(held(&cluster).filter(|lease| lease["is_overdue"] == true))
@@ -281,16 +281,21 @@ fn guard_reports_refusal_timeout_and_interruption() {
     );
     assert_eq!(code(&next), Some(2), "{}", text(&next));
     give_up(&cluster, &lease);
+}
 
-    // Terminating the guard is recorded in the lease.
+#[test]
+#[ignore = "needs root"]
+fn terminated_guard_stops_its_command_and_keeps_the_lease() {
+    let cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let args = [
         "guard",
         "pve-03",
         "--override",
         "pve-03",
         "--",
-        "sleep",
-        "60",
+        "sh",
+        "-c",
+        "for _ in $(seq 60); do sleep 1; done; echo survived >&2",
     ];
     let mut command = cluster.collector.cli_command(&cluster.rack, &args).unwrap();
     let process = command
@@ -310,7 +315,15 @@ fn guard_reports_refusal_timeout_and_interruption() {
     .unwrap();
     kill(guard, Signal::SIGTERM).unwrap();
     let interrupted = process.wait_with_output().unwrap();
-    assert_eq!(code(&interrupted), Some(70), "{}", text(&interrupted));
+    assert_eq!(
+        interrupted.status.code(),
+        Some(70),
+        "{}",
+        text(&interrupted)
+    );
+    let errors = String::from_utf8_lossy(&interrupted.stderr);
+    assert!(!errors.contains("survived"), "{errors}");
+    assert!(errors.contains("a reboot can still follow"), "{errors}");
     let lease = held(&cluster).unwrap();
     let words = lease["detail"].as_str().unwrap();
     assert!(words.contains("SIGTERM"), "{words}");

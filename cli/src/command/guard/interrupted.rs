@@ -2,13 +2,16 @@
 //! stays held, because the node could be going down. A note on the lease tells other operators why.
 
 use std::future::poll_fn;
-use std::process::exit;
+use std::io;
+use std::process::{Command, ExitStatus, exit};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 use std::thread;
 
 use facts::shell;
 use facts::text::error_chain;
+use nix::sys::signal::{SIGTERM, kill};
+use nix::unistd::Pid;
 use proto::v1;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -22,6 +25,9 @@ struct GuardStage {
     lease: Option<u64>,
     node: String,
     doing: &'static str,
+    /// The command that runs now.
+    child: Option<Pid>,
+    has_run_command: bool,
 }
 
 /// The current stage, shared with the signal handler.
@@ -43,6 +49,19 @@ impl GuardProgress {
     /// word "while".
     pub(super) fn is(&self, doing: &'static str) {
         self.lock().doing = doing;
+    }
+
+    /// Runs a command that an interruption stops.
+    pub(super) fn run(&self, command: &mut Command) -> io::Result<ExitStatus> {
+        let mut stage = self.lock();
+        let mut child = command.spawn()?;
+        stage.child = Some(Pid::from_raw(child.id().cast_signed()));
+        stage.has_run_command = true;
+        drop(stage);
+
+        let status = child.wait();
+        self.lock().child = None;
+        status
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, GuardStage> {
@@ -68,8 +87,9 @@ pub(super) fn watch(
         // Drop this runtime first, because `leave` creates its own.
         drop(runtime);
         if let Some(name) = name {
-            let stage = shared_progress.lock().clone();
-            leave(&client, cluster, is_json, stage, name);
+            // The lock is held until the exit, so that no other command starts.
+            let stage = shared_progress.lock();
+            leave(&client, cluster, is_json, stage.clone(), name);
         }
     };
     thread::spawn(watch);
@@ -113,7 +133,21 @@ fn is_hangup_ignored() -> bool {
 }
 
 fn leave(client: &Client, cluster: String, is_json: bool, stage: GuardStage, name: &str) -> ! {
-    let GuardStage { lease, node, doing } = stage;
+    let GuardStage {
+        lease,
+        node,
+        doing,
+        child,
+        has_run_command,
+    } = stage;
+    // The terminal sends Ctrl-C to the command itself.
+    if let Some(child) = child
+        && name != "SIGINT"
+    {
+        // This fails only if the command has ended, or runs as another user.
+        let _ = kill(child, SIGTERM);
+    }
+
     let mut outcome = GuardOutcome {
         code: NOT_BACK,
         ..GuardOutcome::default()
@@ -142,6 +176,11 @@ fn leave(client: &Client, cluster: String, is_json: bool, stage: GuardStage, nam
              ends it",
             shell!("quorate maintenance end {}", node)
         );
+        if has_run_command {
+            outcome.sentence.push_str(&format!(
+                ". Look at {node} first: what the command has started can go on, and a reboot can still follow"
+            ));
+        }
         outcome.lease = lease;
         outcome.is_lease_held = Some(true);
     }

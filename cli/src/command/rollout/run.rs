@@ -353,7 +353,7 @@ impl<'a> Runner<'a> {
         };
         guard::Args {
             node: node.to_string(),
-            reason: Some(reason(number)),
+            reason: reason(number),
             planned_s: options.planned_s,
             action,
             overrides: None,
