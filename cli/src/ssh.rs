@@ -14,7 +14,7 @@ use facts::name::NodeName;
 use facts::parse;
 use facts::shell;
 use facts::text::escape_unprintable;
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::client::own_node::{self, OwnNodeError};
 
@@ -31,6 +31,8 @@ const OPTIONS: [&str; 7] = [
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time limit for reading from `/etc/pve`, which hangs when pmxcfs does.
 const PMXCFS_TIMEOUT: Duration = Duration::from_secs(3);
+/// The limit for each output of a command. The report of a large node has a few MiB.
+const MAX_OUTPUT_MIB: u64 = 32;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SshError {
@@ -47,6 +49,10 @@ pub(crate) enum SshError {
     Failed(String),
     #[error("its address is not known")]
     NoAddress,
+    #[error(
+        "its answer is larger than {MAX_OUTPUT_MIB} MiB: check what root's login scripts print"
+    )]
+    TooLarge,
 }
 
 /// A node of this machine's cluster.
@@ -215,8 +221,17 @@ impl Shell {
                     // A script that stops reading explains why through its exit code.
                     let _ = stdin.write_all(input).await;
                 }
+                Ok(())
             };
-            tokio::join!(feed, child.wait_with_output()).1
+            let stdout = read_limited(child.stdout.take());
+            let stderr = read_limited(child.stderr.take());
+            let ((), stdout, stderr, status) =
+                tokio::try_join!(feed, stdout, stderr, child.wait())?;
+            Ok(Output {
+                status,
+                stdout,
+                stderr,
+            })
         };
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -227,8 +242,25 @@ impl Shell {
                 .map_err(|_| SshError::Timeout(timeout))?,
             Err(error) => Err(error),
         };
-        result.map_err(|source| SshError::Spawn { program, source })
+        result.map_err(|source| match source.kind() {
+            io::ErrorKind::FileTooLarge => SshError::TooLarge,
+            _ => SshError::Spawn { program, source },
+        })
     }
+}
+
+async fn read_limited(pipe: Option<impl AsyncRead + Unpin>) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let Some(pipe) = pipe else {
+        return Ok(bytes);
+    };
+
+    let mut pipe = pipe.take(MAX_OUTPUT_MIB << 20);
+    pipe.read_to_end(&mut bytes).await?;
+    if pipe.limit() == 0 {
+        return Err(io::ErrorKind::FileTooLarge.into());
+    }
+    Ok(bytes)
 }
 
 #[cfg(test)]
@@ -280,6 +312,14 @@ mod tests {
         ] {
             let script = shell!("printf %s").exact_arg(word).to_string();
             assert_eq!(Shell::Local.run(&script, &[], AMPLE).unwrap(), word);
+        }
+    }
+
+    #[test]
+    fn endless_answer_is_cut_off() {
+        for script in ["exec cat /dev/zero", "exec cat /dev/zero >&2"] {
+            let error = Shell::Local.run(script, &[], AMPLE);
+            assert!(matches!(error, Err(SshError::TooLarge)));
         }
     }
 }
