@@ -115,19 +115,30 @@ pub(super) fn resets<'a>(
     scene: &Scene<'_>,
     nodes: impl IntoIterator<Item = &'a FreshNode<'a>>,
 ) -> Option<String> {
-    let since = scene.now.mono_ms.saturating_sub(RESETS_AFTER_MS);
-    let lost_ms =
-        |node: &FreshNode<'_>| node.node.past.lost_quorum_ms.filter(|lost| *lost >= since);
-    let will_reset = |node: &&FreshNode<'_>| lost_ms(node).is_some() && is_armed(node);
-    let armed: Vec<&FreshNode<'_>> = nodes.into_iter().filter(will_reset).collect();
-    let left_ms = armed.iter().filter_map(|node| lost_ms(node)).min()? - since;
-    let names: Vec<&NodeName> = armed.iter().map(|node| node.name()).collect();
+    let mut names = Vec::new();
+    let mut times_left_ms = Vec::new();
+    for node in nodes {
+        if let Some(lost_ms) = node.node.past.lost_quorum_ms
+            && let Some(left_ms) = until_reset_ms(lost_ms, scene.now.mono_ms)
+            && is_armed(node)
+        {
+            names.push(node.name());
+            times_left_ms.push(left_ms);
+        }
+    }
+
+    let left_ms = times_left_ms.into_iter().min()?;
     let who = match names.as_slice() {
         [name] => format!("{name} will reset itself"),
         names => format!("{} will reset themselves", listed(names)),
     };
     let at = time_of_day(scene.now.unix_ms.saturating_add_unsigned(left_ms));
     Some(format!("{who} at about {at}"))
+}
+
+/// Returns `None` if the reset is overdue.
+fn until_reset_ms(lost_quorum_ms: u64, now_ms: u64) -> Option<u64> {
+    RESETS_AFTER_MS.checked_sub(now_ms.saturating_sub(lost_quorum_ms))
 }
 
 /// Describes what happens to the HA guests of a lost node. Returns `None` if it has none left.
@@ -242,4 +253,16 @@ pub(super) fn resets_at(node: &NodeName, since_unix_ms: Option<i64>, seconds: i6
 pub(super) fn time_of_day(unix_ms: i64) -> String {
     let at = Timestamp::from_millisecond(unix_ms).unwrap_or_default();
     at.strftime("%H:%M:%S UTC").to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reset_time_is_right_in_the_first_minute() {
+        assert_eq!(until_reset_ms(11_000, 11_000), Some(60_000));
+        assert_eq!(until_reset_ms(11_000, 31_000), Some(40_000));
+        assert_eq!(until_reset_ms(11_000, 71_001), None);
+    }
 }
