@@ -20,8 +20,8 @@ use rusqlite::backup::{Backup, StepResult};
 use rusqlite::{Connection, OpenFlags};
 
 use self::age::Age;
-use crate::identity::{CA_DIR, DATABASE as IDENTITY};
-use crate::ledger::LEDGER;
+use crate::identity::{CA_DIR, DATABASE as IDENTITY, Identities};
+use crate::ledger::{LEDGER, LedgerError, sqlite_schema};
 
 /// The number of SQLite pages copied between two progress reports.
 const PAGES_PER_STEP: std::ffi::c_int = 4_096;
@@ -55,6 +55,8 @@ pub enum BackupError {
     Locked { path: PathBuf },
     #[error("cannot back up {}: it is damaged ({what})", path.display())]
     Damaged { path: PathBuf, what: String },
+    #[error("no backup was written")]
+    NoLedger(#[source] LedgerError),
 }
 
 /// The progress of copying a database.
@@ -84,6 +86,11 @@ pub fn write(
             path: state_dir.to_owned(),
         });
     }
+    // A backup without the ledger would take the place of a good one. A member's is in PostgreSQL.
+    if !Identities::has_store(state_dir) {
+        sqlite_schema::existing(&state_dir.join(LEDGER)).map_err(BackupError::NoLedger)?;
+    }
+
     let failed = |source| BackupError::Write {
         path: to.to_owned(),
         source,

@@ -139,6 +139,7 @@ fn backup_and_restore_do_not_overwrite_existing_data() {
     let error = write(&state, &file, None, now(), |_| {}).unwrap_err();
     assert!(matches!(error, BackupError::NoCollector { .. }), "{error}");
     made(&state);
+    sqlite_schema::open(&state.join(LEDGER)).unwrap();
     fs::write(&file, "mine").unwrap();
     let error = write(&state, &file, None, now(), |_| {}).unwrap_err();
     assert!(matches!(error, BackupError::There { .. }), "{error}");
@@ -147,7 +148,6 @@ fn backup_and_restore_do_not_overwrite_existing_data() {
     write(&state, &file, None, now(), |_| {}).unwrap();
     let error = put_back(&file, &state, now()).unwrap_err();
     assert!(matches!(error, RestoreError::There { .. }), "{error}");
-    // A collector that has lost its ledger can still be restored.
     let again = dir.path().join("again");
     put_back(&file, &again, now()).unwrap();
     Identities::open(&again).unwrap();
@@ -246,6 +246,7 @@ fn encrypted_backup_needs_its_key() {
         dir.path().join("again"),
     );
     let id = made(&state).id().to_owned();
+    sqlite_schema::open(&state.join(LEDGER)).unwrap();
     write(&state, &file, Some(&recipient), now(), |_| {}).unwrap();
     let error = open(&file, None).unwrap_err();
     assert!(error_chain(&error).contains("--identity FILE"));
@@ -256,4 +257,20 @@ fn encrypted_backup_needs_its_key() {
     );
     restore(open(&file, Some(&own)).unwrap(), &again, now()).unwrap();
     assert_eq!(Identities::open(&again).unwrap().id(), id);
+}
+
+#[test]
+fn lost_ledger_fails_the_backup() {
+    let dir = tempfile::tempdir().unwrap();
+    let (state, file) = (dir.path().join("state"), dir.path().join("backup.tar"));
+    made(&state);
+
+    fs::write(state.join(LEDGER), "").unwrap();
+    let emptied = write(&state, &file, None, now(), |_| {});
+    assert!(matches!(emptied, Err(BackupError::NoLedger(_))));
+
+    fs::remove_file(state.join(LEDGER)).unwrap();
+    let missing = write(&state, &file, None, now(), |_| {});
+    assert!(matches!(missing, Err(BackupError::NoLedger(_))));
+    assert!(!file.exists());
 }
