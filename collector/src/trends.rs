@@ -242,7 +242,7 @@ mod tests {
     }
 
     async fn recorder(path: &std::path::Path) -> TrendRecorder {
-        TrendRecorder::new(Arc::new(LedgerStore::open(path).await.unwrap()))
+        TrendRecorder::new(Arc::new(LedgerStore::open(path).await))
     }
 
     #[tokio::test]

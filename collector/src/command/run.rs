@@ -190,7 +190,7 @@ async fn save_before_restart(keepers: &Keepers, ended: anyhow::Result<()>) -> an
 async fn open_ledger(config: &Config, identities: &Identities) -> anyhow::Result<LedgerStore> {
     Ok(match identities.membership() {
         Some((_, store)) => LedgerStore::on_postgres(Arc::clone(store))?,
-        None => LedgerStore::open(&config.state_dir.join(LEDGER)).await?,
+        None => LedgerStore::open(&config.state_dir.join(LEDGER)).await,
     })
 }
 

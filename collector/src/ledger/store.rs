@@ -2,7 +2,7 @@
 //!
 //! Opening is retried, because a disk can gain space or become writable. A missing file is never
 //! created here, and a damaged one is checked again only after it has changed: a person must decide
-//! what to do. A file from a newer version stops the collector.
+//! what to do. The same goes for a file from a newer version.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -49,24 +49,21 @@ pub struct LedgerStore {
 }
 
 impl LedgerStore {
-    /// Opens the file, or logs why it stays closed. Fails only for a file from a newer version.
-    pub async fn open(path: &Path) -> Result<Self, LedgerError> {
-        let place = match open(path).await {
-            Err(error @ LedgerError::Newer { .. }) => return Err(error),
-            opened => place(path, opened),
-        };
+    /// Opens the file, or logs why it stays closed.
+    pub async fn open(path: &Path) -> Self {
+        let place = place(path, open(path).await);
         if let StoreState::Closed { why, .. } = &place {
             tracing::error!(
                 "{why}; monitoring continues in memory, and events are not acknowledged"
             );
         }
         let (can_write, _) = watch::channel(matches!(place, StoreState::Open(_)));
-        Ok(Self {
+        Self {
             path: path.to_owned(),
             place: Mutex::new(place),
             can_write,
             in_doubt: Mutex::default(),
-        })
+        }
     }
 
     /// Creates a store on a PostgreSQL server that several collectors share.
@@ -258,7 +255,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("ledger.db");
         drop(crate::ledger::sqlite_schema::open(&path).unwrap());
-        let store = LedgerStore::open(&path).await.unwrap();
+        let store = LedgerStore::open(&path).await;
         let cluster = ClusterId::new("0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c").unwrap();
         store.append(&cluster, Revision(0), 1, decision(1)).await;
         let why = "disk I/O error".to_owned();
@@ -278,7 +275,7 @@ mod tests {
         let path = dir.path().join("ledger.db");
         let bytes = vec![b'x'; 8192];
         std::fs::write(&path, &bytes).unwrap();
-        let store = LedgerStore::open(&path).await.unwrap();
+        let store = LedgerStore::open(&path).await;
         assert!(!*store.can_write().borrow());
         let cluster = ClusterId::new("0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c").unwrap();
         let error = store.snapshot(&cluster).await.unwrap_err().to_string();
@@ -292,14 +289,19 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn file_from_newer_version_is_rejected() {
+    async fn file_from_newer_version_stays_closed() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("ledger.db");
         let newer = rusqlite::Connection::open(&path).unwrap();
         newer.pragma_update(None, "user_version", 99).unwrap();
         drop(newer);
-        let error = LedgerStore::open(&path).await.unwrap_err();
-        assert!(matches!(error, LedgerError::Newer { found: 99, .. }));
+        let bytes = std::fs::read(&path).unwrap();
+
+        let store = LedgerStore::open(&path).await;
+        let error = store.file().await.unwrap_err().to_string();
+        assert!(error.contains("format 99"), "{error}");
+        assert!(!*store.can_write().borrow());
+        assert_eq!(std::fs::read(&path).unwrap(), bytes);
     }
 
     #[tokio::test]
@@ -316,7 +318,7 @@ mod tests {
             if let Some(content) = content {
                 std::fs::write(&path, content).unwrap();
             }
-            let store = LedgerStore::open(&path).await.unwrap();
+            let store = LedgerStore::open(&path).await;
             let retry = async || {
                 if let StoreState::Closed { again, .. } = &mut *store.place.lock().await {
                     *again = Instant::now();

@@ -326,10 +326,14 @@ impl Environment {
         Ok(program)
     }
 
-    /// Starts the collector, expects it to refuse, and returns its output.
-    pub(super) fn refused_start(&self) -> Result<String> {
-        let output = self.shell(COLLECTOR, "quorate-collector run")?;
-        ensure!(!output.status.success(), "it runs");
+    /// Runs the collector for a few seconds, and returns its log.
+    pub(super) fn brief_start(&self) -> Result<String> {
+        const TIMED_OUT: i32 = 124;
+        let output = self.shell(COLLECTOR, "timeout 5 quorate-collector run")?;
+        ensure!(
+            output.status.code() == Some(TIMED_OUT),
+            "it ended: {output:?}"
+        );
         Ok(String::from_utf8_lossy(&output.stderr).into_owned())
     }
 

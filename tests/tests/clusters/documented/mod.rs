@@ -144,7 +144,7 @@ fn newer_form(environment: &mut Environment) {
         "c.execute('VACUUM INTO \"{LEDGER}.form-{form}\"'); c.execute('PRAGMA user_version = {newer}'); c.commit()"
     );
     environment.ledger(&raise).unwrap();
-    let output = environment.refused_start().unwrap();
+    let output = environment.brief_start().unwrap();
     let why = LedgerError::Newer {
         path: LEDGER.into(),
         found: newer.into(),
