@@ -185,14 +185,6 @@ pub(super) fn open(path: &Path) -> Result<Option<File>, HostError> {
     }
 }
 
-/// The change to apply to a file.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Edit {
-    Leave,
-    Write(Vec<u8>),
-    Remove,
-}
-
 /// Writes a file atomically. Creates the parent directory if needed, but no higher one: if that is
 /// missing, a file system is not mounted.
 pub(super) fn write(path: &Path, text: &str) -> Result<(), HostError> {

@@ -25,11 +25,11 @@ use std::time::Duration;
 
 use facts::read_error::{ReadError, ReadErrorKind};
 use jiff::Timestamp;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 pub(crate) use command::HostCommand;
-pub(crate) use file::Edit;
 pub(crate) use socket::ObjectEnd;
 pub(crate) use timeouts::Timeouts;
 
@@ -192,23 +192,24 @@ impl Host {
         }))
     }
 
-    /// Changes a small file atomically. `edit` receives the current text and returns the change to
-    /// apply. The code that collects monitoring data never calls this.
-    pub(crate) fn edit<T: Send + 'static>(
-        &self,
-        path: &str,
-        edit: impl FnOnce(Option<&str>) -> (Edit, T) + Send + 'static,
-    ) -> Result<T, HostError> {
-        let full = self.locate(path)?;
-        let text: Option<String> = self.access(&full, Operation::Read)?;
-        let (edit, result) = edit(text.as_deref());
-        let operation = match edit {
-            Edit::Leave => return Ok(result),
-            Edit::Write(bytes) => Operation::Write(file::into_text(bytes)),
-            Edit::Remove => Operation::Remove,
-        };
-        self.access::<bool>(&full, operation)?;
-        Ok(result)
+    /// Replaces one of the agent's own files atomically. Sources never call this.
+    pub(crate) fn write(&self, path: &str, text: String) -> Result<(), HostError> {
+        self.access::<bool>(&self.locate(path)?, Operation::Write(text))?;
+        Ok(())
+    }
+
+    pub(crate) fn write_json(&self, path: &str, value: &impl Serialize) -> Result<(), HostError> {
+        let text = serde_json::to_string(value).map_err(|error| HostError::Write {
+            path: self.root.join(path),
+            source: error.into(),
+        })?;
+        self.write(path, text)
+    }
+
+    /// Removes one of the agent's own files, if it exists.
+    pub(crate) fn remove(&self, path: &str) -> Result<(), HostError> {
+        self.access::<bool>(&self.locate(path)?, Operation::Remove)?;
+        Ok(())
     }
 
     /// Returns the end of a file of any size, and whether it was cut, possibly within a line.

@@ -64,11 +64,18 @@ impl ServedMounts {
 
     /// Returns the resource that an access to this path waits for.
     pub(super) fn resource_of(&self, root: &Path, path: &Path) -> Resource {
-        match self.holding(path) {
+        let mut resource = match self.holding(path) {
             Some(mount) => mount.clone(),
             None if pmxcfs::holds(root, path) => Resource::named("/etc/pve"),
             None => local_storage(),
+        };
+
+        // The agents' own files are here. A write waits while corosync forms a membership, and with
+        // it every access to its directory. That is no hang of pmxcfs, so it has its own lane.
+        if path.starts_with(root.join("etc/pve/priv")) {
+            resource.id.push_str(" priv");
         }
+        resource
     }
 
     /// Returns where a path leads, if that place can hang. Symbolic links are followed only up to
@@ -142,6 +149,7 @@ mod tests {
             ("/mnt/my nas/a.iso", "0:42"),
             ("/mnt/other", "0:41"),
             ("/etc/pve/.members", "0:44"),
+            ("/etc/pve/priv/quorate/x", "0:44 priv"),
             ("/etc/pve2", "local storage"),
             ("/tank/a.iso", "local storage"),
         ] {

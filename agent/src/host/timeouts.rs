@@ -1,6 +1,5 @@
 //! Process-wide limits on operations that can hang: a deadline, one lock per resource, and a
-//! maximum number of concurrent commands. All [`super::Host`] values of a process share them. Only the
-//! network tests have lanes of their own.
+//! maximum number of concurrent commands. All [`super::Host`] values of a process share them.
 
 use std::collections::BTreeMap;
 use std::fs::DirBuilder;
@@ -71,8 +70,8 @@ impl Timeouts {
         }
     }
 
-    /// Returns limits with new lanes, whose stuck processes the next agent finds in `lock_dir`.
-    pub(crate) fn with_lanes_in(&self, lock_dir: PathBuf) -> Self {
+    /// Keeps the lanes' files in `lock_dir`, where the next agent finds the stuck processes.
+    pub(crate) fn with_lanes_in(self, lock_dir: PathBuf) -> Self {
         // Whoever can open these files can block a lane.
         let created = DirBuilder::new()
             .recursive(true)
@@ -82,9 +81,8 @@ impl Timeouts {
             tracing::warn!("cannot create {}: {error}", lock_dir.display());
         }
         Self {
-            lanes: Arc::default(),
             lock_dir: Some(lock_dir),
-            ..self.clone()
+            ..self
         }
     }
 

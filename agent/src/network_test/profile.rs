@@ -11,7 +11,7 @@ use model::topology::endpoints::{Endpoint, GuestNetworks};
 use serde::{Deserialize, Serialize};
 
 use super::setting::Key;
-use crate::host::{Edit, Host, HostError};
+use crate::host::{Host, HostError};
 
 /// The number of nodes that each node tests with, per network. With two, a fault at one node leaves
 /// each of the others a working partner.
@@ -59,11 +59,10 @@ pub(super) fn read<'a>(
 
 /// Writes a node's profile, or removes it if it is empty. This needs quorum.
 pub(super) fn write(host: &Host, node: &NodeName, profile: &Profile) -> Result<(), HostError> {
-    let edit = match *profile == Profile::default() {
-        true => Edit::Remove,
-        false => serde_json::to_vec(profile).map_or(Edit::Leave, Edit::Write),
-    };
-    host.edit(&path(node), move |_| (edit, ()))
+    if *profile == Profile::default() {
+        return host.remove(&path(node));
+    }
+    host.write_json(&path(node), profile)
 }
 
 /// Returns the other nodes in the order of a ring that begins after `own`.

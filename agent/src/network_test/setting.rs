@@ -8,7 +8,7 @@ use facts::network_tests::{Arrival, Stop};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::host::{Edit, Host, HostError};
+use crate::host::{Host, HostError};
 
 pub(crate) type Key = [u8; 32];
 
@@ -49,12 +49,11 @@ pub(crate) trait StateFile: Serialize + DeserializeOwned {
     }
 
     fn save(&self, host: &Host, state_dir: &Path) -> Result<(), HostError> {
-        let edit = serde_json::to_vec(self).map_or(Edit::Leave, Edit::Write);
-        host.edit(&Self::path(state_dir), move |_| (edit, ()))
+        host.write_json(&Self::path(state_dir), self)
     }
 
     fn remove(host: &Host, state_dir: &Path) -> Result<(), HostError> {
-        host.edit(&Self::path(state_dir), |_| (Edit::Remove, ()))
+        host.remove(&Self::path(state_dir))
     }
 }
 

@@ -92,7 +92,7 @@ fn live(args: &Args) -> anyhow::Result<()> {
     std::env::set_current_dir("/").context("cannot change directory to /")?;
     socket::create_directory(&config.socket)?;
     let lanes = config.socket.with_extension("lanes");
-    let timeouts = Timeouts::new(Timeouts::FOR_DAEMON).with_lanes_in(lanes.join("sources"));
+    let timeouts = Timeouts::new(Timeouts::FOR_DAEMON).with_lanes_in(lanes);
     for blind_spot in privilege::blind_spots() {
         tracing::warn!("{blind_spot}");
     }
@@ -105,8 +105,7 @@ fn live(args: &Args) -> anyhow::Result<()> {
     };
     let (tester, tester_handle) = Tester::new(TesterOptions {
         state_dir: config.state_dir.clone(),
-        // Its own lanes: a write to `/etc/pve` waits while corosync reforms, and must not hold up reads.
-        timeouts: timeouts.with_lanes_in(lanes.join("tests")),
+        timeouts: timeouts.clone(),
         latest_facts: own.latest_facts.clone(),
         has_echo_tests: config.tests_echo,
     });

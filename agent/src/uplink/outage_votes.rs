@@ -6,7 +6,7 @@
 use facts::corosync::Corosync;
 use jiff::Timestamp;
 
-use crate::host::{Edit, Host};
+use crate::host::Host;
 
 /// How many seconds a vote file stays valid. An older file is from a dead agent. The value allows
 /// for small clock differences.
@@ -26,10 +26,7 @@ pub(super) fn vote(host: &Host, corosync: &Corosync, has_sent: bool, now: Timest
             .map(|member| member.node_id),
     );
     let text = format!("{} {has_sent}", now.as_second());
-    if host
-        .edit(&path(own), move |_| (Edit::Write(text.into_bytes()), ()))
-        .is_err()
-    {
+    if host.write(&path(own), text).is_err() {
         // The vote cannot be written (no quorum, or no Proxmox VE), so the member with the lowest
         // id sends the mail.
         return members.iter().min() == Some(&own);
@@ -48,7 +45,7 @@ pub(super) fn vote(host: &Host, corosync: &Corosync, has_sent: bool, now: Timest
 pub(super) fn withdraw(host: &Host, corosync: &Corosync) {
     if let Some(own) = own_id(corosync) {
         // Ignore errors: the vote soon expires anyway.
-        let _ = host.edit(&path(own), |_| (Edit::Remove, ()));
+        let _ = host.remove(&path(own));
     }
 }
 
