@@ -164,7 +164,7 @@ impl<'a> Case<'a> {
 }
 
 /// Returns the user-facing name for a kind of data.
-fn called(family: Family) -> &'static str {
+pub(super) fn called(family: Family) -> &'static str {
     match family {
         Family::Power => "boot state",
         Family::Boot => "boot files",
@@ -173,6 +173,12 @@ fn called(family: Family) -> &'static str {
         Family::CorosyncConf => "corosync.conf",
         Family::Ha => "HA state",
         Family::Ceph => "Ceph daemons",
+        Family::Corosync => "corosync state",
+        Family::Cmap => "running corosync settings",
+        Family::Members => "cluster membership",
+        Family::Ovs => "Open vSwitch",
+        Family::Tests => "network tests",
+        Family::Host => "load",
         other => other.key(),
     }
 }

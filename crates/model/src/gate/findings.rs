@@ -5,32 +5,14 @@
 
 use super::case::Case;
 use super::verdict::{Reason, Weight};
-use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::incident::Causes;
 use crate::kind::ReasonKind;
 use crate::lease::accepted::Acceptance;
 use crate::request::Action;
 use crate::rule::{GateEffect, Weigh, When};
-use facts::name::{NodeName, enumerated};
+use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
-
-/// The kinds of data that most rules read. If a node does not report one, a fault can go unnoticed.
-const READ: [Family; 9] = [
-    Family::Links,
-    Family::Routes,
-    Family::Bonds,
-    Family::Bridges,
-    Family::Corosync,
-    Family::CorosyncConf,
-    Family::Members,
-    Family::Ha,
-    Family::Tasks,
-];
-
-/// The kinds of data that show whether a node is well. A node may lack them, so only a failed read
-/// is reported.
-const HEALTH: [Family; 2] = [Family::Journal, Family::Host];
 
 struct WeighedFinding<'a> {
     finding: &'a Finding,
@@ -40,11 +22,6 @@ struct WeighedFinding<'a> {
 }
 
 pub(super) fn evaluate(case: &Case<'_>, found: &[Finding], reasons: &mut Vec<Reason>) {
-    reasons.extend(
-        case.fresh_nodes
-            .iter()
-            .filter_map(|node| unread(case, node)),
-    );
     let weighed: Vec<_> = found.iter().filter_map(|one| weigh(case, one)).collect();
     let causes = Causes::among(weighed.iter().map(|one| one.finding));
     // Omit a finding if its cause is listed with at least the same weight. Blockers are always
@@ -150,46 +127,4 @@ fn is_absence_of_nodes(case: &Case<'_>, finding: &Finding) -> bool {
         nodes.any(|node| (is_connection || case.node(node).is_none()) && case.is_out(node))
     };
     !finding.symptoms.is_empty() && finding.symptoms.iter().all(is_absent)
-}
-
-/// Returns the user-facing name for a kind of data in [`READ`].
-fn topic(family: Family) -> &'static str {
-    match family {
-        Family::Links => "network interfaces",
-        Family::CorosyncConf => "corosync.conf",
-        Family::Members => "cluster membership",
-        Family::Ha => "HA state",
-        Family::Tasks => "running tasks",
-        Family::Journal => "its journal",
-        Family::Host => "its load",
-        other => other.key(),
-    }
-}
-
-/// Warns if a node has not reported some of the data in [`READ`]. For a target node only corosync's
-/// data counts, because other checks cover the rest.
-fn unread(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
-    let counts = |family: &Family| *family == Family::Corosync || !case.is_target(node.name());
-    let is_known = |family: Family| node.fact(family).is_some_and(|fact| fact.standing().known);
-    let families = READ.into_iter().filter(counts);
-    let unread = families.filter(|family| !is_known(*family) && !case.is_absent(node, *family));
-    let failed = HEALTH
-        .into_iter()
-        .filter(counts)
-        .filter(|it| node.has_failed(*it));
-    let topics: Vec<&str> = unread.chain(failed).map(topic).collect();
-    if topics.is_empty() {
-        return None;
-    }
-    let name = node.name();
-    let text = format!(
-        "{name} has sent no recent data on {}, so that was not checked",
-        enumerated(topics)
-    );
-    let subject = Thing::Node(name.clone());
-    Some(
-        Reason::warning(ReasonKind::ReadingMissing, subject, text).remedy(format!(
-            "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
-        )),
-    )
 }

@@ -9,7 +9,7 @@ use super::verdict::{Reason, Verdict, WarnProof};
 use super::{
     Action, Request, backups, ceph, dependencies, findings, guests, ha, members, next_boot,
 };
-use super::{tasks, unknown_nodes, votes};
+use super::{inputs, tasks, unknown_nodes, votes};
 use crate::finding::{Finding, Thing};
 use crate::kind::ReasonKind;
 use crate::scene::Scene;
@@ -34,6 +34,7 @@ pub fn check_local(
     let ha = ha::evaluate(&case, found, &mut reasons);
     let ceph = ceph::evaluate(&case, &mut reasons);
     dependencies::look_alone(&case, &mut reasons);
+    inputs::evaluate(&case, &mut reasons);
     findings::evaluate(&case, found, &mut reasons);
     guests::evaluate(&case, &mut reasons);
     backups::evaluate(&case, &mut reasons);

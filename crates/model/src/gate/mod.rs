@@ -16,6 +16,7 @@ mod dependencies;
 mod findings;
 mod guests;
 mod ha;
+mod inputs;
 mod lease_end;
 mod leases;
 mod local;
@@ -112,6 +113,7 @@ fn judge(case: &Case<'_>, found: &[Finding]) -> Verdict {
     backups::evaluate(case, &mut reasons);
     canary::evaluate(case, &mut reasons);
     accepting::evaluate(case, &mut reasons);
+    inputs::evaluate(case, &mut reasons);
     findings::evaluate(case, found, &mut reasons);
     let proven = Proven {
         quorum: votes.is_some() && members.is_some(),

@@ -1,9 +1,9 @@
 //! Checks that each target is up, and that its files, packages and disks let it come back
 //! unchanged.
 
-use super::Action;
 use super::case::Case;
 use super::verdict::{Reason, Weight};
+use super::{Action, inputs};
 use crate::cluster::FreshNode;
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
@@ -11,18 +11,10 @@ use crate::text::Text;
 use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
 
-/// Proof that every target node is running and has reported all data that the rule
-/// `node-would-not-return` reads.
+/// Proof that every target node is running and has reported all data that the rules about its
+/// return read.
 #[derive(Debug)]
 pub(super) struct ComesBack(());
-
-/// The facts needed to predict the next boot.
-const NEEDED: [Family; 4] = [
-    Family::Power,
-    Family::Boot,
-    Family::Interfaces,
-    Family::Links,
-];
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<ComesBack> {
     // A request for a switch or a network passes this check, because Quorate cannot know whether it
@@ -57,15 +49,11 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
     }
     for node in case.targets() {
         state(case, node, reasons);
-        for family in NEEDED {
-            if !case.is_whole(node, family) {
-                reasons.push(unknown(case, node, family));
-            }
-        }
+        reasons.extend(inputs::missing_on_target(case, node));
     }
     let restarts = case.request.action.stops_guests();
     let restarted = case.targets().filter(|_| restarts);
-    reasons.extend(restarted.filter_map(|node| corosync_unknown(case, node)));
+    reasons.extend(restarted.filter_map(corosync_unknown));
     let is_clear = reasons.len() == before;
     for node in case.targets() {
         reasons.extend(early_reload(case, node).or_else(|| network(case, node)));
@@ -74,23 +62,25 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
     (is_any && is_clear).then_some(ComesBack(()))
 }
 
-fn unknown(case: &Case<'_>, node: &FreshNode<'_>, family: Family) -> Reason {
-    let name = node.name();
-    let text = case.gap(node, family);
-    Reason::missing(ReasonKind::ReturnUnknown, Thing::Node(name.clone()), text).remedy(format!(
-        "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
-    ))
-}
-
 /// Returns a reason if the agent failed to check corosync's next start.
-fn corosync_unknown(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
-    let mut reason = unknown(case, node, Family::CorosyncConf);
-    if let Some(files) = node.corosync_conf() {
-        let start = files.start.as_ref().filter(|it| !it.errors.is_empty())?;
-        let headline = format!("{} cannot check if corosync would start", node.name());
-        reason.text = Text::new(headline, start.errors.join("; "));
+fn corosync_unknown(node: &FreshNode<'_>) -> Option<Reason> {
+    let headline = format!("{} cannot check if corosync would start", node.name());
+    let why = if *node.fact(Family::CorosyncConf)? == Family::CorosyncConf.absent() {
+        "it has no corosync.conf".to_owned()
+    } else {
+        node.corosync_conf()?.start.as_ref()?.errors.join("; ")
+    };
+    if why.is_empty() {
+        return None;
     }
-    Some(reason)
+
+    let text = Text::new(headline, why);
+    Some(inputs::unread(
+        node,
+        Weight::Missing,
+        ReasonKind::ReturnUnknown,
+        text,
+    ))
 }
 
 fn state(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {

@@ -1,7 +1,8 @@
 //! Checks for work that a reboot would interrupt: migrations, backups and locked guests.
 
 use super::case::Case;
-use super::verdict::Reason;
+use super::inputs;
+use super::verdict::{Reason, Weight};
 use crate::cluster::FreshNode;
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
@@ -38,11 +39,8 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Not
 }
 
 fn unknown(case: &Case<'_>, node: &FreshNode<'_>, family: Family) -> Reason {
-    let name = node.name();
     let text = case.gap(node, family);
-    Reason::missing(ReasonKind::TasksUnknown, Thing::Node(name.clone()), text).remedy(format!(
-        "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
-    ))
+    inputs::unread(node, Weight::Missing, ReasonKind::TasksUnknown, text)
 }
 
 /// Whether a reboot would interrupt this task. A killed task stays listed as running, and only its

@@ -1,4 +1,5 @@
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use expect_test::expect;
 use jiff::Timestamp;
@@ -16,8 +17,9 @@ use facts::ha::{Ha, HaNodeState, HaService, ManagerStatus, ServiceState};
 use facts::ha_config::{Datacenter, HaConfig, ShutdownPolicy};
 use facts::name::NodeName;
 use facts::power::PowerState;
+use facts::read_error::ReadError;
 use facts::reading::{Problem, Reading};
-use facts::report::NodeReport;
+use facts::report::{Family, NodeReport};
 use facts::tasks::{RunningTask, Task, TaskKind};
 
 mod accepting;
@@ -69,7 +71,64 @@ fn judged(fixture: &ClusterFixture, nodes: &[&str], action: Action) -> Verdict {
         crate::cluster::testing::assert_short(&reason.text);
     }
     promises::assert_consistent(&verdict);
+    assert_refusal_survives_a_lost_reading(fixture, &verdict);
     verdict
+}
+
+/// Fails each reading that a refusal quotes, in turn. With `QUORATE_LONG`, also every reading of
+/// the first three nodes.
+fn assert_refusal_survives_a_lost_reading(fixture: &ClusterFixture, verdict: &Verdict) {
+    let mut readings = BTreeSet::new();
+    for reason in verdict.of_weight(Weight::Blocker) {
+        readings.extend(reason.evidence.iter().map(|seen| (&seen.node, seen.family)));
+    }
+    if verdict.answer == Answer::NoGo && std::env::var_os("QUORATE_LONG").is_some() {
+        for node in fixture.cluster.nodes.keys().take(3) {
+            readings.extend(Family::ALL.iter().map(|family| (node, *family)));
+        }
+    }
+
+    for (node, family) in readings {
+        let mut fixture = fixture.clone();
+        let mut seen = fixture.cluster.nodes[node].seen.clone();
+        let Some(held) = Arc::make_mut(&mut seen.facts).get_mut(&family) else {
+            continue;
+        };
+        held.fact = Arc::new(family.failed(ReadError::other("it failed")));
+        fixture.cluster.apply(node, seen, fixture.now);
+
+        let scene = fixture.scene();
+        let after = check(&scene, &rule::findings(&scene), &verdict.request);
+        let before = verdict.sentence();
+        assert_ne!(
+            after.answer,
+            Answer::Go,
+            "without {family:?} of {node}: {before}"
+        );
+    }
+}
+
+#[test]
+fn failed_reading_of_the_target_is_unknown_and_named() {
+    for family in [
+        Family::Packages,
+        Family::Storage,
+        Family::Routes,
+        Family::Bonds,
+    ] {
+        let mut fixture = ordinary(3);
+        fixture.edit("pve-02", |report| {
+            report.replace(family.failed(ReadError::timeout("stuck")));
+        });
+
+        let verdict = reboot(&fixture, "pve-02");
+        expect(&verdict, Answer::Unknown, ReasonKind::ReturnUnknown);
+        assert!(
+            verdict.summary.contains(family.key()),
+            "{}",
+            verdict.summary
+        );
+    }
 }
 
 fn reboot(fixture: &ClusterFixture, node: &str) -> Verdict {

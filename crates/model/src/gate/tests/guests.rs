@@ -423,7 +423,7 @@ fn basic_scheduler_ignores_memory() {
     fixture.edit("pve-03", |report| set_free_memory(report, 24));
     assert_eq!(told(&fixture, Action::Reboot), "GO 2 move by HA");
     fixture.edit("pve-03", |report| report.host = Reading::NeverHeard);
-    expect!["WARN vm:101 might not work on pve-03: pve-03 does not report its memory or processor; a failed migration holds up the shutdown; likewise vm:105"].assert_eq(&told(&fixture, Action::Reboot));
+    expect!["UNKNOWN vm:101 might not work on pve-03: pve-03 does not report its memory or processor; a failed migration holds up the shutdown; likewise vm:105"].assert_eq(&told(&fixture, Action::Reboot));
 }
 
 #[test]

@@ -197,15 +197,18 @@ fn survivor_has_just_crashed_or_stalled() {
 
 #[test]
 fn unreadable_journal_of_a_survivor_is_no_good_news() {
-    let mut fixture = stock(3);
-    fixture.edit("pve-02", |report| {
-        report.journal = Reading::Failed(ReadError::timeout("stuck"))
-    });
-    expect(
-        &reboot(&fixture, "pve-01"),
-        Answer::Warn,
-        ReasonKind::ReadingMissing,
-    );
+    // Five nodes keep their quorum even if that survivor fails.
+    for (nodes, answer) in [(3, Answer::Unknown), (5, Answer::Warn)] {
+        let mut fixture = stock(nodes);
+        fixture.edit("pve-02", |report| {
+            report.journal = Reading::Failed(ReadError::timeout("stuck"))
+        });
+        expect(
+            &reboot(&fixture, "pve-01"),
+            answer,
+            ReasonKind::ReadingMissing,
+        );
+    }
 }
 
 #[test]
