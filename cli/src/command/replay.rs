@@ -141,7 +141,7 @@ fn again(args: &Args, id: &str) -> Result<(u8, String), ReplayError> {
     }
     let mut stored: StoredVerdict = serde_json::from_str(&text).map_err(ReplayError::NoVerdict)?;
     let basis = Basis::from_json(stored.basis.take()).map_err(ReplayError::NoVerdict)?;
-    let again = v1::Verdict::from(basis.judge());
+    let again = v1::Verdict::from(basis.with_current_rules().judge());
     let is_same =
         serde_json::to_value(&again).is_ok_and(|now| judgement(&now) == judgement(&stored.verdict));
     let replay = Replay {

@@ -183,6 +183,9 @@ pub struct Finding {
     /// by [`crate::incident::IncidentWatch`], which has the history.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_settling: bool,
+    /// Whether a question to the node found this, which its reported facts may not show yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_from_probe: bool,
     /// Whether the incident can close once any one of the facts in `evidence` is read again. If
     /// `false`, all of them must be.
     pub is_over_by_any: bool,
@@ -203,6 +206,7 @@ impl Finding {
             nodes: BTreeSet::new(),
             values: Vec::new(),
             is_settling: false,
+            is_from_probe: false,
             severity,
             symptoms: BTreeSet::from([subject.clone()]),
             subject,

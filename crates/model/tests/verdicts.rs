@@ -17,9 +17,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use facts::report::Family;
-use model::gate::Basis;
+use model::gate::{Answer, Basis};
 use model::rule;
-use model::scene::Scene;
 use serde_json::Value;
 
 #[derive(serde::Deserialize)]
@@ -55,6 +54,29 @@ fn healthy_cluster_has_every_fact() {
     }
 }
 
+#[test]
+fn replay_finds_again_what_the_facts_show() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/verdicts");
+    let mut hanging = load(&folder.join("pmxcfs-of-another-hangs.json")).with_current_rules();
+    let mut healthy = load(&folder.join("healthy.json"));
+    std::mem::swap(&mut hanging.found, &mut healthy.found);
+
+    assert_eq!(hanging.with_current_rules().judge().answer, Answer::NoGo);
+    assert_eq!(healthy.with_current_rules().judge().answer, Answer::Go);
+}
+
+#[test]
+fn replay_keeps_the_result_of_a_probe() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/verdicts");
+    let mut basis = load(&folder.join("healthy.json"));
+    let node = basis.cluster.nodes.keys().next().unwrap();
+    basis.found = Arc::new(vec![rule::no_answer_from(node, "timeout")]);
+
+    let saved = basis.to_json(|piece| piece.to_json()).unwrap();
+    let replayed = Basis::from_json(saved).unwrap().with_current_rules();
+    assert_eq!(replayed.judge().answer, Answer::NoGo);
+}
+
 fn load(state: &Path) -> Basis {
     let text = fs::read_to_string(state).unwrap();
     let kept: Kept = serde_json::from_str(&text).unwrap();
@@ -64,17 +86,13 @@ fn load(state: &Path) -> Basis {
 /// Loads a saved cluster state, and returns the findings and the verdict of the current code as
 /// text.
 fn judged(state: &Path) -> String {
-    let mut basis = load(state);
-    let scene = Scene::new(&basis.cluster, basis.now, &basis.thresholds, &basis.site)
-        .with_leases(basis.leases.as_deref());
-    let found = rule::findings(&scene);
+    let basis = load(state).with_current_rules();
     let state = state.file_stem().unwrap().to_string_lossy();
     let mut out = format!("== {state}\n");
-    for finding in &found {
+    for finding in basis.found.iter() {
         let name = finding.rule;
         writeln!(out, "found {name}: {}", finding.text).unwrap();
     }
-    basis.found = Arc::new(found);
     let verdict = basis.judge();
     writeln!(out, "{}", verdict.sentence()).unwrap();
     for line in &verdict.promises {

@@ -7,12 +7,10 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use model::finding::{Finding, Severity};
 use model::gate::Basis;
-use model::scene::Scene;
 use proto::v1;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -48,14 +46,12 @@ fn replay(record: &Record) -> Result<BTreeSet<FailureKind>> {
         .saved_verdict
         .as_ref()
         .and_then(|saved| saved.get("basis"));
-    let mut basis = Basis::from_json(
+    let basis = Basis::from_json(
         saved
             .context("the collector saved no verdict in this trial")?
             .clone(),
-    )?;
-    let scene = Scene::new(&basis.cluster, basis.now, &basis.thresholds, &basis.site)
-        .with_leases(basis.leases.as_deref());
-    basis.found = Arc::new(model::rule::findings(&scene));
+    )?
+    .with_current_rules();
     let verdict = convert(&v1::Verdict::from(basis.judge()))?;
     let mut failures =
         BTreeSet::from_iter(score_verdict(record, &verdict).map(|failure| failure.kind));

@@ -16,6 +16,7 @@ use crate::cluster::{Cluster, HeldFact, Node, NodeFacts, NodePast, Now};
 use crate::finding::Finding;
 use crate::fleet::Hearing;
 use crate::lease::Leases;
+use crate::rule::{self, RuleInput};
 use crate::scene::{Scene, Thresholds};
 use crate::topology::Site;
 use facts::name::NodeName;
@@ -79,10 +80,30 @@ struct HeldJson {
 }
 
 impl Basis {
-    pub fn judge(&self) -> Verdict {
-        let scene = Scene::new(&self.cluster, self.now, &self.thresholds, &self.site)
+    fn scene(&self) -> Scene<'_> {
+        Scene::new(&self.cluster, self.now, &self.thresholds, &self.site)
             .with_leases(self.leases.as_deref())
-            .with_ceph_answers(&self.ceph_answers);
+            .with_ceph_answers(&self.ceph_answers)
+    }
+
+    /// Runs this version's rules on the saved facts. Of the saved findings, it keeps what the facts
+    /// cannot tell: their age, and those that come from probes or certificates.
+    pub fn with_current_rules(mut self) -> Self {
+        let mut found = rule::findings(&self.scene());
+        for saved in self.found.iter() {
+            if let Some(again) = found.iter_mut().find(|again| again.key() == saved.key()) {
+                again.is_settling = saved.is_settling;
+            } else if saved.is_from_probe || saved.rule.input == RuleInput::Identities {
+                found.push(saved.clone());
+            }
+        }
+
+        self.found = Arc::new(found);
+        self
+    }
+
+    pub fn judge(&self) -> Verdict {
+        let scene = self.scene();
         if self.is_holder {
             check_as_holder(&scene, &self.found, &self.request)
         } else {

@@ -47,7 +47,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 /// Builds the finding for a caller whose probe of pmxcfs just failed. The node may not have
 /// reported the hang yet.
 pub fn pmxcfs_hangs_on(node: &NodeName, error: &ReadError) -> Finding {
-    super::complete(RULE, hangs(node, error))
+    from_probe(hangs(node, error))
 }
 
 /// Builds the finding for a caller that just probed the node and got no answer at all.
@@ -61,6 +61,11 @@ pub fn no_answer_from(node: &NodeName, why: &str) -> Finding {
         .remedy(format!(
             "Check if {node} is up; `quorate status` shows it within seconds."
         ));
+    from_probe(found)
+}
+
+fn from_probe(mut found: Finding) -> Finding {
+    found.is_from_probe = true;
     super::complete(RULE, found)
 }
 
