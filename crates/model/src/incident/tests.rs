@@ -95,6 +95,24 @@ impl Watched {
 }
 
 #[test]
+fn degraded_bond_is_not_resolved_by_losing_its_last_port() {
+    let mut watched = Watched::healthy();
+    watched.port(MiiStatus::Down);
+    watched.look();
+    let degraded = watched.open().remove(0);
+
+    for (status, is_open) in [(MiiStatus::Down, true), (MiiStatus::Up, false)] {
+        watched.fixture.edit("pve-03", |report| {
+            for port in &mut value(&mut report.bonds)[0].slaves {
+                port.mii_status = Some(status.clone());
+            }
+        });
+        watched.wait_s(200);
+        assert_eq!(watched.open().contains(&degraded), is_open);
+    }
+}
+
+#[test]
 fn restart_does_not_resolve_a_rate_before_it_is_counted_again() {
     let mut watched = Watched::healthy();
     let node = name("pve-03");

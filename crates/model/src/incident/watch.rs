@@ -184,7 +184,7 @@ impl IncidentWatch {
         let moves = moves(incidents, findings, &causes, &self.past, &numbers, &seen);
         self.past.remember(incidents, findings, &numbers, now_ms);
         steps.extend(self.settled(incidents, moves, scene));
-        steps.extend(self.closed(incidents, &found, scene));
+        steps.extend(self.closed(incidents, findings, &found, scene));
         let at_unix_ms = scene.now.unix_ms;
         let transition = |(number, step)| IncidentTransition {
             number,
@@ -257,6 +257,7 @@ impl IncidentWatch {
     fn closed(
         &mut self,
         incidents: &Incidents,
+        findings: &[Finding],
         found: &BTreeSet<Number>,
         scene: &Scene<'_>,
     ) -> Vec<(Number, IncidentStep)> {
@@ -271,7 +272,7 @@ impl IncidentWatch {
                 if self.has_all_late_lines(open, scene) {
                     steps.push(self.close(open, CloseReason::AllTold, incidents, scene));
                 }
-            } else if found.contains(&open.number) {
+            } else if found.contains(&open.number) || has_got_worse(open, findings) {
                 self.end_healthy_time(open.number, scene);
             } else if let Some(why) = self.is_over(open, hides_what_ends(open), scene) {
                 steps.push(self.close(open, why, incidents, scene));
@@ -476,6 +477,20 @@ impl IncidentWatch {
         };
         (now_ms >= since.saturating_add(calm_ms) && !waits).then_some(CloseReason::NotFoundAnyMore)
     }
+}
+
+/// Whether the incident's subject now has a more severe fault. Its own rule can then find nothing,
+/// as in a degraded bond that loses its last port.
+fn has_got_worse(open: &Incident, findings: &[Finding]) -> bool {
+    // A node or a cluster can have unrelated faults.
+    if matches!(open.subject, Thing::Cluster | Thing::Node(_)) {
+        return false;
+    }
+
+    findings.iter().any(|finding| {
+        finding.severity > open.said.severity
+            && (finding.subject == open.subject || finding.takes.contains(&open.subject))
+    })
 }
 
 /// Whether the facts that an incident is based on are read and fresh. An incident without such
