@@ -51,8 +51,8 @@ pub(super) struct Survey {
     pub(super) enrolment: Option<Enrolment>,
     pub(super) has_repository: bool,
     pub(super) has_shared_dir: bool,
-    /// The UUID of Proxmox VE's CA, which identifies the cluster also without an enrolment.
-    pub(super) ca_uuid: Option<String>,
+    /// The cluster's id, as Proxmox VE's CA gives it also without an enrolment.
+    pub(super) cluster_id: Option<String>,
     pub(super) is_virtual: bool,
     pub(super) resolves_collector: bool,
     pub(super) is_collector_set_up: bool,
@@ -202,8 +202,8 @@ impl Site {
 
     /// The cluster's id. Proxmox VE's CA comes first, because a node can be enrolled in its former cluster.
     pub(super) fn cluster(&self) -> Option<&str> {
-        if let Some(uuid) = &self.nodes.first()?.survey.ca_uuid {
-            return Some(uuid);
+        if let Some(id) = &self.nodes.first()?.survey.cluster_id {
+            return Some(id);
         }
 
         let mut nodes = self.nodes.iter();

@@ -28,10 +28,20 @@ is_set_up=$(is test -e /var/lib/quorate/collector/identity.db)
 nodes=null
 if [ "$is_set_up" = true ]; then nodes=$(quorate-collector node list --json) || nodes=null; fi
 
-# Agents use the UUID in the subject of Proxmox VE's CA as the cluster's id.
+# Agents use the UUID in the subject of Proxmox VE's CA as the cluster's id, or else its key's digest.
 ca=/etc/pve/pve-root-ca.pem
-ca_uuid=$(openssl x509 -in $ca -noout -subject -nameopt RFC2253 2>/dev/null |
+cluster_id=$(openssl x509 -in $ca -noout -subject -nameopt RFC2253 2>/dev/null |
   sed -n 's/.*OU=\([0-9a-fA-F-]\{36\}\).*/"\L\1"/p')
+if [ -z "$cluster_id" ] && key=$(openssl x509 -in $ca -noout -pubkey 2>/dev/null); then
+  digest=$(echo "$key" | openssl pkey -pubin -outform DER | sha256sum)
+  cluster_id="\"sha256-${digest%% *}\""
+fi
+
+# A node that has lost a part of its enrolment has to join again.
+enrolment=$(cat "$1" 2>/dev/null || true)
+for file in key.pem chain.pem trust.pem; do
+  [ -s "${1%/*}/$file" ] || enrolment=''
+done
 
 cat <<END
 {
@@ -39,10 +49,10 @@ cat <<END
   "architecture": "$(dpkg --print-architecture)",
   "installed": [${installed#,}],
   "present": [${present#,}],
-  "enrolment": $(cat "$1" 2>/dev/null || echo null),
+  "enrolment": ${enrolment:-null},
   "has_repository": $(is test -e "$2"),
   "has_shared_dir": $(is test -e "$3"),
-  "ca_uuid": ${ca_uuid:-null},
+  "cluster_id": ${cluster_id:-null},
   "is_virtual": $(is systemd-detect-virt),
   "resolves_collector": $(is resolves "${4:-}"),
   "is_collector_set_up": $is_set_up,

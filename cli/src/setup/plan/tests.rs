@@ -199,9 +199,9 @@ fn collector_that_may_serve_another_cluster_is_not_removed() {
 
 #[test]
 fn collector_is_removed_after_the_agents_are_gone() {
-    for (ca_uuid, is_ours) in [(Some("ours"), true), (Some("other"), false), (None, false)] {
+    for (cluster_id, is_ours) in [(Some("ours"), true), (Some("other"), false), (None, false)] {
         let mut site = site(outside(collector_of(&["ours"])));
-        site.nodes[0].survey.ca_uuid = ca_uuid.map(str::to_owned);
+        site.nodes[0].survey.cluster_id = cluster_id.map(str::to_owned);
         assert_eq!(Plan::uninstall(&site).is_ok(), is_ours);
     }
 }
@@ -232,7 +232,7 @@ fn node_without_the_accepted_certificate_joins_again() {
 #[test]
 fn node_from_another_cluster_joins_this_one() {
     let mut site = site(outside(collector_of(&["new"])));
-    site.nodes[0].survey.ca_uuid = Some("new".to_owned());
+    site.nodes[0].survey.cluster_id = Some("new".to_owned());
     enrol(&mut site.nodes[1]);
 
     let text = plan(&site, &repository()).unwrap().render(None);
