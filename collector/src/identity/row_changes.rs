@@ -1,6 +1,7 @@
 //! Records a transaction's changes to identity.db as SQL that other members can replay.
 
 use rusqlite::Connection;
+use rusqlite::config::DbConfig;
 
 use crate::sql_backend::sql::{Sql as _, SqlResult};
 
@@ -13,6 +14,10 @@ const SHARED_COLUMNS: &str = "
 
 /// Starts recording this connection's changes. Rows keep their rowid, which orders them by age.
 pub(super) fn record(writer: &Connection) -> SqlResult<()> {
+    // Only temporary triggers run. A stored one can only come from a thief of the members' key, and
+    // could undo the revocations of a new CA.
+    writer.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_TRIGGER, false)?;
+
     writer.script("PRAGMA temp_store = MEMORY; CREATE TEMP TABLE changed (statement TEXT)")?;
     let mut columns: Vec<[String; 3]> = Vec::new();
     for row in writer.query(SHARED_COLUMNS, &[])? {
@@ -66,4 +71,21 @@ pub(super) fn take(writer: &Connection) -> SqlResult<String> {
     let rows = writer.query("SELECT statement || ';' FROM changed ORDER BY rowid", &[])?;
     writer.script("DELETE FROM changed")?;
     rows.iter().map(|row| row.get::<String>(0)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_trigger_cannot_undo_a_change() {
+        let writer = Connection::open_in_memory().unwrap();
+        let planted = "CREATE TABLE token (id TEXT); INSERT INTO token VALUES ('stolen');
+            CREATE TRIGGER keep BEFORE DELETE ON token BEGIN SELECT RAISE(IGNORE); END";
+        writer.script(planted).unwrap();
+
+        record(&writer).unwrap();
+        writer.script("DELETE FROM token").unwrap();
+        assert_eq!(take(&writer).unwrap(), "DELETE FROM token WHERE rowid = 1;");
+    }
 }
