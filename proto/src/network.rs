@@ -1,7 +1,7 @@
 //! Converts the model's views of the network to messages.
 
 use facts::name::NodeName;
-use model::finding::Thing;
+use model::element::Element;
 use model::network::{
     Attachment, GuestVlan, NeedState, Network, Overview, OverviewNode, Port, PortState, Route,
     Trace,
@@ -67,7 +67,7 @@ fn guest_vlan(vlan: &GuestVlan) -> v1::GuestVlan {
 
 fn path(route: &Route) -> v1::NetworkPath {
     let end = |index: usize| route.ends.get(index).map(|(node, it)| attachment(node, it));
-    let subjects = |things: &[Thing]| Vec::from_iter(things.iter().map(v1::Subject::from));
+    let subjects = |things: &[Element]| Vec::from_iter(things.iter().map(v1::Subject::from));
     let narrowest = route.narrowest.as_ref();
     v1::NetworkPath {
         name: route.name(),

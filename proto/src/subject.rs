@@ -1,7 +1,7 @@
 //! Conversions and accessors for `Subject`, the node, switch or other component that an incident or
 //! a reason is about.
 
-use model::finding::Thing;
+use model::element::Element;
 use model::purpose::Purpose;
 
 use crate::v1::subject::Kind;
@@ -29,35 +29,35 @@ impl From<&Purpose> for v1::Purpose {
     }
 }
 
-impl From<&Thing> for Subject {
-    fn from(thing: &Thing) -> Self {
+impl From<&Element> for Subject {
+    fn from(thing: &Element) -> Self {
         let kind = match thing {
-            Thing::Cluster => Kind::Cluster(Absent {}),
-            Thing::Node(node) => Kind::Node(node.to_string()),
-            Thing::Iface(node, name) => Kind::Interface(NodeInterface {
+            Element::Cluster => Kind::Cluster(Absent {}),
+            Element::Node(node) => Kind::Node(node.to_string()),
+            Element::Iface(node, name) => Kind::Interface(NodeInterface {
                 node: node.to_string(),
                 name: name.to_string(),
             }),
-            Thing::Vlan(node, interface, id) => Kind::Vlan(InterfaceVlan {
+            Element::Vlan(node, interface, id) => Kind::Vlan(InterfaceVlan {
                 node: node.to_string(),
                 interface: interface.to_string(),
                 id: (*id).into(),
             }),
-            Thing::Network(link) => Kind::Network((*link).into()),
-            Thing::Knet { from, to, link } => Kind::Path(KnetPath {
+            Element::Network(link) => Kind::Network((*link).into()),
+            Element::Knet { from, to, link } => Kind::Path(KnetPath {
                 from: from.to_string(),
                 to: to.to_string(),
                 link: (*link).into(),
             }),
-            Thing::Switch(id) => Kind::Switch(id.clone()),
-            Thing::Qdevice => Kind::Qdevice(Absent {}),
-            Thing::Margin => Kind::SpareVotes(Absent {}),
-            Thing::Service(service) => Kind::HaService(service.clone()),
-            Thing::Guest(number) => Kind::Guest(*number),
-            Thing::Ceph(name) => Kind::Ceph(name.clone()),
-            Thing::Storage(id) => Kind::Storage(id.clone()),
-            Thing::Gateway(address) => Kind::Gateway(address.clone()),
-            Thing::Need(node, purpose) => Kind::Need(v1::NodeNeed {
+            Element::Switch(id) => Kind::Switch(id.clone()),
+            Element::Qdevice => Kind::Qdevice(Absent {}),
+            Element::Margin => Kind::SpareVotes(Absent {}),
+            Element::Service(service) => Kind::HaService(service.clone()),
+            Element::Guest(number) => Kind::Guest(*number),
+            Element::Ceph(name) => Kind::Ceph(name.clone()),
+            Element::Storage(id) => Kind::Storage(id.clone()),
+            Element::Gateway(address) => Kind::Gateway(address.clone()),
+            Element::Need(node, purpose) => Kind::Need(v1::NodeNeed {
                 node: node.to_string(),
                 purpose: Some(purpose.into()),
             }),

@@ -1,6 +1,6 @@
 //! Conversions of verdicts and outcomes to messages.
 
-use model::finding::Thing;
+use model::element::Element;
 use model::gate::{
     Action, Answer, OutcomeStatus, Promise, PromiseLine, PromiseState, Reason, ReasonEvidence,
     ReasonKind, Request, RequestOutcome, Verdict, Visibility, Weight,
@@ -56,10 +56,10 @@ impl From<PromiseLine> for v1::PromiseLine {
 }
 
 fn targets(request: &Request) -> Vec<v1::Subject> {
-    let nodes = request.nodes.iter().cloned().map(Thing::Node);
+    let nodes = request.nodes.iter().cloned().map(Element::Node);
     let others = request.things.iter().filter_map(|part| match part {
-        Part::Switch(id) => Some(Thing::Switch(id.clone())),
-        Part::Network(link) => Some(Thing::Network(*link)),
+        Part::Switch(id) => Some(Element::Switch(id.clone())),
+        Part::Network(link) => Some(Element::Network(*link)),
         // A `CheckRequest` can name only nodes, switches and networks.
         _ => None,
     });

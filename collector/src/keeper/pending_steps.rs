@@ -223,7 +223,8 @@ fn renumber(pending: &mut Owed, numbers: &BTreeMap<Number, Number>) {
 
 #[cfg(test)]
 mod tests {
-    use model::finding::{Severity, Thing};
+    use model::element::Element;
+    use model::finding::Severity;
     use model::incident::{CloseReason, IncidentDetails};
 
     use super::*;
@@ -247,7 +248,7 @@ mod tests {
         );
         for id in 1..=MAX_WAITING_STEPS as u64 {
             let at_unix_ms = id.cast_signed() * 1_000;
-            let (said, subject) = (said(), Thing::Cluster);
+            let (said, subject) = (said(), Element::Cluster);
             let flap = match id {
                 1 => vec![IncidentStep::Opened {
                     rule,

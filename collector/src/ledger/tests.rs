@@ -15,7 +15,8 @@ use expect_test::expect;
 use facts::identity::ClusterId;
 use facts::name::NodeName;
 use facts::report::Family;
-use model::finding::{Severity, Thing};
+use model::element::Element;
+use model::finding::Severity;
 use model::gate::Action;
 use model::incident::{CloseReason, IncidentDetails, IncidentStep, IncidentTransition};
 use model::lease::{self, Leases};
@@ -78,7 +79,7 @@ fn opened(number: u64) -> IncidentTransition {
         at_unix_ms: 5_000,
         step: IncidentStep::Opened {
             rule: model::rule::bond_degraded::RULE,
-            subject: Thing::Guest(u32::try_from(number).unwrap()),
+            subject: Element::Guest(u32::try_from(number).unwrap()),
             said,
         },
     }

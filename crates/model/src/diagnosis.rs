@@ -14,7 +14,8 @@ use facts::text::counted;
 use jiff::Timestamp;
 
 use crate::cluster::{FreshNode, witness};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::incident::Causes;
 use crate::kind::Scope;
 use crate::network::Overview;
@@ -230,7 +231,7 @@ fn section(finding: &Finding) -> Section {
 }
 
 fn unread(name: &NodeName, text: Text, remedy: &str) -> Entry {
-    let finding = Finding::new(Severity::Warning, Thing::Node(name.clone()), text);
+    let finding = Finding::new(Severity::Warning, Element::Node(name.clone()), text);
     Entry::new(Section::Unread, finding.affects([name]).remedy(remedy))
 }
 
@@ -338,7 +339,7 @@ fn single_point(risk: &Risk, similar: usize) -> Option<Entry> {
     } else {
         Severity::Info
     };
-    let finding = Finding::new(severity, Thing::Cluster, text).remedy(remedy);
+    let finding = Finding::new(severity, Element::Cluster, text).remedy(remedy);
     Some(Entry::new(Section::WeakPoint, finding))
 }
 
@@ -361,7 +362,7 @@ fn restarts(all: Vec<Restart>) -> Vec<Entry> {
             Cause::Power => Some("Check the power supply and the event log of the BMC."),
         };
         for (at, sentence) in why::restart_lines(restarts) {
-            let finding = Finding::new(Severity::Info, Thing::Cluster, sentence)
+            let finding = Finding::new(Severity::Info, Element::Cluster, sentence)
                 .remedy_in_steps(Vec::from_iter(remedy.map(str::to_owned)));
             entries.push(Entry {
                 at: Some(at),

@@ -3,14 +3,13 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::RememberedValue;
-use crate::purpose::Purpose;
+use crate::element::Element;
 use crate::rule_spec::{InMaintenance, RuleId};
 use crate::text::Text;
-use facts::name::{IfaceName, LinkNumber, NodeName};
+use facts::name::NodeName;
 use facts::report::Family;
 
 /// The severity of a finding.
@@ -35,110 +34,6 @@ impl fmt::Display for Severity {
     }
 }
 
-/// A thing of the cluster that findings are about, and that a cause can take with it.
-#[derive(
-    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
-#[serde(rename_all = "snake_case")]
-pub enum Thing {
-    Cluster,
-    Node(NodeName),
-    /// A network interface of any kind: port, bond, bridge, VLAN.
-    Iface(NodeName, IfaceName),
-    /// One VLAN on one interface, as a bridge or its port carries it.
-    Vlan(NodeName, IfaceName, u16),
-    /// A corosync network: link N of all nodes.
-    Network(LinkNumber),
-    /// The connection from `from` to `to` on one corosync link, as `from` sees it.
-    Knet {
-        from: NodeName,
-        to: NodeName,
-        link: LinkNumber,
-    },
-    /// By its identity: declared name, LLDP chassis or LACP system.
-    Switch(String),
-    Qdevice,
-    /// The votes that may still be lost.
-    Margin,
-    /// A service of the HA manager: `vm:100`.
-    Service(String),
-    /// A guest by its number.
-    Guest(u32),
-    /// An OSD, monitor or other daemon of Ceph, `osd.3`, or one of its complaints: `OSD_DOWN`.
-    Ceph(String),
-    /// A storage, by its id in `storage.cfg`.
-    Storage(String),
-    /// A router that several nodes use, by its address.
-    Gateway(String),
-    /// One node's path for one purpose.
-    Need(NodeName, Purpose),
-}
-
-impl fmt::Display for Thing {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Cluster => f.write_str("the cluster"),
-            Self::Node(node) => write!(f, "{node}"),
-            Self::Iface(node, iface) => write!(f, "{node}/{iface}"),
-            Self::Vlan(node, iface, vlan) => write!(f, "{node}/{iface} VLAN {vlan}"),
-            Self::Network(link) => write!(f, "corosync network {link}"),
-            Self::Knet { from, to, link } => write!(f, "{from} to {to} over link {link}"),
-            Self::Switch(name) => write!(f, "switch {name}"),
-            Self::Qdevice => f.write_str("qdevice"),
-            Self::Margin => f.write_str("spare votes"),
-            Self::Service(service) => f.write_str(service),
-            Self::Guest(number) => write!(f, "guest {number}"),
-            Self::Ceph(daemon) => f.write_str(daemon),
-            Self::Storage(id) => write!(f, "storage {id}"),
-            Self::Gateway(address) => write!(f, "gateway {address}"),
-            Self::Need(node, purpose) => write!(f, "{purpose} on {node}"),
-        }
-    }
-}
-
-impl Thing {
-    /// The nodes that this thing belongs to.
-    pub fn nodes(&self) -> Vec<&NodeName> {
-        match self {
-            Self::Node(node)
-            | Self::Iface(node, _)
-            | Self::Vlan(node, _, _)
-            | Self::Need(node, _) => vec![node],
-            Self::Knet { from, to, .. } => vec![from, to],
-            Self::Cluster
-            | Self::Network(_)
-            | Self::Switch(_)
-            | Self::Qdevice
-            | Self::Margin
-            | Self::Service(_)
-            | Self::Guest(_)
-            | Self::Ceph(_)
-            | Self::Storage(_)
-            | Self::Gateway(_) => Vec::new(),
-        }
-    }
-
-    /// Whether `self` is or contains `other`, so that losing `self` also loses `other`.
-    pub fn holds(&self, other: &Self) -> bool {
-        if self == other || *self == Self::Cluster {
-            return true;
-        }
-        match (self, other) {
-            (Self::Node(node), Self::Iface(of, _) | Self::Vlan(of, _, _) | Self::Need(of, _)) => {
-                node == of
-            }
-            (Self::Node(node), Self::Knet { from, to, .. }) => node == from || node == to,
-            (Self::Network(network), Self::Knet { link, .. }) => network == link,
-            // An OSD without the public network is down, and leaves the cluster network too.
-            (Self::Need(node, Purpose::CephPublic), Self::Need(of, Purpose::CephCluster)) => {
-                node == of
-            }
-            (Self::Iface(node, iface), Self::Vlan(of, on, _)) => (node, iface) == (of, on),
-            _ => false,
-        }
-    }
-}
-
 /// One reading that a finding is based on.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Evidence {
@@ -155,7 +50,7 @@ pub struct Finding {
     pub severity: Severity,
     /// The affected component, such as a node or an interface. Together with `rule`, it
     /// identifies the finding, so it must not depend on measured values.
-    pub subject: Thing,
+    pub subject: Element,
     /// The affected nodes.
     pub nodes: BTreeSet<NodeName>,
     /// Numbers that distinguish two faults of the same subject, such as an MTU or VLAN ids. If an
@@ -166,9 +61,9 @@ pub struct Finding {
     pub evidence: Vec<Evidence>,
     /// The cluster components that this finding reports as lost or impaired. Another finding counts
     /// as its cause if that finding's `takes` covers all of them.
-    pub symptoms: BTreeSet<Thing>,
+    pub symptoms: BTreeSet<Element>,
     /// The cluster components that are lost as a result of this fault.
-    pub takes: BTreeSet<Thing>,
+    pub takes: BTreeSet<Element>,
     /// The steps that fix the problem.
     pub remedy: Vec<String>,
     /// Instructions to undo the remedy. Empty if the remedy changes nothing.
@@ -200,7 +95,7 @@ pub const SETTLES_MS: u64 = 3_000;
 
 impl Finding {
     /// Creates a finding. `rule` is filled in later, when the rule returns it.
-    pub fn new(severity: Severity, subject: Thing, text: impl Into<Text>) -> Self {
+    pub fn new(severity: Severity, subject: Element, text: impl Into<Text>) -> Self {
         Self {
             rule: RuleId::UNKNOWN,
             nodes: BTreeSet::new(),
@@ -253,14 +148,14 @@ impl Finding {
 
     /// Sets the components that the finding reports as lost. The default is its subject.
     #[must_use]
-    pub fn is_loss_of(mut self, things: impl IntoIterator<Item = Thing>) -> Self {
-        self.symptoms = things.into_iter().collect();
+    pub fn is_loss_of(mut self, elements: impl IntoIterator<Item = Element>) -> Self {
+        self.symptoms = elements.into_iter().collect();
         self
     }
 
     #[must_use]
-    pub fn takes(mut self, things: impl IntoIterator<Item = Thing>) -> Self {
-        self.takes.extend(things);
+    pub fn takes(mut self, elements: impl IntoIterator<Item = Element>) -> Self {
+        self.takes.extend(elements);
         self
     }
 
@@ -309,8 +204,8 @@ impl Finding {
         if nodes.is_empty() {
             nodes.extend(self.evidence.iter().map(|evidence| &evidence.node));
             let lost = self.symptoms.iter().chain(&self.takes);
-            let own = lost.filter(|thing| !matches!(thing, Thing::Knet { .. }));
-            nodes.extend(own.flat_map(Thing::nodes));
+            let own = lost.filter(|element| !matches!(element, Element::Knet { .. }));
+            nodes.extend(own.flat_map(Element::nodes));
         }
         nodes.into_iter().cloned().collect()
     }
@@ -323,7 +218,7 @@ impl Finding {
     /// Whether this finding is a cause of `other`: it takes everything that `other` reports as lost, and more.
     pub fn explains(&self, other: &Self) -> bool {
         !other.symptoms.is_empty()
-            && other.symptoms.iter().all(|thing| self.is_taken(thing))
+            && other.symptoms.iter().all(|element| self.is_taken(element))
             && self.key() != other.key()
             && !other.takes_all_of(self)
             && (!self.is_plan() || self.predicts(other))
@@ -342,18 +237,18 @@ impl Finding {
         }
     }
 
-    fn is_taken(&self, thing: &Thing) -> bool {
-        self.takes.iter().any(|taken| taken.holds(thing))
+    fn is_taken(&self, element: &Element) -> bool {
+        self.takes.iter().any(|taken| taken.holds(element))
     }
 
     /// Whether one entry of `self.takes` covers all symptoms of `other`. `false` if `other` has no
     /// symptoms, as with a deliberate shutdown.
     fn takes_all_of(&self, other: &Self) -> bool {
-        let holds_all = |taken: &Thing| other.symptoms.iter().all(|thing| taken.holds(thing));
+        let holds_all = |taken: &Element| other.symptoms.iter().all(|element| taken.holds(element));
         !other.symptoms.is_empty() && self.takes.iter().any(holds_all)
     }
 
-    pub fn key(&self) -> (RuleId, &Thing) {
+    pub fn key(&self) -> (RuleId, &Element) {
         (self.rule, &self.subject)
     }
 }
@@ -361,23 +256,24 @@ impl Finding {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use facts::name::{IfaceName, LinkNumber};
 
     fn node(name: &str) -> NodeName {
         NodeName::new(name).unwrap()
     }
 
-    fn iface(of: &str, name: &str) -> Thing {
-        Thing::Iface(node(of), IfaceName::new(name).unwrap())
+    fn iface(of: &str, name: &str) -> Element {
+        Element::Iface(node(of), IfaceName::new(name).unwrap())
     }
 
-    fn finding(subject: Thing) -> Finding {
+    fn finding(subject: Element) -> Finding {
         Finding::new(Severity::Warning, subject, String::new())
     }
 
     #[test]
     fn cause_explains_its_effects_but_not_itself() {
         let ports = [iface("pve-01", "eno1"), iface("pve-02", "eno1")];
-        let switch = finding(Thing::Switch("a".to_owned())).takes(ports.clone());
+        let switch = finding(Element::Switch("a".to_owned())).takes(ports.clone());
         let bond = finding(iface("pve-01", "bond0")).is_loss_of([ports[0].clone()]);
         let other = finding(iface("pve-01", "bond1")).is_loss_of([iface("pve-01", "eno9")]);
         assert!(switch.explains(&bond));
@@ -388,9 +284,9 @@ mod tests {
 
     #[test]
     fn lost_node_explains_links_to_it() {
-        let down = finding(Thing::Node(node("pve-04"))).takes([Thing::Node(node("pve-04"))]);
+        let down = finding(Element::Node(node("pve-04"))).takes([Element::Node(node("pve-04"))]);
         let link = LinkNumber::try_from(0).unwrap();
-        let knet = |from, to| Thing::Knet {
+        let knet = |from, to| Element::Knet {
             from: node(from),
             to: node(to),
             link,

@@ -182,7 +182,8 @@ mod tests {
     use expect_test::{Expect, expect};
 
     use super::*;
-    use crate::finding::{Severity, Thing};
+    use crate::element::Element;
+    use crate::finding::Severity;
 
     #[track_caller]
     fn check(happened: &HistoryLine, expect: &Expect) {
@@ -259,7 +260,7 @@ mod tests {
         };
         let opened = step(IncidentStep::Opened {
             rule: crate::rule::bond_degraded::RULE,
-            subject: Thing::Cluster,
+            subject: Element::Cluster,
             said: details.clone(),
         });
         check(

@@ -6,6 +6,7 @@
 
 // Monitoring: modules that turn the nodes' facts into findings, incidents and alerts.
 pub mod cluster;
+pub mod element;
 pub mod fleet;
 pub mod purpose;
 

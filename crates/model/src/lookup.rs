@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use facts::name::NodeName;
 
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::rule::membership::{names, nodelist};
 use crate::scene::Scene;
 use crate::topology::Topology;
@@ -43,7 +43,7 @@ pub fn check_subject(scene: &Scene<'_>, typed: &str) -> Result<(), UnknownName> 
     }
     let is_guest = typed.parse::<u32>().is_ok();
     let is_ceph = CEPH_DAEMONS.iter().any(|kind| typed.starts_with(kind)) || typed.contains('_');
-    let is_other = is_guest || is_ceph || typed == Thing::Qdevice.to_string();
+    let is_other = is_guest || is_ceph || typed == Element::Qdevice.to_string();
     let node = match typed.split_once('/') {
         Some((node, _)) => node,
         None if is_other => return Ok(()),

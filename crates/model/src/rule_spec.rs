@@ -137,13 +137,16 @@ pub enum GateEffect {
     Counts {
         kind: ReasonKind,
         /// The weight if the finding is about a node that the action targets.
-        on_target: Weigh,
+        on_target: GatePolicy,
         /// The weight if the finding is about anything else: another node, a switch, a network.
-        elsewhere: Weigh,
+        elsewhere: GatePolicy,
     },
     /// For one finding that several nodes share, such as a bad corosync.conf. It counts if it affects
     /// a node that the action targets, and is a note otherwise.
-    CountsOnAffected { kind: ReasonKind, on_target: Weigh },
+    CountsOnAffected {
+        kind: ReasonKind,
+        on_target: GatePolicy,
+    },
 }
 
 impl GateEffect {
@@ -159,7 +162,7 @@ impl GateEffect {
 /// How much a finding counts in a verdict. If the action does not match the variant's [`When`], the
 /// finding is only a note.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Weigh {
+pub enum GatePolicy {
     Note,
     Warn(When),
     /// Warns only once the problem has lasted a while. For measurements that spike on a healthy
@@ -170,7 +173,7 @@ pub enum Weigh {
     Block(When),
 }
 
-impl fmt::Display for Weigh {
+impl fmt::Display for GatePolicy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (answer, when) = match *self {
             Self::Note => return f.write_str("a note"),
@@ -222,8 +225,8 @@ impl RuleId {
         maintenance: InMaintenance::Expected,
         gate: GateEffect::Counts {
             kind: ReasonKind::Fault,
-            on_target: Weigh::Warn(When::Always),
-            elsewhere: Weigh::Warn(When::Always),
+            on_target: GatePolicy::Warn(When::Always),
+            elsewhere: GatePolicy::Warn(When::Always),
         },
         acceptable: false,
         recovery: "the fault is gone",

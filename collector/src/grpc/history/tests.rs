@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use expect_test::expect;
 use facts::report::Family;
-use model::finding::{Severity, Thing};
+use model::element::Element;
+use model::finding::Severity;
 use model::incident::{CloseReason, IncidentDetails, IncidentTransition};
 
 use super::*;
@@ -88,7 +89,7 @@ impl HistoryFixture {
         };
         let step = IncidentStep::Opened {
             rule: model::rule::bond_degraded::RULE,
-            subject: Thing::Node(node(of)),
+            subject: Element::Node(node(of)),
             said,
         };
         self.step(number, at_unix_ms, step);

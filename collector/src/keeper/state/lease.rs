@@ -9,7 +9,7 @@ use std::sync::Arc;
 use facts::identity::short_name;
 use facts::name::NodeName;
 use facts::report::Facts as _;
-use model::finding::Thing;
+use model::element::Element;
 use model::gate::{
     self, AcceptRequest, Basis, LeaseEnding, OutcomeStatus, Reason, ReasonKind, Request,
     RequestOutcome, Unavailable, Verdict,
@@ -416,7 +416,7 @@ fn revoke_acceptance(
 
 /// Returns the verdict's objections about other nodes, which the owner accepted by taking the
 /// lease.
-fn stood_against(verdict: &Verdict, request: &Request) -> BTreeSet<(ReasonKind, Thing)> {
+fn stood_against(verdict: &Verdict, request: &Request) -> BTreeSet<(ReasonKind, Element)> {
     let reasons = verdict.reasons.iter();
     let others = reasons.filter(|reason| reason.is_about_others(request));
     others.map(Reason::key).collect()

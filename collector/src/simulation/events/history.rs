@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::bond::MiiStatus;
 use facts::report::{Fact, Family};
-use model::finding::{SETTLES_MS, Thing};
+use model::element::Element;
+use model::finding::SETTLES_MS;
 use model::fleet::Hearing;
 use model::incident::{Incident, Number};
 use model::rule::RuleId;
@@ -25,11 +26,11 @@ const RETURN_MS: i64 = 600_000;
 /// and messages in flight.
 const MAX_LAG_MS: u64 = 15_000;
 
-type Key = (RuleId, Thing);
+type Key = (RuleId, Element);
 
 /// For each bond, the times at which its second cable was pulled and plugged in, in turn.
 #[derive(Debug, Default)]
-pub(super) struct Cables(BTreeMap<Thing, Vec<u64>>);
+pub(super) struct Cables(BTreeMap<Element, Vec<u64>>);
 
 impl Cables {
     pub(super) fn toggle(&mut self, site: &mut Simulator, node: Node, bond: usize) {
@@ -49,13 +50,13 @@ impl Cables {
         self.degraded_bonds().contains(&thing(node, bond))
     }
 
-    pub(super) fn degraded_bonds(&self) -> BTreeSet<Thing> {
+    pub(super) fn degraded_bonds(&self) -> BTreeSet<Element> {
         let pulled = self.0.iter().filter(|(_, times)| times.len() % 2 == 1);
         pulled.map(|(bond, _)| bond.clone()).collect()
     }
 
     /// Returns the longest continuous time in this interval for which the bond's cable was pulled.
-    fn longest_pull_ms(&self, bond: &Thing, from_ms: u64, to_ms: u64) -> u64 {
+    fn longest_pull_ms(&self, bond: &Element, from_ms: u64, to_ms: u64) -> u64 {
         let mut longest_ms = 0;
         for pull in self
             .0
@@ -78,7 +79,7 @@ pub(super) struct History {
     last: BTreeMap<Key, (Number, Option<i64>)>,
     /// For each bond, the time since which it has had a port down with no incident and no pending
     /// write.
-    unreported_since_ms: BTreeMap<Thing, u64>,
+    unreported_since_ms: BTreeMap<Element, u64>,
 }
 
 impl History {
@@ -182,14 +183,14 @@ impl History {
 }
 
 /// The bonds with an open incident.
-pub(super) fn open_bonds(view: &ClusterView) -> BTreeSet<Thing> {
+pub(super) fn open_bonds(view: &ClusterView) -> BTreeSet<Element> {
     let open = view.incidents.open();
     let open = open.filter(|incident| incident.rule == RULE);
     open.map(|incident| incident.subject.clone()).collect()
 }
 
 /// The bonds of connected nodes that the collector shows with a port down.
-fn shown_down(view: &ClusterView) -> BTreeSet<Thing> {
+fn shown_down(view: &ClusterView) -> BTreeSet<Element> {
     let connected = view.nodes.iter();
     let connected = connected.filter(|(_, node)| node.hearing == Hearing::Connected);
     let mut down = BTreeSet::new();
@@ -207,14 +208,14 @@ fn shown_down(view: &ClusterView) -> BTreeSet<Thing> {
                 .iter()
                 .any(|port| port.mii_status.as_ref().is_some_and(is_down))
             {
-                down.insert(Thing::Iface(name.clone(), bond.name.clone()));
+                down.insert(Element::Iface(name.clone(), bond.name.clone()));
             }
         }
     }
     down
 }
 
-fn thing(node: Node, bond: usize) -> Thing {
+fn thing(node: Node, bond: usize) -> Element {
     let name = facts::name::IfaceName::new(format!("bond{bond}"));
-    Thing::Iface(node_name(node), name.unwrap())
+    Element::Iface(node_name(node), name.unwrap())
 }

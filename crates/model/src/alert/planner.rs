@@ -10,7 +10,8 @@ use super::message::{
 };
 use super::policy::Route;
 use super::{Alerts, MAX_OWED, Owed, Thread};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::glance::PartitionVotes;
 use crate::incident::{Incident, IncidentGroup, Incidents, Number, RETURN_MS, is_recent};
 use crate::lease::rollout::Rollout;
@@ -288,7 +289,7 @@ impl ReceiverPlanner<'_> {
             let mut sent = sent
                 .iter()
                 .filter_map(|number| self.input.incidents.get(*number));
-            matches!(alarm.subject, Thing::Node(_))
+            matches!(alarm.subject, Element::Node(_))
                 && sent.any(|sent| {
                     sent.rule == alarm.rule
                         && (alarm.since_unix_ms() - sent.since_unix_ms()).abs() < CHANGES_EVERY_MS

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use super::message::{Message, MessageKind, printable, quorum_line};
 use super::{AlertInput, Alerts, Owed, Policy};
-use crate::finding::{Severity, Thing};
+use crate::element::Element;
+use crate::finding::Severity;
 use crate::incident::{Number, is_recent};
 
 /// A rollout's thread has its number above this one, which no incident reaches.
@@ -37,7 +38,7 @@ pub(super) fn progress(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>)
         incident: 0,
         severity: Severity::Info,
         rule: "rollout".to_owned(),
-        subject: Thing::Cluster.to_string(),
+        subject: Element::Cluster.to_string(),
         text,
         began_unix_ms: rollout.began_unix_ms,
         at_unix_ms: input.unix_ms,

@@ -11,7 +11,8 @@ use jiff::civil::Weekday;
 use jiff::tz::{Offset, TimeZone};
 
 use super::*;
-use crate::finding::{Finding, Thing};
+use crate::element::Element;
+use crate::finding::Finding;
 use crate::glance::{self, PartitionVotes};
 use crate::incident::{self, CloseReason, IncidentDetails, Incidents};
 use crate::lease::rollout::{News, Rollout};
@@ -29,8 +30,8 @@ fn node(name: &str) -> NodeName {
     NodeName::new(name).unwrap()
 }
 
-fn bond(of: &str) -> Thing {
-    Thing::Iface(node(of), IfaceName::new("bond0").unwrap())
+fn bond(of: &str) -> Element {
+    Element::Iface(node(of), IfaceName::new("bond0").unwrap())
 }
 
 fn route(to: &[&str]) -> Route {
@@ -126,7 +127,7 @@ impl AlertHarness {
         self.incidents.open().map(of).collect()
     }
 
-    fn opens(&mut self, number: Number, rule: &str, subject: Thing, severity: Severity) {
+    fn opens(&mut self, number: Number, rule: &str, subject: Element, severity: Severity) {
         let mut details = new_details(severity, &format!("{rule} of {subject}"));
         details.nodes = subject.nodes().into_iter().cloned().collect();
         let rule = crate::rule::named(rule).unwrap();
@@ -263,13 +264,13 @@ fn opened_and_resolved_messages_are_each_sent_once() {
 #[test]
 fn return_of_quorum_is_sent_while_a_node_stays_down() {
     let mut harness = AlertHarness::one();
-    let down = Thing::Node(node("pve-03"));
+    let down = Element::Node(node("pve-03"));
     harness.opens(1, "corosync-node-left", down, Severity::Critical);
     harness.after(0).check(&[(MessageKind::Opened, 1)]);
     harness.opens(
         2,
         "corosync-quorum-lost",
-        Thing::Cluster,
+        Element::Cluster,
         Severity::Critical,
     );
     harness.under(1, 2);
@@ -324,17 +325,17 @@ fn resolved_message_is_delayed_for_a_reopened_incident() {
 
 #[test]
 fn fault_that_changes_its_subject_does_not_wait_again() {
-    let pair = Thing::Knet {
+    let pair = Element::Knet {
         from: node("pve-01"),
         to: node("pve-02"),
         link: 0,
     };
     let sent = [(MessageKind::Opened, 2)];
     for (next, is_seamless, expected) in [
-        (Thing::Network(0), true, &sent[..]),
+        (Element::Network(0), true, &sent[..]),
         (bond("pve-02"), true, &sent),
         (bond("pve-03"), true, &[]),
-        (Thing::Network(0), false, &[]),
+        (Element::Network(0), false, &[]),
     ] {
         let mut harness = AlertHarness::one();
         let opened = |subject| incident::IncidentStep::Opened {
@@ -358,7 +359,7 @@ fn cause_found_later_takes_over_the_message_thread() {
     harness
         .after(0)
         .check(&[(MessageKind::Opened, 1), (MessageKind::Opened, 2)]);
-    let switch = Thing::Switch("sw-a".to_owned());
+    let switch = Element::Switch("sw-a".to_owned());
     harness.opens(3, "switch-down", switch, Severity::Warning);
     harness.under(1, 3);
     harness.under(2, 3);
@@ -383,7 +384,7 @@ fn cause_worse_than_its_sent_effect_notifies_again() {
     let mut harness = AlertHarness::one();
     harness.degrades(1, "pve-01");
     harness.after(0);
-    let switch = Thing::Switch("sw-a".to_owned());
+    let switch = Element::Switch("sw-a".to_owned());
     harness.opens(2, "switch-down", switch, Severity::Critical);
     harness.under(1, 2);
     harness
@@ -396,7 +397,7 @@ fn fault_that_outlasts_maintenance_is_sent_again() {
     let mut harness = AlertHarness::one();
     harness.degrades(1, "pve-01");
     harness.after(0);
-    let plan = Thing::Node(node("pve-01"));
+    let plan = Element::Node(node("pve-01"));
     harness.opens(2, "node-in-maintenance", plan, Severity::Info);
     harness.under(1, 2);
     harness
@@ -534,7 +535,7 @@ fn grouped_incidents_share_a_message() {
 fn incident_about_late_events_closes_without_notification() {
     let mut harness = AlertHarness::one();
     let rule = "late-history";
-    harness.opens(1, rule, Thing::Cluster, Severity::Critical);
+    harness.opens(1, rule, Element::Cluster, Severity::Critical);
     harness.after(0).check(&[(MessageKind::Opened, 1)]);
     harness.closes(1);
     harness.after(MIN).check(&[(MessageKind::Closed, 1)]);
@@ -590,7 +591,7 @@ fn full_queue_holds_back_only_warnings() {
     }
     harness.degrades(2, "pve-02");
     let rule = "corosync-quorum-lost";
-    harness.opens(3, rule, Thing::Cluster, Severity::Critical);
+    harness.opens(3, rule, Element::Cluster, Severity::Critical);
     harness.after(0);
     let added = harness.alerts.owed().skip(MAX_OWED);
     assert_eq!(Vec::from_iter(added.map(|pending| pending.head)), [3]);
@@ -601,7 +602,7 @@ fn delayed_message_drops_an_old_countdown() {
     let mut harness = AlertHarness::one();
     harness.delivers = false;
     let rule = "corosync-quorum-lost";
-    harness.opens(1, rule, Thing::Cluster, Severity::Critical);
+    harness.opens(1, rule, Element::Cluster, Severity::Critical);
     let mut findings = harness.findings();
     findings[0].text = crate::text::Text::new("no quorum", "pve-02 will reset itself at 08:01");
     harness.decide_with(&findings);
@@ -803,7 +804,12 @@ fn weekly_message_is_sent_even_without_alerts() {
     harness.step_at(harness.now, 2, opened);
     harness.after(1_000);
     harness.closes(2);
-    harness.opens(3, "corosync-single-link", Thing::Cluster, Severity::Warning);
+    harness.opens(
+        3,
+        "corosync-single-link",
+        Element::Cluster,
+        Severity::Warning,
+    );
     harness.after(6 * DAY).check(&[(MessageKind::Weekly, 0)]);
     let week = &harness.newly_pending.last().unwrap().message;
     expect![[r#"

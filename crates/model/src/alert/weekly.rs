@@ -8,7 +8,8 @@ use jiff::{Timestamp, ToSpan as _};
 
 use super::message::{Message, MessageKind, first_of, one_line, quorum_line};
 use super::{AlertInput, Alerts, Owed, Policy};
-use crate::finding::{Severity, Thing};
+use crate::element::Element;
+use crate::finding::Severity;
 use crate::incident::{Incident, Number};
 use crate::rule::Urgency;
 use crate::text::Text;
@@ -89,7 +90,7 @@ fn message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
         incident: 0,
         severity: Severity::Info,
         rule: "weekly".to_owned(),
-        subject: Thing::Cluster.to_string(),
+        subject: Element::Cluster.to_string(),
         text: text(days, week.heads.len(), quiet.len(), still_open),
         began_unix_ms: week.since_unix_ms,
         at_unix_ms: input.unix_ms,

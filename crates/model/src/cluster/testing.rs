@@ -19,7 +19,8 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use super::{Cluster, HeldFact, NodeFacts, Now};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::fleet::Hearing;
 use crate::gate::CephAnswer;
 use crate::lease::Leases;
@@ -410,7 +411,7 @@ pub fn mac(text: &str) -> HardwareAddress {
 
 /// Builds a finding of any rule, for tests that cover the whole registry. Its evidence is the
 /// corosync fact of pve-01.
-pub fn finding_of(rule: RuleId, severity: Severity, subject: Thing, headline: &str) -> Finding {
+pub fn finding_of(rule: RuleId, severity: Severity, subject: Element, headline: &str) -> Finding {
     let mut found = Finding::new(severity, subject, headline.to_owned());
     found = found.seen_in(&node_name(1), Family::Corosync, "evidence");
     found.rule = rule;

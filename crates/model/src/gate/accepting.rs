@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::case::Case;
 use super::outcome::RequestOutcome;
 use super::verdict::{Reason, Weight};
-use crate::finding::{Finding, Thing};
+use crate::element::Element;
+use crate::finding::Finding;
 use crate::incident::Causes;
 use crate::kind::ReasonKind;
 use crate::lease::accepted::{
@@ -60,7 +61,7 @@ pub fn accept(
     let now_unix_ms = scene.now.unix_ms;
     let kind = kind(&asked.kind)?;
     let standing = standing(scene, found, kind);
-    let named = |(subject, _): &(&Thing, _)| is_called(subject, &asked.subject);
+    let named = |(subject, _): &(&Element, _)| is_called(subject, &asked.subject);
     let Some((subject, findings)) = standing.iter().find(named) else {
         let problem = format!(
             "nothing to accept: {:?} has no {} now",
@@ -139,12 +140,12 @@ fn acceptable_as(rule: RuleId) -> Option<ReasonKind> {
 }
 
 /// Whether `name` names the subject. A guest also matches its bare number.
-fn is_called(subject: &Thing, name: &str) -> bool {
-    let is_number = matches!(subject, Thing::Guest(number) if number.to_string() == name);
+fn is_called(subject: &Element, name: &str) -> bool {
+    let is_number = matches!(subject, Element::Guest(number) if number.to_string() == name);
     is_number || subject.to_string() == name
 }
 
-fn with_suggestions<'a>(problem: &str, subjects: impl Iterator<Item = &'a Thing>) -> String {
+fn with_suggestions<'a>(problem: &str, subjects: impl Iterator<Item = &'a Element>) -> String {
     let subjects: Vec<String> = subjects.map(ToString::to_string).collect();
     match subjects.as_slice() {
         [] => problem.to_owned(),
@@ -157,29 +158,29 @@ fn standing(
     scene: &Scene<'_>,
     found: &[Finding],
     kind: ReasonKind,
-) -> BTreeMap<Thing, Vec<AcceptedFinding>> {
+) -> BTreeMap<Element, Vec<AcceptedFinding>> {
     let nobody = Request::of_nodes([], Action::Upgrade);
     let case = Case::new(scene, &nobody, false);
-    let mut standing: BTreeMap<Thing, Vec<AcceptedFinding>> = BTreeMap::new();
+    let mut standing: BTreeMap<Element, Vec<AcceptedFinding>> = BTreeMap::new();
     match kind {
         ReasonKind::NodeDown => {
             let names = case.names.iter().cloned();
             let down = names.filter(|(id, _)| case.is_member(*id) == Some(false));
-            standing.extend(down.map(|(_, name)| (Thing::Node(name), Vec::new())));
+            standing.extend(down.map(|(_, name)| (Element::Node(name), Vec::new())));
         }
         ReasonKind::CanaryFailed => {
             let regressions = scene.leases.into_iter().flat_map(|it| it.regressions());
-            standing.extend(regressions.map(|it| (Thing::Node(it.node.clone()), Vec::new())));
+            standing.extend(regressions.map(|it| (Element::Node(it.node.clone()), Vec::new())));
         }
         ReasonKind::NoBackupSeen => {
             let guests = case.fresh_nodes.iter().filter_map(|node| node.guests());
             let numbers = guests.flat_map(|guests| guests.here.iter().map(|guest| guest.id));
-            standing.extend(numbers.map(|number| (Thing::Guest(number), Vec::new())));
+            standing.extend(numbers.map(|number| (Element::Guest(number), Vec::new())));
         }
         ReasonKind::CollectorHere => {
             let service = SharedService::Collector;
             let hosts = claims(scene.cluster, scene.now, scene.site, service).into_iter();
-            standing.extend(hosts.map(|name| (Thing::Node(name), Vec::new())));
+            standing.extend(hosts.map(|name| (Element::Node(name), Vec::new())));
         }
         _ => {
             let acceptable = || found.iter().filter(|one| one.rule.acceptable);

@@ -3,7 +3,7 @@
 
 use super::case::Case;
 use super::verdict::Reason;
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::kind::ReasonKind;
 use crate::request::Action;
 use crate::text::Text;
@@ -54,7 +54,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
             ),
         );
         reasons.push(
-            Reason::warning(ReasonKind::NoBackupSeen, Thing::Node(name.clone()), text)
+            Reason::warning(ReasonKind::NoBackupSeen, Element::Node(name.clone()), text)
                 .seen(case.evidence(node, Family::Tasks, "list of tasks"))
                 .remedy("Back up first: `vzdump ID --mode snapshot --storage STORAGE`. Quorate does not see backups made by other tools."),
         );
@@ -62,8 +62,8 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
 }
 
 /// Returns the key under which an operator accepts that this guest has no backup.
-fn key(id: u32) -> (ReasonKind, Thing) {
-    (ReasonKind::NoBackupSeen, Thing::Guest(id))
+fn key(id: u32) -> (ReasonKind, Element) {
+    (ReasonKind::NoBackupSeen, Element::Guest(id))
 }
 
 /// Builds the reason for a guest whose missing backup was accepted. The `accepting` module later

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::case::Case;
 use super::verdict::Reason;
 use crate::cluster::FreshNode;
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::kind::ReasonKind;
 use crate::lease::CardState;
 use crate::lease::canary::{Damage, Regression, is_kernel};
@@ -201,5 +201,5 @@ fn reason(
         )
     ));
     let text = Text::new(regression.headline(damage), detail);
-    Reason::blocker(kind, Thing::Node(regression.node.clone()), text).remedy_in_steps(steps)
+    Reason::blocker(kind, Element::Node(regression.node.clone()), text).remedy_in_steps(steps)
 }

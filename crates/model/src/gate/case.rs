@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use super::Request;
 use super::verdict::{Reason, ReasonEvidence};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Thing};
+use crate::element::Element;
+use crate::finding::Finding;
 use crate::kind::ReasonKind;
 use crate::lease::accepted::Acceptance;
 use crate::rule::membership::{all_have, names, nodelist};
@@ -85,7 +86,7 @@ impl<'a> Case<'a> {
 
     /// Returns an operator's current acceptance of this problem, if any. For problems that the gate
     /// detects itself, without a rule.
-    pub(super) fn accepted(&self, key: &(ReasonKind, Thing)) -> Option<&'a Acceptance> {
+    pub(super) fn accepted(&self, key: &(ReasonKind, Element)) -> Option<&'a Acceptance> {
         let accepted = self.scene.leases?.accepted();
         accepted.covering(key, self.scene.now.unix_ms)
     }

@@ -2,7 +2,7 @@
 
 use super::case::Case;
 use super::verdict::Reason;
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::kind::ReasonKind;
 use crate::purpose::Purpose;
 use crate::text::Text;
@@ -19,7 +19,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
 pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     let (place, claims) = locate(case, SharedService::Qdevice);
     if let Some(name) = target_of(case, &claims) {
-        let subject = Thing::Qdevice;
+        let subject = Element::Qdevice;
         let runs = if place.is_some() { "runs" } else { "may run" };
         let text = Text::new(
             format!("the qdevice {runs} on {name}"),
@@ -30,7 +30,7 @@ pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     if place == Some(ServicePlace::External) && is_qnetd_only_inferred(case) {
         let detail = "whether the router to qnetd leads back to a guest with an unknown address";
         let text = Text::new("not checked", detail.to_owned());
-        reasons.push(Reason::note(ReasonKind::NotChecked, Thing::Qdevice, text));
+        reasons.push(Reason::note(ReasonKind::NotChecked, Element::Qdevice, text));
     }
 }
 
@@ -54,7 +54,7 @@ fn collector(case: &Case<'_>) -> Option<Reason> {
                 format!("this collector runs on {name}"),
                 "Quorate would go down with it",
             );
-            let subject = Thing::Node(name.clone());
+            let subject = Element::Node(name.clone());
             Some(Reason::blocker(ReasonKind::CollectorHere, subject, text).remedy(format!(
                 "Move the collector or its guest off {name}, ideally to a machine outside the cluster. \
                  If it has to stay, do without alerts and verdicts while {name} is down: `{}`.",
@@ -66,7 +66,7 @@ fn collector(case: &Case<'_>) -> Option<Reason> {
                 format!("this collector might run on {name}"),
                 "several nodes report it or its guest",
             );
-            let subject = Thing::Node(name.clone());
+            let subject = Element::Node(name.clone());
             Some(Reason::missing(ReasonKind::CollectorHere, subject, text).remedy(declare))
         }
         (None, Some(_)) => None,
@@ -82,7 +82,7 @@ fn collector(case: &Case<'_>) -> Option<Reason> {
             );
             let text = Text::new("not checked", detail);
             Some(
-                Reason::note(ReasonKind::CollectorPlaceUnknown, Thing::Cluster, text)
+                Reason::note(ReasonKind::CollectorPlaceUnknown, Element::Cluster, text)
                     .remedy(declare),
             )
         }

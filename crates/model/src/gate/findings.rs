@@ -5,12 +5,13 @@
 
 use super::case::Case;
 use super::verdict::{Reason, Weight};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::incident::Causes;
 use crate::kind::ReasonKind;
 use crate::lease::accepted::Acceptance;
 use crate::request::Action;
-use crate::rule::{GateEffect, Weigh, When};
+use crate::rule::{GateEffect, GatePolicy, When};
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 
@@ -54,7 +55,7 @@ fn weigh<'a>(case: &Case<'a>, finding: &'a Finding) -> Option<WeighedFinding<'a>
     let (kind, weigh) = match finding.rule.gate {
         GateEffect::Ignore => return None,
         _ if is_absence_of_nodes(case, finding) => return None,
-        GateEffect::Note(kind) => (kind, Weigh::Note),
+        GateEffect::Note(kind) => (kind, GatePolicy::Note),
         GateEffect::Counts {
             kind,
             on_target,
@@ -62,17 +63,26 @@ fn weigh<'a>(case: &Case<'a>, finding: &'a Finding) -> Option<WeighedFinding<'a>
         } => (kind, if is_subject { on_target } else { elsewhere }),
         GateEffect::CountsOnAffected { kind, on_target } => {
             let is_affected = is_subject || finding.nodes.iter().any(|it| case.is_target(it));
-            (kind, if is_affected { on_target } else { Weigh::Note })
+            (
+                kind,
+                if is_affected {
+                    on_target
+                } else {
+                    GatePolicy::Note
+                },
+            )
         }
     };
     let (kind, weight, when) = match weigh {
-        Weigh::BlockIfCritical(when) if finding.severity < Severity::Critical => {
+        GatePolicy::BlockIfCritical(when) if finding.severity < Severity::Critical => {
             (ReasonKind::Fault, Weight::Warning, when)
         }
-        Weigh::Block(when) | Weigh::BlockIfCritical(when) => (kind, Weight::Blocker, when),
-        Weigh::WarnIfItLasts(_) if finding.is_settling => return None,
-        Weigh::Warn(when) | Weigh::WarnIfItLasts(when) => (kind, Weight::Warning, when),
-        Weigh::Note => (kind, Weight::Note, When::Always),
+        GatePolicy::Block(when) | GatePolicy::BlockIfCritical(when) => {
+            (kind, Weight::Blocker, when)
+        }
+        GatePolicy::WarnIfItLasts(_) if finding.is_settling => return None,
+        GatePolicy::Warn(when) | GatePolicy::WarnIfItLasts(when) => (kind, Weight::Warning, when),
+        GatePolicy::Note => (kind, Weight::Note, When::Always),
     };
     let counts = weight > Weight::Note && applies(case, when);
     let accepted = case
@@ -121,8 +131,8 @@ fn applies(case: &Case<'_>, when: When) -> bool {
 /// The `members` check already judges those nodes, and an operator may have accepted that one is
 /// off.
 fn is_absence_of_nodes(case: &Case<'_>, finding: &Finding) -> bool {
-    let is_absent = |thing: &Thing| {
-        let is_connection = matches!(thing, Thing::Knet { .. });
+    let is_absent = |thing: &Element| {
+        let is_connection = matches!(thing, Element::Knet { .. });
         let mut nodes = thing.nodes().into_iter();
         nodes.any(|node| (is_connection || case.node(node).is_none()) && case.is_out(node))
     };

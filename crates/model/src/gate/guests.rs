@@ -7,7 +7,7 @@ use super::case::Case;
 use super::verdict::{Reason, Weight};
 use super::witnesses::worst;
 use crate::cluster::{FreshNode, witness};
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::kind::ReasonKind;
 use crate::placement::{Cause, Fate, GuestOutcome, Impact, Obstacle, Placement, Transfer};
 use crate::request::Action;
@@ -67,10 +67,10 @@ fn listed<'a>(ids: impl ExactSizeIterator<Item = &'a str>, max: usize) -> String
     }
 }
 
-fn subject(case: &Case<'_>) -> Thing {
+fn subject(case: &Case<'_>) -> Element {
     match Vec::from_iter(&case.request.nodes).as_slice() {
-        [node] => Thing::Node((*node).clone()),
-        _ => Thing::Cluster,
+        [node] => Element::Node((*node).clone()),
+        _ => Element::Cluster,
     }
 }
 
@@ -235,10 +235,10 @@ fn problem(case: &Case<'_>, outcome: &GuestOutcome, obstacle: &Obstacle) -> Reas
     let (kind, subject) = match (purpose, fate) {
         (Some(purpose), _) => (
             ReasonKind::GuestStranded,
-            Thing::Need(to.clone(), purpose.clone()),
+            Element::Need(to.clone(), purpose.clone()),
         ),
-        (None, Fate::Stuck) => (ReasonKind::ServiceStuck, Thing::Service(id.clone())),
-        (None, _) => (ReasonKind::FitsNowhere, Thing::Service(id.clone())),
+        (None, Fate::Stuck) => (ReasonKind::ServiceStuck, Element::Service(id.clone())),
+        (None, _) => (ReasonKind::FitsNowhere, Element::Service(id.clone())),
     };
     let seen = case
         .node(node)

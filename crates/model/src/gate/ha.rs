@@ -5,7 +5,8 @@ use super::case::Case;
 use super::verdict::{Reason, Weight};
 use super::witnesses::worst;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::kind::ReasonKind;
 use crate::placement::migrates_first;
 use crate::request::Action;
@@ -65,7 +66,7 @@ fn unknown(case: &Case<'_>, node: &FreshNode<'_>) -> Reason {
     } else {
         case.gap(node, Family::Ha)
     };
-    Reason::missing(ReasonKind::HaUnknown, Thing::Node(name.clone()), text).remedy(format!(
+    Reason::missing(ReasonKind::HaUnknown, Element::Node(name.clone()), text).remedy(format!(
         "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
     ))
 }
@@ -97,7 +98,7 @@ fn stalled_elsewhere(case: &Case<'_>, report: HaReport<'_>, found: &[Finding]) -
         } else {
             return None;
         };
-        let subject = Thing::Node(name.clone());
+        let subject = Element::Node(name.clone());
         let is_found = found.iter().any(|it| {
             let is_of_lrm = [ha_lrm_lost_lock::RULE, ha_lrm_silent::RULE].contains(&it.rule);
             is_of_lrm && it.subject == subject && it.severity == Severity::Critical
@@ -135,7 +136,7 @@ fn services(case: &Case<'_>, name: &NodeName, report: HaReport<'_>, reasons: &mu
     reasons.extend(would_hang(case, name, report));
     reasons.extend(not_taken_up(case, name, report, &here));
     for (id, service) in &here {
-        let subject = Thing::Service((*id).clone());
+        let subject = Element::Service((*id).clone());
         if is_in_transit(service) {
             let way = match (&service.node, &service.target) {
                 (Some(from), Some(to)) => format!(" from {from} to {to}"),
@@ -161,7 +162,7 @@ fn stays(
     id: &str,
     service: &HaService,
 ) -> Option<Reason> {
-    let subject = Thing::Service(id.to_owned());
+    let subject = Element::Service(id.to_owned());
     if ha.is_disarmed() || ha.is_disarming() {
         let text = Text::new(
             format!("{id} goes down with {name}"),
@@ -197,7 +198,7 @@ fn in_maintenance<'a>(
             "somebody could take it down at any moment",
         );
         let seen = case.evidence(report.witness, Family::Ha, format!("{node}: maintenance"));
-        Reason::warning(ReasonKind::NodeGoing, Thing::Node(node.clone()), text)
+        Reason::warning(ReasonKind::NodeGoing, Element::Node(node.clone()), text)
             .seen(seen)
             .remedy(format!(
                 "Ask who works on {node}. `{}` ends it.",
@@ -246,7 +247,7 @@ fn would_hang(
     };
     let text = Text::new(why, format!("the shutdown of {name} would hang"));
     Some(
-        Reason::blocker(ReasonKind::HaMaster, Thing::Node(name.clone()), text)
+        Reason::blocker(ReasonKind::HaMaster, Element::Node(name.clone()), text)
             .seen(case.evidence(witness, Family::Ha, seen))
             .remedy(remedy),
     )
@@ -271,7 +272,7 @@ fn not_taken_up(
         "wait 10 s",
     );
     Some(
-        Reason::blocker(ReasonKind::ServiceStuck, Thing::Node(name.clone()), text)
+        Reason::blocker(ReasonKind::ServiceStuck, Element::Node(name.clone()), text)
             .seen(case.evidence(witness, Family::Ha, format!("crm_commands: {command}")))
             .remedy("Watch `ha-manager status`."),
     )
@@ -291,7 +292,7 @@ fn watchdog(
         "if the change cuts it off for a minute, it resets itself",
     );
     Some(
-        Reason::warning(ReasonKind::WatchdogArmed, Thing::Node(name.clone()), text)
+        Reason::warning(ReasonKind::WatchdogArmed, Element::Node(name.clone()), text)
             .seen(case.evidence(witness, Family::Ha, "lrm_status"))
             .remedy(format!(
                 "`{}` moves its services away first.",

@@ -7,7 +7,7 @@ use super::case::Case;
 use super::verdict::{Reason, Weight};
 use super::votes;
 use crate::cluster::FreshNode;
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::kind::ReasonKind;
 use crate::text::Text;
 use facts::name::enumerated;
@@ -173,7 +173,7 @@ fn lacks_a_file(node: &FreshNode<'_>, family: Family) -> bool {
 
 pub(super) fn unread(node: &FreshNode<'_>, weight: Weight, kind: ReasonKind, text: Text) -> Reason {
     let name = node.name();
-    Reason::new(weight, kind, Thing::Node(name.clone()), text).remedy(format!(
+    Reason::new(weight, kind, Element::Node(name.clone()), text).remedy(format!(
         "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
     ))
 }

@@ -2,7 +2,7 @@
 
 use super::outcome::RequestOutcome;
 use super::verdict::Reason;
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::kind::ReasonKind;
 use crate::lease::{Lease, LeaseState, Leases, MAX_NOTES};
 use crate::recovery::{Reboot, has_rebooted, missing};
@@ -130,7 +130,7 @@ fn against(
         _ => reboot,
     };
     let not_back = |node: &NodeName, sentence: String| {
-        Reason::blocker(ReasonKind::NotBack, Thing::Node(node.clone()), sentence)
+        Reason::blocker(ReasonKind::NotBack, Element::Node(node.clone()), sentence)
     };
     let missing = missing(scene, lease, reboot).into_iter();
     let mut reasons: Vec<Reason> = missing

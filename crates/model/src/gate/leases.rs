@@ -3,7 +3,7 @@
 
 use super::case::Case;
 use super::verdict::Reason;
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::kind::ReasonKind;
 use crate::lease::{Lease, LeaseState};
 use crate::recovery::is_unused;
@@ -16,7 +16,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Nob
     let Some(leases) = case.scene.leases else {
         let text = "cannot read who is in maintenance".to_owned();
         reasons.push(
-            Reason::missing(ReasonKind::LeasesUnknown, Thing::Cluster, text)
+            Reason::missing(ReasonKind::LeasesUnknown, Element::Cluster, text)
                 .remedy("Check the collector's log: `journalctl -u quorate-collector`."),
         );
         return None;
@@ -29,7 +29,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Nob
         }
         Some(lease) if case.is_holder && is_own(case, lease) => {
             let text = lease.describe("this is your own maintenance".to_owned(), "");
-            reasons.push(Reason::note(ReasonKind::LeaseOwn, Thing::Cluster, text));
+            reasons.push(Reason::note(ReasonKind::LeaseOwn, Element::Cluster, text));
             Some(NobodyElse(()))
         }
         Some(lease) => {

@@ -10,7 +10,8 @@ use super::{
     Action, Request, backups, ceph, dependencies, findings, guests, ha, members, next_boot,
 };
 use super::{inputs, tasks, unknown_nodes, votes};
-use crate::finding::{Finding, Thing};
+use crate::element::Element;
+use crate::finding::Finding;
 use crate::kind::ReasonKind;
 use crate::scene::Scene;
 use crate::text::Text;
@@ -58,7 +59,7 @@ fn whose(node: &NodeName) -> Reason {
         format!("only {node} itself was asked"),
         "it does not know if somebody works on another node",
     );
-    Reason::warning(ReasonKind::OwnWordAlone, Thing::Node(node.clone()), text).remedy(
+    Reason::warning(ReasonKind::OwnWordAlone, Element::Node(node.clone()), text).remedy(
         "Ask your colleagues, and check the other nodes. Run `quorate check` again when the collector is back.",
     )
 }

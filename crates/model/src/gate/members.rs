@@ -5,7 +5,7 @@ use super::verdict::{Reason, ReasonEvidence, Weight};
 use super::witnesses::disputed;
 use crate::cluster::FreshNode;
 use crate::cluster::witness::{self, Topic};
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::kind::ReasonKind;
 use crate::purpose::Purpose;
 use crate::rule::membership;
@@ -83,7 +83,7 @@ fn silent_agents(case: &Case<'_>, silent: &[&NodeName]) -> Option<Reason> {
                 format!("{one} is up, but Quorate cannot check its health"),
             );
             (
-                Reason::warning(ReasonKind::AgentSilent, Thing::Node((*one).clone()), text),
+                Reason::warning(ReasonKind::AgentSilent, Element::Node((*one).clone()), text),
                 format!("Run `systemctl restart quorate-agent` on {one}, then check again."),
             )
         }
@@ -102,7 +102,7 @@ fn silent_agents(case: &Case<'_>, silent: &[&NodeName]) -> Option<Reason> {
                 names.join(", "),
             );
             (
-                Reason::missing(ReasonKind::AgentsSilent, Thing::Cluster, text),
+                Reason::missing(ReasonKind::AgentsSilent, Element::Cluster, text),
                 "Run `systemctl status quorate-agent` on each of them.".to_owned(),
             )
         }
@@ -122,7 +122,7 @@ fn other_nodelist(case: &Case<'_>) -> Option<Reason> {
         return None;
     }
     let text = "the nodes have different nodelists".to_owned();
-    let reason = Reason::missing(ReasonKind::VotesUnconfirmed, Thing::Cluster, text)
+    let reason = Reason::missing(ReasonKind::VotesUnconfirmed, Element::Cluster, text)
         .remedy("If corosync.conf was just changed, wait a few seconds and try again.");
     Some(disputed(reason, &dispute))
 }
@@ -175,7 +175,7 @@ fn unreachable(case: &Case<'_>, name: &NodeName) -> Reason {
     };
     // Do not use `NodeDown` yet: that kind means that the node has left the membership, and an
     // operator can accept it.
-    Reason::blocker(ReasonKind::NodeGoing, Thing::Node(name.clone()), text).remedy(format!(
+    Reason::blocker(ReasonKind::NodeGoing, Element::Node(name.clone()), text).remedy(format!(
         "Bring {name} back first: check its console, and `systemctl status corosync` there."
     ))
 }
@@ -200,14 +200,14 @@ fn gone(case: &Case<'_>, name: &NodeName) -> Reason {
         words: PowerState::ShuttingDown.to_string(),
         age_ms: held.age_ms(case.scene.now),
     });
-    Reason::blocker(ReasonKind::NodeGoing, Thing::Node(name.clone()), text)
+    Reason::blocker(ReasonKind::NodeGoing, Element::Node(name.clone()), text)
         .seen(seen)
         .remedy(format!("Wait until {name} is back and healthy."))
 }
 
 fn uncertain(name: &NodeName) -> Reason {
     let text = format!("the nodes do not confirm that {name} is in the cluster");
-    Reason::missing(ReasonKind::NodeDown, Thing::Node(name.clone()), text)
+    Reason::missing(ReasonKind::NodeDown, Element::Node(name.clone()), text)
         .remedy("Wait a few seconds for corosync to settle, and try again.")
 }
 
@@ -234,7 +234,7 @@ fn down(case: &Case<'_>, name: &NodeName) -> Reason {
     Reason::new(
         weight,
         ReasonKind::NodeDown,
-        Thing::Node(name.clone()),
+        Element::Node(name.clone()),
         text,
     )
     .seen(reported.take(2))
@@ -288,7 +288,7 @@ fn is_spared(case: &Case<'_>, name: &NodeName) -> bool {
 
 fn power(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let name = node.name();
-    let subject = Thing::Node(name.clone());
+    let subject = Element::Node(name.clone());
     let Some(power) = node.power() else {
         let text = format!("{name} does not report if it is shutting down");
         return Some(Reason::warning(ReasonKind::PowerUnknown, subject, text));

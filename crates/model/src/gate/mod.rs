@@ -33,7 +33,8 @@ mod verdict;
 mod votes;
 mod witnesses;
 
-use crate::finding::{Finding, Thing};
+use crate::element::Element;
+use crate::finding::Finding;
 use crate::scene::Scene;
 use crate::topology::Topology;
 use crate::whatif::Part;
@@ -140,15 +141,19 @@ fn unknown_nodes(request: &Request, scene: &Scene<'_>) -> Vec<Reason> {
     let known: Vec<&str> = scene.cluster.nodes.keys().map(NodeName::as_str).collect();
     let reason = |name: &NodeName| {
         let sentence = format!("the collector knows no node {name} in this cluster");
-        Reason::missing(ReasonKind::NoSuchNode, Thing::Node(name.clone()), sentence)
-            .remedy(format!("Its nodes are {}.", known.join(", ")))
+        Reason::missing(
+            ReasonKind::NoSuchNode,
+            Element::Node(name.clone()),
+            sentence,
+        )
+        .remedy(format!("Its nodes are {}.", known.join(", ")))
     };
     let mut reasons: Vec<Reason> = unknown.map(reason).collect();
     if request.nodes.is_empty() && request.things.is_empty() {
         let sentence = "no node is named".to_owned();
         reasons.push(Reason::missing(
             ReasonKind::NoSuchNode,
-            Thing::Cluster,
+            Element::Cluster,
             sentence,
         ));
     }

@@ -5,7 +5,7 @@ use super::case::Case;
 use super::verdict::{Reason, Weight};
 use super::{Action, inputs};
 use crate::cluster::FreshNode;
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::kind::ReasonKind;
 use crate::text::Text;
 use facts::power::PowerState;
@@ -29,7 +29,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
         );
         reasons.push(Reason::warning(
             ReasonKind::TargetSilent,
-            Thing::Node(name.clone()),
+            Element::Node(name.clone()),
             text,
         ));
     }
@@ -43,7 +43,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
             ),
         };
         reasons.push(
-            Reason::missing(ReasonKind::TargetSilent, Thing::Node(name.clone()), text)
+            Reason::missing(ReasonKind::TargetSilent, Element::Node(name.clone()), text)
                 .remedy(remedy),
         );
     }
@@ -91,7 +91,7 @@ fn state(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
     let (weight, kind, text) = match power.state {
         PowerState::Running => return,
         PowerState::ShutdownScheduled => (
-            Reason::blocker as fn(ReasonKind, Thing, String) -> Reason,
+            Reason::blocker as fn(ReasonKind, Element, String) -> Reason,
             ReasonKind::NodeGoing,
             format!("a shutdown of {name} is scheduled already"),
         ),
@@ -112,7 +112,7 @@ fn state(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
         ),
     };
     let seen = case.evidence(node, Family::Power, power.state.to_string());
-    reasons.push(weight(kind, Thing::Node(name.clone()), text).seen(seen));
+    reasons.push(weight(kind, Element::Node(name.clone()), text).seen(seen));
 }
 
 /// Objects to a reload of files that use the names which the cards get only at the next boot.
@@ -133,7 +133,7 @@ fn early_reload(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
         format!("the cards of {name} get their new names only at a boot"),
         harms.join("; "),
     );
-    let subject = Thing::Node(name.clone());
+    let subject = Element::Node(name.clone());
     let reason = Reason::new(weight, ReasonKind::NetworkWaits, subject, text);
     Some(reason.remedy(format!("Reboot {name} instead of applying the files.")))
 }
@@ -171,7 +171,7 @@ fn network(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let reason = Reason::new(
         weight,
         ReasonKind::NetworkWaits,
-        Thing::Node(name.clone()),
+        Element::Node(name.clone()),
         text,
     )
     .seen(case.evidence(node, Family::Interfaces, file));

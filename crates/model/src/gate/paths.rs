@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::case::Case;
 use super::ha::{is_migrated_first, moves_first};
 use super::verdict::{Reason, Weight};
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::kind::ReasonKind;
 use crate::purpose::{self, Purpose};
 use crate::request::Action;
@@ -34,7 +34,7 @@ pub(super) fn evaluate(
     reasons.extend(kept(case, &groups).filter(|_| unread.is_none()));
     if !dark.not_checked.is_empty() {
         let text = Text::new("not checked", dark.not_checked.join("; "));
-        reasons.push(Reason::note(ReasonKind::NotChecked, Thing::Cluster, text));
+        reasons.push(Reason::note(ReasonKind::NotChecked, Element::Cluster, text));
     }
     if case.request.things.is_empty() {
         let graph = &what_if.topology().graph;
@@ -61,7 +61,11 @@ fn kept(case: &Case<'_>, losses: &[LossGroup<'_>]) -> Option<Reason> {
         _ if losses.iter().all(is_harmless) => "no running guest loses a path for long".to_owned(),
         _ => return None,
     };
-    Some(Reason::note(ReasonKind::NetworkKept, Thing::Cluster, text))
+    Some(Reason::note(
+        ReasonKind::NetworkKept,
+        Element::Cluster,
+        text,
+    ))
 }
 
 /// Blocks if HA must migrate guests away from `target`, and cannot reach any other node. A migration
@@ -102,7 +106,7 @@ fn blocked_migration(case: &Case<'_>, graph: &Graph, target: &NodeName) -> Optio
         format!("HA {verb} migrate the guests of {target}"),
         format!("{purpose} is down on {}, {outlook}", listed(&nodes)),
     );
-    let subject = Thing::Need(target.clone(), purpose);
+    let subject = Element::Need(target.clone(), purpose);
     let reason = Reason::new(weight, ReasonKind::GuestStranded, subject, text)
         .remedy("Repair that network first, or stop the HA guests: `ha-manager set SERVICE --state stopped`.");
     moves_first(case, |_, node| node == Some(target)).then_some(reason)
@@ -179,9 +183,9 @@ fn lost(case: &Case<'_>, group: &LossGroup<'_>, outcome: &Outcome) -> Reason {
         ReasonKind::NetworkUnknown
     };
     let subject = match (&first.purpose, first.nodes.first()) {
-        (Purpose::Storage(id), _) => Thing::Storage(id.clone()),
-        (purpose, Some(node)) => Thing::Need(node.clone(), purpose.clone()),
-        (_, None) => Thing::Cluster,
+        (Purpose::Storage(id), _) => Element::Storage(id.clone()),
+        (purpose, Some(node)) => Element::Need(node.clone(), purpose.clone()),
+        (_, None) => Element::Cluster,
     };
     Reason::new(weight(case, first), kind, subject, text.and(&why)).remedy_in_steps(remedy)
 }
@@ -203,7 +207,7 @@ fn unread(case: &Case<'_>, what_if: &WhatIf) -> Option<Reason> {
         listed(&unread)
     );
     Some(
-        Reason::missing(ReasonKind::NetworkUnknown, Thing::Cluster, text).remedy(format!(
+        Reason::missing(ReasonKind::NetworkUnknown, Element::Cluster, text).remedy(format!(
             "`quorate-agent snapshot` on {first} shows what the agent cannot read, and why."
         )),
     )
@@ -216,7 +220,7 @@ fn corosync_link(loss: &NetworkLoss) -> Reason {
         loss.link,
         listed(all)
     );
-    Reason::note(ReasonKind::PathsGone, Thing::Network(loss.link), text)
+    Reason::note(ReasonKind::PathsGone, Element::Network(loss.link), text)
 }
 
 /// Warns of each standby port that would take over traffic that it was never seen carrying.
@@ -269,7 +273,7 @@ fn untested_standbys(case: &Case<'_>, what_if: &mut WhatIf, dark: &Outcome) -> V
                 purpose::listed(needs.iter().map(|(purpose, _)| *purpose))
             ),
         );
-        let subject = Thing::Iface(node.clone(), port.clone());
+        let subject = Element::Iface(node.clone(), port.clone());
         Reason::warning(ReasonKind::StandbyUntested, subject, text)
             .remedy(
                 "Run `quorate network test` with frame tests enabled. Or fail over by hand, one node at a time, and \
@@ -338,5 +342,5 @@ fn mute(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
         format!("for example while it boots; then: {}", outcome.sentence),
     );
     let remedy = "Pull its cables, or shut its ports down, before it starts again.";
-    Some(Reason::warning(ReasonKind::MayBeMute, Thing::Cluster, text).remedy(remedy))
+    Some(Reason::warning(ReasonKind::MayBeMute, Element::Cluster, text).remedy(remedy))
 }

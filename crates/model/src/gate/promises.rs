@@ -6,7 +6,7 @@ use std::fmt;
 
 use super::claims::{Claim, Claims};
 use super::verdict::{Reason, Weight};
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::kind::{NoteStyle, Scope};
 use crate::purpose::Purpose;
 
@@ -104,22 +104,22 @@ impl Reason {
     }
 }
 
-fn of_subject(subject: &Thing) -> Option<Promise> {
+fn of_subject(subject: &Element) -> Option<Promise> {
     match subject {
-        Thing::Cluster | Thing::Node(_) => None,
-        Thing::Network(_)
-        | Thing::Knet { .. }
-        | Thing::Qdevice
-        | Thing::Margin
-        | Thing::Need(_, Purpose::Corosync(_) | Purpose::Qdevice) => Some(Promise::Quorum),
-        Thing::Iface(..)
-        | Thing::Vlan(..)
-        | Thing::Switch(_)
-        | Thing::Ceph(_)
-        | Thing::Storage(_)
-        | Thing::Gateway(_)
-        | Thing::Need(..) => Some(Promise::Network),
-        Thing::Service(_) | Thing::Guest(_) => Some(Promise::Guests),
+        Element::Cluster | Element::Node(_) => None,
+        Element::Network(_)
+        | Element::Knet { .. }
+        | Element::Qdevice
+        | Element::Margin
+        | Element::Need(_, Purpose::Corosync(_) | Purpose::Qdevice) => Some(Promise::Quorum),
+        Element::Iface(..)
+        | Element::Vlan(..)
+        | Element::Switch(_)
+        | Element::Ceph(_)
+        | Element::Storage(_)
+        | Element::Gateway(_)
+        | Element::Need(..) => Some(Promise::Network),
+        Element::Service(_) | Element::Guest(_) => Some(Promise::Guests),
     }
 }
 

@@ -3,7 +3,7 @@
 use super::case::Case;
 use super::verdict::Reason;
 use crate::cluster::FreshNode;
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::kind::ReasonKind;
 use crate::text::Text;
 use crate::topology::{SharedService, claims};
@@ -62,7 +62,7 @@ fn place_unknown(case: &Case<'_>) -> Reason {
             case.request.names()
         ),
     );
-    Reason::warning(ReasonKind::QdevicePlaceUnknown, Thing::Qdevice, text).remedy(
+    Reason::warning(ReasonKind::QdevicePlaceUnknown, Element::Qdevice, text).remedy(
         "Add to collector.toml: `[[dependency]]`, `service = \"qdevice\"`, and `on = \"external\"` (or `\"guest ID\"`, or a \
          node's name). Then run `systemctl restart quorate-collector`.",
     )

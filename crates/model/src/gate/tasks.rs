@@ -4,7 +4,7 @@ use super::case::Case;
 use super::inputs;
 use super::verdict::{Reason, Weight};
 use crate::cluster::FreshNode;
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::kind::ReasonKind;
 use crate::text::Text;
 use facts::guests::{Guest, GuestLock};
@@ -65,7 +65,7 @@ fn running(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
             format!("{} (pid {})", task.task.kind, task.task.pid),
         );
         reasons.push(
-            Reason::blocker(ReasonKind::TaskRuns, Thing::Node(name.clone()), text)
+            Reason::blocker(ReasonKind::TaskRuns, Element::Node(name.clone()), text)
                 .seen(seen)
                 .remedy("Wait until it has ended: the task log of the web interface shows how far it is."),
         );
@@ -84,7 +84,7 @@ fn held(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
     for (id, lock) in guests.filter_map(lock) {
         let text = format!("guest {id} on {name} is locked ({lock})");
         reasons.push(
-            Reason::blocker(ReasonKind::GuestHeld, Thing::Guest(id), text)
+            Reason::blocker(ReasonKind::GuestHeld, Element::Guest(id), text)
                 .seen(case.evidence(node, Family::Guests, format!("lock: {lock}")))
                 .remedy(format!(
                     "Wait until it is done. If nothing runs any more, `{}` (`{}`) unlocks it.",
@@ -113,7 +113,7 @@ fn moving(case: &Case<'_>, node: &FreshNode<'_>, task: &RunningTask) -> Option<R
         Some(id) => format!("guest {id}"),
         None => "a guest".to_owned(),
     };
-    let subject = Thing::Node(name.clone());
+    let subject = Element::Node(name.clone());
     let reason = match task.to.as_ref().or_else(|| ha_target(node, task)) {
         Some(to) if !case.is_target(to) => return None,
         Some(to) => {

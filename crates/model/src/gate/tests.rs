@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use super::*;
 use crate::cluster::testing::{ClusterFixture, known, name, value};
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::fleet::Hearing;
 use crate::rule;
 use crate::topology::{Dependency, ServicePlace, SharedService};
@@ -601,6 +601,6 @@ fn reason_kinds_have_unique_names() {
         serde_json::to_value(ReasonKind::NoMargin).unwrap(),
         ReasonKind::NoMargin.name()
     );
-    let subject = Thing::Cluster;
+    let subject = Element::Cluster;
     assert_eq!(subject.to_string(), "the cluster");
 }

@@ -7,7 +7,7 @@ use super::claims::Claims;
 use super::promises::{self, PromiseLine, Visibility};
 use super::{Request, ceph, ha, leases, members, next_boot, tasks, votes};
 use crate::answer::Answer;
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::kind::ReasonKind;
 use crate::rule::RuleId;
 use crate::text::Text;
@@ -43,7 +43,7 @@ pub struct ReasonEvidence {
 pub struct Reason {
     pub kind: ReasonKind,
     pub weight: Weight,
-    pub subject: Thing,
+    pub subject: Element,
     /// The rule that found the problem, if any. Its page is `docs/rules/RULE.md`.
     pub rule: Option<RuleId>,
     pub text: Text,
@@ -60,7 +60,7 @@ impl Reason {
     pub(super) fn new(
         weight: Weight,
         kind: ReasonKind,
-        subject: Thing,
+        subject: Element,
         text: impl Into<Text>,
     ) -> Self {
         Self {
@@ -76,24 +76,24 @@ impl Reason {
         }
     }
 
-    pub(super) fn note(kind: ReasonKind, subject: Thing, text: impl Into<Text>) -> Self {
+    pub(super) fn note(kind: ReasonKind, subject: Element, text: impl Into<Text>) -> Self {
         Self::new(Weight::Note, kind, subject, text)
     }
 
-    pub(super) fn warning(kind: ReasonKind, subject: Thing, text: impl Into<Text>) -> Self {
+    pub(super) fn warning(kind: ReasonKind, subject: Element, text: impl Into<Text>) -> Self {
         Self::new(Weight::Warning, kind, subject, text)
     }
 
-    pub(super) fn missing(kind: ReasonKind, subject: Thing, text: impl Into<Text>) -> Self {
+    pub(super) fn missing(kind: ReasonKind, subject: Element, text: impl Into<Text>) -> Self {
         Self::new(Weight::Missing, kind, subject, text)
     }
 
-    pub(super) fn blocker(kind: ReasonKind, subject: Thing, text: impl Into<Text>) -> Self {
+    pub(super) fn blocker(kind: ReasonKind, subject: Element, text: impl Into<Text>) -> Self {
         Self::new(Weight::Blocker, kind, subject, text)
     }
 
     /// The identity of the reason. It does not depend on the numbers in the text.
-    pub fn key(&self) -> (ReasonKind, Thing) {
+    pub fn key(&self) -> (ReasonKind, Element) {
         (self.kind, self.subject.clone())
     }
 
@@ -103,7 +103,8 @@ impl Reason {
     /// Ceph refuses anyway once the targets' daemons are stopping. The lease holder checks again
     /// before starting (`guard` does), which also asks Ceph again.
     pub fn is_about_others(&self, request: &Request) -> bool {
-        let is_theirs = matches!(&self.subject, Thing::Node(node) if request.nodes.contains(node));
+        let is_theirs =
+            matches!(&self.subject, Element::Node(node) if request.nodes.contains(node));
         let can_be = matches!(
             self.kind,
             ReasonKind::VotesShort
@@ -287,7 +288,7 @@ impl Verdict {
     pub fn unknown(request: &Request, why: Unavailable) -> Self {
         let remedy = Some(why.remedy).filter(|remedy| !remedy.is_empty());
         let reason =
-            Reason::missing(why.kind, Thing::Cluster, why.sentence).remedy_in_steps(remedy);
+            Reason::missing(why.kind, Element::Cluster, why.sentence).remedy_in_steps(remedy);
         Self {
             valid_ms: 0,
             ..Self::weighed(request, None, &Claims::default(), vec![reason])
@@ -303,7 +304,7 @@ impl Verdict {
     /// Adds a note, which does not change the answer.
     pub fn note(&mut self, kind: ReasonKind, sentence: String) {
         self.reasons
-            .push(Reason::note(kind, Thing::Cluster, sentence));
+            .push(Reason::note(kind, Element::Cluster, sentence));
     }
 
     pub fn of_weight(&self, weight: Weight) -> impl Iterator<Item = &Reason> {
@@ -317,8 +318,8 @@ impl Verdict {
 /// before its node, and that before the whole cluster.
 fn breadth(reason: &Reason) -> u8 {
     match (reason.weight, &reason.subject) {
-        (Weight::Warning, Thing::Cluster | Thing::Margin) => 2,
-        (Weight::Warning, Thing::Node(_)) => 1,
+        (Weight::Warning, Element::Cluster | Element::Margin) => 2,
+        (Weight::Warning, Element::Node(_)) => 1,
         _ => 0,
     }
 }

@@ -10,7 +10,7 @@ use super::witnesses::disputed;
 use super::{paths, qdevice};
 use crate::cluster::FreshNode;
 use crate::cluster::witness::{self, Dispute};
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::kind::ReasonKind;
 use crate::text::Text;
 use crate::whatif::{Certainty, Hypothesis, Outcome, Part, Partition, WhatIf};
@@ -66,7 +66,7 @@ fn nobody_stays(case: &Case<'_>, reasons: &mut Vec<Reason>) -> bool {
         let text = "no node would be left".to_owned();
         reasons.push(Reason::blocker(
             ReasonKind::VotesShort,
-            Thing::Cluster,
+            Element::Cluster,
             text,
         ));
     }
@@ -111,7 +111,7 @@ fn simulate(
     if kept.votes <= kept.needed {
         reasons.push(no_margin(case, &enough, kept.expected));
     }
-    let note = Reason::note(ReasonKind::Votes, Thing::Cluster, enough.to_string());
+    let note = Reason::note(ReasonKind::Votes, Element::Cluster, enough.to_string());
     reasons.push(note);
     Some(enough)
 }
@@ -123,11 +123,11 @@ fn no_margin(case: &Case<'_>, enough: &EnoughVotes, expected: u32) -> Reason {
     let is_usual = is_one && enough.before >= expected && enough.after == enough.needed;
     let text = "if another node fails meanwhile, quorum is lost".to_owned();
     if is_usual {
-        Reason::note(ReasonKind::NoMargin, Thing::Margin, text)
+        Reason::note(ReasonKind::NoMargin, Element::Margin, text)
     } else {
         Reason::warning(
             ReasonKind::NoMargin,
-            Thing::Margin,
+            Element::Margin,
             Text::new(text, enough.to_string()),
         )
     }
@@ -138,7 +138,7 @@ fn unpredictable(why: &impl fmt::Display) -> Text {
 }
 
 fn unknown(why: impl Into<Text>) -> Reason {
-    Reason::missing(ReasonKind::VotesUnknown, Thing::Cluster, why).remedy(
+    Reason::missing(ReasonKind::VotesUnknown, Element::Cluster, why).remedy(
         "`quorate status` shows which agents report. To count the votes yourself, run `pvecm status` on a node.",
     )
 }
@@ -191,7 +191,7 @@ fn confirmed(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
     if views.len() < 2 {
         let text = format!("only {first} reports the votes, and no second node confirms them");
         reasons.push(
-            Reason::missing(ReasonKind::VotesUnconfirmed, Thing::Cluster, text)
+            Reason::missing(ReasonKind::VotesUnconfirmed, Element::Cluster, text)
                 .seen(seen(first, view))
                 .remedy("`quorate status` shows which agents are silent; start them."),
         );
@@ -208,7 +208,7 @@ fn qdevice_votes(node: &FreshNode<'_>) -> u32 {
 }
 
 fn unconfirmed(case: &Case<'_>, text: Text) -> Reason {
-    let reason = Reason::missing(ReasonKind::VotesUnconfirmed, Thing::Cluster, text);
+    let reason = Reason::missing(ReasonKind::VotesUnconfirmed, Element::Cluster, text);
     let remedy = "Wait a few seconds for corosync to settle, and try again.";
     with_dissenter(case, reason.remedy(remedy))
 }
@@ -272,7 +272,7 @@ fn remaining_part<'a>(
             );
             let are_all_there = before.is_some_and(|before| before >= largest.expected);
             reasons.push(
-                Reason::blocker(ReasonKind::VotesShort, Thing::Cluster, text)
+                Reason::blocker(ReasonKind::VotesShort, Element::Cluster, text)
                     .remedy(more_votes(case, are_all_there)),
             );
             return None;
@@ -295,7 +295,7 @@ fn remaining_part<'a>(
             .nodes
             .first()
             .cloned()
-            .map_or(Thing::Cluster, Thing::Node);
+            .map_or(Element::Cluster, Element::Node);
         reasons.push(if camp.quorate == Certainty::No {
             let text = Text::new(
                 format!("the {what} takes the quorum from {names}"),
@@ -351,7 +351,7 @@ fn one_more(case: &Case<'_>, what_if: &mut WhatIf, reasons: &mut Vec<Reason>) {
             lost.join(", ")
         ),
     };
-    reasons.push(Reason::note(ReasonKind::OneMore, Thing::Margin, text));
+    reasons.push(Reason::note(ReasonKind::OneMore, Element::Margin, text));
 }
 
 fn reforming(outcome: &Outcome, reasons: &mut Vec<Reason>) {
@@ -375,7 +375,7 @@ fn reforming(outcome: &Outcome, reasons: &mut Vec<Reason>) {
         who,
     );
     reasons.push(
-        Reason::warning(ReasonKind::Reforming, Thing::Cluster, text).remedy(
+        Reason::warning(ReasonKind::Reforming, Element::Cluster, text).remedy(
             "`token_coefficient: 125` in the totem section of corosync.conf makes it shorter (Proxmox VE 9.1 writes it by \
              itself).",
         ).undo("Remove the line, and raise config_version."),

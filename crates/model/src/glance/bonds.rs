@@ -3,7 +3,8 @@
 use std::fmt;
 
 use crate::cluster::{Cluster, FreshNode, Node, Now, limit_ms};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::fleet::Hearing;
 use facts::bond::Bond;
 use facts::ovs::OvsBond;
@@ -137,16 +138,16 @@ fn state<'a>(
 /// Returns the names of the rules that found a problem with the bond other than the state of its
 /// ports.
 fn rules(node: &FreshNode<'_>, state: &BondState, found: &[Finding]) -> Vec<String> {
-    let is_bond = |thing: &Thing| matches!(thing, Thing::Iface(of, iface) if of == node.name() && iface.as_str() == state.name);
+    let is_bond = |thing: &Element| matches!(thing, Element::Iface(of, iface) if of == node.name() && iface.as_str() == state.name);
     let ports = || {
         node.bonds()
             .into_iter()
             .flatten()
             .flat_map(|bond| &bond.slaves)
     };
-    let is_shown = |thing: &Thing| match thing {
+    let is_shown = |thing: &Element| match thing {
         _ if is_bond(thing) => state.ports == 0,
-        Thing::Iface(_, iface) => ports().any(|port| port.name == *iface && !port.is_up()),
+        Element::Iface(_, iface) => ports().any(|port| port.name == *iface && !port.is_up()),
         _ => false,
     };
     found

@@ -4,14 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::past::FindingPast;
 use super::{Incidents, Number};
-use crate::finding::{Finding, Thing};
+use crate::element::Element;
+use crate::finding::Finding;
 use crate::rule::RuleId;
 
 /// The maximum number of intermediate causes followed from a finding to its root cause.
 const MAX_STEPS: usize = 4;
 
 /// The incident number of every finding that has one.
-pub(super) type Numbers<'a> = BTreeMap<(RuleId, &'a Thing), Number>;
+pub(super) type Numbers<'a> = BTreeMap<(RuleId, &'a Element), Number>;
 
 /// The findings that can cause others.
 pub(crate) struct Causes<'a> {

@@ -5,7 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::finding::{Finding, Thing};
+use crate::element::Element;
+use crate::finding::Finding;
 use crate::rule::RuleId;
 
 /// A finding is forgotten after this long an absence.
@@ -20,7 +21,7 @@ const EXTRA_MS: u64 = 5_000;
 /// The recent history of the findings that have no open incident.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Intermittent {
-    histories: BTreeMap<(RuleId, Thing), History>,
+    histories: BTreeMap<(RuleId, Element), History>,
     updated_ms: u64,
 }
 

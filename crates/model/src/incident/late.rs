@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 
 use super::{IncidentDetails, IncidentStep, IncidentTransition, Incidents, Number};
-use crate::finding::{Severity, Thing};
+use crate::element::Element;
+use crate::finding::Severity;
 use crate::rule::late_history::RULE;
 use crate::text::Text;
 use facts::journal::{JournalEvent, Meaning};
@@ -213,7 +214,7 @@ fn opened(number: Number, at_unix_ms: i64) -> IncidentTransition {
         at_unix_ms,
         step: IncidentStep::Opened {
             rule: RULE,
-            subject: Thing::Cluster,
+            subject: Element::Cluster,
             said: details,
         },
     }

@@ -20,7 +20,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::RememberedValue;
-use crate::finding::{Severity, Thing};
+use crate::element::Element;
+use crate::finding::Severity;
 use crate::rule::RuleId;
 use crate::text::{Text, lasting};
 use facts::journal::Meaning;
@@ -69,7 +70,7 @@ pub struct IncidentTransition {
 pub enum IncidentStep {
     Opened {
         rule: RuleId,
-        subject: Thing,
+        subject: Element,
         said: IncidentDetails,
     },
     /// The incident is still open, and its details have changed.
@@ -161,7 +162,7 @@ pub enum CloseReason {
 pub struct Incident {
     pub number: Number,
     pub rule: RuleId,
-    pub subject: Thing,
+    pub subject: Element,
     pub said: IncidentDetails,
     pub opened_unix_ms: i64,
     /// `None` while the incident is open.
@@ -262,7 +263,7 @@ pub struct Incidents {
     last: Number,
     open: BTreeMap<Number, Incident>,
     closed: VecDeque<Incident>,
-    numbers: BTreeMap<(RuleId, Thing), Number>,
+    numbers: BTreeMap<(RuleId, Element), Number>,
 }
 
 impl Incidents {
@@ -305,7 +306,7 @@ impl Incidents {
     }
 
     /// The open or closed incident of this rule and subject.
-    pub fn about(&self, rule: RuleId, subject: &Thing) -> Option<&Incident> {
+    pub fn about(&self, rule: RuleId, subject: &Element) -> Option<&Incident> {
         let key = (rule, subject.clone());
         self.get(*self.numbers.get(&key)?)
     }
@@ -355,7 +356,7 @@ impl Incidents {
         number: Number,
         at: i64,
         rule: RuleId,
-        subject: &Thing,
+        subject: &Element,
         details: &IncidentDetails,
     ) {
         if number < FIRST_PROVISIONAL || self.last >= FIRST_PROVISIONAL {

@@ -9,7 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::cause::Numbers;
 use super::{Incidents, Number};
-use crate::finding::{Finding, Thing};
+use crate::element::Element;
+use crate::finding::Finding;
 use crate::rule::RuleId;
 
 #[derive(Debug, Clone, Default)]
@@ -17,7 +18,7 @@ pub(super) struct FindingPast {
     /// The last finding of each open incident, and its time.
     last: BTreeMap<Number, (Finding, u64)>,
     /// For each rule, the components that it currently reports as lost, in any of its findings.
-    lost: BTreeMap<RuleId, BTreeMap<Thing, LossTimes>>,
+    lost: BTreeMap<RuleId, BTreeMap<Element, LossTimes>>,
 }
 
 /// The times at which a component was first and last reported as lost.

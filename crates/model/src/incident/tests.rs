@@ -116,7 +116,7 @@ fn degraded_bond_is_not_resolved_by_losing_its_last_port() {
 fn restart_does_not_resolve_a_rate_before_it_is_counted_again() {
     let mut watched = Watched::healthy();
     let node = name("pve-03");
-    let subject = crate::finding::Thing::Iface(node.clone(), iface("eno1"));
+    let subject = crate::element::Element::Iface(node.clone(), iface("eno1"));
     let severity = crate::finding::Severity::Warning;
     let found = finding_of(rule::link_flapping::RULE, severity, subject, "eno1 flaps");
     let found = found.seen_in(&node, facts::report::Family::Links, "it flaps");
@@ -278,7 +278,7 @@ fn recently_closed_incidents_keep_their_numbers() {
     let mut incidents = Incidents::default();
     let mut is_over = |number: Number, at_unix_ms: i64| {
         let rule = rule::bond_degraded::RULE;
-        let subject = Thing::Guest(u32::try_from(number).unwrap());
+        let subject = Element::Guest(u32::try_from(number).unwrap());
         let details = details.clone();
         let why = CloseReason::NotFoundAnyMore;
         for step in [
@@ -301,7 +301,7 @@ fn recently_closed_incidents_keep_their_numbers() {
         (
             incidents.closed().count(),
             incidents
-                .about(rule::bond_degraded::RULE, &Thing::Guest(1))
+                .about(rule::bond_degraded::RULE, &Element::Guest(1))
                 .is_some(),
         )
     };
@@ -328,9 +328,9 @@ fn short_lived_finding_opens_no_incident() {
 
 /// Builds a finding for a failed switch, and findings for the two bonds that lose a port with it.
 fn switch_and_bonds() -> (Finding, [Finding; 2]) {
-    let port = |of: &str| Thing::Iface(name(of), iface("eno1"));
+    let port = |of: &str| Element::Iface(name(of), iface("eno1"));
     let bond = |of: &str| {
-        let bond = Thing::Iface(name(of), iface("bond0"));
+        let bond = Element::Iface(name(of), iface("bond0"));
         let found = Finding::new(Severity::Warning, bond, format!("a port of {of} is down"));
         let found = found.is_loss_of([port(of)]);
         Finding {
@@ -338,7 +338,7 @@ fn switch_and_bonds() -> (Finding, [Finding; 2]) {
             ..found.seen_in(&name(of), Family::Bonds, "down")
         }
     };
-    let switch = Thing::Switch("a".to_owned());
+    let switch = Element::Switch("a".to_owned());
     let found = Finding::new(Severity::Critical, switch, "the switch is down".to_owned());
     let found = found.takes([port("pve-01"), port("pve-02")]);
     let switch = Finding {
@@ -354,7 +354,7 @@ fn effect_with_a_new_subject_keeps_its_cause_until_that_closes() {
     let (switch, [one, other]) = switch_and_bonds();
     let both = one.symptoms.union(&other.symptoms).cloned();
     let both = Finding {
-        subject: Thing::Cluster,
+        subject: Element::Cluster,
         ..one.clone().is_loss_of(both)
     };
     watched.found_for_s(5, &[switch.clone(), both]);
@@ -388,7 +388,7 @@ fn replaced_incident_gets_the_cause_of_its_replacement() {
     let mut watched = Watched::healthy();
     let (switch, [one, _]) = switch_and_bonds();
     let again = Finding {
-        subject: Thing::Cluster,
+        subject: Element::Cluster,
         ..one.clone()
     };
     watched.found_for_s(5, &[one]);
@@ -414,7 +414,7 @@ fn ended_fault_is_not_attributed_to_later_cause() {
 fn by_chance(chance: &mut fastrand::Rng) -> Vec<Finding> {
     const GUESTS: u32 = 5;
     let found = |guest| {
-        let is_lost = Finding::new(Severity::Warning, Thing::Guest(guest), "it is lost");
+        let is_lost = Finding::new(Severity::Warning, Element::Guest(guest), "it is lost");
         let is_lost = is_lost.seen_in(&name("pve-01"), Family::Bonds, "down");
         Finding {
             rule: rule::ha_service_error::RULE,
@@ -424,7 +424,7 @@ fn by_chance(chance: &mut fastrand::Rng) -> Vec<Finding> {
     let mut findings: Vec<Finding> = (0..GUESTS).filter(|_| chance.bool()).map(found).collect();
     for finding in &mut findings {
         let takes = (0..GUESTS).filter(|_| chance.u8(..3) == 0);
-        finding.takes = takes.map(Thing::Guest).collect();
+        finding.takes = takes.map(Element::Guest).collect();
     }
     findings
 }
@@ -555,7 +555,7 @@ fn every_rule_that_needs_a_witness_waits_for_one() {
             continue;
         }
         let mut watched = Watched::of(ClusterFixture::with_nodes(3));
-        let found = finding_of(id, Severity::Warning, Thing::Cluster, "it is wrong");
+        let found = finding_of(id, Severity::Warning, Element::Cluster, "it is wrong");
         watched.found_for_s(10, &[found]);
         watched.fixture.edit_all(|_, report| {
             if needs_quorum {

@@ -12,7 +12,8 @@ use super::{
     Number, RETURN_MS,
 };
 use crate::cluster::{FreshNode, witness};
-use crate::finding::{Finding, SETTLES_MS, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, SETTLES_MS, Severity};
 use crate::fleet::Hearing;
 use crate::rule::{self, InMaintenance, RuleId, RuleInput, Urgency};
 use crate::scene::Scene;
@@ -46,7 +47,7 @@ const CLOCK_JUMP_MS: u64 = 1_000;
 /// The time over which rules count errors and retransmissions.
 const RATE_WINDOW_MS: u64 = 600_000;
 
-type Key = (RuleId, Thing);
+type Key = (RuleId, Element);
 
 /// The minimum age of a finding that opens an incident. All effects of one fault arrive within this
 /// time.
@@ -347,7 +348,7 @@ impl IncidentWatch {
         findings: &'a [Finding],
         causes: &Causes<'_>,
         scene: &Scene<'_>,
-    ) -> BTreeSet<(RuleId, &'a Thing)> {
+    ) -> BTreeSet<(RuleId, &'a Element)> {
         let now_ms = scene.now.mono_ms;
         let keys = findings
             .iter()
@@ -483,7 +484,7 @@ impl IncidentWatch {
 /// as in a degraded bond that loses its last port.
 fn has_got_worse(open: &Incident, findings: &[Finding]) -> bool {
     // A node or a cluster can have unrelated faults.
-    if matches!(open.subject, Thing::Cluster | Thing::Node(_)) {
+    if matches!(open.subject, Element::Cluster | Element::Node(_)) {
         return false;
     }
 

@@ -10,7 +10,8 @@ use facts::identity::short_name;
 use serde::{Deserialize, Serialize};
 
 use super::clock;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::kind::ReasonKind;
 use crate::rule_spec::RuleId;
 use crate::text::{Attribution, PersonAction, Text};
@@ -31,7 +32,7 @@ pub const MAX_ACCEPTED: usize = 100;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Acceptance {
     pub kind: ReasonKind,
-    pub subject: Thing,
+    pub subject: Element,
     /// The findings about the subject and their effects, as they were when the operator accepted
     /// them. Empty for [`CONDITIONS`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -45,10 +46,10 @@ pub struct Acceptance {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AcceptedFinding {
     pub rule: RuleId,
-    pub subject: Thing,
+    pub subject: Element,
     severity: Severity,
     nodes: BTreeSet<NodeName>,
-    symptoms: BTreeSet<Thing>,
+    symptoms: BTreeSet<Element>,
     values: Vec<u32>,
 }
 
@@ -103,7 +104,7 @@ impl Acceptance {
 /// All acceptances of a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<Acceptance>", into = "Vec<Acceptance>")]
-pub struct Acceptances(BTreeMap<(ReasonKind, Thing), Acceptance>);
+pub struct Acceptances(BTreeMap<(ReasonKind, Element), Acceptance>);
 
 impl From<Vec<Acceptance>> for Acceptances {
     fn from(all: Vec<Acceptance>) -> Self {
@@ -121,7 +122,7 @@ impl From<Acceptances> for Vec<Acceptance> {
 impl Acceptances {
     /// Returns the unexpired acceptance for `key`. Always `None` unless its kind is in
     /// [`CONDITIONS`].
-    pub fn covering(&self, key: &(ReasonKind, Thing), now_unix_ms: i64) -> Option<&Acceptance> {
+    pub fn covering(&self, key: &(ReasonKind, Element), now_unix_ms: i64) -> Option<&Acceptance> {
         let acceptance = self.0.get(key).filter(|_| CONDITIONS.contains(&key.0));
         acceptance.filter(|one| one.until_unix_ms > now_unix_ms)
     }
@@ -140,7 +141,7 @@ impl Acceptances {
 
     /// Whether adding an acceptance would exceed [`MAX_ACCEPTED`]. Replacing an existing one never
     /// does.
-    pub fn is_full_for(&self, kind: ReasonKind, subject: &Thing, now_unix_ms: i64) -> bool {
+    pub fn is_full_for(&self, kind: ReasonKind, subject: &Element, now_unix_ms: i64) -> bool {
         let is_there = self.0.contains_key(&(kind, subject.clone()));
         !is_there && self.at(now_unix_ms).count() >= MAX_ACCEPTED
     }
@@ -151,7 +152,7 @@ impl Acceptances {
         self.0.insert(key, acceptance.clone());
     }
 
-    pub(super) fn revoke(&mut self, kind: ReasonKind, subject: &Thing) {
+    pub(super) fn revoke(&mut self, kind: ReasonKind, subject: &Element) {
         self.0.remove(&(kind, subject.clone()));
     }
 }
@@ -160,14 +161,14 @@ impl Acceptances {
 mod tests {
     use super::*;
 
-    fn node_down(name: &str) -> (ReasonKind, Thing) {
+    fn node_down(name: &str) -> (ReasonKind, Element) {
         (
             ReasonKind::NodeDown,
-            Thing::Node(NodeName::new(name).unwrap()),
+            Element::Node(NodeName::new(name).unwrap()),
         )
     }
 
-    fn accepted(key: &(ReasonKind, Thing)) -> Acceptances {
+    fn accepted(key: &(ReasonKind, Element)) -> Acceptances {
         let acceptance = Acceptance {
             kind: key.0,
             subject: key.1.clone(),
@@ -196,7 +197,7 @@ mod tests {
             .iter()
             .filter(|kind| !CONDITIONS.contains(kind))
         {
-            let key = (*kind, Thing::Cluster);
+            let key = (*kind, Element::Cluster);
             assert!(accepted(&key).covering(&key, 1_500).is_none());
         }
     }
@@ -206,7 +207,7 @@ mod tests {
         let mut accepted = accepted(&node_down("pve-08"));
         assert_eq!(accepted.at(1_500).count(), 1);
         assert_eq!(accepted.at(2_000).count(), 0);
-        let (kind, subject) = (ReasonKind::NodeDown, Thing::Cluster);
+        let (kind, subject) = (ReasonKind::NodeDown, Element::Cluster);
         let next = Acceptance {
             kind,
             subject: subject.clone(),

@@ -16,7 +16,7 @@ use std::fmt;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::kind::ReasonKind;
 use crate::request::{Action, Request};
 use crate::text::{Attribution, PersonAction, Text};
@@ -103,7 +103,7 @@ pub struct Grant {
     /// The objections about other nodes that were already known when the lease was granted. They do
     /// not cause it to be withdrawn later.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub stood_against: BTreeSet<(ReasonKind, Thing)>,
+    pub stood_against: BTreeSet<(ReasonKind, Element)>,
     /// Whether the lease must be ended explicitly, even when all is healthy again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub waits_for_end: bool,
@@ -156,7 +156,7 @@ pub enum LeaseStep {
     /// belongs to no lease, so the transition's number is 0.
     AcceptanceRevoked {
         kind: ReasonKind,
-        subject: Thing,
+        subject: Element,
         by: Option<String>,
     },
     /// The comparison before and after a lease that is over.
@@ -377,19 +377,19 @@ impl Lease {
     /// `pve-02 and pve-03`, `switch sw-b`
     pub fn names(&self) -> String {
         match &self.grant.switch {
-            Some(switch) => Thing::Switch(switch.name.clone()).to_string(),
+            Some(switch) => Element::Switch(switch.name.clone()).to_string(),
             None => enumerated(&self.grant.nodes),
         }
     }
 
     /// Returns the leased node or switch as the subject of a finding. For several nodes, the
     /// subject is the cluster.
-    pub fn subject(&self) -> Thing {
+    pub fn subject(&self) -> Element {
         let mut nodes = self.grant.nodes.iter();
         match (&self.grant.switch, nodes.next(), nodes.next()) {
-            (Some(switch), _, _) => Thing::Switch(switch.name.clone()),
-            (None, Some(node), None) => Thing::Node(node.clone()),
-            _ => Thing::Cluster,
+            (Some(switch), _, _) => Element::Switch(switch.name.clone()),
+            (None, Some(node), None) => Element::Node(node.clone()),
+            _ => Element::Cluster,
         }
     }
 
@@ -574,7 +574,7 @@ impl Leases {
             self.regressions.pop_front();
         }
         // An operator has accepted only the damage that was known then.
-        let subject = Thing::Node(new.node.clone());
+        let subject = Element::Node(new.node.clone());
         self.accepted.revoke(ReasonKind::CanaryFailed, &subject);
         if let Some(rollout) = self.rollout.as_mut().filter(|it| it.is_open()) {
             rollout.news = None;

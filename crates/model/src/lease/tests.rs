@@ -30,7 +30,7 @@ fn steps() -> Vec<LeaseStep> {
         },
         LeaseStep::Accepted(Box::new(Acceptance {
             kind: ReasonKind::NoBackupSeen,
-            subject: Thing::Guest(100),
+            subject: Element::Guest(100),
             findings: Vec::new(),
             by: private("acceptor"),
             reason: private("scratch"),

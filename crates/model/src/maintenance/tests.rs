@@ -6,7 +6,7 @@ use expect_test::expect;
 
 use super::*;
 use crate::cluster::testing::{ClusterFixture, known, name, value};
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::kind::ReasonKind;
 use crate::lease::testing::{granted, step, take, take_switch};
 use crate::lease::*;
@@ -121,7 +121,7 @@ fn only_blockers_that_appear_after_the_grant_withdraw_the_lease() {
         panic!("it is a grant");
     };
     grant.overrode = crate::lease::testing::no_go("NO-GO - do not reboot pve-02");
-    grant.stood_against = BTreeSet::from([(ReasonKind::NodeDown, Thing::Node(name("pve-04")))]);
+    grant.stood_against = BTreeSet::from([(ReasonKind::NodeDown, Element::Node(name("pve-04")))]);
     fixture.leases.as_mut().unwrap().fold(&step);
     for _ in 0..3 {
         assert_eq!(look(&mut fixture, &mut watch), [""; 0]);

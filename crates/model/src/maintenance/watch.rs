@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use super::canary::CanaryWatch;
-use crate::finding::{Finding, Thing};
+use crate::element::Element;
+use crate::finding::Finding;
 use crate::gate::{self, ReasonKind};
 use crate::lease::accepted::Acceptance;
 use crate::lease::{Lease, LeaseState, LeaseStep, LeaseTransition, Leases, Number};
@@ -33,7 +34,7 @@ pub struct LeaseWatch {
     /// The time of the last check for blocking reasons.
     judged_ms: Option<u64>,
     /// The time since which each accepted finding has been absent.
-    absent_since_ms: BTreeMap<(ReasonKind, Thing), u64>,
+    absent_since_ms: BTreeMap<(ReasonKind, Element), u64>,
     canary: CanaryWatch,
     rollout: RolloutWatch,
 }
@@ -246,7 +247,7 @@ fn settled(lease: &Lease, is_done: bool) -> Vec<LeaseStep> {
 /// only by expiry.
 fn is_there(one: &Acceptance, found: &[Finding], scene: &Scene<'_>) -> Option<bool> {
     match (one.kind, &one.subject) {
-        (ReasonKind::NodeDown, Thing::Node(node)) => {
+        (ReasonKind::NodeDown, Element::Node(node)) => {
             is_member(scene, node).map(|is_member| !is_member)
         }
         (_, subject) if !one.findings.is_empty() => {

@@ -1,7 +1,8 @@
 //! Selects the findings that concern one way out of a node.
 
 use super::Attachment;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::purpose::Purpose;
 use crate::rule::{Urgency, path_test_failed, vlan_missing_on_switch, vlan_not_seen};
 use facts::name::{IfaceName, NodeName};
@@ -26,7 +27,7 @@ pub(super) fn concerns(
     }
     // A failed test says nothing about the port's other networks.
     if found.rule == path_test_failed::RULE {
-        let need = Thing::Need(name.clone(), purpose.clone());
+        let need = Element::Need(name.clone(), purpose.clone());
         return found.takes.contains(&need);
     }
     let uses = |node: &NodeName, interface: &IfaceName| node == name && attachment.uses(interface);
@@ -35,8 +36,8 @@ pub(super) fn concerns(
     let symptoms = found.symptoms.iter().filter(|_| is_certain);
     let things = std::iter::once(&found.subject).chain(symptoms);
     let named = things.chain(&found.takes).filter_map(|thing| match thing {
-        Thing::Need(node, lost) if node == name => Some(lost == purpose),
-        Thing::Vlan(node, interface, id) if node == name => {
+        Element::Need(node, lost) if node == name => Some(lost == purpose),
+        Element::Vlan(node, interface, id) if node == name => {
             Some(uses(node, interface) && attachment.vlans.contains(id))
         }
         _ => None,
@@ -48,18 +49,20 @@ pub(super) fn concerns(
         Some(false) | None => {}
     }
     match (&found.subject, purpose) {
-        (Thing::Iface(node, interface), _) => {
+        (Element::Iface(node, interface), _) => {
             uses(node, interface) && !is_about_other_vlans(found, &attachment.vlans)
         }
-        (Thing::Network(link) | Thing::Knet { link, .. }, Purpose::Corosync(own)) => link == own,
+        (Element::Network(link) | Element::Knet { link, .. }, Purpose::Corosync(own)) => {
+            link == own
+        }
         _ => false,
     }
 }
 
 fn is_shown_by_ports(found: &Finding, name: &NodeName, attachment: &Attachment) -> bool {
-    let is_shown = |thing: &Thing| {
+    let is_shown = |thing: &Element| {
         let mut ports = attachment.ports.iter();
-        matches!(thing, Thing::Iface(node, port)
+        matches!(thing, Element::Iface(node, port)
             if node == name && ports.any(|it| it.name == *port && it.problem().is_some()))
     };
     !found.symptoms.is_empty() && found.symptoms.iter().all(is_shown)

@@ -2,7 +2,8 @@ use super::*;
 use crate::cluster::network_testing::*;
 use crate::cluster::tested_testing::{bad_port, test_frames};
 use crate::cluster::testing::{add_guest, name};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::fleet::Hearing;
 use crate::purpose::Purpose;
 use crate::rule;
@@ -67,8 +68,8 @@ fn link_0(fixture: &ClusterFixture, from: &str, to: &str) -> Route {
     routes.find(is_link_0).unwrap()
 }
 
-fn labels(things: &[Thing]) -> String {
-    Vec::from_iter(things.iter().map(Thing::to_string)).join(", ")
+fn labels(things: &[Element]) -> String {
+    Vec::from_iter(things.iter().map(Element::to_string)).join(", ")
 }
 
 #[test]
@@ -223,13 +224,13 @@ fn finding_about_one_vlan_leaves_the_others_alone() {
     let node = name("pve-02");
     let mut found = Finding::new(
         Severity::Warning,
-        Thing::Iface(node.clone(), iface("bond0")),
+        Element::Iface(node.clone(), iface("bond0")),
         "VLAN 31 is lost",
     );
     found = found.affects([&node]);
     let mut suspected = found.clone().identified_by([31, 31]);
     suspected.rule = rule::vlan_not_seen::RULE;
-    let mut certain = found.takes([Thing::Vlan(node, iface("bond0"), 31)]);
+    let mut certain = found.takes([Element::Vlan(node, iface("bond0"), 31)]);
     certain.rule = rule::path_broken::RULE;
     for found in [suspected, certain] {
         let overview = Overview::new(&fixture.scene(), &[found]);
@@ -343,7 +344,7 @@ fn smallest_mtu_can_be_at_the_far_end() {
         link(report, "nic1").mtu_bytes = Some(1_400);
     });
     let narrowest = link_0(&fixture, "pve-01", "pve-03").narrowest;
-    let port = Thing::Iface(name("pve-03"), iface("nic1"));
+    let port = Element::Iface(name("pve-03"), iface("nic1"));
     assert_eq!(narrowest, Some((port, 1_400)));
 }
 
@@ -462,6 +463,6 @@ fn path_to_ceph_has_the_smallest_mtu_of_all_nodes() {
     });
     let route = trace(&fixture, "102", None).routes.remove(0);
     assert_eq!(labels(&route.single_points), "pve-02/nic2, switch sw-s");
-    let port = Thing::Iface(name("pve-03"), iface("nic2"));
+    let port = Element::Iface(name("pve-03"), iface("nic2"));
     assert_eq!(route.narrowest, Some((port, 1_500)));
 }

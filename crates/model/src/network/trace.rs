@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use super::attachment::{Survey, add_once, is_disconnected};
 use super::overview::{name, rank};
 use super::{Attachment, NeedState, Port, PortState};
-use crate::finding::{Finding, Thing};
+use crate::element::Element;
+use crate::finding::Finding;
 use crate::purpose::Purpose;
 use crate::scene::Scene;
 use crate::topology::{
@@ -37,14 +38,14 @@ pub struct Route {
     /// The source, and the destination if that is a node. Empty for a local storage.
     pub ends: Vec<(NodeName, Attachment)>,
     /// The known switches, routers, nodes and guests between the ends.
-    pub via: Vec<Thing>,
+    pub via: Vec<Element>,
     pub servers: Vec<IpAddr>,
     /// The interface with the smallest MTU, and that MTU.
-    pub narrowest: Option<(Thing, u32)>,
-    pub redundant: Vec<Thing>,
-    pub single_points: Vec<Thing>,
+    pub narrowest: Option<(Element, u32)>,
+    pub redundant: Vec<Element>,
+    pub single_points: Vec<Element>,
     /// The ports whose switch is not identified.
-    pub unknown_switches: Vec<Thing>,
+    pub unknown_switches: Vec<Element>,
     /// The problems that belong to neither end.
     pub problems: Vec<String>,
 }
@@ -120,7 +121,7 @@ impl Route {
         if let Some((interface, mtu)) = narrowest
             && self.narrowest.as_ref().is_none_or(|(_, it)| mtu < it)
         {
-            self.narrowest = Some((Thing::Iface(node.clone(), interface.clone()), *mtu));
+            self.narrowest = Some((Element::Iface(node.clone(), interface.clone()), *mtu));
         }
     }
 }
@@ -300,19 +301,19 @@ impl Way<'_> {
     fn add_hops(&self, route: &mut Route, ends: &[(NodeName, Attachment)], state: PathState) {
         let switches = |end: usize| {
             let ports = ends.get(end).into_iter().flat_map(|(_, it)| usable(it));
-            ports.filter_map(|port| port.switch.clone().map(Thing::Switch))
+            ports.filter_map(|port| port.switch.clone().map(Element::Switch))
         };
         let (node, need) = self.source;
         let mut via = Vec::from_iter(switches(0));
         let peer = self.peer.map(|(peer, _)| peer.name());
         let paths = need.paths.iter().filter(|it| !it.is_backup);
         for path in paths.filter(|it| peer.is_none_or(|peer| it.next_nodes.contains(peer))) {
-            via.extend(path.gateway.map(|it| Thing::Gateway(it.to_string())));
+            via.extend(path.gateway.map(|it| Element::Gateway(it.to_string())));
             for host in &path.hosts {
                 if host.node != *node.name() {
-                    via.push(Thing::Node(host.node.clone()));
+                    via.push(Element::Node(host.node.clone()));
                 }
-                via.extend(host.guest.as_ref().map(|(id, _)| Thing::Guest(*id)));
+                via.extend(host.guest.as_ref().map(|(id, _)| Element::Guest(*id)));
             }
             if let Some(server) = path.destination {
                 add_once(&mut route.servers, server);
@@ -326,7 +327,7 @@ impl Way<'_> {
                 && ends.iter().all(|(end, _)| end != name)
                 && self.state(&node_down(name)) == Some(PathState::Down)
             {
-                via.push(Thing::Node(name.clone()));
+                via.push(Element::Node(name.clone()));
             }
         }
         for hop in via.into_iter().chain(switches(1)) {
@@ -337,12 +338,12 @@ impl Way<'_> {
     /// Lets each port, switch and node on the way fail. An uncertain outcome goes into neither list.
     fn add_redundancy(&self, route: &mut Route, ends: &[(NodeName, Attachment)]) {
         let topology = &self.survey.topology;
-        let mut cases: Vec<(Thing, Failures)> = Vec::new();
+        let mut cases: Vec<(Element, Failures)> = Vec::new();
         let mut switches: BTreeSet<&SwitchId> = BTreeSet::new();
         let mut unplaced = Failures::default();
         for (node, attachment) in ends {
             for port in usable(attachment) {
-                let thing = Thing::Iface(node.clone(), port.name.clone());
+                let thing = Element::Iface(node.clone(), port.name.clone());
                 cases.push((thing.clone(), Failures::dark(node, [&port.name])));
                 match topology.switch_of(node, &port.name) {
                     SwitchOf::Known(id) => switches.extend([id]),
@@ -360,10 +361,10 @@ impl Way<'_> {
             for (node, port) in &switch.ports {
                 failures.fail(node, port, PortFailure::Dark);
             }
-            cases.push((Thing::Switch(switch.label.clone()), failures));
+            cases.push((Element::Switch(switch.label.clone()), failures));
         }
         for hop in &route.via {
-            if let Thing::Node(name) = hop {
+            if let Element::Node(name) = hop {
                 cases.push((hop.clone(), node_down(name)));
             }
         }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::inventory::{altname_of, cards, inventory, last_versions, matched};
 use super::{expected_signs, has_rebooted, is_member, signs};
 use crate::cluster::FreshNode;
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::kind::ReasonKind;
 use crate::lease::canary::{Damage, Regression};
 use crate::lease::{CardState, Difference, Inventory, Lease, Leases, Sign};
@@ -371,7 +371,7 @@ impl<'a> Comparison<'a> {
 pub(crate) fn is_accepted(scene: &Scene<'_>, damage: &Damage) -> bool {
     let canaries = scene.leases.into_iter().flat_map(Leases::regressions);
     let mut canaries = canaries.filter(|it| it.damages.contains(damage));
-    canaries.any(|it| scene.is_accepted(ReasonKind::CanaryFailed, Thing::Node(it.node.clone())))
+    canaries.any(|it| scene.is_accepted(ReasonKind::CanaryFailed, Element::Node(it.node.clone())))
 }
 
 /// Whether a card still does its old job.

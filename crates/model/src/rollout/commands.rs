@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::progress::{NodeProgress, Progress, Status};
 use crate::cluster::FreshNode;
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::kind::ReasonKind;
 use crate::placement::{Destinations, Fate, GuestOutcome, Placement};
 use crate::recovery::{is_member, kernels};
@@ -154,7 +154,7 @@ pub fn commands(scene: &Scene<'_>, progress: &Progress<'_>) -> Vec<Command> {
 /// Returns the command without which the collector's node gets NO-GO, unless it was already run.
 fn accept_collector(scene: &Scene<'_>, next: &NodeProgress) -> Option<Command> {
     let (kind, name) = (ReasonKind::CollectorHere, &next.name);
-    let is_accepted = scene.is_accepted(kind, Thing::Node(name.clone()));
+    let is_accepted = scene.is_accepted(kind, Element::Node(name.clone()));
     let accept = shell!("quorate accept {} {}", kind.name(), name);
     (next.hosts_collector && !is_accepted).then(|| {
         Command::new(

@@ -10,7 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Scene;
 use super::membership::listed;
 use crate::cluster::{FreshNode, Node};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::hardware_address::HardwareAddress;
@@ -26,8 +27,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::NeverExpected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
-        on_target: Weigh::Warn(When::Always),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::Always),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: true,
     recovery: "only one machine uses the address",
@@ -62,7 +63,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             found.seen_in(it, Family::Routes, words.clone())
         }))
     });
-    let by_subject: BTreeMap<Thing, Finding> = found.map(|it| (it.subject.clone(), it)).collect();
+    let by_subject: BTreeMap<Element, Finding> = found.map(|it| (it.subject.clone(), it)).collect();
     by_subject.into_values().collect()
 }
 
@@ -95,7 +96,7 @@ fn of_server(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> Option<
         ),
     );
     let remedy = format!("Give guest {guest} another address, or disconnect its network card.");
-    Some(Finding::new(Severity::Critical, Thing::Guest(*guest), text).remedy(remedy))
+    Some(Finding::new(Severity::Critical, Element::Guest(*guest), text).remedy(remedy))
 }
 
 fn of_node(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> Option<Finding> {
@@ -147,12 +148,12 @@ fn of_node(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> Option<Fi
     );
     let found = Finding::new(
         Severity::Critical,
-        Thing::Iface(name.clone(), home.name.clone()),
+        Element::Iface(name.clone(), home.name.clone()),
         text,
     )
     // The node may look dead, but that is the effect and not the cause.
     .is_loss_of([])
-    .takes([Thing::Node(name.clone())])
+    .takes([Element::Node(name.clone())])
     .remedy(format!(
         "Look up {first} in the switch's address table, and give that machine another address."
     ));

@@ -3,7 +3,8 @@
 
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::Bond;
@@ -17,8 +18,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::NetworkChanges),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: true,
     recovery: "all ports are in one aggregator again",
@@ -49,7 +50,7 @@ fn apart(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         ),
         "up and answered by the same switch, but without traffic",
     );
-    let mut found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), bond.name.clone()), text)
+    let mut found = Finding::new(Severity::Warning, Element::Iface(name.clone(), bond.name.clone()), text)
         .is_loss_of(lacp::things(name, &outside))
         .remedy(format!(
             "Check the switch: the ports of {} must be in the same LACP group there, with the same key.",

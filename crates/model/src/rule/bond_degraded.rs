@@ -3,7 +3,8 @@
 
 use super::{NodeThresholds, port_down};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, BondPort, MiiStatus};
@@ -18,8 +19,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::NetworkChanges),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: true,
     recovery: "all ports are up again",
@@ -61,10 +62,10 @@ fn degraded(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     );
     let lost = down
         .iter()
-        .map(|port| Thing::Iface(name.clone(), port.name.clone()));
+        .map(|port| Element::Iface(name.clone(), port.name.clone()));
     let found = Finding::new(
         Severity::Warning,
-        Thing::Iface(name.clone(), bond.name.clone()),
+        Element::Iface(name.clone(), bond.name.clone()),
         text,
     )
     .is_loss_of(lost)

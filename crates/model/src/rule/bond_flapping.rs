@@ -2,7 +2,8 @@
 
 use super::{NodeThresholds, link_flapping, stack};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::link::Link;
@@ -17,8 +18,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::NetworkChanges),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: false,
     recovery: "the bond is stable again",
@@ -46,10 +47,10 @@ fn flaps(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -> Optio
     );
     let links = node.links().into_iter().flatten();
     let ports = links.filter(|port| port.master.as_ref() == Some(&bond.name));
-    let ports: Vec<Thing> = ports
-        .map(|port| Thing::Iface(name.clone(), port.name.clone()))
+    let ports: Vec<Element> = ports
+        .map(|port| Element::Iface(name.clone(), port.name.clone()))
         .collect();
-    let subject = Thing::Iface(name.clone(), bond.name.clone());
+    let subject = Element::Iface(name.clone(), bond.name.clone());
     // If a bond has only one port, that port causes the flapping, not the other way round.
     let symptoms = ports
         .iter()
@@ -83,9 +84,9 @@ fn changes_over(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -
         port.master.as_ref() == Some(&bond.name)
             && link_flapping::times(node, port, &tuned.interface(&port.name)).is_some()
     };
-    let because: Vec<Thing> = links
+    let because: Vec<Element> = links
         .filter(is_flapping)
-        .map(|port| Thing::Iface(name.clone(), port.name.clone()))
+        .map(|port| Element::Iface(name.clone(), port.name.clone()))
         .collect();
     let text = Text::new(
         format!(
@@ -95,7 +96,7 @@ fn changes_over(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -
         ),
         "packets are lost each time",
     );
-    let subject = Thing::Iface(name.clone(), bond.name.clone());
+    let subject = Element::Iface(name.clone(), bond.name.clone());
     // If one of the bond's ports flaps, that port is the cause of the changes.
     let symptoms = if because.is_empty() {
         vec![subject.clone()]

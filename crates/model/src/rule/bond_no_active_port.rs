@@ -5,7 +5,8 @@
 
 use super::{NodeThresholds, port_down, stack};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, MiiStatus};
@@ -20,8 +21,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::NetworkChanges),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: true,
     recovery: "the bond has an active port again",
@@ -43,7 +44,7 @@ fn dead(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         return None;
     }
     let name = node.name();
-    let subject = Thing::Iface(name.clone(), bond.name.clone());
+    let subject = Element::Iface(name.clone(), bond.name.clone());
     let graph = node.cluster.graph(node.now);
     let ports = Vec::from_iter(bond.slaves.iter().map(|port| &port.name));
     let damage = Some(stack::Damage::of_ports(&graph, name, &ports).describe());
@@ -67,8 +68,8 @@ fn dead(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let ports = bond
         .slaves
         .iter()
-        .map(|port| Thing::Iface(name.clone(), port.name.clone()));
-    let mut symptoms: Vec<Thing> = ports.collect();
+        .map(|port| Element::Iface(name.clone(), port.name.clone()));
+    let mut symptoms: Vec<Element> = ports.collect();
     if symptoms.is_empty() {
         symptoms.push(subject.clone());
     }

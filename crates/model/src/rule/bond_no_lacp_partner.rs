@@ -4,7 +4,8 @@
 use super::outage::is_within;
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, BondPort};
@@ -19,8 +20,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::NetworkChanges),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: true,
     recovery: "LACP is answered again",
@@ -99,7 +100,7 @@ fn bond_alone(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Finding {
     let ports = lacp::things(name, up);
     let found = Finding::new(
         Severity::Warning,
-        Thing::Iface(name.clone(), bond.name.clone()),
+        Element::Iface(name.clone(), bond.name.clone()),
         text,
     )
     .is_loss_of(ports.clone())
@@ -127,7 +128,7 @@ fn port_alone(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Finding {
             bond.name
         ),
     );
-    let thing = Thing::Iface(name.clone(), port.clone());
+    let thing = Element::Iface(name.clone(), port.clone());
     Finding::new(Severity::Warning, thing.clone(), text)
         .takes([thing])
         .seen_in(name, Family::Bonds, format!("{port}: no LACP partner answers"))

@@ -3,7 +3,8 @@
 
 use super::NodeThresholds;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::Bond;
@@ -18,8 +19,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     // Without monitoring the bond does not fail over.
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
-        on_target: Weigh::Note,
-        elsewhere: Weigh::Warn(When::PathGoesDown),
+        on_target: GatePolicy::Note,
+        elsewhere: GatePolicy::Warn(When::PathGoesDown),
     },
     acceptable: true,
     recovery: "the bond monitors its ports",
@@ -45,7 +46,7 @@ fn blind(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         ),
         "a dead port stays in use (miimon 0, no ARP targets)",
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), bond.name.clone()), text)
+    let found = Finding::new(Severity::Warning, Element::Iface(name.clone(), bond.name.clone()), text)
         .seen_in(name, Family::Bonds, format!("{}: MII Polling Interval (ms): 0", bond.name))
         .remedy(format!(
             "Write `bond-miimon 100` below `iface {}` in /etc/network/interfaces, check with `ifreload -a -s` and \

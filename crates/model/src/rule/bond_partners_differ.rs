@@ -3,7 +3,8 @@
 
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::Bond;
@@ -17,8 +18,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::NetworkChanges),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: true,
     recovery: "all ports have one LACP partner again",
@@ -52,7 +53,7 @@ fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
             descriptions.collect::<Vec<_>>().join("; ")
         ),
     );
-    let subject = Thing::Iface(name.clone(), bond.name.clone());
+    let subject = Element::Iface(name.clone(), bond.name.clone());
     let idle = lacp::things(name, &lacp::outside(bond));
     let mut found = Finding::new(Severity::Warning, subject.clone(), text)
         .is_loss_of(idle.iter().cloned().chain([subject]))

@@ -6,7 +6,8 @@
 
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, BondPort, Churn, is_passing};
@@ -21,8 +22,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::NetworkChanges),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: true,
     recovery: "LACP is in sync again",
@@ -58,7 +59,7 @@ fn churned(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
     );
     let found = Finding::new(
         Severity::Warning,
-        Thing::Iface(name.clone(), port.clone()),
+        Element::Iface(name.clone(), port.clone()),
         text,
     )
     .seen_in(

@@ -3,7 +3,8 @@
 
 use super::{NodeThresholds, configured, lacp, stack};
 use crate::cluster::{FreshNode, RememberedValue};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::Bond;
@@ -20,8 +21,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::NetworkChanges),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: true,
     recovery: "the bond has all its ports again",
@@ -96,7 +97,7 @@ fn missing(node: &FreshNode<'_>, bond: &Bond, named: Vec<&str>) -> Option<Findin
             || IfaceName::new(*named).ok(),
             |link| Some(link.name.clone()),
         );
-        Some(Thing::Iface(name.clone(), iface?))
+        Some(Element::Iface(name.clone(), iface?))
     });
     let found = finding(node, bond, text)
         .seen_in(
@@ -112,7 +113,7 @@ fn missing(node: &FreshNode<'_>, bond: &Bond, named: Vec<&str>) -> Option<Findin
                 if link.is_some() { "there" } else { "not there" }
             ),
         );
-    let things: Vec<Thing> = things.collect();
+    let things: Vec<Element> = things.collect();
     Some(if things.is_empty() {
         found
     } else {
@@ -147,7 +148,7 @@ fn lost(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
 fn finding(node: &FreshNode<'_>, bond: &Bond, text: Text) -> Finding {
     let name = node.name();
     let ports: Vec<_> = bond.slaves.iter().collect();
-    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), bond.name.clone()), text)
+    let found = Finding::new(Severity::Warning, Element::Iface(name.clone(), bond.name.clone()), text)
         .seen_in(name, Family::Bonds, format!("{}: ports {}", bond.name, lacp::names(&ports)))
         .remedy(format!(
             "Run `ip -br link` on {name}: was the port renamed? `journalctl -b -k` shows cards that did not start. \

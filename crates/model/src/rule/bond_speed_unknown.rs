@@ -3,7 +3,8 @@
 
 use super::{NodeThresholds, lacp};
 use crate::cluster::{FreshNode, RememberedValue};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, BondPort};
@@ -75,7 +76,7 @@ fn unknown(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
     );
     let mut found = Finding::new(
         Severity::Warning,
-        Thing::Iface(name.clone(), port.clone()),
+        Element::Iface(name.clone(), port.clone()),
         text,
     );
     if let Some(best_mbps) = was {

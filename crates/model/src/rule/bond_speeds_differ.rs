@@ -3,7 +3,8 @@
 
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, BondPort, Duplex};
@@ -17,8 +18,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
-        on_target: Weigh::Note,
-        elsewhere: Weigh::Warn(When::TrafficMoves),
+        on_target: GatePolicy::Note,
+        elsewhere: GatePolicy::Warn(When::TrafficMoves),
     },
     acceptable: true,
     recovery: "all ports have the same speed again",
@@ -54,7 +55,7 @@ fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         ),
         format!("{}; {result}", ports.join(", ")),
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), bond.name.clone()), text)
+    let found = Finding::new(Severity::Warning, Element::Iface(name.clone(), bond.name.clone()), text)
         .identified_by(lesser.iter().filter_map(|port| port.speed_mbps)).is_loss_of(lacp::things(name, &lesser))
         .remedy(format!(
             "Replace the cable of {}, then check its switch port's settings; `ethtool` shows what both sides offer.",

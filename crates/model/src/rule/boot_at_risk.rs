@@ -14,8 +14,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::BootRisk,
-        on_target: Weigh::Warn(When::NodeRestarts),
-        elsewhere: Weigh::Note,
+        on_target: GatePolicy::Warn(When::NodeRestarts),
+        elsewhere: GatePolicy::Note,
     },
     acceptable: true,
     recovery: "the risk at the next boot is gone",

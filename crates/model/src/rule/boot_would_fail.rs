@@ -14,8 +14,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::WouldNotReturn,
-        on_target: Weigh::Block(When::NodeRestarts),
-        elsewhere: Weigh::Note,
+        on_target: GatePolicy::Block(When::NodeRestarts),
+        elsewhere: GatePolicy::Note,
     },
     acceptable: false,
     recovery: "the next boot is repaired",

@@ -14,7 +14,8 @@ use super::{
     corosync_packet_loss, stack,
 };
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::journal::{JournalEvent, ReturnedFrame};
@@ -30,8 +31,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::NeverExpected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
-        on_target: Weigh::Warn(When::Always),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::Always),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: true,
     recovery: "the loop is gone",
@@ -48,7 +49,7 @@ struct Sighting<'a> {
     ports: Vec<IfaceName>,
     line: String,
     /// The ports, their bridges, and what depends on these.
-    flooded: BTreeSet<Thing>,
+    flooded: BTreeSet<Element>,
 }
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -94,7 +95,7 @@ fn of_guest(node: &FreshNode<'_>, port: &IfaceName, line: String) -> Option<Find
     );
     let found = Finding::new(
         Severity::Warning,
-        Thing::Iface(name.clone(), port.clone()),
+        Element::Iface(name.clone(), port.clone()),
         text,
     )
     .seen_in(name, Family::Journal, line)
@@ -169,14 +170,14 @@ fn of_several_nodes(scene: &Scene<'_>, seen: &[Sighting<'_>]) -> Finding {
     let links = links.reduce(|all, own| &all & &own).unwrap_or_default();
     let (subject, what) = match (shared_switch(scene, seen), links.first()) {
         (Some(switch), _) => (
-            Thing::Switch(switch.clone()),
+            Element::Switch(switch.clone()),
             format!("network loop at switch {switch}"),
         ),
         (None, Some(link)) => (
-            Thing::Network(*link),
+            Element::Network(*link),
             format!("network loop on corosync network {link}"),
         ),
-        (None, None) => (Thing::Cluster, "network loop".to_owned()),
+        (None, None) => (Element::Cluster, "network loop".to_owned()),
     };
     let nodes = listed(seen.iter().map(|one| one.node.name()));
     let ports: BTreeSet<&IfaceName> = seen.iter().flat_map(|one| &one.ports).collect();
@@ -186,7 +187,7 @@ fn of_several_nodes(scene: &Scene<'_>, seen: &[Sighting<'_>]) -> Finding {
     );
     Finding::new(Severity::Warning, subject, Text::new(what, detail))
         .affects(seen.iter().map(|one| one.node.name()))
-        .takes(links.into_iter().map(Thing::Network))
+        .takes(links.into_iter().map(Element::Network))
 }
 
 /// Returns the switch that all these nodes reach through a looped port, if there is exactly one.
@@ -221,14 +222,14 @@ impl<'a> Sighting<'a> {
         })
     }
 
-    fn things(&self) -> impl Iterator<Item = Thing> {
+    fn things(&self) -> impl Iterator<Item = Element> {
         let ports = self.ports.iter();
-        ports.map(|port| Thing::Iface(self.node.name().clone(), port.clone()))
+        ports.map(|port| Element::Iface(self.node.name().clone(), port.clone()))
     }
 
     fn corosync_links(&self) -> BTreeSet<LinkNumber> {
         let links = self.flooded.iter().filter_map(|thing| match thing {
-            Thing::Knet { link, .. } => Some(*link),
+            Element::Knet { link, .. } => Some(*link),
             _ => None,
         });
         links.collect()
@@ -370,7 +371,7 @@ mod tests {
             let link = link.to_string().parse().unwrap();
             found[0].explains(&Finding::new(
                 Severity::Warning,
-                Thing::Knet { from, to, link },
+                Element::Knet { from, to, link },
                 String::new(),
             ))
         };

@@ -3,7 +3,8 @@
 
 use super::{NodeThresholds, configured};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::interfaces::Interface;
@@ -18,8 +19,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
-        on_target: Weigh::Note,
-        elsewhere: Weigh::Warn(When::TrafficMoves),
+        on_target: GatePolicy::Note,
+        elsewhere: GatePolicy::Warn(When::TrafficMoves),
     },
     acceptable: true,
     recovery: "the bridge is back",
@@ -42,7 +43,7 @@ fn finding(node: &NodeName, bridge: &IfaceName) -> Finding {
         format!("{bridge} is configured on {node} but missing"),
         "guests that need it cannot start",
     );
-    let subject = Thing::Iface(node.clone(), bridge.clone());
+    let subject = Element::Iface(node.clone(), bridge.clone());
     Finding::new(Severity::Warning, subject.clone(), text)
         .takes([subject])
         .seen_in(node, Family::Interfaces, format!("iface {bridge}"))
@@ -57,7 +58,7 @@ fn finding(node: &NodeName, bridge: &IfaceName) -> Finding {
 mod tests {
     use super::RULE;
     use crate::cluster::testing::{ClusterFixture, iface, known, name, value};
-    use crate::finding::Thing;
+    use crate::element::Element;
     use expect_test::expect;
     use facts::interfaces::{ConfBridge, Configuration, Interface, Interfaces};
     use facts::link::Link;
@@ -95,7 +96,7 @@ mod tests {
         assert!(
             found[0]
                 .takes
-                .contains(&Thing::Iface(name("pve-03"), iface("vnet7")))
+                .contains(&Element::Iface(name("pve-03"), iface("vnet7")))
         );
         fixture.edit("pve-03", |report| make(report, "vnet7"));
         assert!(fixture.found(RULE).is_empty());

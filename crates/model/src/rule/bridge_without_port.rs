@@ -4,7 +4,8 @@
 use super::vlans::Uplinks;
 use super::{NodeThresholds, configured, stack};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use crate::topology::is_nic;
@@ -21,8 +22,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::NetworkChanges),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: true,
     recovery: "the bridge has its ports again",
@@ -117,7 +118,7 @@ fn finding(node: &FreshNode<'_>, bridge: &IfaceName, text: Text, has_way_out: bo
     } else {
         format!(" {spare} on {name} is unused: is it the port under a new name?")
     };
-    let found = Finding::new(severity, Thing::Iface(name.clone(), bridge.clone()), text)
+    let found = Finding::new(severity, Element::Iface(name.clone(), bridge.clone()), text)
         .seen_in(name, Family::Bridges, format!("{bridge}: {state}"))
         .seen_in(name, Family::Links, "the interfaces that are there")
         .remedy(format!(
@@ -196,7 +197,7 @@ mod tests {
             found[0]
                 .takes
                 .iter()
-                .any(|thing| matches!(thing, Thing::Knet { .. }))
+                .any(|thing| matches!(thing, Element::Knet { .. }))
         );
     }
 

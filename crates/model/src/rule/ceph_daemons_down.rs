@@ -9,7 +9,8 @@ use super::ceph_view::{
 };
 use super::membership::counted;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::purpose::Purpose;
 use crate::rule_spec::*;
 use crate::scene::{CephDaemons, CephQuestion};
@@ -44,7 +45,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let monitors = monitors.map(|(id, by)| (DaemonKind::Mon, id, by));
     let osds = faults(&nodes, osds_down).into_iter();
     let osds = osds.map(|(id, by)| (DaemonKind::Osd, id.to_string(), by));
-    let mut hosts: BTreeMap<Thing, Down<'_>> = BTreeMap::new();
+    let mut hosts: BTreeMap<Element, Down<'_>> = BTreeMap::new();
     for (kind, id, witnesses) in monitors.chain(osds) {
         let host = place(scene, report_of(&nodes, &witnesses), &kind, &id);
         let down = hosts.entry(host).or_default();
@@ -54,13 +55,13 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             _ => down.osds.insert(id),
         };
     }
-    let found = |(host, down): (Thing, Down<'_>)| {
+    let found = |(host, down): (Element, Down<'_>)| {
         finding(scene, &host, &down, report_of(&nodes, &down.witnesses))
     };
     hosts.into_iter().map(found).collect()
 }
 
-fn finding(scene: &Scene<'_>, host: &Thing, down: &Down<'_>, ceph: Option<&Ceph>) -> Finding {
+fn finding(scene: &Scene<'_>, host: &Element, down: &Down<'_>, ceph: Option<&Ceph>) -> Finding {
     let kinds = [
         (CephDaemons::Mon, &down.monitors),
         (CephDaemons::Osd, &down.osds),

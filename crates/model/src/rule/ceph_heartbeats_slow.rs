@@ -6,7 +6,8 @@ use super::Scene;
 use super::ceph_view::{faults, has_returned, place, report_of, symptom};
 use super::membership::listed;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::purpose::Purpose;
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -33,7 +34,7 @@ const AFTERMATH_MS: u64 = 1_200_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let mut pairs: Vec<[Thing; 2]> = Vec::new();
+    let mut pairs: Vec<[Element; 2]> = Vec::new();
     let mut networks: BTreeSet<Purpose> = BTreeSet::new();
     let mut witnesses: BTreeSet<&NodeName> = BTreeSet::new();
     for (slow, by) in faults(&nodes, |ceph| ceph.slow_heartbeats.clone()) {
@@ -41,7 +42,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let host = |id: u32| place(scene, ceph, &DaemonKind::Osd, &id.to_string());
         let hosts = slow.osds.map(host);
         let is_aftermath = |node: &NodeName| has_returned(scene, node, AFTERMATH_MS);
-        if !hosts.iter().flat_map(Thing::nodes).any(is_aftermath) {
+        if !hosts.iter().flat_map(Element::nodes).any(is_aftermath) {
             pairs.push(hosts);
             networks.insert(match slow.is_back {
                 true => Purpose::CephCluster,
@@ -53,8 +54,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if pairs.is_empty() {
         return Vec::new();
     }
-    let hosts: BTreeSet<&Thing> = pairs.iter().flatten().collect();
-    let is_in_all = |host: &&Thing| pairs.iter().all(|pair| pair.contains(*host));
+    let hosts: BTreeSet<&Element> = pairs.iter().flatten().collect();
+    let is_in_all = |host: &&Element| pairs.iter().all(|pair| pair.contains(*host));
     let common = Vec::from_iter(hosts.iter().copied().filter(is_in_all));
     let (headline, suspects) = match common.as_slice() {
         [host] => (
@@ -74,7 +75,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let symptoms = suspects
         .iter()
         .flat_map(|host| networks.iter().map(move |it| card(scene, host, it)));
-    let found = Finding::new(Severity::Warning, Thing::Cluster, Text::new(headline, detail))
+    let found = Finding::new(Severity::Warning, Element::Cluster, Text::new(headline, detail))
         .is_loss_of(symptoms)
         .affects(suspects.iter().flat_map(|host| host.nodes()))
         .settles_in(SETTLES_MS)
@@ -88,13 +89,13 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 }
 
 /// Returns the host's card in this network if it is known, so that a slow card can be the cause.
-fn card(scene: &Scene<'_>, host: &Thing, network: &Purpose) -> Thing {
+fn card(scene: &Scene<'_>, host: &Element, network: &Purpose) -> Element {
     let graph = scene.cluster.graph(scene.now);
     let card = host.nodes().first().and_then(|node| {
         // Without a cluster network, all heartbeats use the public one.
         let need = graph.need(node, network).filter(|need| need.is_traced());
         let need = need.or_else(|| graph.need(node, &Purpose::CephPublic))?;
-        Some(Thing::Iface(
+        Some(Element::Iface(
             (*node).clone(),
             need.only_stack()?.card()?.clone(),
         ))

@@ -10,7 +10,8 @@ use super::ceph_view::{
 use super::ha_view::pmxcfs_failure;
 use super::membership::{counted, listed};
 use crate::cluster::{FreshNode, witness};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::purpose::Purpose;
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -43,7 +44,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let Some((mut found, settles_ms)) = found else {
         return Vec::new();
     };
-    let places = found.symptoms.iter().flat_map(Thing::nodes);
+    let places = found.symptoms.iter().flat_map(Element::nodes);
     let places = Vec::from_iter(places.cloned());
     // An outage that has only partly ended, such as one of two lost nodes, is still an outage.
     if !places.is_empty() && places.iter().all(|it| has_returned(scene, it, RETURNS_MS)) {
@@ -68,13 +69,13 @@ fn blocked(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Finding> {
     let ceph = report_of(nodes, &witnesses)?;
     let osds = osds_down(ceph).unwrap_or_default();
     let host = |id: &u32| place(scene, Some(ceph), &DaemonKind::Osd, &id.to_string());
-    let hosts: BTreeSet<Thing> = osds.iter().map(host).collect();
+    let hosts: BTreeSet<Element> = osds.iter().map(host).collect();
     let groups = counted(ceph.blocked_pgs()?, "placement group");
     let mut text = Text::new("Ceph blocks I/O", format!("too few OSDs for {groups}"));
     if !hosts.is_empty() {
         text = text.and(&format!("OSDs are down on {}", listed(&hosts)));
     }
-    let found = Finding::new(Severity::Critical, Thing::Cluster, text)
+    let found = Finding::new(Severity::Critical, Element::Cluster, text)
         .is_loss_of(hosts.iter().map(|it| symptom(it, Purpose::CephCluster)))
         .remedy("Bring back the OSDs that `ceph osd tree down` lists, or their nodes or network. Do not lower `min_size`: that risks the data.");
     Some(witnesses.iter().fold(found, |found, node| {
@@ -101,7 +102,7 @@ fn silent(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Finding> {
         format!("Ceph does not answer on {}", listed(&names)),
         detail,
     );
-    let need = |name: &&NodeName| Thing::Need((*name).clone(), Purpose::CephPublic);
+    let need = |name: &&NodeName| Element::Need((*name).clone(), Purpose::CephPublic);
     let all = scene.cluster.nodes.keys();
     let lost = Vec::from_iter(all.filter(|name| scene.node(name).is_none()));
     // If half of the nodes are gone, they took the monitors' quorum with them.
@@ -110,7 +111,7 @@ fn silent(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Finding> {
     } else {
         &names
     };
-    let found = Finding::new(severity, Thing::Cluster, text)
+    let found = Finding::new(severity, Element::Cluster, text)
         .is_loss_of(causes.iter().map(need))
         .takes(names.iter().map(need))
         .remedy("Check Ceph's public network, and `systemctl status 'ceph-mon@*'` on each node. More than half of the monitors must run.");

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::{FreshNode, witness};
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::purpose::Purpose;
 use crate::scene::Scene;
 use facts::ceph::{Ceph, DaemonKind};
@@ -39,15 +39,20 @@ pub(crate) fn osds_down(ceph: &Ceph) -> Option<Vec<u32>> {
 }
 
 /// Returns the node of a daemon. For one outside the cluster it returns its host or its own name.
-pub(super) fn place(scene: &Scene<'_>, ceph: Option<&Ceph>, kind: &DaemonKind, id: &str) -> Thing {
+pub(super) fn place(
+    scene: &Scene<'_>,
+    ceph: Option<&Ceph>,
+    kind: &DaemonKind,
+    id: &str,
+) -> Element {
     let daemons = ceph.and_then(|ceph| ceph.daemons.as_ref());
     let mut daemons = daemons.into_iter().flatten();
     let Some(daemon) = daemons.find(|it| it.kind == *kind && it.id == id) else {
-        return Thing::Ceph(format!("{kind}.{id}"));
+        return Element::Ceph(format!("{kind}.{id}"));
     };
     match scene.cluster.nodes.keys().find(|node| daemon.is_on(node)) {
-        Some(node) => Thing::Node(node.clone()),
-        None => Thing::Ceph(format!("host {}", daemon.host)),
+        Some(node) => Element::Node(node.clone()),
+        None => Element::Ceph(format!("host {}", daemon.host)),
     }
 }
 
@@ -63,9 +68,9 @@ pub(super) fn report_of<'a>(
 
 /// Returns what a finding about a daemon reports as lost, so that a fault of its node or of this
 /// network explains it.
-pub(super) fn symptom(place: &Thing, network: Purpose) -> Thing {
+pub(super) fn symptom(place: &Element, network: Purpose) -> Element {
     match place {
-        Thing::Node(node) => Thing::Need(node.clone(), network),
+        Element::Node(node) => Element::Need(node.clone(), network),
         other => other.clone(),
     }
 }

@@ -4,7 +4,8 @@
 use super::Scene;
 use super::node_silent::{SETTLES_MS, is_silent};
 use crate::cluster::Node;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::fleet::Hearing;
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -36,9 +37,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         "Quorate sees no node",
         format!("none of {} agents reaches the collector", expected.len()),
     );
-    let found = Finding::new(Severity::Critical, Thing::Cluster, text)
+    let found = Finding::new(Severity::Critical, Element::Cluster, text)
         .recovers_as("the cluster is watched again")
-        .takes(expected.iter().map(|node| Thing::Node(node.name.clone())))
+        .takes(expected.iter().map(|node| Element::Node(node.name.clone())))
         .remedy(
             "Check the collector's own network first: does it reach any node? Then `pvecm status` on a node, which \
              does not need the collector.",

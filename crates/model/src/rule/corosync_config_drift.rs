@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use super::membership::listed;
 use super::{Scene, rejoin};
 use crate::cluster::{FreshNode, witness};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::corosync_conf::CorosyncConf;
@@ -22,8 +23,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     // configuration.
     gate: GateEffect::Counts {
         kind: ReasonKind::ConfigDiffers,
-        on_target: Weigh::Warn(When::NodeRestarts),
-        elsewhere: Weigh::Warn(When::NodeRestarts),
+        on_target: GatePolicy::Warn(When::NodeRestarts),
+        elsewhere: GatePolicy::Warn(When::NodeRestarts),
     },
     acceptable: false,
     recovery: "corosync.conf is the same as on the others again",
@@ -48,7 +49,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if !found.is_empty() {
         // A bad file is the reason why corosync did not reload it, and has its own finding.
         for outlook in rejoin::outlooks(scene).iter().filter(|it| it.is_certain) {
-            found.retain(|it| it.subject != Thing::Node(outlook.node.clone()));
+            found.retain(|it| it.subject != Element::Node(outlook.node.clone()));
         }
     }
     found
@@ -104,7 +105,7 @@ fn drift(node: &FreshNode<'_>, shared: Option<&CorosyncConf>) -> Option<Finding>
         format!("corosync.conf of {name} has drifted"),
         reasons.join("; "),
     );
-    let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), text)
+    let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
         .settles_in(SETTLES_MS)
         .seen_in(name, Family::CorosyncConf, version(local))
         .remedy(format!(

@@ -3,7 +3,8 @@
 use super::Scene;
 use super::membership::nodelist;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::Family;
@@ -41,7 +42,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         format!("{votes} votes and no qdevice"),
         format!("if the network splits {half} to {half}, both halves lose quorum"),
     );
-    let found = Finding::new(Severity::Info, Thing::Cluster, text).affects(scene.cluster.nodes.keys())
+    let found = Finding::new(Severity::Info, Element::Cluster, text).affects(scene.cluster.nodes.keys())
         .seen_in(node, Family::CorosyncConf, format!("{} nodes, no quorum.device", conf.nodes.len()))
         .remedy("A qdevice outside the cluster decides between two halves: `pvecm qdevice setup ADDRESS`.")
         .undo("`pvecm qdevice remove`");

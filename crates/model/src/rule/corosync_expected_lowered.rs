@@ -7,7 +7,8 @@ use super::Scene;
 use super::lowered_votes::{forced_quorum, is_just_forced, listed_votes};
 use super::membership::{between, has_member, names, nodelist};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, SETTLES_MS, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, SETTLES_MS, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::corosync_conf::CorosyncConf;
@@ -22,8 +23,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::NeverExpected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::Always),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::Always),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: false,
     recovery: "expected votes match corosync.conf again",
@@ -55,7 +56,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
              both be quorate"
         ),
     );
-    let found = Finding::new(Severity::Critical, Thing::Cluster, text)
+    let found = Finding::new(Severity::Critical, Element::Cluster, text)
         .affects(scene.cluster.nodes.keys())
         .seen_in(
             node,
@@ -71,14 +72,14 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             Some(_) => SETTLES_MS,
             None => RELOADS_WITHIN_MS,
         })
-        .is_loss_of([Thing::Margin])
+        .is_loss_of([Element::Margin])
         .takes(given_up(scene, lowered, conf));
     vec![found]
 }
 
 /// Returns the nodes and links that the lowered votes do without. Returns nothing once the
 /// partition has lost another vote, so that a new failure is not hidden.
-fn given_up(scene: &Scene<'_>, lowered: &FreshNode<'_>, conf: &CorosyncConf) -> BTreeSet<Thing> {
+fn given_up(scene: &Scene<'_>, lowered: &FreshNode<'_>, conf: &CorosyncConf) -> BTreeSet<Element> {
     let is_complete = lowered
         .corosync()
         .is_some_and(|corosync| corosync.total_votes >= corosync.expected_votes);
@@ -109,7 +110,7 @@ fn given_up(scene: &Scene<'_>, lowered: &FreshNode<'_>, conf: &CorosyncConf) -> 
     for (_, name) in names(conf).filter(|(id, _)| has_member(lowered, *id) == Some(false)) {
         things.extend(between(conf, &BTreeSet::from([name.clone()])));
         if scene.node(&name).is_none() {
-            things.insert(Thing::Node(name));
+            things.insert(Element::Node(name));
         }
     }
     things
@@ -119,7 +120,7 @@ fn given_up(scene: &Scene<'_>, lowered: &FreshNode<'_>, conf: &CorosyncConf) -> 
 mod tests {
     use super::RULE;
     use crate::cluster::testing::{ClusterFixture, name, value};
-    use crate::finding::Thing;
+    use crate::element::Element;
     use crate::fleet::Hearing;
     use expect_test::expect;
 
@@ -146,14 +147,14 @@ mod tests {
     fn one_report_of_lowered_votes_does_not_hide_a_dead_node() {
         let mut fixture = ClusterFixture::with_nodes(3);
         fixture.leave(3).hearing("pve-03", Hearing::Silent);
-        let dead = Thing::Node(name("pve-03"));
+        let dead = Element::Node(name("pve-03"));
         for (node, is_explained) in [("pve-01", false), ("pve-02", true)] {
             fixture.edit(node, |report| {
                 value(&mut report.corosync).expected_votes = Some(2);
             });
             let found = crate::rule::findings_of(RULE, &fixture.scene());
             assert_eq!(found[0].takes.contains(&dead), is_explained);
-            let is_link = |thing: &Thing| matches!(thing, Thing::Knet { .. });
+            let is_link = |thing: &Element| matches!(thing, Element::Knet { .. });
             assert_eq!(found[0].takes.iter().any(is_link), is_explained);
         }
     }

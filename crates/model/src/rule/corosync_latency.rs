@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use super::Scene;
 use super::membership::{FaultGroup, NodePair, groups, link_measures, listed};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::cmap::RECENT_LATENCY;
@@ -19,8 +20,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
-        on_target: Weigh::WarnIfItLasts(When::NetworkChanges),
-        elsewhere: Weigh::WarnIfItLasts(When::Always),
+        on_target: GatePolicy::WarnIfItLasts(When::NetworkChanges),
+        elsewhere: GatePolicy::WarnIfItLasts(When::Always),
     },
     acceptable: true,
     recovery: "corosync's latency is normal again",
@@ -45,14 +46,14 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let known: BTreeSet<NodePair> = by_pair.keys().cloned().collect();
     let bad: BTreeSet<NodePair> = known.iter().filter(slow).cloned().collect();
     let found = groups(&bad, &known).into_iter().map(|group| {
-        let (subject, what, pairs): (Thing, String, Vec<&NodePair>) = match group {
+        let (subject, what, pairs): (Element, String, Vec<&NodePair>) = match group {
             FaultGroup::Network(link) => (
-                Thing::Network(link),
+                Element::Network(link),
                 format!("corosync network {link} is slow between all nodes"),
                 bad.iter().filter(|pair| pair.link == link).collect(),
             ),
             FaultGroup::Part(link, pairs) => (
-                Thing::Network(link),
+                Element::Network(link),
                 format!("corosync network {link} is slow between {} pairs of nodes", pairs.len()),
                 bad.iter().filter(|pair| pairs.contains(pair)).collect(),
             ),

@@ -9,7 +9,8 @@ use super::membership::{
 };
 use super::stack::culprit;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::{LinkNumber, NodeName};
@@ -23,8 +24,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::NetworkChanges),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: true,
     recovery: "the corosync link is up again",
@@ -81,7 +82,7 @@ fn finding(
     group: FaultGroup,
     known: &BTreeSet<NodePair>,
     is_cut_off: bool,
-) -> Option<(Finding, BTreeSet<Thing>)> {
+) -> Option<(Finding, BTreeSet<Element>)> {
     let remedy = "Ping between the nodes over this link; `corosync-cfgtool -n` shows the addresses. Then check cables, \
          switch ports, VLANs and the firewall (UDP 5405 and up).";
     let (subject, text, about) = match group {
@@ -89,7 +90,7 @@ fn finding(
         FaultGroup::Network(_) => return None,
         FaultGroup::Node(node, links) => {
             let subject = match is_cut_off {
-                true => Thing::Node(node.clone()),
+                true => Element::Node(node.clone()),
                 false => culprit(scene, &node, links.keys()),
             };
             let headline = match links.len() {
@@ -97,7 +98,7 @@ fn finding(
                 _ => format!("corosync links {} of {node} are down", listed(links.keys())),
             };
             let detail = match &subject {
-                Thing::Iface(_, interface) => format!("no peer answers on {interface}"),
+                Element::Iface(_, interface) => format!("no peer answers on {interface}"),
                 _ => String::new(),
             };
             (
@@ -125,7 +126,7 @@ fn finding(
             };
             let about = pairs.iter().map(NodePair::thing).collect();
             (
-                Thing::Network(link),
+                Element::Network(link),
                 Text::new(headline, first + &more),
                 about,
             )
@@ -145,10 +146,14 @@ fn finding(
     Some((found, about))
 }
 
-fn with_evidence(mut found: Finding, about: &BTreeSet<Thing>, nodes: &[FreshNode<'_>]) -> Finding {
+fn with_evidence(
+    mut found: Finding,
+    about: &BTreeSet<Element>,
+    nodes: &[FreshNode<'_>],
+) -> Finding {
     for node in nodes {
-        let is_part = |thing: &&Thing| match thing {
-            Thing::Knet { from, to, .. } => from == node.name() || to == node.name(),
+        let is_part = |thing: &&Element| match thing {
+            Element::Knet { from, to, .. } => from == node.name() || to == node.name(),
             _ => false,
         };
         let count = about.iter().filter(is_part).count();

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Scene;
 use super::membership::{FaultGroup, NodePair, groups, listed, name_of, nodelist};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::{Facts as _, Family};
@@ -18,8 +19,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::NetworkChanges),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: false,
     recovery: "the corosync link is stable again",
@@ -44,7 +45,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         };
         let (subject, what) = match group {
             FaultGroup::Network(link) | FaultGroup::Part(link, _) => (
-                Thing::Network(link),
+                Element::Network(link),
                 format!("corosync network {link} flaps between {} pairs of nodes", about.len()),
             ),
             FaultGroup::Node(node, links) => {

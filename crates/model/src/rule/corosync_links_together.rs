@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Scene;
 use super::membership::listed;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::purpose::Purpose;
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -94,8 +95,8 @@ fn common(
 
 fn finding(common: &Common, nodes: &[NodeName]) -> Finding {
     let (what, subject) = match common {
-        Common::Ports => ("the same ports".to_owned(), Thing::Cluster),
-        Common::Switch(name) => (format!("switch {name}"), Thing::Switch(name.clone())),
+        Common::Ports => ("the same ports".to_owned(), Element::Cluster),
+        Common::Switch(name) => (format!("switch {name}"), Element::Switch(name.clone())),
     };
     let text = Text::new(
         format!("all corosync links of {} go over {what}", listed(nodes)),

@@ -3,7 +3,8 @@
 
 use super::Scene;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::{Facts as _, Family};
@@ -64,7 +65,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         "no node can fail without an outage",
         format!("all {} votes are needed", votes.total),
     );
-    let found = Finding::new(Severity::Info, Thing::Cluster, text).affects(scene.cluster.nodes.keys())
+    let found = Finding::new(Severity::Info, Element::Cluster, text).affects(scene.cluster.nodes.keys())
         .settles_in(SETTLES_MS)
         .remedy("Add a qdevice: `pvecm qdevice setup ADDRESS`, with a small machine outside the cluster.");
     let words = |found: Finding, (of, node): &(VoteMargin, &FreshNode<'_>)| {

@@ -5,7 +5,8 @@ use super::Scene;
 use super::membership::{listed, nodelist};
 use super::outage::corosync_failure;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::journal::Meaning;
@@ -20,8 +21,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::NeverExpected,
     gate: GateEffect::Counts {
         kind: ReasonKind::NodeUnwell,
-        on_target: Weigh::Warn(When::Always),
-        elsewhere: Weigh::BlockIfCritical(When::Always),
+        on_target: GatePolicy::Warn(When::Always),
+        elsewhere: GatePolicy::BlockIfCritical(When::Always),
     },
     acceptable: false,
     recovery: "corosync has completed its membership",
@@ -57,7 +58,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             listed(stuck.iter().map(|(name, _)| name))
         ),
     );
-    let found = Finding::new(severity, Thing::Cluster, text).remedy_in_steps([
+    let found = Finding::new(severity, Element::Cluster, text).remedy_in_steps([
         "Run `journalctl -u corosync -n 50` on those nodes. Look for the node that joined last, and for `Retransmit List`.".to_owned(),
         "Stop corosync on the node that joined last: `systemctl stop corosync`. If it runs HA guests, it resets.".to_owned(),
         "Check its MTU, firewall and corosync links before you start corosync again.".to_owned(),

@@ -7,7 +7,8 @@ use super::Scene;
 use super::corosync_link_down::SETTLES_MS;
 use super::membership::{FaultGroup, NodePair, groups, is_any_down, pairs};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::LinkNumber;
@@ -21,8 +22,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::NetworkChanges),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: true,
     recovery: "the network is up again",
@@ -64,10 +65,10 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         } else {
             Severity::Critical
         };
-        let found = Finding::new(severity, Thing::Network(*link), text).affects(scene.cluster.nodes.keys())
+        let found = Finding::new(severity, Element::Network(*link), text).affects(scene.cluster.nodes.keys())
             .settles_in(SETTLES_MS)
             .is_loss_of(known.iter().filter(|pair| pair.link == *link).map(NodePair::thing))
-            .takes([Thing::Network(*link)])
+            .takes([Element::Network(*link)])
             .remedy(format!(
                 "Check what all nodes share on network {link}: its switch, its VLAN on the switch ports, a firewall rule \
                  for UDP 5405 and up. `corosync-cfgtool -s` on any node shows when it is back."

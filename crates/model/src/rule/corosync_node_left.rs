@@ -10,7 +10,8 @@ use super::outage::{
     votes_left,
 };
 use crate::cluster::{FreshNode, witness};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::journal::Daemon;
@@ -51,17 +52,17 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             left = left.settles_in(DISPUTED_SETTLES_MS);
         }
         let Some(itself) = nodes.iter().find(|node| *node.name() == name) else {
-            found.push(left.takes([Thing::Node(name)]));
+            found.push(left.takes([Element::Node(name)]));
             continue;
         };
         // The node still runs, so its other findings may be the cause and must stay visible. This
         // finding explains only its links to the peers that miss it, because it may share a
         // partition with other nodes.
-        let is_missed = |link: &Thing| matches!(link, Thing::Knet { from, to, .. } if peers.contains(&from) || peers.contains(&to));
+        let is_missed = |link: &Element| matches!(link, Element::Knet { from, to, .. } if peers.contains(&from) || peers.contains(&to));
         let mut links = between(conf, &BTreeSet::from([name.clone()]));
         links.retain(is_missed);
         let symptoms = if links.is_empty() {
-            BTreeSet::from([Thing::Node(name)])
+            BTreeSet::from([Element::Node(name)])
         } else {
             links.clone()
         };
@@ -132,7 +133,7 @@ fn left(
             .map(|it| exit_quote(it, Daemon::Corosync))
             .unwrap_or_default(),
     );
-    let found = Finding::new(Severity::Critical, Thing::Node(name.clone()), text)
+    let found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
         .recovers_as(format!("{name} is back in the cluster"))
         .remedy(Vec::from_iter(make_room.into_iter().chain([remedy])).join(" "));
     let words = |found: Finding, peer: &&NodeName| {

@@ -11,7 +11,8 @@ use super::outage::{
     may_be_restarting, time_of_day,
 };
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::fleet::Hearing;
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -29,8 +30,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     gate: GateEffect::Counts {
         kind: ReasonKind::NodeGoing,
         // A shutdown needs quorum to stop or move the guests.
-        on_target: Weigh::Warn(When::Always),
-        elsewhere: Weigh::BlockIfCritical(When::Always),
+        on_target: GatePolicy::Warn(When::Always),
+        elsewhere: GatePolicy::BlockIfCritical(When::Always),
     },
     acceptable: false,
     recovery: "corosync runs again",
@@ -94,7 +95,7 @@ fn finding(node: &FreshNode<'_>, reporting: &[FreshNode<'_>]) -> Option<Finding>
     };
     let text = text.and(&exit_quote(node, Daemon::Corosync));
     let links = conf.map(|conf| between(conf, &BTreeSet::from([name.clone()])));
-    let found = Finding::new(Severity::Critical, Thing::Node(name.clone()), text)
+    let found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
         .settles_in(
             if failure == ReadErrorKind::Stopped && may_be_restarting(node) {
                 RESTARTS_WITHIN_MS
@@ -104,7 +105,7 @@ fn finding(node: &FreshNode<'_>, reporting: &[FreshNode<'_>]) -> Option<Finding>
         )
         .is_loss_of([])
         .takes(links.unwrap_or_default())
-        .takes([Thing::Node(name.clone())])
+        .takes([Element::Node(name.clone())])
         .seen_in(name, Family::Corosync, what)
         .recovers_as(format!("corosync runs again on {name}"))
         .remedy_in_steps([

@@ -8,7 +8,8 @@ use std::collections::BTreeSet;
 use super::Scene;
 use super::membership::{FaultGroup, NodePair, counted, groups, is_any_down, listed};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::{LinkNumber, NodeName};
@@ -22,8 +23,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::NetworkChanges),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: true,
     recovery: "the link works both ways again",
@@ -46,8 +47,8 @@ impl OneWay {
         NodePair::new(self.link, self.from.clone(), self.to.clone())
     }
 
-    fn thing(&self) -> Thing {
-        Thing::Knet {
+    fn thing(&self) -> Element {
+        Element::Knet {
             from: self.from.clone(),
             to: self.to.clone(),
             link: self.link,
@@ -150,7 +151,7 @@ fn finding(scene: &Scene<'_>, group: &FaultGroup, ways: &BTreeSet<OneWay>) -> Fi
                 "corosync network {link} is one-way between {} pairs of nodes",
                 ways.len()
             );
-            (Thing::Network(*link), text.into())
+            (Element::Network(*link), text.into())
         }
         (FaultGroup::Pair(pair), [way, ..]) => {
             let OneWay { from, to, link } = way;
@@ -159,7 +160,7 @@ fn finding(scene: &Scene<'_>, group: &FaultGroup, ways: &BTreeSet<OneWay>) -> Fi
                 format!("{to} hears {from}, and {from} does not hear {to}"),
             );
             (
-                Thing::Knet {
+                Element::Knet {
                     from: pair.one.clone(),
                     to: pair.other.clone(),
                     link: *link,

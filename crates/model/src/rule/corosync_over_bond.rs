@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Scene;
 use super::membership::listed;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, BondMode, LacpRate};
@@ -162,7 +163,7 @@ fn finding(link: LinkNumber, weak: BondTrait, bonds: &[Bonded<'_>], has_other: b
     } else {
         Severity::Warning
     };
-    let found = Finding::new(severity, Thing::Network(link), text)
+    let found = Finding::new(severity, Element::Network(link), text)
         .remedy(
             "Give corosync a link of its own on a port without a bond, or set `bond-lacp-rate fast` on the node and on \
              the switch, or mode active-backup, in /etc/network/interfaces; `ifreload -a -s` checks the file.",

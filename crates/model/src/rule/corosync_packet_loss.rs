@@ -9,7 +9,8 @@ use super::Scene;
 use super::membership::{NodePair, counted, id_of, link_measures, listed, names, nodelist};
 use super::port_unreachable::is_connected;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::cmap::RECENT_LOSS;
@@ -24,8 +25,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::NetworkChanges),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: true,
     recovery: "corosync loses no packets any more",
@@ -66,10 +67,10 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             });
         }
     }
-    let mut by_subject: BTreeMap<Thing, Vec<LossyPair<'_>>> = BTreeMap::new();
+    let mut by_subject: BTreeMap<Element, Vec<LossyPair<'_>>> = BTreeMap::new();
     for (link, mut lossy) in by_link {
         let subject = subject(link, &lossy);
-        if let Thing::Node(node) = &subject {
+        if let Element::Node(node) = &subject {
             lossy.retain(|one| one.pair.has(node));
         }
         by_subject.entry(subject).or_default().extend(lossy);
@@ -78,7 +79,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     found
         .map(|(subject, lossy)| {
             let mut found = finding(subject, &lossy, &nodes);
-            if let Thing::Node(node) = &found.subject {
+            if let Element::Node(node) = &found.subject {
                 let links: BTreeSet<_> = lossy.iter().map(|one| one.pair.link).collect();
                 found.subject = super::stack::culprit(scene, node, &links);
             }
@@ -108,7 +109,7 @@ fn is_regrouping(nodes: &[FreshNode<'_>], name: &NodeName, pair: &NodePair) -> b
     })
 }
 
-fn subject(link: LinkNumber, lossy: &[LossyPair<'_>]) -> Thing {
+fn subject(link: LinkNumber, lossy: &[LossyPair<'_>]) -> Element {
     if let [only] = lossy {
         return only.pair.thing();
     }
@@ -120,8 +121,8 @@ fn subject(link: LinkNumber, lossy: &[LossyPair<'_>]) -> Thing {
         }
     }
     match shares.into_iter().max_by_key(|(_, share)| *share) {
-        Some((node, share)) if share * 100 >= total * BLAMED_PERCENT => Thing::Node(node.clone()),
-        _ => Thing::Network(link),
+        Some((node, share)) if share * 100 >= total * BLAMED_PERCENT => Element::Node(node.clone()),
+        _ => Element::Network(link),
     }
 }
 
@@ -145,14 +146,14 @@ fn has_other_link(pair: &NodePair, lossy: &BTreeSet<LinkNumber>, nodes: &[FreshN
     })
 }
 
-fn finding(subject: Thing, lossy: &[LossyPair<'_>], nodes: &[FreshNode<'_>]) -> Finding {
+fn finding(subject: Element, lossy: &[LossyPair<'_>], nodes: &[FreshNode<'_>]) -> Finding {
     let links: BTreeSet<LinkNumber> = lossy.iter().map(|one| one.pair.link).collect();
     let total: u64 = lossy.iter().map(|one| one.permille).sum();
     let permille = total.checked_div(lossy.len() as u64).unwrap_or_default();
     let share = format!("about {} % of the pings", (permille + 5) / 10);
     let link = listed(&links);
     let text = match &subject {
-        Thing::Node(node) => {
+        Element::Node(node) => {
             let ends = lossy
                 .iter()
                 .flat_map(|one| [&one.pair.one, &one.pair.other]);
@@ -163,7 +164,7 @@ fn finding(subject: Thing, lossy: &[LossyPair<'_>], nodes: &[FreshNode<'_>]) -> 
             };
             Text::new(what, format!("{share} with {}", listed(peers)))
         }
-        Thing::Knet { from, to, .. } => Text::new(
+        Element::Knet { from, to, .. } => Text::new(
             format!("corosync link {link} loses packets"),
             format!("{share} between {from} and {to}"),
         ),
@@ -294,7 +295,7 @@ mod tests {
         assert_eq!(found.len(), 1);
         assert!(matches!(
             found[0].subject,
-            super::Thing::Node(_) | super::Thing::Iface(..)
+            super::Element::Node(_) | super::Element::Iface(..)
         ));
     }
 

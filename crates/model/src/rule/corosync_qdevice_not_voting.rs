@@ -4,7 +4,8 @@ use super::Scene;
 use super::membership::{listed, nodelist, reforming_ms};
 use super::outage::is_shutting_down;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use crate::topology::{ServicePlace, SharedService, place};
@@ -20,8 +21,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::Always),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::Always),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: false,
     recovery: "it votes again",
@@ -92,7 +93,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             CONNECT,
         )
     };
-    let found = Finding::new(Severity::Warning, Thing::Qdevice, text).remedy(remedy);
+    let found = Finding::new(Severity::Warning, Element::Qdevice, text).remedy(remedy);
     let words = |found: Finding, (node, _, flags): &(&FreshNode<'_>, State, &str)| {
         found.seen_in(
             node.name(),
@@ -105,7 +106,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .iter()
         .fold(found, words)
         .settles_in(SETTLES_MS.saturating_add(reforming_ms(&nodes)))
-        .takes([Thing::Qdevice]);
+        .takes([Element::Qdevice]);
     // If the node that hosts the qdevice is down, this finding is only a symptom of that failure.
     let host = match place(scene.cluster, scene.now, scene.site, SharedService::Qdevice) {
         Some(ServicePlace::Node(node)) => Some(node),
@@ -113,7 +114,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     };
     let is_away = |host: &NodeName| scene.node(host).is_none();
     vec![match host.filter(is_away) {
-        Some(host) => found.is_loss_of([Thing::Node(host)]),
+        Some(host) => found.is_loss_of([Element::Node(host)]),
         None => found,
     }]
 }

@@ -12,7 +12,8 @@ use super::outage::{
     RESTARTS_WITHIN_MS, corosync_failure, exit_quote, lacks_corosync, may_be_restarting, resets,
 };
 use crate::cluster::{FreshNode, witness};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::fleet::Hearing;
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -114,14 +115,14 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         // Wait, because a restarted corosync is alone at first, and a partition that has just gone
         // silent last reported that it was quorate.
         let silent = silent(&nodes, &partition);
-        let found = lost(Thing::Node(first), text, &reporters, &nodes)
+        let found = lost(Element::Node(first), text, &reporters, &nodes)
             .settles_in(if is_joining {
                 BOOT_JOINS_MS
             } else {
                 REJOINS_MS
             })
             .affects(reporters)
-            .affects(silent.iter().flat_map(Thing::nodes));
+            .affects(silent.iter().flat_map(Element::nodes));
         let links = cut_links(&nodes, [&partition]);
         Some(because_of(found, &links).takes(links).takes(silent))
     };
@@ -151,12 +152,12 @@ fn without_corosync(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Findin
         false => BOOT_JOINS_MS,
     };
     let subject = match stopped.as_slice() {
-        [only] => Thing::Node(only.name().clone()),
-        _ => Thing::Cluster,
+        [only] => Element::Node(only.name().clone()),
+        _ => Element::Cluster,
     };
     let found = lost(subject, with_resets(scene, text, nodes), &[], nodes)
         .settles_in(settles_ms)
-        .is_loss_of(names().cloned().map(Thing::Node));
+        .is_loss_of(names().cloned().map(Element::Node));
     let words =
         |found: Finding, name| found.seen_in(name, Family::Corosync, "corosync does not run");
     Some(names().fold(found, words))
@@ -195,7 +196,7 @@ fn of_all(scene: &Scene<'_>, nodes: &[FreshNode<'_>], partitions: &Partitions<'_
         0
     };
     let settles_ms = settles_ms(nodes).max(dispute_ms).max(return_ms);
-    let found = lost(Thing::Cluster, text, &reporters, nodes);
+    let found = lost(Element::Cluster, text, &reporters, nodes);
     let found = because_of(found, &links).settles_in(settles_ms);
     found.takes(links).takes(outside(nodes))
 }
@@ -287,7 +288,7 @@ fn votes_of(nodes: &[FreshNode<'_>], name: &NodeName) -> u64 {
 }
 
 /// Marks the finding as a symptom of whatever took down all links between the partitions.
-fn because_of(found: Finding, links: &BTreeSet<Thing>) -> Finding {
+fn because_of(found: Finding, links: &BTreeSet<Element>) -> Finding {
     if links.is_empty() {
         found
     } else {
@@ -309,7 +310,7 @@ fn partition(node: &FreshNode<'_>) -> Option<ReportedPartition> {
 fn cut_links<'a>(
     nodes: &[FreshNode<'_>],
     partitions: impl IntoIterator<Item = &'a ReportedPartition>,
-) -> BTreeSet<Thing> {
+) -> BTreeSet<Element> {
     let Some((_, conf)) = nodelist(nodes) else {
         return BTreeSet::new();
     };
@@ -327,25 +328,25 @@ fn cut_links<'a>(
 }
 
 /// Returns the members of a partition whose agents do not report. They have lost quorum too.
-fn silent(nodes: &[FreshNode<'_>], partition: &ReportedPartition) -> Vec<Thing> {
+fn silent(nodes: &[FreshNode<'_>], partition: &ReportedPartition) -> Vec<Element> {
     let Some((_, conf)) = nodelist(nodes) else {
         return Vec::new();
     };
     let members = partition.members.iter().filter_map(|id| name_of(conf, *id));
     members
         .filter(|name| !is_reporting(nodes, name))
-        .map(Thing::Node)
+        .map(Element::Node)
         .collect()
 }
 
 /// Returns the nodes whose agents do not report. Their absence is why the others have no quorum.
-fn outside(nodes: &[FreshNode<'_>]) -> Vec<Thing> {
+fn outside(nodes: &[FreshNode<'_>]) -> Vec<Element> {
     let Some((_, conf)) = nodelist(nodes) else {
         return Vec::new();
     };
     let all = names(conf).map(|(_, name)| name);
     all.filter(|name| !is_reporting(nodes, name))
-        .map(Thing::Node)
+        .map(Element::Node)
         .collect()
 }
 
@@ -353,7 +354,7 @@ fn is_reporting(nodes: &[FreshNode<'_>], name: &NodeName) -> bool {
     nodes.iter().any(|node| node.name() == name)
 }
 
-fn lost(subject: Thing, text: Text, reporters: &[&NodeName], nodes: &[FreshNode<'_>]) -> Finding {
+fn lost(subject: Element, text: Text, reporters: &[&NodeName], nodes: &[FreshNode<'_>]) -> Finding {
     let mut found = Finding::new(Severity::Critical, subject, text).recovers_as("quorum is back").remedy(
         "Bring back the nodes or the network between them, and touch nothing else. `corosync-cfgtool -s` on each shows which \
          links are down. Do not use `pvecm expected`: two halves that both write destroy data.",

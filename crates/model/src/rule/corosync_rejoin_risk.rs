@@ -13,7 +13,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::NeverExpected,
     gate: GateEffect::CountsOnAffected {
         kind: ReasonKind::WouldNotRejoin,
-        on_target: Weigh::Warn(When::NodeRestarts),
+        on_target: GatePolicy::Warn(When::NodeRestarts),
     },
     acceptable: true,
     recovery: "the files that corosync needs are in order again",

@@ -4,7 +4,8 @@
 use super::Scene;
 use super::membership::listed;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::{Facts as _, Family};
@@ -17,8 +18,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::NetworkChanges),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: false,
     recovery: "corosync's retransmits have stopped",
@@ -44,7 +45,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         "corosync retransmitted messages within the last 10 minutes",
         listed(counts),
     );
-    let found = Finding::new(Severity::Warning, Thing::Cluster, text).remedy(
+    let found = Finding::new(Severity::Warning, Element::Cluster, text).remedy(
         "Something loses or delays packets: check errors and load of the ports under corosync's addresses, at \
          latency (`corosync-cmapctl -m stats | grep latency`), and whether backup, storage or migration shares the \
          network.",

@@ -7,7 +7,8 @@ use super::Scene;
 use super::membership::listed;
 use super::stack::taken_with_need;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::purpose::{self, Purpose};
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -23,8 +24,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
-        on_target: Weigh::Warn(When::NetworkChanges),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: true,
     recovery: "corosync's route is right again",
@@ -70,7 +71,7 @@ fn finding(node: &FreshNode<'_>, interface: &IfaceName, paths: &[(&Need, &Path)]
     } else {
         Family::Links
     };
-    Finding::new(Severity::Warning, Thing::Iface(name.clone(), interface.clone()), text)
+    Finding::new(Severity::Warning, Element::Iface(name.clone(), interface.clone()), text)
         .takes(paths.iter().flat_map(|(need, _)| taken_with_need(node, name, need)))
         .seen_in(name, family, format!("{peers} by {interface}"))
         .remedy(format!(

@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Scene;
 use super::membership::counted;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::purpose::Purpose;
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -131,7 +132,7 @@ fn finding(sharing: &Sharing, nodes: &BTreeSet<NodeName>, is_free: bool) -> Find
         "corosync shares ports with other traffic",
         clauses.join("; "),
     );
-    let found = Finding::new(severity, Thing::Cluster, sentence).remedy(
+    let found = Finding::new(severity, Element::Cluster, sentence).remedy(
         "Give corosync a network of its own, or at least one of its links. Until then limit what can fill the ports \
          (`bwlimit` in datacenter.cfg, a migration network of its own).",
     );

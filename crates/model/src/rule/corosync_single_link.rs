@@ -3,7 +3,8 @@
 use super::Scene;
 use super::membership::nodelist;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::Family;
@@ -35,7 +36,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             conf.nodes.len()
         ),
     );
-    let found = Finding::new(Severity::Warning, Thing::Cluster, text).affects(scene.cluster.nodes.keys())
+    let found = Finding::new(Severity::Warning, Element::Cluster, text).affects(scene.cluster.nodes.keys())
         .seen_in(node, Family::CorosyncConf, "only ring0_addr in the nodelist")
         .remedy(
             "Add `ring1_addr` on another network (another switch, no bond of the first) to every node in \

@@ -5,7 +5,8 @@
 
 use super::Scene;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::{Facts as _, Family};
@@ -47,7 +48,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
              despite quorum (token {token} ms, consensus {consensus} ms)"
         ),
     );
-    let found = Finding::new(Severity::Warning, Thing::Cluster, text).affects(scene.cluster.nodes.keys())
+    let found = Finding::new(Severity::Warning, Element::Cluster, text).affects(scene.cluster.nodes.keys())
         .seen_in(node.name(), Family::Cmap, format!("runtime.config.totem.token = {token}, consensus = {consensus}"))
         .remedy(
             "Set `token_coefficient: 125` in the totem section of /etc/pve/corosync.conf, as new clusters have it, and \

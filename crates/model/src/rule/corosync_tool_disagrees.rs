@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use super::NodeThresholds;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::corosync::Corosync;
@@ -20,8 +21,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::VotesDiffer,
-        on_target: Weigh::WarnIfItLasts(When::Always),
-        elsewhere: Weigh::WarnIfItLasts(When::Always),
+        on_target: GatePolicy::WarnIfItLasts(When::Always),
+        elsewhere: GatePolicy::WarnIfItLasts(When::Always),
     },
     acceptable: false,
     recovery: "pvecm and corosync agree again",
@@ -46,7 +47,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         format!("corosync on {name} contradicts itself"),
         format!("{tool} for `pvecm status`, {libraries} for the agent"),
     );
-    let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), text)
+    let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
         .settles_in(SETTLES_MS)
         .seen_in(name, Family::Quorumtool, tool)
         .seen_in(name, Family::Corosync, libraries)

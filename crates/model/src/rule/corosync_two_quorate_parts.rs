@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use super::Scene;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
@@ -18,8 +19,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::NeverExpected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::Always),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::Always),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: false,
     recovery: "the split brain ended",
@@ -56,11 +57,11 @@ fn search(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Vec<Finding> {
         ),
     );
     let words = "Quorate: Yes, and the other is not a member";
-    let found = Finding::new(Severity::Critical, Thing::Cluster, text).affects(scene.cluster.nodes.keys())
+    let found = Finding::new(Severity::Critical, Element::Cluster, text).affects(scene.cluster.nodes.keys())
         .seen_in(one, Family::Corosync, words)
         .seen_in(other, Family::Corosync, words)
         // Lowered votes are reported as a part of the split brain.
-        .takes([Thing::Margin])
+        .takes([Element::Margin])
         .remedy(
             "Stop the HA services and the guests that run twice on the smaller part, then `systemctl stop pve-cluster \
              corosync` there, before the network is repaired. `pvecm expected` or two separate clusters of one name \

@@ -12,7 +12,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::NeverExpected,
     gate: GateEffect::CountsOnAffected {
         kind: ReasonKind::WouldNotRejoin,
-        on_target: Weigh::Block(When::NodeRestarts),
+        on_target: GatePolicy::Block(When::NodeRestarts),
     },
     acceptable: false,
     recovery: "corosync's files no longer prevent a rejoin",

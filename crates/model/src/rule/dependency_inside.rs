@@ -2,7 +2,8 @@
 //! that node.
 
 use super::Scene;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use crate::topology::{ServicePlace, SharedService, place};
@@ -36,7 +37,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             format!("if {node} fails, the qdevice's votes are lost too"),
         );
         found.push(
-            Finding::new(Severity::Warning, Thing::Qdevice, text)
+            Finding::new(Severity::Warning, Element::Qdevice, text)
                 .seen_in(&node, Family::CorosyncConf, format!("the qdevice is on {node}"))
                 .remedy("Move qnetd to a machine outside the cluster: `pvecm qdevice remove`, then `pvecm qdevice setup ADDRESS`.")
                 .undo("`pvecm qdevice remove`, then `pvecm qdevice setup` with the former address."),
@@ -48,7 +49,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             format!("if {node} fails, monitoring stops"),
         );
         found.push(
-            Finding::new(Severity::Info, Thing::Service("collector".to_owned()), text)
+            Finding::new(Severity::Info, Element::Service("collector".to_owned()), text)
                 .seen_in(&node, Family::Links, format!("the collector is on {node}"))
                 .remedy("Move the collector to a machine outside the cluster, by backup and restore. Or set `heartbeat_url` in collector.toml, so that a service outside notices when it stops."),
         );

@@ -2,7 +2,8 @@
 
 use super::NodeThresholds;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::kind::ReasonKind;
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -30,7 +31,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         format!("{name} has stopped all frame tests"),
         stop.to_string(),
     );
-    let found = Finding::new(Severity::Info, Thing::Node(name.clone()), text)
+    let found = Finding::new(Severity::Info, Element::Node(name.clone()), text)
         .seen_in(name, Family::Tests, stop.to_string())
         .remedy_in_steps([
             "Check the switch's log for port security. Allow the test address there, and bring the port up.".to_owned(),

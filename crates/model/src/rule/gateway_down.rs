@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use super::Scene;
 use super::membership::listed;
 use super::stack::symptom;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::purpose::Purpose;
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -23,8 +24,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::ExpectedOnTarget,
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
-        on_target: Weigh::Note,
-        elsewhere: Weigh::Warn(When::TrafficMoves),
+        on_target: GatePolicy::Note,
+        elsewhere: GatePolicy::Warn(When::TrafficMoves),
     },
     acceptable: true,
     recovery: "the gateway answers again",
@@ -65,7 +66,7 @@ fn finding(scene: &Scene<'_>, gateway: IpAddr, nodes: &[Witness<'_>]) -> Finding
     let found = match nodes {
         [(name, interface, _)] => Finding::new(
             Severity::Warning,
-            Thing::Iface((*name).clone(), (*interface).clone()),
+            Element::Iface((*name).clone(), (*interface).clone()),
             Text::new(
                 format!("{name} does not reach its gateway {gateway}"),
                 format!("it gets no answer on {interface}"),
@@ -73,7 +74,7 @@ fn finding(scene: &Scene<'_>, gateway: IpAddr, nodes: &[Witness<'_>]) -> Finding
         ),
         _ => Finding::new(
             Severity::Critical,
-            Thing::Gateway(gateway.to_string()),
+            Element::Gateway(gateway.to_string()),
             Text::new(
                 format!("gateway {gateway} does not answer"),
                 format!("{names} have no way out"),
@@ -95,7 +96,7 @@ fn finding(scene: &Scene<'_>, gateway: IpAddr, nodes: &[Witness<'_>]) -> Finding
         .takes(
             nodes
                 .iter()
-                .map(|(name, ..)| Thing::Need((*name).clone(), Purpose::Gateway)),
+                .map(|(name, ..)| Element::Need((*name).clone(), Purpose::Gateway)),
         )
         .settles_in(if nodes.len() == 1 {
             ONE_NODE_SETTLES_MS

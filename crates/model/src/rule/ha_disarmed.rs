@@ -4,7 +4,8 @@
 use super::Scene;
 use super::ha_view::fault;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::Family;
@@ -27,7 +28,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         return Vec::new();
     };
     let text = Text::new("HA is disarmed", "no guest is recovered when a node fails");
-    let found = Finding::new(Severity::Warning, Thing::Cluster, text)
+    let found = Finding::new(Severity::Warning, Element::Cluster, text)
         .affects(scene.cluster.nodes.keys())
         .seen_in(reader, Family::Ha, "manager_status: disarm")
         .remedy("`ha-manager crm-command arm-ha`")

@@ -4,7 +4,8 @@
 use super::NodeThresholds;
 use super::outage::{after_lrm_resumed, resets_at};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::ha::LrmState;
@@ -19,8 +20,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     gate: GateEffect::Counts {
         kind: ReasonKind::NodeGoing,
         // A shutdown needs pmxcfs and the HA manager to stop or move the guests.
-        on_target: Weigh::Warn(When::Always),
-        elsewhere: Weigh::BlockIfCritical(When::Always),
+        on_target: GatePolicy::Warn(When::Always),
+        elsewhere: GatePolicy::BlockIfCritical(When::Always),
     },
     acceptable: false,
     recovery: "the HA manager stopped waiting for its lock",
@@ -34,7 +35,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     }
     let resets = resets_at(name, node.node.past.lost_lock_unix_ms, 60);
     let text = Text::new(resets, "its HA manager must get its lock back before that");
-    let found = Finding::new(Severity::Critical, Thing::Node(name.clone()), text)
+    let found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
         .seen_in(name, Family::Ha, "lrm_status: lost_agent_lock")
         .remedy(format!(
             "`pvecm status` on {name}: without quorum nobody gets a lock. Bring the network back at once; \

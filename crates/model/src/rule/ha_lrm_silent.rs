@@ -5,7 +5,8 @@ use super::NodeThresholds;
 use super::membership::is_quorate;
 use super::outage::{after_lrm_resumed, armed, as_fencing, resets_at};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::ha::Armed;
@@ -21,8 +22,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     gate: GateEffect::Counts {
         kind: ReasonKind::NodeGoing,
         // A shutdown needs pmxcfs and the HA manager to stop or move the guests.
-        on_target: Weigh::Warn(When::Always),
-        elsewhere: Weigh::BlockIfCritical(When::Always),
+        on_target: GatePolicy::Warn(When::Always),
+        elsewhere: GatePolicy::BlockIfCritical(When::Always),
     },
     acceptable: false,
     recovery: "the HA manager runs again",
@@ -57,7 +58,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
             "its HA manager has stopped, and the watchdog is armed",
         )
     };
-    let found = Finding::new(Severity::Critical, Thing::Node(name.clone()), text)
+    let found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
         .seen_in(name, Family::Ha, "lrm_status is more than 30 s old")
         .remedy(format!(
             "On {name}: `systemctl status pve-ha-lrm pve-cluster` and `journalctl -u pve-ha-lrm -u watchdog-mux`. Do not \

@@ -4,7 +4,8 @@
 use super::Scene;
 use super::ha_view::best;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::Family;
@@ -50,7 +51,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
                 format!("HA has been disarmed in the whole cluster for {minutes} min"),
                 "no guest is recovered if its node dies",
             );
-            Finding::new(Severity::Warning, Thing::Cluster, text)
+            Finding::new(Severity::Warning, Element::Cluster, text)
                 .affects(scene.cluster.nodes.keys())
                 .seen_in(reader, Family::Ha, "manager_status: disarm")
                 .remedy("When the work is done, run `ha-manager crm-command arm-ha`.")
@@ -67,7 +68,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
                 ),
                 "it takes no HA services",
             );
-            let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), text)
+            let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
                 .seen_in(
                     reader,
                     Family::Ha,
@@ -88,11 +89,11 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 /// Whether the state is still there. Its duration starts again when the collector restarts, or when
 /// another node becomes the witness.
-pub(super) fn may_persist(scene: &Scene<'_>, subject: &Thing) -> bool {
+pub(super) fn may_persist(scene: &Scene<'_>, subject: &Element) -> bool {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let reader = best(&nodes).and_then(|(name, _)| scene.cluster.nodes.get(name));
     reader.is_some_and(|node| match subject {
-        Thing::Node(name) => node.past.maintenance_since_ms.contains_key(name),
+        Element::Node(name) => node.past.maintenance_since_ms.contains_key(name),
         _ => node.past.disarmed_since_ms.is_some(),
     })
 }
@@ -118,7 +119,7 @@ mod tests {
         state(&mut fixture, HaNodeState::Maintenance);
         fixture.advance_s(3_600);
         assert!(fixture.found(RULE).is_empty());
-        let subject = super::Thing::Node(name("pve-02"));
+        let subject = super::Element::Node(name("pve-02"));
         assert!(super::may_persist(&fixture.scene(), &subject));
         fixture.advance_s(60);
         expect![
@@ -141,7 +142,10 @@ mod tests {
             });
         });
         assert!(fixture.found(RULE).is_empty());
-        assert!(super::may_persist(&fixture.scene(), &super::Thing::Cluster));
+        assert!(super::may_persist(
+            &fixture.scene(),
+            &super::Element::Cluster
+        ));
         fixture.advance_s(7_200);
         expect!["warning the cluster: HA has been disarmed in the whole cluster for 120 min: no guest is recovered if its node dies"].assert_eq(&fixture.sentences(RULE));
     }

@@ -4,7 +4,8 @@
 use super::Scene;
 use super::ha_view::{fault, lacks_master};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::Family;
@@ -34,7 +35,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         "no HA manager leads the cluster",
         "guests are not recovered when a node fails",
     );
-    let found = Finding::new(Severity::Critical, Thing::Cluster, text).affects(scene.cluster.nodes.keys())
+    let found = Finding::new(Severity::Critical, Element::Cluster, text).affects(scene.cluster.nodes.keys())
         .settles_in(TAKEN_OVER_WITHIN_MS)
         .seen_in(reader, Family::Ha, "manager_status is no longer updated")
         .remedy(

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use super::Scene;
 use super::ha_view::witnesses;
 use crate::cluster::{FreshNode, witness};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::ha::{HaService, ServiceState};
@@ -57,7 +58,7 @@ fn finding(reader: &NodeName, id: &str, service: &HaService) -> Finding {
         format!("HA has given up on {id}{on}"),
         "it is in state error, and is not restarted or moved any more",
     );
-    Finding::new(Severity::Critical, Thing::Service(id.to_owned()), text).affects(&service.node)
+    Finding::new(Severity::Critical, Element::Service(id.to_owned()), text).affects(&service.node)
         .seen_in(reader, Family::Ha, format!("manager_status: {id} error"))
         .remedy(format!(
             "Find out why it did not start (`journalctl -u pve-ha-lrm`, the task log), fix that, then \

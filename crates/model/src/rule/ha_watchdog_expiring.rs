@@ -5,7 +5,8 @@ use super::NodeThresholds;
 use super::ha_view::pmxcfs_failure;
 use super::outage::{after_lrm_resumed, is_armed, lacks_corosync, resets_at};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::journal::{JournalEvent, Meaning};
@@ -20,8 +21,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     gate: GateEffect::Counts {
         kind: ReasonKind::NodeGoing,
         // A shutdown needs pmxcfs and the HA manager to stop or move the guests.
-        on_target: Weigh::Warn(When::Always),
-        elsewhere: Weigh::BlockIfCritical(When::Always),
+        on_target: GatePolicy::Warn(When::Always),
+        elsewhere: GatePolicy::BlockIfCritical(When::Always),
     },
     acceptable: false,
     recovery: "the HA watchdog alarm ended",
@@ -69,7 +70,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 
 fn finding(node: &FreshNode<'_>, text: Text, last: &JournalEvent) -> Finding {
     let name = node.name();
-    Finding::new(Severity::Critical, Thing::Node(name.clone()), text)
+    Finding::new(Severity::Critical, Element::Node(name.clone()), text)
         .seen_in(name, Family::Journal, last.message.clone())
         .remedy(format!(
             "There is no time to fix it. When {name} is back: `journalctl -b -1 -u pve-ha-lrm -u watchdog-mux -u \

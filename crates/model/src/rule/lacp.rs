@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::finding::Thing;
+use crate::element::Element;
 use facts::bond::{Bond, BondMode, BondPort, Churn, Duplex, is_timed_out};
 use facts::hardware_address::HardwareAddress;
 use facts::name::NodeName;
@@ -88,7 +88,7 @@ pub(super) fn names(ports: &[&BondPort]) -> String {
     names.into_iter().collect::<Vec<_>>().join(", ")
 }
 
-pub(super) fn things(node: &NodeName, ports: &[&BondPort]) -> Vec<Thing> {
-    let thing = |port: &&BondPort| Thing::Iface(node.clone(), port.name.clone());
+pub(super) fn things(node: &NodeName, ports: &[&BondPort]) -> Vec<Element> {
+    let thing = |port: &&BondPort| Element::Iface(node.clone(), port.name.clone());
     ports.iter().map(thing).collect()
 }

@@ -2,7 +2,8 @@
 //! nothing blocks other maintenance any more.
 
 use super::Scene;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::lease::LeaseState;
 use crate::rule_spec::*;
 
@@ -33,7 +34,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         format!("the maintenance of {} was ended by force", lease.names()),
         "",
     );
-    let found = Finding::new(Severity::Warning, Thing::Cluster, text)
+    let found = Finding::new(Severity::Warning, Element::Cluster, text)
         .affects(&lease.grant.nodes)
         .is_loss_of([])
         .settles_in(0)

@@ -2,7 +2,8 @@
 //! because the node may really be down.
 
 use super::Scene;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use facts::name::enumerated;
 
@@ -33,7 +34,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         format!("{} was revoked during its maintenance", enumerated(revoked)),
         "other maintenance stays blocked",
     );
-    let found = Finding::new(Severity::Warning, Thing::Cluster, text)
+    let found = Finding::new(Severity::Warning, Element::Cluster, text)
         .affects(&lease.grant.nodes)
         .is_loss_of([])
         .settles_in(0)

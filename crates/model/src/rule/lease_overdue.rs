@@ -3,7 +3,8 @@
 use super::Scene;
 use super::membership::{between, nodelist};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::lease::LeaseState;
 use crate::rule_spec::*;
 
@@ -34,8 +35,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     // reported separately.
     let fresh_nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let links = nodelist(&fresh_nodes).map(|(_, conf)| between(conf, &lease.grant.nodes));
-    let nodes = lease.grant.nodes.iter().cloned().map(Thing::Node);
-    let found = Finding::new(Severity::Warning, Thing::Cluster, text).affects(&lease.grant.nodes)
+    let nodes = lease.grant.nodes.iter().cloned().map(Element::Node);
+    let found = Finding::new(Severity::Warning, Element::Cluster, text).affects(&lease.grant.nodes)
         .is_loss_of([])
         .takes(links.unwrap_or_default())
         .takes(nodes)

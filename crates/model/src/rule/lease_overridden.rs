@@ -2,7 +2,8 @@
 //! everybody involved knows.
 
 use super::Scene;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -31,7 +32,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         ),
         &verdict.sentence,
     );
-    let found = Finding::new(Severity::Warning, Thing::Cluster, text)
+    let found = Finding::new(Severity::Warning, Element::Cluster, text)
         .affects(&lease.grant.nodes)
         .is_loss_of([])
         .settles_in(0)

@@ -2,7 +2,8 @@
 //! still up and must stay up.
 
 use super::Scene;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::lease::LeaseState;
 use crate::rule_spec::*;
 
@@ -28,7 +29,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         format!("it is no longer safe to take {names} down"),
         &lease.withdrawn_because,
     );
-    let found = Finding::new(Severity::Warning, Thing::Cluster, text)
+    let found = Finding::new(Severity::Warning, Element::Cluster, text)
         .affects(&lease.grant.nodes)
         .is_loss_of([])
         .settles_in(0)

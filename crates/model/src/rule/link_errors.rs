@@ -5,7 +5,8 @@
 
 use super::{NodeThresholds, link_flapping};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use crate::topology::is_nic;
@@ -21,8 +22,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::NetworkChanges),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: false,
     recovery: "the errors have stopped",
@@ -63,7 +64,7 @@ fn bad(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<
     );
     let found = Finding::new(
         Severity::Warning,
-        Thing::Iface(name.clone(), port.clone()),
+        Element::Iface(name.clone(), port.clone()),
         text,
     )
     .seen_in(name, Family::Links, format!("{port}: {summary}"))

@@ -5,7 +5,8 @@
 
 use super::{NodeThresholds, stack};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use crate::topology::is_nic;
@@ -21,8 +22,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::NetworkChanges),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: false,
     recovery: "the link is stable again",
@@ -59,7 +60,7 @@ fn flaps(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Optio
             tuned.flap_window_s() / 60
         ),
     );
-    let thing = Thing::Iface(name.clone(), port.clone());
+    let thing = Element::Iface(name.clone(), port.clone());
     let found = Finding::new(Severity::Warning, thing, text)
         .takes(stack::taken_with(node, port))
         .seen_in(

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 
 use super::{NodeThresholds, stack};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::journal::{JournalEvent, Meaning};
@@ -23,8 +24,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::NetworkChanges),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: true,
     recovery: "the card has stopped hanging",
@@ -109,7 +110,7 @@ fn finding_for(
             Text::new(sentence, "its link stays up, but it sends nothing"),
         )
     };
-    let found = Finding::new(severity, Thing::Iface(name.clone(), iface.clone()), text)
+    let found = Finding::new(severity, Element::Iface(name.clone(), iface.clone()), text)
         .seen_in(name, Family::Journal, last.message.clone())
         .remedy(format!(
             "Only if the node is reachable without {iface}: `{}`, then `up`. For e1000e, `{}` keeps it \
@@ -179,7 +180,7 @@ mod tests {
             found[0]
                 .takes
                 .iter()
-                .any(|thing| matches!(thing, Thing::Knet { .. }))
+                .any(|thing| matches!(thing, Element::Knet { .. }))
         );
         let events = vec![
             event(&fixture, 20, Meaning::CardHung),

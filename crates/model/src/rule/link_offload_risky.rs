@@ -3,7 +3,8 @@
 
 use super::NodeThresholds;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::purpose::Purpose;
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -35,7 +36,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         );
         Finding::new(
             Severity::Warning,
-            Thing::Iface(name.clone(), port.clone()),
+            Element::Iface(name.clone(), port.clone()),
             text,
         )
         .seen_in(

@@ -5,7 +5,8 @@
 
 use super::NodeThresholds;
 use crate::cluster::{FreshNode, RememberedValue};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::link::Link;
@@ -20,8 +21,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
-        on_target: Weigh::Note,
-        elsewhere: Weigh::Warn(When::TrafficMoves),
+        on_target: GatePolicy::Note,
+        elsewhere: GatePolicy::Warn(When::TrafficMoves),
     },
     acceptable: true,
     recovery: "the link runs at its usual speed",
@@ -47,7 +48,7 @@ fn slower(node: &FreshNode<'_>, link: &Link) -> Option<Finding> {
         format!("{port} of {name} runs at {is} Mbps"),
         format!("it ran at {was} Mbps before"),
     );
-    let subject = Thing::Iface(name.clone(), port.clone());
+    let subject = Element::Iface(name.clone(), port.clone());
     // For a bond port, this finding explains two others: ports with different speeds, and a
     // separate LACP aggregator.
     let found = Finding::new(Severity::Warning, subject.clone(), text)

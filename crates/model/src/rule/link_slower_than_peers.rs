@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 
 use super::Scene;
 use super::peers::{self, Difference, Peer, Ties, Voters};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use crate::topology::is_nic;
@@ -25,8 +26,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
-        on_target: Weigh::Note,
-        elsewhere: Weigh::Warn(When::TrafficMoves),
+        on_target: GatePolicy::Note,
+        elsewhere: GatePolicy::Warn(When::TrafficMoves),
     },
     acceptable: true,
     recovery: "the link is as fast as the others again",
@@ -124,7 +125,7 @@ fn finding(port: &Peer<'_, u32>, usual: u32, agree: usize, ports: &[Peer<'_, u32
             ports.len() - 1
         ),
     );
-    let thing = Thing::Iface(name.clone(), iface.clone());
+    let thing = Element::Iface(name.clone(), iface.clone());
     let found = Finding::new(Severity::Warning, thing.clone(), text)
         .takes([thing])
         .identified_by([port.value])

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use crate::cluster::witness::nodelist;
 use crate::cluster::{FreshNode, witness};
-use crate::finding::Thing;
+use crate::element::Element;
 use facts::corosync_conf::CorosyncConf;
 use facts::name::{LinkNumber, NodeName};
 pub(crate) use facts::name_list::listed;
@@ -72,16 +72,16 @@ impl NodePair {
         }
     }
 
-    pub(super) fn thing(&self) -> Thing {
-        Thing::Knet {
+    pub(super) fn thing(&self) -> Element {
+        Element::Knet {
             from: self.one.clone(),
             to: self.other.clone(),
             link: self.link,
         }
     }
 
-    fn back(&self) -> Thing {
-        Thing::Knet {
+    fn back(&self) -> Element {
+        Element::Knet {
             from: self.other.clone(),
             to: self.one.clone(),
             link: self.link,
@@ -102,7 +102,7 @@ impl NodePair {
 }
 
 /// Returns both directions of every link between a node in `inside` and a node outside it.
-pub(super) fn between(conf: &CorosyncConf, inside: &BTreeSet<NodeName>) -> BTreeSet<Thing> {
+pub(super) fn between(conf: &CorosyncConf, inside: &BTreeSet<NodeName>) -> BTreeSet<Element> {
     let links: BTreeSet<LinkNumber> = conf
         .nodes
         .iter()
@@ -296,8 +296,8 @@ pub(super) fn groups(bad: &BTreeSet<NodePair>, known: &BTreeSet<NodePair>) -> Ve
 pub(super) fn things_of(
     node: &NodeName,
     links: &BTreeMap<LinkNumber, BTreeSet<NodeName>>,
-) -> BTreeSet<Thing> {
-    let of_link = |(link, peers): (&LinkNumber, &BTreeSet<NodeName>)| -> Vec<Thing> {
+) -> BTreeSet<Element> {
+    let of_link = |(link, peers): (&LinkNumber, &BTreeSet<NodeName>)| -> Vec<Element> {
         let pair = |peer: &NodeName| NodePair::new(*link, node.clone(), peer.clone()).thing();
         peers.iter().map(pair).collect()
     };

@@ -128,11 +128,12 @@ pub mod vlan_not_seen;
 use serde::{Deserialize, Deserializer};
 
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Thing};
+use crate::element::Element;
+use crate::finding::Finding;
 use crate::scene::{NodeThresholds, Scene};
 
 pub use crate::rule_spec::{
-    GateEffect, InMaintenance, Rule, RuleId, RuleInput, Urgency, Weigh, When,
+    GateEffect, GatePolicy, InMaintenance, Rule, RuleId, RuleInput, Urgency, When,
 };
 pub(crate) use membership::listed;
 pub use pmxcfs_silent::{no_answer_from, pmxcfs_hangs_on};
@@ -173,7 +174,7 @@ pub fn findings_of(rule: RuleId, scene: &Scene<'_>) -> Vec<Finding> {
 /// the rule lacks something to compare them with or reports the fault in another way.
 pub(crate) fn may_persist(
     rule: RuleId,
-    subject: &Thing,
+    subject: &Element,
     nodes: &std::collections::BTreeSet<facts::name::NodeName>,
     scene: &Scene<'_>,
 ) -> bool {
@@ -219,7 +220,7 @@ fn complete(rule: RuleId, mut finding: Finding) -> Finding {
     finding.rule = rule;
     if finding.recovery.is_empty() {
         finding.recovery = match &finding.subject {
-            Thing::Cluster | Thing::Margin => rule.recovery.to_owned(),
+            Element::Cluster | Element::Margin => rule.recovery.to_owned(),
             subject => format!("{subject}: {}", rule.recovery),
         };
     }

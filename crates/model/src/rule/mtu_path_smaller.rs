@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Scene;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::purpose::Purpose;
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -24,8 +25,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
-        on_target: Weigh::WarnIfItLasts(When::NetworkChanges),
-        elsewhere: Weigh::WarnIfItLasts(When::Always),
+        on_target: GatePolicy::WarnIfItLasts(When::NetworkChanges),
+        elsewhere: GatePolicy::WarnIfItLasts(When::Always),
     },
     acceptable: true,
     recovery: "the path carries the full MTU again",
@@ -142,7 +143,7 @@ fn finding(scene: &Scene<'_>, link: LinkNumber, paths: &[PathMtu<'_>]) -> Option
             least.set
         ),
     );
-    let found = Finding::new(Severity::Warning, Thing::Network(link), text).identified_by([least.passes, least.set])
+    let found = Finding::new(Severity::Warning, Element::Network(link), text).identified_by([least.passes, least.set])
         .remedy(format!(
             "Allow frames of {} bytes on every switch port of this network, or set the interfaces to \
              1500. `{}` between two nodes shows whether it passes.",

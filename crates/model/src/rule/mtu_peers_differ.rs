@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Scene;
 use super::peers::{self, Difference, Peer, Ties, Voters};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::link::{Address, Link};
@@ -23,8 +24,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
-        on_target: Weigh::Note,
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Note,
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: true,
     recovery: "the MTUs match again",
@@ -157,7 +158,7 @@ fn finding(
             mtus.len() - 1
         ),
     );
-    let subject = Thing::Iface(name.clone(), iface.clone());
+    let subject = Element::Iface(name.clone(), iface.clone());
     let found = Finding::new(Severity::Warning, subject, text)
         .identified_by([mtu, usual])
         .remedy(format!(

@@ -6,7 +6,8 @@
 
 use super::{NodeThresholds, stack};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::link::Link;
@@ -20,8 +21,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
-        on_target: Weigh::Note,
-        elsewhere: Weigh::Warn(When::TrafficMoves),
+        on_target: GatePolicy::Note,
+        elsewhere: GatePolicy::Warn(When::TrafficMoves),
     },
     acceptable: true,
     recovery: "the MTUs match again",
@@ -66,7 +67,7 @@ fn mismatch(node: &FreshNode<'_>, upper: &Link, links: &[Link]) -> Option<Findin
             below.join(", ")
         ),
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), upper.name.clone()), text).identified_by([mtu, *least])
+    let found = Finding::new(Severity::Warning, Element::Iface(name.clone(), upper.name.clone()), text).identified_by([mtu, *least])
         .seen_in(name, Family::Links, format!("{}: mtu {mtu}", upper.name))
         .remedy(format!(
             "In /etc/network/interfaces give {} and {} the same `mtu`; the switch must pass it too. Without jumbo \

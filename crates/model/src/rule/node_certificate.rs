@@ -4,7 +4,8 @@
 use super::Scene;
 use super::membership::{counted, listed};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::certificate::Certificate;
@@ -43,11 +44,11 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             .filter(|_| !is_authority_told)
         {
             is_authority_told = true;
-            found.push(finding(node, Thing::Cluster, &[description]));
+            found.push(finding(node, Element::Cluster, &[description]));
         }
         let own: Vec<String> = own.into_iter().filter_map(left).collect();
         if !own.is_empty() {
-            found.push(finding(node, Thing::Node(node.name().clone()), &own));
+            found.push(finding(node, Element::Node(node.name().clone()), &own));
         }
     }
     found
@@ -66,9 +67,9 @@ fn description(certificate: &Certificate, seconds: i64) -> String {
     }
 }
 
-fn finding(node: &FreshNode<'_>, subject: Thing, description: &[String]) -> Finding {
+fn finding(node: &FreshNode<'_>, subject: Element, description: &[String]) -> Finding {
     let name = node.name();
-    let whose = if subject == Thing::Cluster {
+    let whose = if subject == Element::Cluster {
         "the cluster".to_owned()
     } else {
         name.to_string()

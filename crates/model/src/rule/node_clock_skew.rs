@@ -3,7 +3,8 @@
 
 use super::Scene;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::Family;
@@ -48,7 +49,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             ),
             "they agree among themselves",
         );
-        let skewed = Finding::new(Severity::Warning, Thing::Cluster, text)
+        let skewed = Finding::new(Severity::Warning, Element::Cluster, text)
             .seen_in(node.name(), Family::Agent, format!("skew {truth} ms"))
             .remedy("Check the collector's own clock: `timedatectl`, `chronyc tracking`.");
         found.push(skewed);
@@ -68,7 +69,7 @@ fn of_node(node: &FreshNode<'_>, skew: i64, by_peers: bool) -> Finding {
             "the collector's"
         },
     );
-    Finding::new(Severity::Warning, Thing::Node(name.clone()), text)
+    Finding::new(Severity::Warning, Element::Node(name.clone()), text)
         .seen_in(name, Family::Agent, format!("skew {skew} ms"))
         .remedy(format!(
             "Run `chronyc tracking` and `chronyc sources` on {name}. HA and Ceph depend on the clock: do not let it \

@@ -4,7 +4,8 @@
 use super::Scene;
 use super::membership::listed;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
@@ -43,7 +44,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     };
     let found = Finding::new(
         Severity::Warning,
-        Thing::Cluster,
+        Element::Cluster,
         Text::new(format!("{clocks} not synchronised"), server),
     )
     .remedy(format!("`chronyc sources -v` on {first}: is a server reachable (UDP 123)? `timedatectl` shows if NTP is active."));

@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use super::Scene;
 use super::membership::{between, nodelist};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::lease::Lease;
 use crate::rule_spec::*;
 use facts::name::NodeName;
@@ -37,10 +38,10 @@ fn planned(scene: &Scene<'_>, lease: &Lease, node: &NodeName) -> Finding {
     let fresh_nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let links =
         nodelist(&fresh_nodes).map(|(_, conf)| between(conf, &BTreeSet::from([node.clone()])));
-    Finding::new(Severity::Info, Thing::Node(node.clone()), text)
+    Finding::new(Severity::Info, Element::Node(node.clone()), text)
         .is_loss_of([])
         .takes(links.unwrap_or_default())
-        .takes([Thing::Node(node.clone())])
+        .takes([Element::Node(node.clone())])
         .settles_in(0)
         .remedy("Work on no other node meanwhile. `quorate maintenance list` shows the progress.")
 }
@@ -49,7 +50,7 @@ fn planned(scene: &Scene<'_>, lease: &Lease, node: &NodeName) -> Finding {
 mod tests {
     use super::RULE;
     use crate::cluster::testing::{ClusterFixture, name};
-    use crate::finding::Thing;
+    use crate::element::Element;
     use crate::lease::testing::{step, take};
     use crate::lease::{LeaseState, LeaseStep};
     use crate::rule;
@@ -83,17 +84,17 @@ mod tests {
         fixture.leave(2).leave(4);
         let found = rule::findings(&fixture.scene());
         let planned = found.iter().find(|found| found.rule == RULE).unwrap();
-        let explained: Vec<&Thing> = found
+        let explained: Vec<&Element> = found
             .iter()
             .filter(|other| planned.explains(other))
             .map(|other| &other.subject)
             .collect();
         assert!(
-            explained.contains(&&Thing::Node(name("pve-02"))),
+            explained.contains(&&Element::Node(name("pve-02"))),
             "{explained:?}"
         );
         assert!(
-            !explained.contains(&&Thing::Node(name("pve-04"))),
+            !explained.contains(&&Element::Node(name("pve-04"))),
             "{explained:?}"
         );
     }

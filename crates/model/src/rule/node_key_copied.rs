@@ -2,7 +2,8 @@
 //! one.
 
 use super::Scene;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
@@ -17,8 +18,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     // Every verdict uses the node's reports, which may be forged.
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
-        on_target: Weigh::Warn(When::Always),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::Always),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: false,
     recovery: "its key was revoked, or the second machine has stopped using it",
@@ -32,7 +33,7 @@ fn copied(node: &NodeName) -> Finding {
     let sign = "two agents with its certificate keep disconnecting each other";
     let text = Text::new(format!("the key of {node} was copied or stolen"), sign)
         .and("its reports can be forged");
-    Finding::new(Severity::Critical, Thing::Node(node.clone()), text)
+    Finding::new(Severity::Critical, Element::Node(node.clone()), text)
         .is_loss_of([])
         .settles_in(0)
         .remedy_in_steps([

@@ -5,7 +5,8 @@
 
 use super::Scene;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::{Facts as _, Family};
@@ -19,8 +20,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::NodeUnwell,
-        on_target: Weigh::Note,
-        elsewhere: Weigh::Warn(When::NodeRestarts),
+        on_target: GatePolicy::Note,
+        elsewhere: GatePolicy::Warn(When::NodeRestarts),
     },
     acceptable: true,
     recovery: "the load is normal again",
@@ -48,7 +49,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let found = nodes.iter().filter_map(|node| {
         let (name, detail) = (node.name(), shortage(scene, node, is_backup_time)?);
         let text = Text::new(format!("{name} is overloaded"), &detail);
-        let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), text)
+        let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
             .settles_in(SETTLES_MS)
             .seen_in(name, Family::Host, detail)
             .remedy(format!(

@@ -4,7 +4,8 @@
 use super::NodeThresholds;
 use super::membership::listed;
 use crate::cluster::{FreshNode, RememberedValue};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::lease::clock;
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -55,7 +56,7 @@ fn finding(node: &FreshNode<'_>) -> Option<Finding> {
     if !units.is_empty() {
         text = text.and(&format!("it waits for {}", listed(units)));
     }
-    let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), text)
+    let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
         // The end of a long task can be reported before the progress that it made.
         .settles_in(SETTLES_MS)
         .seen_in(name, Family::Power, power.state.to_string())

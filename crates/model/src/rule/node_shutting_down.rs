@@ -7,7 +7,8 @@ use super::Scene;
 use super::membership::{all_have, between, listed, names, nodelist};
 use super::outage::votes_left;
 use crate::cluster::{FreshNode, Node, RememberedValue};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::fleet::Hearing;
 use crate::lease::{Lease, clock};
 use crate::rule_spec::*;
@@ -81,7 +82,7 @@ fn going(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
         | PowerState::Unknown
         | PowerState::ShutdownScheduled => return None,
     };
-    let mut found = Finding::new(severity, Thing::Node(name.clone()), text)
+    let mut found = Finding::new(severity, Element::Node(name.clone()), text)
         .seen_in(name, Family::Power, state.to_string())
         .remedy(format!("Touch no other node until {name} is back. `systemctl list-jobs` there shows what it waits for."))
         .undo("`shutdown -c` cancels a scheduled shutdown.");
@@ -102,7 +103,7 @@ fn going(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
         }
         found = found
             .takes(links.unwrap_or_default())
-            .takes([Thing::Node(name.clone())]);
+            .takes([Element::Node(name.clone())]);
     }
     Some(found)
 }

@@ -4,7 +4,8 @@
 use super::Scene;
 use super::membership::{all_have, id_of, nodelist, reforming_ms};
 use crate::cluster::{FreshNode, Node};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::fleet::Hearing;
 use crate::purpose::Purpose;
 use crate::rule_spec::*;
@@ -86,8 +87,8 @@ fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Fi
             .map(|card| format!("either the agent or its path over {card} has failed"));
         (Severity::Warning, text.and(&doubt.unwrap_or_default()))
     };
-    let found = Finding::new(severity, Thing::Node(name.clone()), text)
-        .is_loss_of([Thing::Need(name.clone(), Purpose::Collector)])
+    let found = Finding::new(severity, Element::Node(name.clone()), text)
+        .is_loss_of([Element::Need(name.clone(), Purpose::Collector)])
 .recovers_as(format!("{name} reports again"))
         .seen_in(name, Family::Agent, "its agent stopped reporting")
         .remedy(format!(

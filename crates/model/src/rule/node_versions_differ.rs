@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use super::Scene;
 use super::membership::listed;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
@@ -38,7 +39,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let part = |(major, names): (&u32, &Vec<&NodeName>)| format!("{major} on {}", listed(names));
     let parts: Vec<String> = majors.iter().map(part).collect();
     let text = Text::new("major versions of Proxmox VE differ", parts.join("; "));
-    let found = Finding::new(Severity::Info, Thing::Cluster, text)
+    let found = Finding::new(Severity::Info, Element::Cluster, text)
         .remedy("Finish the upgrade, one node after the other. Guests move from the older to the newer version only.");
     let words = |found: Finding, node: &FreshNode<'_>| match node.packages() {
         Some(packages) if packages.manager_version.is_some() => {

@@ -4,7 +4,8 @@
 use super::NodeThresholds;
 use super::membership::listed;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use crate::topology::{Change, Defect, GraphNode, HarmKind, Need};
@@ -19,8 +20,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::WouldNotReturn,
-        on_target: Weigh::Block(When::Always),
-        elsewhere: Weigh::Note,
+        on_target: GatePolicy::Block(When::Always),
+        elsewhere: GatePolicy::Note,
     },
     acceptable: false,
     recovery: "the boot problem is fixed",
@@ -54,7 +55,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         format!("{name} would not come back from a reboot as it is"),
         description.join("; "),
     );
-    let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), text).remedy(format!(
+    let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text).remedy(format!(
         "Fix this before you reboot {name}: `ifquery -a -c` and `ifreload -a -s` check the network configuration, \
          `dpkg --configure -a` finishes an upgrade, `df -h` shows full disks."
     ));
@@ -77,7 +78,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     let owners = missing
         .iter()
         .filter_map(|(owner, _)| IfaceName::new(owner.clone()).ok());
-    let owners = owners.map(|owner| Thing::Iface(name.clone(), owner));
+    let owners = owners.map(|owner| Element::Iface(name.clone(), owner));
     vec![if is_ports_alone {
         found.is_loss_of(owners)
     } else {

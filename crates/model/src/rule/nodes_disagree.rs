@@ -5,7 +5,8 @@ use super::Scene;
 use super::membership::listed;
 use crate::cluster::FreshNode;
 use crate::cluster::witness::{Dispute, Topic};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::enumerated;
@@ -48,7 +49,7 @@ fn finding(disputes: &[(Topic, Dispute<'_>)]) -> Option<Finding> {
     // No other finding explains it, and it closes without the node that was revoked.
     let mut found = Finding::new(
         Severity::Warning,
-        Thing::Cluster,
+        Element::Cluster,
         Text::new(headline, detail),
     )
     .affects(first.dissenter())

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::finding::{Finding, Thing};
+use crate::element::Element;
+use crate::finding::Finding;
 use facts::ha::{Armed, Ha, LrmMode, ServiceState};
 use facts::journal::Daemon;
 use facts::name::NodeName;
@@ -230,7 +231,7 @@ pub(super) fn guests_without_room(
 pub(super) fn as_fencing(found: Finding, node: &FreshNode<'_>) -> Finding {
     match node.power().map(|power| power.state) {
         Some(PowerState::Booting | PowerState::ShuttingDown) => found,
-        _ => found.is_loss_of([Thing::Node(node.name().clone()), Thing::Margin]),
+        _ => found.is_loss_of([Element::Node(node.name().clone()), Element::Margin]),
     }
 }
 

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use super::stack::{Damage, taken_with_need};
 use super::{Scene, vlans};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use crate::topology::{Defect, Graph, Need};
@@ -22,8 +23,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
-        on_target: Weigh::Note,
-        elsewhere: Weigh::Warn(When::TrafficMoves),
+        on_target: GatePolicy::Note,
+        elsewhere: GatePolicy::Warn(When::TrafficMoves),
     },
     acceptable: true,
     recovery: "the path works again, or is no longer needed",
@@ -44,7 +45,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
                 .into_iter()
                 .flat_map(|node| &node.needs)
         };
-        let mut broken: BTreeMap<Thing, Vec<(&Need, &Defect)>> = BTreeMap::new();
+        let mut broken: BTreeMap<Element, Vec<(&Need, &Defect)>> = BTreeMap::new();
         for (need, defect) in needs().filter_map(|need| Some((need, defect(&graph, need)?))) {
             broken
                 .entry(subject(name, defect))
@@ -52,7 +53,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
                 .push((need, defect));
         }
         let too_small = needs().filter_map(|need| small_mtu(name, need));
-        let mut own: BTreeMap<Thing, Finding> =
+        let mut own: BTreeMap<Element, Finding> =
             too_small.map(|it| (it.subject.clone(), it)).collect();
         for (subject, needs) in broken {
             own.extend(finding(&node, subject.clone(), &needs).map(|it| (subject, it)));
@@ -85,18 +86,18 @@ fn defect<'a>(graph: &Graph, need: &'a Need) -> Option<&'a Defect> {
     (counts && need.stacks().all(|stack| stack.defect.is_some())).then_some(defect)
 }
 
-fn subject(node: &NodeName, defect: &Defect) -> Thing {
+fn subject(node: &NodeName, defect: &Defect) -> Element {
     match defect {
         Defect::Missing(interface)
         | Defect::Disabled(interface)
         | Defect::NoUplink(interface)
         | Defect::VlanNotCarried { interface, .. }
-        | Defect::VlanTaken { interface, .. } => Thing::Iface(node.clone(), interface.clone()),
-        Defect::NoAddress(_) | Defect::NoRoute => Thing::Node(node.clone()),
+        | Defect::VlanTaken { interface, .. } => Element::Iface(node.clone(), interface.clone()),
+        Defect::NoAddress(_) | Defect::NoRoute => Element::Node(node.clone()),
     }
 }
 
-fn finding(node: &FreshNode<'_>, subject: Thing, needs: &[(&Need, &Defect)]) -> Option<Finding> {
+fn finding(node: &FreshNode<'_>, subject: Element, needs: &[(&Need, &Defect)]) -> Option<Finding> {
     let (name, (_, first)) = (node.name(), needs.first()?);
     let mut missing = vlans::VlanSet::EMPTY;
     let mut takes = Vec::new();
@@ -104,7 +105,7 @@ fn finding(node: &FreshNode<'_>, subject: Thing, needs: &[(&Need, &Defect)]) -> 
         takes.extend(taken_with_need(node, name, need));
         if let Defect::VlanNotCarried { interface, vlan } = defect {
             missing.insert(*vlan);
-            takes.push(Thing::Vlan(name.clone(), interface.clone(), vlan.get()));
+            takes.push(Element::Vlan(name.clone(), interface.clone(), vlan.get()));
         }
     }
     let what = match first {
@@ -176,7 +177,7 @@ fn small_mtu(node: &NodeName, need: &Need) -> Option<Finding> {
             need.purpose
         ),
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(node.clone(), interface.clone()), text)
+    let found = Finding::new(Severity::Warning, Element::Iface(node.clone(), interface.clone()), text)
         .identified_by([*mtu, wanted])
         .settles_in(SETTLES_MS)
         .seen_in(node, Family::Links, format!("{interface}: mtu {mtu}"))

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Scene;
 use super::stack::{Damage, taken_with_need};
 use super::vlans::VlanSet;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::purpose::Purpose;
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -22,8 +23,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
-        on_target: Weigh::Note,
-        elsewhere: Weigh::Warn(When::TrafficMoves),
+        on_target: GatePolicy::Note,
+        elsewhere: GatePolicy::Warn(When::TrafficMoves),
     },
     acceptable: true,
     recovery: "no test fails there any more",
@@ -60,7 +61,7 @@ pub(crate) fn faults(scene: &Scene<'_>, is_needed: bool) -> Vec<Finding> {
         }
     }
     // Several ports of one switch with the same fault are one fault of that switch.
-    let mut by_subject: BTreeMap<Thing, Vec<(&PortId, &Losses)>> = BTreeMap::new();
+    let mut by_subject: BTreeMap<Element, Vec<(&PortId, &Losses)>> = BTreeMap::new();
     for (port, losses) in &ports {
         let is_shared = |switch: &&SwitchId| {
             let mut others = ports.iter().filter(|it| it.0 != port && it.1 == losses);
@@ -73,8 +74,8 @@ pub(crate) fn faults(scene: &Scene<'_>, is_needed: bool) -> Vec<Finding> {
             .find(|it| is_anonymous(it) && is_anonymous(port))
             .unwrap_or(port);
         let subject = match switch_of(&topology, port).filter(is_shared) {
-            Some(switch) => Thing::Switch(label(&topology, switch).to_owned()),
-            None => Thing::Iface(first.0.clone(), first.1.clone()),
+            Some(switch) => Element::Switch(label(&topology, switch).to_owned()),
+            None => Element::Iface(first.0.clone(), first.1.clone()),
         };
         by_subject.entry(subject).or_default().push((port, losses));
     }
@@ -169,7 +170,7 @@ fn some_of<'a>(ports: impl ExactSizeIterator<Item = &'a PortId>) -> String {
 fn of_ports(
     scene: &Scene<'_>,
     topology: &Topology,
-    subject: Thing,
+    subject: Element,
     ports: &[(&PortId, &Losses)],
 ) -> Option<Finding> {
     let (graph, (first, _)) = (&topology.graph, ports.first()?);
@@ -236,7 +237,7 @@ fn of_ports(
 }
 
 /// Returns the silent nodes whose corosync links all ran through this switch.
-fn cut_off(scene: &Scene<'_>, topology: &Topology, switch: &SwitchId) -> Vec<Thing> {
+fn cut_off(scene: &Scene<'_>, topology: &Topology, switch: &SwitchId) -> Vec<Element> {
     let mut things = Vec::new();
     for (name, node) in topology.graph.nodes.iter().filter(|it| !it.1.is_current) {
         let needs = node.needs.iter();
@@ -245,16 +246,16 @@ fn cut_off(scene: &Scene<'_>, topology: &Topology, switch: &SwitchId) -> Vec<Thi
         let active = ports.filter(|it| !it.is_standby);
         let switches = BTreeSet::from_iter(active.map(|it| scene.last_switch(name, &it.name)));
         if switches == BTreeSet::from([Some(&switch.0)]) {
-            things.push(Thing::Node(name.clone()));
+            things.push(Element::Node(name.clone()));
         }
     }
     things
 }
 
 /// Returns the VLANs to which the fault of a port is limited. None if it also loses untagged traffic.
-fn vlans_at((node, port): &PortId, losses: &Losses) -> Vec<Thing> {
-    let thing = |vlan: VlanId| Thing::Vlan(node.clone(), port.clone(), vlan.get());
-    let things: Option<Vec<Thing>> = losses.iter().map(|(_, vlan)| vlan.map(thing)).collect();
+fn vlans_at((node, port): &PortId, losses: &Losses) -> Vec<Element> {
+    let thing = |vlan: VlanId| Element::Vlan(node.clone(), port.clone(), vlan.get());
+    let things: Option<Vec<Element>> = losses.iter().map(|(_, vlan)| vlan.map(thing)).collect();
     things.unwrap_or_default()
 }
 
@@ -279,14 +280,14 @@ fn of_splits(topology: &Topology, splits: &[&Split]) -> Option<Finding> {
     let switches = Vec::from_iter(BTreeSet::from_iter(switches.into_iter().flatten()));
     let (subject, place) = match switches.as_slice() {
         [Some(one), Some(other)] if is_by_switch => (
-            Thing::Switch(label(topology, one).to_owned()),
+            Element::Switch(label(topology, one).to_owned()),
             format!(
                 "the link between {} and {}",
                 label(topology, one),
                 label(topology, other)
             ),
         ),
-        _ => (Thing::Cluster, "the network between nodes".to_owned()),
+        _ => (Element::Cluster, "the network between nodes".to_owned()),
     };
     let (predicate, details) = describe(&losses, false);
     let text = Text::new(
@@ -391,7 +392,7 @@ mod tests {
         });
         assert_eq!(fixture.found(RULE), ["critical pve-02/bond0"]);
         // This makes it the cause of what LLDP says about the bond's ports.
-        let vlan = Thing::Vlan(crate::cluster::testing::node_name(2), iface("nic1"), 30);
+        let vlan = Element::Vlan(crate::cluster::testing::node_name(2), iface("nic1"), 30);
         assert!(faults(&fixture.scene(), true)[0].takes.contains(&vlan));
     }
 
@@ -406,7 +407,7 @@ mod tests {
                 }
             });
             fixture.hearing("pve-03", Hearing::Silent);
-            let node = Thing::Node(crate::cluster::testing::node_name(3));
+            let node = Element::Node(crate::cluster::testing::node_name(3));
             let found = faults(&fixture.scene(), true);
             assert_eq!(found[0].takes.contains(&node), is_explained);
         }

@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Scene, listed};
 use crate::cluster::{Node, Now, limit_ms};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::fleet::Hearing;
 use crate::text::Text;
 use facts::name::{IfaceName, NodeName};
@@ -168,7 +169,7 @@ impl Ties {
             self.lines.push(format!("and {more} more"));
         }
         let text = Text::new(headline, self.lines.join("; "));
-        let found = Finding::new(Severity::Warning, Thing::Cluster, text).affects(&self.nodes);
+        let found = Finding::new(Severity::Warning, Element::Cluster, text).affects(&self.nodes);
         let seen =
             |found: Finding, (node, words): (NodeName, String)| found.seen_in(&node, family, words);
         Some(self.evidence.into_iter().fold(found, seen))

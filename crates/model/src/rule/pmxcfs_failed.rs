@@ -3,7 +3,8 @@
 
 use super::NodeThresholds;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::journal::Meaning;
@@ -18,8 +19,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     gate: GateEffect::Counts {
         kind: ReasonKind::NodeUnwell,
         // A shutdown needs pmxcfs to stop or move the guests.
-        on_target: Weigh::Warn(When::Always),
-        elsewhere: Weigh::Block(When::Always),
+        on_target: GatePolicy::Warn(When::Always),
+        elsewhere: GatePolicy::Block(When::Always),
     },
     acceptable: false,
     recovery: "pmxcfs was restarted",
@@ -35,7 +36,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         format!("pmxcfs on {name} has failed, and accepts no changes"),
         &line.message,
     );
-    let found = Finding::new(Severity::Critical, Thing::Node(name.clone()), text)
+    let found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
         .seen_in(name, Family::Journal, &line.message)
         .remedy_in_steps([
             format!("On {name}, check the disk: `df /var/lib/pve-cluster` and `journalctl -k -p err`. Free space if it is full."),

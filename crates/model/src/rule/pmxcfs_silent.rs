@@ -5,7 +5,8 @@ use super::ha_view::{self, pmxcfs_failure, pmxcfs_hangs};
 use super::outage::{as_fencing, exit_quote, resets_at};
 use super::{Scene, rejoin};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::ha::Armed;
@@ -23,8 +24,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     gate: GateEffect::Counts {
         kind: ReasonKind::NodeGoing,
         // A shutdown needs pmxcfs and the HA manager to stop or move the guests.
-        on_target: Weigh::Warn(When::Always),
-        elsewhere: Weigh::BlockIfCritical(When::Always),
+        on_target: GatePolicy::Warn(When::Always),
+        elsewhere: GatePolicy::BlockIfCritical(When::Always),
     },
     acceptable: false,
     recovery: "pmxcfs answers again",
@@ -56,7 +57,7 @@ pub fn no_answer_from(node: &NodeName, why: &str) -> Finding {
         format!("{node} does not answer at this moment"),
         "it may just have gone down",
     );
-    let found = Finding::new(Severity::Critical, Thing::Node(node.clone()), text)
+    let found = Finding::new(Severity::Critical, Element::Node(node.clone()), text)
         .seen_in(node, Family::Members, why)
         .remedy(format!(
             "Check if {node} is up; `quorate status` shows it within seconds."
@@ -120,7 +121,7 @@ fn described(name: &NodeName, error: &ReadError, severity: Severity, text: Text)
     } else {
         &error.detail
     };
-    Finding::new(severity, Thing::Node(name.clone()), text)
+    Finding::new(severity, Element::Node(name.clone()), text)
         .settles_in(RESTARTS_WITHIN_MS)
         .seen_in(name, Family::Members, why)
         .remedy_in_steps([
@@ -135,7 +136,8 @@ fn described(name: &NodeName, error: &ReadError, severity: Severity, text: Text)
 mod tests {
     use super::RULE;
     use crate::cluster::testing::{ClusterFixture, finding_of, known, name};
-    use crate::finding::{Severity, Thing};
+    use crate::element::Element;
+    use crate::finding::Severity;
     use crate::rule::ha_testing::with_ha;
     use crate::rule::{findings_of, node_in_maintenance};
     use expect_test::expect;
@@ -149,7 +151,7 @@ mod tests {
         fixture.edit("pve-02", |report| {
             report.members = Reading::Failed(ReadError::timeout("no answer"));
         });
-        let node = Thing::Node(name("pve-02"));
+        let node = Element::Node(name("pve-02"));
         let plan = finding_of(
             node_in_maintenance::RULE,
             Severity::Info,

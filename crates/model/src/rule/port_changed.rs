@@ -3,7 +3,8 @@
 
 use super::{NodeThresholds, configured, stack};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::agent::WorkingCard;
@@ -106,7 +107,7 @@ fn finding(node: &FreshNode<'_>, links: &[Link], changed: &[Changed<'_>]) -> Fin
     };
     let takes = stack::taken_with_all(node, lost.iter().chain(&emptied).copied());
     let is_critical = !emptied.is_empty()
-        || takes.iter().any(|thing| matches!(thing, Thing::Need(..)))
+        || takes.iter().any(|thing| matches!(thing, Element::Need(..)))
         || (interfaces.iter()).any(|it| is_lost(&it.name) && !it.addresses.is_empty());
     let severity = if is_critical {
         Severity::Critical
@@ -121,8 +122,8 @@ fn finding(node: &FreshNode<'_>, links: &[Link], changed: &[Changed<'_>]) -> Fin
     ));
     let symptoms = lost
         .iter()
-        .map(|it| Thing::Iface(name.clone(), (*it).clone()));
-    let mut found = Finding::new(severity, Thing::Node(name.clone()), text)
+        .map(|it| Element::Iface(name.clone(), (*it).clone()));
+    let mut found = Finding::new(severity, Element::Node(name.clone()), text)
         .is_loss_of(symptoms)
         .takes(takes)
         .remedy_in_steps(steps)

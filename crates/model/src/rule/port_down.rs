@@ -7,7 +7,8 @@ use super::Scene;
 use super::membership::reforming_ms;
 use super::stack::{Damage, taken_with, taken_with_need};
 use crate::cluster::{FreshNode, RememberedValue};
-use crate::finding::{Finding, SETTLES_MS, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, SETTLES_MS};
 use crate::purpose::Purpose;
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -25,8 +26,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::NetworkChanges),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: true,
     recovery: "the link is back, or no longer needed",
@@ -72,7 +73,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let cable = finding(&graph, &port, other.as_ref());
         found.push(match (gone, other) {
             (Some(gone), _) => cable
-                .is_loss_of([Thing::Node((*gone).clone())])
+                .is_loss_of([Element::Node((*gone).clone())])
                 .settles_in(SLOW_MS.saturating_add(reforming_ms(&nodes))),
             // The other end reports too, so its node has not lost power.
             (None, Some(_)) if peer.is_some() => cable.settles_in(SETTLES_MS),
@@ -247,7 +248,7 @@ fn finding(graph: &Graph, port: &DownPort<'_>, other_end: Option<&DownPort<'_>>)
     };
     let mut found = Finding::new(
         damage.severity(),
-        Thing::Iface(name.clone(), iface.clone()),
+        Element::Iface(name.clone(), iface.clone()),
         text,
     )
     .remedy(remedy)

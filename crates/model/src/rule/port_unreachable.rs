@@ -5,7 +5,8 @@ use super::Scene;
 use super::membership::{id_of, listed, nodelist};
 use super::stack::{Damage, taken_with_need};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Thing};
+use crate::element::Element;
+use crate::finding::Finding;
 use crate::purpose::Purpose;
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -21,8 +22,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::ExpectedOnTarget,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::NetworkChanges),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: true,
     recovery: "the node is reachable over it again",
@@ -79,7 +80,7 @@ fn finding(name: &NodeName, node: &GraphNode, peers: &[FreshNode<'_>]) -> Option
     let remedy = format!(
         "Check the cable and the switch port of {card} on {name}. The node answers on its other corosync address."
     );
-    let subject = Thing::Iface(name.clone(), card.clone());
+    let subject = Element::Iface(name.clone(), card.clone());
     let mut found = Finding::new(damage.severity(), subject, text)
         .takes(takes)
         // The incident must outlast a restart of the collector, which forgets the last known paths.

@@ -10,7 +10,8 @@ use std::fmt;
 use super::Scene;
 use super::membership::listed;
 use crate::cluster::{FreshNode, Node, witness};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::fleet::Hearing;
 use crate::text::Text;
 use facts::corosync_conf::{
@@ -627,7 +628,7 @@ fn has_cluster_file(scene: &Scene<'_>, name: &NodeName) -> bool {
 pub(super) fn may_persist(
     scene: &Scene<'_>,
     is_certain: bool,
-    subject: &Thing,
+    subject: &Element,
     nodes: &BTreeSet<NodeName>,
 ) -> bool {
     let fresh = Vec::from_iter(scene.nodes());
@@ -643,7 +644,7 @@ pub(super) fn may_persist(
     };
     let is_reported_otherwise = |one: Outlook<'_>| {
         if one.is_certain == is_certain {
-            *subject != Thing::Cluster || one.problems.iter().any(Problem::is_of_cluster)
+            *subject != Element::Cluster || one.problems.iter().any(Problem::is_of_cluster)
         } else {
             // A certain problem hides the risks.
             one.is_certain
@@ -665,15 +666,15 @@ pub(super) fn findings(scene: &Scene<'_>, is_certain: bool, headline: &str) -> V
     let (shared, single): (Vec<_>, Vec<_>) = all.iter().partition(is_shared);
     let of_nodes = single
         .into_iter()
-        .map(|one| (Thing::Node(one.node.clone()), vec![one]));
-    let of_cluster = (!shared.is_empty()).then_some((Thing::Cluster, shared));
+        .map(|one| (Element::Node(one.node.clone()), vec![one]));
+    let of_cluster = (!shared.is_empty()).then_some((Element::Cluster, shared));
     let groups = of_cluster.into_iter().chain(of_nodes);
     groups
         .map(|(subject, group)| finding(subject, &group, headline))
         .collect()
 }
 
-fn finding(subject: Thing, group: &[&Outlook<'_>], headline: &str) -> Finding {
+fn finding(subject: Element, group: &[&Outlook<'_>], headline: &str) -> Finding {
     let nodes = || group.iter().map(|one| one.node);
     let mut text = Text::from(format!("{} {headline}", listed(nodes())));
     let mut steps = vec![

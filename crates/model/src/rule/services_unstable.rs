@@ -4,7 +4,8 @@
 use super::Scene;
 use super::membership::listed;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::journal::{DISTRESS_MINUTES, JournalEvent, Meaning};
@@ -19,8 +20,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::NodeUnwell,
-        on_target: Weigh::Note,
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Note,
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: true,
     recovery: "corosync, pmxcfs and HA run smoothly again",
@@ -70,8 +71,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         return Vec::new();
     };
     let subject = match all.len() {
-        1 => Thing::Node(worst.node.clone()),
-        _ => Thing::Cluster,
+        1 => Element::Node(worst.node.clone()),
+        _ => Element::Cluster,
     };
     let alike = all.iter().filter(|it| it.what == worst.what);
     let text = Text::new(

@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 
 use crate::cluster::FreshNode;
-use crate::finding::{Severity, Thing};
+use crate::element::Element;
+use crate::finding::Severity;
 use crate::purpose::{self, Purpose};
 use crate::scene::Scene;
 use crate::topology::{Failures, Graph, Need, PathState, Stack, is_nic};
@@ -23,7 +24,7 @@ pub(super) fn is_uplink(link: &Link) -> bool {
 
 /// Returns what fails with this interface: the interface itself, everything that depends only on
 /// it, and the needs that have no other path.
-pub(super) fn taken_with(node: &FreshNode<'_>, iface: &IfaceName) -> BTreeSet<Thing> {
+pub(super) fn taken_with(node: &FreshNode<'_>, iface: &IfaceName) -> BTreeSet<Element> {
     taken_with_all(node, [iface])
 }
 
@@ -31,7 +32,7 @@ pub(super) fn taken_with(node: &FreshNode<'_>, iface: &IfaceName) -> BTreeSet<Th
 pub(super) fn taken_with_all<'a>(
     node: &'a FreshNode<'_>,
     ifaces: impl IntoIterator<Item = &'a IfaceName>,
-) -> BTreeSet<Thing> {
+) -> BTreeSet<Element> {
     let links = node.links().map_or(&[][..], Vec::as_slice);
     let mut lost: BTreeSet<&IfaceName> = ifaces.into_iter().collect();
     for _ in 0..MAX_DEPTH {
@@ -43,9 +44,9 @@ pub(super) fn taken_with_all<'a>(
         lost.extend(more);
     }
     let name = node.name();
-    let mut things: BTreeSet<Thing> = lost
+    let mut things: BTreeSet<Element> = lost
         .iter()
-        .map(|iface| Thing::Iface(name.clone(), (*iface).clone()))
+        .map(|iface| Element::Iface(name.clone(), (*iface).clone()))
         .collect();
     let graph = node.cluster.graph(node.now);
     for effect in graph.evaluate(&Failures::dark(name, lost)) {
@@ -58,10 +59,10 @@ pub(super) fn taken_with_all<'a>(
 }
 
 /// Returns what fails with a need of the node `name`. `node` supplies the nodelist.
-pub(super) fn taken_with_need(node: &FreshNode<'_>, name: &NodeName, need: &Need) -> Vec<Thing> {
-    let mut things = vec![Thing::Need(name.clone(), need.purpose.clone())];
+pub(super) fn taken_with_need(node: &FreshNode<'_>, name: &NodeName, need: &Need) -> Vec<Element> {
+    let mut things = vec![Element::Need(name.clone(), need.purpose.clone())];
     if let Purpose::Corosync(link) = need.purpose {
-        let path = |from: &NodeName, to: &NodeName| Thing::Knet {
+        let path = |from: &NodeName, to: &NodeName| Element::Knet {
             from: from.clone(),
             to: to.clone(),
             link,
@@ -74,11 +75,11 @@ pub(super) fn taken_with_need(node: &FreshNode<'_>, name: &NodeName, need: &Need
 
 /// Returns what a finding about an unreachable server reports as lost: the silent node that runs
 /// the server, or else the need.
-pub(super) fn symptom(scene: &Scene<'_>, name: &NodeName, need: &Need) -> Thing {
+pub(super) fn symptom(scene: &Scene<'_>, name: &NodeName, need: &Need) -> Element {
     let mut hosts = need.paths.iter().flat_map(|path| &path.hosts);
     match hosts.find(|host| scene.node(&host.node).is_none()) {
-        Some(host) => Thing::Node(host.node.clone()),
-        None => Thing::Need(name.clone(), need.purpose.clone()),
+        Some(host) => Element::Node(host.node.clone()),
+        None => Element::Need(name.clone(), need.purpose.clone()),
     }
 }
 
@@ -139,7 +140,7 @@ pub(super) fn culprit<'a>(
     scene: &Scene<'_>,
     name: &NodeName,
     links: impl IntoIterator<Item = &'a LinkNumber>,
-) -> Thing {
+) -> Element {
     let graph = scene.cluster.graph(scene.now);
     let faulty = Vec::from_iter(links.into_iter().map(|link| Purpose::Corosync(*link)));
     let interface = || {
@@ -161,8 +162,8 @@ pub(super) fn culprit<'a>(
             .filter(|card| others.iter().all(|it| it.card() == Some(card)))
     };
     interface().map_or_else(
-        || Thing::Node(name.clone()),
-        |it| Thing::Iface(name.clone(), it.clone()),
+        || Element::Node(name.clone()),
+        |it| Element::Iface(name.clone(), it.clone()),
     )
 }
 

@@ -8,7 +8,8 @@ use super::Scene;
 use super::membership::{counted, listed};
 use super::stack::symptom;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::purpose::Purpose;
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -25,8 +26,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::ExpectedOnTarget,
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
-        on_target: Weigh::Note,
-        elsewhere: Weigh::Warn(When::TrafficMoves),
+        on_target: GatePolicy::Note,
+        elsewhere: GatePolicy::Warn(When::TrafficMoves),
     },
     acceptable: true,
     recovery: "it is active again, or no longer needed",
@@ -143,13 +144,13 @@ fn finding(scene: &Scene<'_>, id: &str, losses: &[Loss<'_>]) -> Finding {
     {
         text = text.and(&format!("{hop} does not answer on {card}"));
     }
-    let subject = Thing::Storage(id.to_owned());
+    let subject = Element::Storage(id.to_owned());
     let symptom = |loss: &Loss<'_>| match loss.need {
         Some(need) if loss.is_unreachable && need.paths.iter().all(|it| it.gateway.is_some()) => {
-            Thing::Need(loss.node.clone(), Purpose::Gateway)
+            Element::Need(loss.node.clone(), Purpose::Gateway)
         }
         Some(need) => symptom(scene, loss.node, need),
-        None => Thing::Need(loss.node.clone(), Purpose::Storage(id.to_owned())),
+        None => Element::Need(loss.node.clone(), Purpose::Storage(id.to_owned())),
     };
     let found = Finding::new(severity, subject, text)
         .is_loss_of(losses.iter().map(symptom))

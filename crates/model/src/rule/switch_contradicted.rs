@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use super::Scene;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use crate::topology::contradictions;
@@ -19,8 +20,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     // Predictions of what a switch outage does are only as good as the known cabling.
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
-        on_target: Weigh::Note,
-        elsewhere: Weigh::Warn(When::PathGoesDown),
+        on_target: GatePolicy::Note,
+        elsewhere: GatePolicy::Warn(When::PathGoesDown),
     },
     acceptable: false,
     recovery: "the cabling matches collector.toml again",
@@ -40,7 +41,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let seen = found.into_iter().flat_map(|one| one.seen);
         let headline = format!("the cabling of switch {switch} contradicts collector.toml");
         let text = Text::new(headline, sentences.join("; "));
-        let finding = Finding::new(Severity::Warning, Thing::Switch(switch), text);
+        let finding = Finding::new(Severity::Warning, Element::Switch(switch), text);
         seen.fold(finding, |finding, ((node, iface), chassis)| {
             finding.seen_in(&node, Family::Lldp, format!("{iface}: chassis {chassis}"))
         })

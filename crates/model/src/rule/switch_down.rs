@@ -12,7 +12,8 @@ use super::outage::resets;
 use super::switch_ports::{PortSignal, SwitchPort, are_all_up, switches};
 use super::{Scene, lacp, stack};
 use crate::cluster::{FreshNode, RememberedValue, witness};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::fleet::Hearing;
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -28,8 +29,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::ExpectedOnTarget,
     gate: GateEffect::Counts {
         kind: ReasonKind::Redundancy,
-        on_target: Weigh::Warn(When::NetworkChanges),
-        elsewhere: Weigh::Warn(When::Always),
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: true,
     recovery: "the links are back",
@@ -144,8 +145,8 @@ fn judged<'a>(
         let found = finding(scene, switch, Severity::Critical, (what, details), &lost);
         // Losing nodes goes beyond losing a switch, so a maintenance of the switch must not hide
         // this finding.
-        let silent = silent_nodes.into_iter().map(Thing::Node);
-        let losses = silent.chain([Thing::Switch(switch.to_owned())]);
+        let silent = silent_nodes.into_iter().map(Element::Node);
+        let losses = silent.chain([Element::Switch(switch.to_owned())]);
         return Some(found.is_loss_of(losses).settles_in(0));
     }
     let with_link: Vec<SwitchPort<'a>> = up.iter().chain(&mute).cloned().collect();
@@ -348,7 +349,7 @@ fn finding(
     }
     let graph = scene.cluster.graph(scene.now);
     let needs = takes.iter().filter_map(|thing| match thing {
-        Thing::Need(node, purpose) => graph.need(node, purpose).filter(|need| need.is_vital()),
+        Element::Need(node, purpose) => graph.need(node, purpose).filter(|need| need.is_vital()),
         _ => None,
     });
     let mut damage = stack::Damage(needs.collect());
@@ -385,8 +386,8 @@ fn finding(
             "Check switch {switch}: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off."
         )
     };
-    let found = Finding::new(severity, Thing::Switch(switch.to_owned()), text)
-        .takes([Thing::Switch(switch.to_owned())])
+    let found = Finding::new(severity, Element::Switch(switch.to_owned()), text)
+        .takes([Element::Switch(switch.to_owned())])
         .takes(takes)
         .identified_by(u32::try_from(lost.len()))
         .recovers_as(recovery)
@@ -430,7 +431,7 @@ fn with_evidence(found: Finding, lost: &[SwitchPort<'_>]) -> Finding {
 }
 
 /// Returns the ports, everything that depends only on them, and the silent nodes behind them.
-fn hidden_things(lost: &[SwitchPort<'_>]) -> BTreeSet<Thing> {
+fn hidden_things(lost: &[SwitchPort<'_>]) -> BTreeSet<Element> {
     let mut things = BTreeSet::new();
     let mut of_nodes: BTreeMap<&NodeName, Vec<&SwitchPort<'_>>> = BTreeMap::new();
     for port in lost {
@@ -438,7 +439,7 @@ fn hidden_things(lost: &[SwitchPort<'_>]) -> BTreeSet<Thing> {
     }
     for (node, ports) in of_nodes {
         let Some(fresh) = ports.first().and_then(|port| port.fresh.as_ref()) else {
-            things.insert(Thing::Node(node.clone()));
+            things.insert(Element::Node(node.clone()));
             continue;
         };
         things.extend(taken_at(fresh, ports.iter().map(|port| port.iface)));
@@ -450,19 +451,19 @@ fn hidden_things(lost: &[SwitchPort<'_>]) -> BTreeSet<Thing> {
 pub(super) fn taken_at<'a>(
     node: &'a FreshNode<'_>,
     ports: impl IntoIterator<Item = &'a IfaceName>,
-) -> BTreeSet<Thing> {
+) -> BTreeSet<Element> {
     let mut taken = stack::taken_with_all(node, ports);
-    let thing = |iface: &IfaceName| Thing::Iface(node.name().clone(), iface.clone());
+    let thing = |iface: &IfaceName| Element::Iface(node.name().clone(), iface.clone());
     let is_taken = |iface: &IfaceName| taken.contains(&thing(iface));
     let links = node.links().into_iter().flatten();
     let ports = links.filter(|link| link.master.as_ref().is_some_and(is_taken) && is_nic(link));
-    let ports: Vec<Thing> = ports.map(|link| thing(&link.name)).collect();
+    let ports: Vec<Element> = ports.map(|link| thing(&link.name)).collect();
     taken.extend(ports);
     taken
 }
 
 /// Returns the corosync networks that lose every path of the reporting nodes.
-fn networks(scene: &Scene<'_>, takes: &BTreeSet<Thing>) -> BTreeSet<facts::name::LinkNumber> {
+fn networks(scene: &Scene<'_>, takes: &BTreeSet<Element>) -> BTreeSet<facts::name::LinkNumber> {
     let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
     let Some((_, conf)) = nodelist(&reporting) else {
         return BTreeSet::new();
@@ -471,7 +472,7 @@ fn networks(scene: &Scene<'_>, takes: &BTreeSet<Thing>) -> BTreeSet<facts::name:
     let mut all = BTreeSet::new();
     for node in &reporting {
         for path in between(conf, &BTreeSet::from([node.name().clone()])) {
-            let Thing::Knet { link, .. } = &path else {
+            let Element::Knet { link, .. } = &path else {
                 continue;
             };
             all.insert(*link);

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use super::Scene;
 use super::switch_down::taken_at;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::lease::LeasedSwitch;
 use crate::rule_spec::*;
 
@@ -41,8 +42,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 /// Returns the switch, its ports, and everything that depends only on them. Nodes are not included:
 /// a silent node is never part of the plan.
-pub(super) fn losses(scene: &Scene<'_>, switch: &LeasedSwitch) -> BTreeSet<Thing> {
-    let mut things = BTreeSet::from([Thing::Switch(switch.name.clone())]);
+pub(super) fn losses(scene: &Scene<'_>, switch: &LeasedSwitch) -> BTreeSet<Element> {
+    let mut things = BTreeSet::from([Element::Switch(switch.name.clone())]);
     for name in switch.nodes() {
         let Some(node) = scene.node(name) else {
             continue;

@@ -3,7 +3,8 @@
 
 use super::{NodeThresholds, configured};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::{IfaceName, NodeName};
@@ -17,8 +18,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
-        on_target: Weigh::Note,
-        elsewhere: Weigh::Warn(When::TrafficMoves),
+        on_target: GatePolicy::Note,
+        elsewhere: GatePolicy::Warn(When::TrafficMoves),
     },
     acceptable: true,
     recovery: "the VLAN interfaces are complete again",
@@ -36,7 +37,7 @@ fn finding(node: &NodeName, iface: &IfaceName) -> Finding {
         format!("{iface} is configured on {node} but missing"),
         "whatever uses it has no network",
     );
-    Finding::new(Severity::Warning, Thing::Iface(node.clone(), iface.clone()), text)
+    Finding::new(Severity::Warning, Element::Iface(node.clone(), iface.clone()), text)
         .seen_in(node, Family::Interfaces, format!("iface {iface}"))
         .seen_in(node, Family::Links, format!("no interface is called {iface}"))
         .remedy(format!(

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use super::Scene;
 use super::peers::{self, Peer, Ties, Voters};
 use super::vlans::{self, MissingVlans, Uplinks, VlanSet};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::IfaceName;
@@ -21,8 +22,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
-        on_target: Weigh::Note,
-        elsewhere: Weigh::Warn(When::TrafficMoves),
+        on_target: GatePolicy::Note,
+        elsewhere: GatePolicy::Warn(When::TrafficMoves),
     },
     acceptable: true,
     recovery: "the bridge carries the same VLANs as on other nodes",
@@ -91,8 +92,8 @@ fn bridges<'a>(voters: &'a Voters<'_>) -> BTreeMap<&'a IfaceName, Vec<Peer<'a, V
     bridges
 }
 
-fn things(uplink: &Peer<'_, VlanSet>, vlans: &VlanSet) -> Vec<Thing> {
-    let thing = |vlan| Thing::Vlan(uplink.node.clone(), uplink.iface.clone(), vlan);
+fn things(uplink: &Peer<'_, VlanSet>, vlans: &VlanSet) -> Vec<Element> {
+    let thing = |vlan| Element::Vlan(uplink.node.clone(), uplink.iface.clone(), vlan);
     vlans.iter().map(thing).collect()
 }
 
@@ -120,7 +121,7 @@ fn finding(
             uplinks.len()
         ),
     );
-    let subject = Thing::Iface(node.clone(), bridge.clone());
+    let subject = Element::Iface(node.clone(), bridge.clone());
     let found = Finding::new(Severity::Warning, subject, text)
         .identified_by(vlans.bounds())
         .is_loss_of(things(uplink, vlans))
@@ -140,7 +141,7 @@ fn finding(
 mod tests {
     use super::RULE;
     use crate::cluster::testing::{ClusterFixture, add_guest, iface, name, value};
-    use crate::finding::Thing;
+    use crate::element::Element;
     use crate::fleet::Hearing;
     use expect_test::expect;
     use facts::name::VlanId;
@@ -161,7 +162,7 @@ mod tests {
         fixture
     }
 
-    fn symptoms(fixture: &ClusterFixture) -> Vec<Thing> {
+    fn symptoms(fixture: &ClusterFixture) -> Vec<Element> {
         let found = crate::rule::findings_of(RULE, &fixture.scene());
         found.into_iter().flat_map(|found| found.symptoms).collect()
     }
@@ -173,7 +174,7 @@ mod tests {
         expect!["warning pve-03/vmbr0: vmbr0 of pve-03 does not carry VLAN 130 on bond0: 2 of 3 nodes do; a guest that needs it has no network there"].assert_eq(&fixture.sentences(RULE));
         assert_eq!(
             symptoms(&fixture),
-            [Thing::Vlan(name("pve-03"), iface("bond0"), 130)]
+            [Element::Vlan(name("pve-03"), iface("bond0"), 130)]
         );
         fixture.hearing("pve-01", Hearing::Silent).advance_s(3_600);
         assert_eq!(
@@ -193,7 +194,7 @@ mod tests {
         expect!["warning the cluster: VLANs that guests use differ between nodes: vmbr0 has VLAN 130 on pve-01, but no VLAN 130 on pve-02"].assert_eq(&fixture.sentences(RULE));
         assert_eq!(
             symptoms(&fixture),
-            [Thing::Vlan(name("pve-02"), iface("bond0"), 130)]
+            [Element::Vlan(name("pve-02"), iface("bond0"), 130)]
         );
     }
 

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 use super::Scene;
 use super::peers::{self, LastKnown, Peer, Voters};
 use super::vlans::{self, MissingVlans, VlanSet};
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::lldp::Neighbour;
@@ -23,8 +24,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
-        on_target: Weigh::Note,
-        elsewhere: Weigh::Warn(When::TrafficMoves),
+        on_target: GatePolicy::Note,
+        elsewhere: GatePolicy::Warn(When::TrafficMoves),
     },
     acceptable: true,
     recovery: "the switch port announces the same VLANs as the others",
@@ -132,8 +133,8 @@ fn finding(
             announced.len()
         ),
     );
-    let subject = Thing::Iface(node.clone(), port.clone());
-    let lost = |vlan: u16| Thing::Vlan(node.clone(), port.clone(), vlan);
+    let subject = Element::Iface(node.clone(), port.clone());
+    let lost = |vlan: u16| Element::Vlan(node.clone(), port.clone(), vlan);
     let found = Finding::new(Severity::Warning, subject, text)
         .is_loss_of(vlans.iter().map(lost))
         .identified_by(vlans.bounds())

@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Scene;
 use super::vlans::{Uplinks, VlanSet};
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, SETTLES_MS, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, SETTLES_MS, Severity};
 use crate::rule_spec::*;
 use crate::text::Text;
 use crate::topology::tested::Loss;
@@ -26,8 +27,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Counts {
         kind: ReasonKind::Fault,
-        on_target: Weigh::Note,
-        elsewhere: Weigh::WarnIfItLasts(When::TrafficMoves),
+        on_target: GatePolicy::Note,
+        elsewhere: GatePolicy::WarnIfItLasts(When::TrafficMoves),
     },
     acceptable: true,
     recovery: "VLAN traffic matches the other nodes again",
@@ -246,7 +247,7 @@ fn finding(
         format!("{bridge} of {node} hears {what} by {port}"),
         format!("{who} systems there, so the switch port might not carry it"),
     );
-    let subject = Thing::Iface(node.clone(), port.clone());
+    let subject = Element::Iface(node.clone(), port.clone());
     let found = Finding::new(Severity::Warning, subject, text)
         .identified_by(vlans.bounds())
         .settles_in(settles_ms)

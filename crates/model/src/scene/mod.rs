@@ -5,7 +5,7 @@ mod ceph;
 mod thresholds;
 
 use crate::cluster::{Cluster, FreshNode, Now};
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::kind::ReasonKind;
 use crate::lease::Leases;
 use crate::topology::Site;
@@ -72,7 +72,7 @@ impl<'a> Scene<'a> {
     }
 
     /// Whether an operator's acceptance of this reason is in force.
-    pub(crate) fn is_accepted(&self, kind: ReasonKind, subject: Thing) -> bool {
+    pub(crate) fn is_accepted(&self, kind: ReasonKind, subject: Element) -> bool {
         let (key, now_ms) = ((kind, subject), self.now.unix_ms);
         self.leases
             .is_some_and(|it| it.accepted().covering(&key, now_ms).is_some())

@@ -2,7 +2,7 @@
 
 use facts::name::{IfaceName, NodeName};
 use jiff::Timestamp;
-use model::finding::Thing;
+use model::element::Element;
 use model::purpose::Purpose;
 use proto::v1;
 use proto::v1::failure::Part;
@@ -172,12 +172,12 @@ fn risk(part: Part, rank: v1::Rank, consequence: &str) -> v1::Risk {
     }
 }
 
-fn node_thing(name: &str) -> Thing {
-    Thing::Node(NodeName::new(name).unwrap())
+fn node_thing(name: &str) -> Element {
+    Element::Node(NodeName::new(name).unwrap())
 }
 
-fn bond_thing(node: &str) -> Thing {
-    Thing::Iface(
+fn bond_thing(node: &str) -> Element {
+    Element::Iface(
         NodeName::new(node).unwrap(),
         IfaceName::new("bond0").unwrap(),
     )
@@ -377,7 +377,7 @@ fn weak_points(count: usize, links: usize) -> Vec<v1::Incident> {
         all.push(v1::Incident {
             number: u64::try_from(all.len()).unwrap() + 1,
             rule: rule.to_owned(),
-            subject: Some((&Thing::Cluster).into()),
+            subject: Some((&Element::Cluster).into()),
             severity: v1::Severity::Info.into(),
             headline,
             detail,
@@ -483,7 +483,7 @@ fn past_leases(nodes: &[String]) -> v1::ListLeasesResponse {
 fn incident(
     number: u64,
     rule: &str,
-    subject: &Thing,
+    subject: &Element,
     severity: v1::Severity,
     sentence: &str,
 ) -> v1::Incident {
@@ -598,7 +598,7 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
     let cause = incident(
         12,
         "switch-down",
-        &Thing::Switch("sw-b".to_owned()),
+        &Element::Switch("sw-b".to_owned()),
         v1::Severity::Critical,
         SWITCH_DOWN,
     );
@@ -666,7 +666,7 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
 fn doubtful(place: usize, name: &str) -> TakeDownAnswer {
     let one_path = v1::Reason {
         rule: Some("switch-down".to_owned()),
-        subject: Some((&Thing::Switch("sw-b".to_owned())).into()),
+        subject: Some((&Element::Switch("sw-b".to_owned())).into()),
         ..reason(v1::Weight::Warning, SWITCH_DOWN, "")
     };
     let note = reason(v1::Weight::Note, "7 of 8 votes remain, 5 needed", "");
@@ -908,7 +908,7 @@ fn foreign() -> Sample {
         ..incident(
             5,
             "switch-down",
-            &Thing::Switch(evil.to_owned()),
+            &Element::Switch(evil.to_owned()),
             v1::Severity::Critical,
             &sentence,
         )

@@ -82,8 +82,8 @@ impl AlertPipeline {
 
 /// Builds two findings: a cause on pve-02, and its effect on pve-01.
 fn cause_and_effect(cause: (RuleId, Severity), effect: (RuleId, Severity)) -> [Finding; 2] {
-    let (going, staying) = (Thing::Node(node("pve-02")), Thing::Node(node("pve-01")));
-    let link = Thing::Knet {
+    let (going, staying) = (Element::Node(node("pve-02")), Element::Node(node("pve-01")));
+    let link = Element::Knet {
         from: node("pve-01"),
         to: node("pve-02"),
         link: 0,
@@ -233,7 +233,7 @@ fn silenced_effect_does_not_escalate_its_cause() {
 fn cluster_wide_quorum_loss_notifies_again_after_partial_loss() {
     let lost = (rule::corosync_quorum_lost::RULE, Severity::Critical);
     let mut both = cause_and_effect(lost, lost);
-    both[0].subject = Thing::Cluster;
+    both[0].subject = Element::Cluster;
     let mut pipeline =
         AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));
     assert_eq!(pipeline.run(&both[1..], &[0, 4, 61]).len(), 1);

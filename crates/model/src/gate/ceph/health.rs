@@ -2,7 +2,7 @@
 //! available. The health shows the risk of another failure during the maintenance.
 
 use crate::cluster::{FreshNode, witness};
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::gate::case::Case;
 use crate::gate::verdict::Reason;
 use crate::gate::witnesses::worst;
@@ -39,7 +39,7 @@ pub(super) fn evaluate(case: &Case<'_>) -> Vec<Reason> {
     let witnesses = witness::of_ceph(&case.fresh_nodes, |ceph| health(ceph).is_some());
     if witnesses.is_empty() {
         let text = "there is no recent data on Ceph's health, so it was not checked";
-        let reason = Reason::warning(ReasonKind::CephHealth, Thing::Cluster, text.to_owned());
+        let reason = Reason::warning(ReasonKind::CephHealth, Element::Cluster, text.to_owned());
         return vec![reason.remedy("Run `ceph health detail` on another node.")];
     }
     worst(
@@ -60,7 +60,7 @@ fn complaints(case: &Case<'_>, node: &FreshNode<'_>) -> Vec<Reason> {
         .collect();
     if reasons.is_empty() && *status != HealthStatus::Ok {
         let text = format!("Ceph says {status} without a reason");
-        let reason = Reason::warning(ReasonKind::CephHealth, Thing::Cluster, text);
+        let reason = Reason::warning(ReasonKind::CephHealth, Element::Cluster, text);
         reasons.push(
             reason
                 .remedy("Run `ceph health detail`.")
@@ -78,7 +78,7 @@ fn health(ceph: &Ceph) -> Option<(&CephHealth, &HealthStatus)> {
 fn complaint(name: &str, check: &HealthCheck) -> Reason {
     let severity = &check.severity;
     let words = format!("{} ({name})", check.summary.message);
-    let subject = Thing::Ceph(name.to_owned());
+    let subject = Element::Ceph(name.to_owned());
     if check.muted {
         let text = Text::new(
             format!("Ceph says {severity}"),

@@ -22,7 +22,7 @@ use super::case::Case;
 use super::verdict::{Reason, ReasonEvidence, Weight};
 use super::witnesses::{disputed, worst};
 use crate::cluster::witness::{self, Topic};
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::kind::ReasonKind;
 use facts::ceph::OkToStop;
 use facts::name::{NodeName, enumerated};
@@ -80,7 +80,7 @@ fn unread(case: &Case<'_>, listing: &DaemonList<'_>) -> impl Iterator<Item = Rea
         let sentence = case.gap(node, FAMILY);
         let reason = Reason::missing(
             ReasonKind::CephNotAsked,
-            Thing::Node(name.clone()),
+            Element::Node(name.clone()),
             sentence,
         );
         reason.remedy(format!(
@@ -223,11 +223,11 @@ fn judged_answer(case: &Case<'_>, answer: &CephAnswer) -> Reason {
     }
 }
 
-fn subject(case: &Case<'_>) -> Thing {
+fn subject(case: &Case<'_>) -> Element {
     let mut nodes = case.request.nodes.iter();
     match (nodes.next(), nodes.next()) {
-        (Some(node), None) => Thing::Node(node.clone()),
-        _ => Thing::Cluster,
+        (Some(node), None) => Element::Node(node.clone()),
+        _ => Element::Cluster,
     }
 }
 

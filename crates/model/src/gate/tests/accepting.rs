@@ -167,7 +167,7 @@ fn only_current_problems_can_be_accepted() {
 }
 
 fn dead_switch(rule: rule::RuleId, ports: u32) -> Finding {
-    let subject = Thing::Switch("sw-a".to_owned());
+    let subject = Element::Switch("sw-a".to_owned());
     let severity = crate::finding::Severity::Warning;
     let found = Finding::new(severity, subject, "sw-a is down".to_owned()).identified_by([ports]);
     Finding { rule, ..found }
@@ -266,6 +266,6 @@ fn accepted_guest_is_omitted_from_backup_warning() {
     assert_eq!(warned(&fixture), [""; 0]);
     let leases = fixture.leases.as_ref().unwrap();
     let back = |subject| revoke_acceptance(leases, "no-backup-seen", subject, fixture.now.unix_ms);
-    assert_eq!(back("105").unwrap().subject, Thing::Guest(105));
+    assert_eq!(back("105").unwrap().subject, Element::Guest(105));
     assert!(back("106").is_err());
 }

@@ -10,12 +10,12 @@ use crate::rule::{RuleId, Urgency};
 
 const TARGET: &str = "pve-03";
 
-fn node(of: &str) -> Thing {
-    Thing::Node(name(of))
+fn node(of: &str) -> Element {
+    Element::Node(name(of))
 }
 
-fn bond(of: &str) -> Thing {
-    Thing::Iface(name(of), iface("bond0"))
+fn bond(of: &str) -> Element {
+    Element::Iface(name(of), iface("bond0"))
 }
 
 fn answer(fixture: &ClusterFixture, found: &[Finding], request: &Request) -> Answer {
@@ -38,15 +38,15 @@ fn requests() -> Vec<Request> {
     requests
 }
 
-fn random_thing(random: &mut Rng) -> Thing {
+fn random_thing(random: &mut Rng) -> Element {
     let (one, other) = (node_name(random.u32(2..=4)), node_name(random.u32(4..=5)));
     match random.u8(0..6) {
-        0 => Thing::Cluster,
-        1 => Thing::Switch("sw-a".to_owned()),
-        2 => Thing::Network(1),
-        3 => Thing::Node(one),
-        4 => Thing::Iface(one, iface("bond0")),
-        _ => Thing::Knet {
+        0 => Element::Cluster,
+        1 => Element::Switch("sw-a".to_owned()),
+        2 => Element::Network(1),
+        3 => Element::Node(one),
+        4 => Element::Iface(one, iface("bond0")),
+        _ => Element::Knet {
             from: one,
             to: other,
             link: 1,
@@ -68,7 +68,7 @@ fn try_to_accept(
     fixture: &mut ClusterFixture,
     found: &[Finding],
     kind: ReasonKind,
-    subject: &Thing,
+    subject: &Element,
 ) -> bool {
     let asked = AcceptRequest {
         kind: kind.name().to_owned(),
@@ -129,7 +129,7 @@ fn adding_a_finding_never_improves_a_verdict() {
 #[test]
 fn known_cause_keeps_the_warning_for_a_dead_link() {
     let fixture = ordinary(3);
-    let link = Thing::Knet {
+    let link = Element::Knet {
         from: name("pve-01"),
         to: name("pve-02"),
         link: 1,
@@ -189,7 +189,7 @@ fn acceptance_still_applies_after_the_finding_is_reworded() {
 #[test]
 fn accepting_a_cause_covers_only_its_present_effects() {
     let mut fixture = ordinary(5);
-    let switch = Thing::Switch("sw-a".to_owned());
+    let switch = Element::Switch("sw-a".to_owned());
     let cause = finding_of(
         rule::switch_down::RULE,
         Severity::Critical,
@@ -225,7 +225,7 @@ fn setup_weaknesses_never_prevent_a_reboot() {
         .iter()
         .filter(|rule| rule.urgency == Urgency::WeakPoint)
     {
-        for subject in [Thing::Cluster, bond(TARGET), bond("pve-02")] {
+        for subject in [Element::Cluster, bond(TARGET), bond("pve-02")] {
             let found = [finding_of(
                 *rule,
                 Severity::Warning,
@@ -255,7 +255,7 @@ fn high_latency_warns_only_after_it_has_lasted() {
     let mut slow = finding_of(
         rule::corosync_latency::RULE,
         Severity::Warning,
-        Thing::Network(0),
+        Element::Network(0),
         "slow",
     );
     let reboot = request(&[TARGET], Action::Reboot);

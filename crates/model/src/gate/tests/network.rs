@@ -485,7 +485,7 @@ fn silent_member_might_still_take_the_guests() {
     pull(&mut fixture, "pve-02", "nic1");
     fixture.hearing("pve-03", Hearing::Silent);
     let verdict = reboot(&fixture, "pve-01");
-    let subject = Thing::Need(name("pve-01"), crate::purpose::Purpose::Migration);
+    let subject = Element::Need(name("pve-01"), crate::purpose::Purpose::Migration);
     let reason = verdict.reasons.iter().find(|it| it.subject == subject);
     let reason = reason.unwrap();
     assert_eq!(reason.weight, Weight::Missing);

@@ -109,9 +109,10 @@ fn routed_qnetd_can_be_a_guest_in_another_vlan() {
 fn routed_qnetd_can_be_a_guest_on_the_nodes_own_bridge() {
     let mut fixture = with_qnetd(stock(2), FAR, GATEWAY);
     let reasons = reboot(&fixture, "pve-01").reasons;
-    assert!(reasons.iter().any(
-        |it| it.kind == ReasonKind::NotChecked && it.subject == crate::finding::Thing::Qdevice
-    ));
+    assert!(
+        reasons.iter().any(|it| it.kind == ReasonKind::NotChecked
+            && it.subject == crate::element::Element::Qdevice)
+    );
 
     let mut named = fixture.clone();
     named.edit("pve-01", |report| {

@@ -13,7 +13,8 @@ pub(crate) use cards::is_configured;
 
 use super::node_would_not_return::UPGRADE_MS;
 use crate::cluster::FreshNode;
-use crate::finding::{Finding, Severity, Thing};
+use crate::element::Element;
+use crate::finding::{Finding, Severity};
 use crate::text::Text;
 use facts::interfaces::Configuration;
 use facts::report::{Facts as _, Family};
@@ -90,7 +91,7 @@ pub(super) fn finding(node: &FreshNode<'_>, outlook: Outlook, news: &str) -> Opt
     let is_upgrading = unsettled.is_some_and(|it| !it.is_empty());
     let name = node.name();
     let text = Text::new(format!("{name} {news}"), detail.join("; "));
-    let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), text)
+    let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
         .remedy_in_steps(remedy)
         .identified_by([checksum])
         .settles_in(if is_upgrading { UPGRADE_MS } else { SETTLES_MS });

@@ -2,7 +2,7 @@
 //! failure has one root cause.
 
 use crate::cluster::testing::{ClusterFixture, name, value};
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::fleet::Hearing;
 use crate::rule::ha_testing::with_ha;
 use crate::rule::*;
@@ -39,12 +39,12 @@ fn check(fixture: &ClusterFixture, expect: &[&str]) {
 
 /// Checks the findings that no other finding explains.
 #[track_caller]
-fn check_roots(fixture: &ClusterFixture, expect: &[(&str, Thing)]) {
+fn check_roots(fixture: &ClusterFixture, expect: &[(&str, Element)]) {
     let all = found(fixture);
     let roots = all
         .iter()
         .filter(|finding| !all.iter().any(|other| other.explains(finding)));
-    let mut roots: Vec<(&str, Thing)> = roots
+    let mut roots: Vec<(&str, Element)> = roots
         .map(|finding| (finding.rule.name, finding.subject.clone()))
         .collect();
     roots.retain(|(rule, _)| *rule != "corosync-even-votes");
@@ -156,7 +156,7 @@ fn dead_node_yields_one_root_cause() {
     cut_off(&mut fixture, &[4], 8);
     check_roots(
         &fixture,
-        &[("corosync-node-left", Thing::Node(name("pve-04")))],
+        &[("corosync-node-left", Element::Node(name("pve-04")))],
     );
     let all: Vec<&str> = found(&fixture)
         .iter()
@@ -178,7 +178,7 @@ fn isolated_node_that_still_reports_yields_one_root_cause() {
     cut_off(&mut fixture, &[4], 8);
     check_roots(
         &fixture,
-        &[("corosync-quorum-lost", Thing::Node(name("pve-04")))],
+        &[("corosync-quorum-lost", Element::Node(name("pve-04")))],
     );
 }
 
@@ -186,11 +186,11 @@ fn isolated_node_that_still_reports_yields_one_root_cause() {
 fn even_split_of_eight_nodes_yields_one_root_cause() {
     let mut fixture = ClusterFixture::healthy();
     cut_off(&mut fixture, &[5, 6, 7, 8], 8);
-    check_roots(&fixture, &[("corosync-quorum-lost", Thing::Cluster)]);
+    check_roots(&fixture, &[("corosync-quorum-lost", Element::Cluster)]);
     for node in ["pve-05", "pve-06", "pve-07", "pve-08"] {
         fixture.hearing(node, Hearing::Silent);
     }
-    check_roots(&fixture, &[("corosync-quorum-lost", Thing::Cluster)]);
+    check_roots(&fixture, &[("corosync-quorum-lost", Element::Cluster)]);
 }
 
 #[test]
@@ -199,7 +199,7 @@ fn all_agents_going_silent_yields_one_root_cause() {
     for id in 1..=8 {
         fixture.hearing(&format!("pve-{id:02}"), Hearing::Silent);
     }
-    check_roots(&fixture, &[("cluster-out-of-sight", Thing::Cluster)]);
+    check_roots(&fixture, &[("cluster-out-of-sight", Element::Cluster)]);
 }
 
 #[test]
@@ -214,14 +214,14 @@ fn failed_network_is_the_root_cause_of_its_failed_links() {
             peer.connected = Some(false);
         }
     });
-    check_roots(&fixture, &[("corosync-network-down", Thing::Network(0))]);
+    check_roots(&fixture, &[("corosync-network-down", Element::Network(0))]);
 }
 
 #[test]
 fn isolated_partition_yields_one_root_cause() {
     let mut fixture = ClusterFixture::healthy();
     cut_off(&mut fixture, &[6, 7, 8], 8);
-    let root = [("corosync-quorum-lost", Thing::Node(name("pve-06")))];
+    let root = [("corosync-quorum-lost", Element::Node(name("pve-06")))];
     check_roots(&fixture, &root);
     fixture.hearing("pve-07", Hearing::Silent);
     check_roots(&fixture, &root);
@@ -234,6 +234,6 @@ fn isolated_node_with_active_watchdog_yields_one_root_cause() {
     cut_off(&mut fixture, &[4], 8);
     check_roots(
         &fixture,
-        &[("corosync-quorum-lost", Thing::Node(name("pve-04")))],
+        &[("corosync-quorum-lost", Element::Node(name("pve-04")))],
     );
 }

@@ -497,7 +497,7 @@ fn fault_is_not_over_for_lack_of_evidence() {
     );
     let persists = |fixture: &ClusterFixture, id| {
         let nodes = BTreeSet::from([name("pve-02")]);
-        rule::may_persist(id, &Thing::Cluster, &nodes, &fixture.scene())
+        rule::may_persist(id, &Element::Cluster, &nodes, &fixture.scene())
     };
     let fixture = cluster();
     assert!(!persists(&fixture, certain) && !persists(&fixture, risk));

@@ -9,7 +9,7 @@ use super::super::ordinary;
 use super::ceph::{Ceph, CephSays};
 use super::fault::Fault;
 use crate::cluster::testing::{ClusterFixture, node_name, value};
-use crate::finding::Thing;
+use crate::element::Element;
 use crate::fleet::Hearing;
 use crate::gate::{Action, ReasonKind};
 use crate::lease::accepted::Acceptance;
@@ -313,7 +313,7 @@ impl Situation {
             at_unix_ms: fixture.now.unix_ms,
             step: LeaseStep::Accepted(Box::new(Acceptance {
                 kind: ReasonKind::NodeDown,
-                subject: Thing::Node(node_name(*id)),
+                subject: Element::Node(node_name(*id)),
                 findings: Vec::new(),
                 by: "operator anna".to_owned(),
                 reason: "it is a spare".to_owned(),

@@ -1,0 +1,113 @@
+//! Elements: the parts of a cluster that can fail or be needed.
+
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::purpose::Purpose;
+use facts::name::{IfaceName, LinkNumber, NodeName};
+
+/// A part of the cluster that can fail or be needed.
+#[derive(
+    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "snake_case")]
+pub enum Element {
+    Cluster,
+    Node(NodeName),
+    /// A network interface of any kind: port, bond, bridge, VLAN.
+    Iface(NodeName, IfaceName),
+    /// One VLAN on one interface, as a bridge or its port carries it.
+    Vlan(NodeName, IfaceName, u16),
+    /// A corosync network: link N of all nodes.
+    Network(LinkNumber),
+    /// The connection from `from` to `to` on one corosync link, as `from` sees it.
+    Knet {
+        from: NodeName,
+        to: NodeName,
+        link: LinkNumber,
+    },
+    /// By its identity: declared name, LLDP chassis or LACP system.
+    Switch(String),
+    Qdevice,
+    /// The votes that may still be lost.
+    Margin,
+    /// A service of the HA manager: `vm:100`.
+    Service(String),
+    /// A guest by its number.
+    Guest(u32),
+    /// An OSD, monitor or other daemon of Ceph, `osd.3`, or one of its complaints: `OSD_DOWN`.
+    Ceph(String),
+    /// A storage, by its id in `storage.cfg`.
+    Storage(String),
+    /// A router that several nodes use, by its address.
+    Gateway(String),
+    /// One node's path for one purpose.
+    Need(NodeName, Purpose),
+}
+
+impl fmt::Display for Element {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Cluster => f.write_str("the cluster"),
+            Self::Node(node) => write!(f, "{node}"),
+            Self::Iface(node, iface) => write!(f, "{node}/{iface}"),
+            Self::Vlan(node, iface, vlan) => write!(f, "{node}/{iface} VLAN {vlan}"),
+            Self::Network(link) => write!(f, "corosync network {link}"),
+            Self::Knet { from, to, link } => write!(f, "{from} to {to} over link {link}"),
+            Self::Switch(name) => write!(f, "switch {name}"),
+            Self::Qdevice => f.write_str("qdevice"),
+            Self::Margin => f.write_str("spare votes"),
+            Self::Service(service) => f.write_str(service),
+            Self::Guest(number) => write!(f, "guest {number}"),
+            Self::Ceph(daemon) => f.write_str(daemon),
+            Self::Storage(id) => write!(f, "storage {id}"),
+            Self::Gateway(address) => write!(f, "gateway {address}"),
+            Self::Need(node, purpose) => write!(f, "{purpose} on {node}"),
+        }
+    }
+}
+
+impl Element {
+    /// The nodes that this element belongs to.
+    pub fn nodes(&self) -> Vec<&NodeName> {
+        match self {
+            Self::Node(node)
+            | Self::Iface(node, _)
+            | Self::Vlan(node, _, _)
+            | Self::Need(node, _) => vec![node],
+            Self::Knet { from, to, .. } => vec![from, to],
+            Self::Cluster
+            | Self::Network(_)
+            | Self::Switch(_)
+            | Self::Qdevice
+            | Self::Margin
+            | Self::Service(_)
+            | Self::Guest(_)
+            | Self::Ceph(_)
+            | Self::Storage(_)
+            | Self::Gateway(_) => Vec::new(),
+        }
+    }
+
+    /// Whether `self` is or contains `other`, so that losing `self` also loses `other`.
+    pub fn holds(&self, other: &Self) -> bool {
+        if self == other || *self == Self::Cluster {
+            return true;
+        }
+        match (self, other) {
+            (Self::Node(node), Self::Iface(of, _) | Self::Vlan(of, _, _) | Self::Need(of, _)) => {
+                node == of
+            }
+            (Self::Node(node), Self::Knet { from, to, .. }) => node == from || node == to,
+            (Self::Network(network), Self::Knet { link, .. }) => network == link,
+            // An OSD without the public network is down, and leaves the cluster network too.
+            (Self::Need(node, Purpose::CephPublic), Self::Need(of, Purpose::CephCluster)) => {
+                node == of
+            }
+            (Self::Iface(node, iface), Self::Vlan(of, on, _)) => (node, iface) == (of, on),
+            _ => false,
+        }
+    }
+}
