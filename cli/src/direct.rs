@@ -12,12 +12,12 @@ use facts::parse::journal;
 use facts::report::NodeReport;
 use facts::shell;
 use facts::text::{Unreadable, error_chain, escape_unprintable};
+use health::cluster::{Cluster, NodeFacts, Now};
+use health::topology::Site;
 use jiff::Timestamp;
-use model::cluster::{Cluster, NodeFacts, Now};
-use model::diagnosis::{Background, Diagnosis, UnreadNode};
-use model::scene::{Scene, Thresholds};
-use model::topology::Site;
-use model::why::{self, Restart};
+use judge::diagnosis::{Background, Diagnosis, UnreadNode};
+use judge::scene::{Scene, Thresholds};
+use judge::why::{self, Restart};
 use proto::v1;
 
 use crate::client::own_node::{self, OwnNodeError};
@@ -199,7 +199,7 @@ impl Survey {
     pub(crate) fn diagnose(mut self) -> v1::Diagnosis {
         let background = std::mem::take(&mut self.background);
         let diagnosis = Diagnosis::new(&self.scene(), background);
-        v1::Diagnosis::new(&diagnosis, self.now.unix_ms)
+        views::convert::diagnosis(&diagnosis, self.now.unix_ms)
     }
 }
 

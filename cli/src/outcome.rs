@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use proto::v1;
 use serde::Serialize;
+use views::convert::HasText;
 
 use crate::client::ClientError;
 use crate::terminal::{BAD, GOOD};

@@ -3,7 +3,9 @@
 use facts::name_list::group_by_words;
 use facts::shell;
 use proto::v1;
-use proto::verdict_layout::{Row, Section};
+use views::convert::HasText;
+use views::verdict_layout::VerdictLayout;
+use views::verdict_layout::{Row, Section};
 
 use crate::terminal::{BAD, DOUBTFUL, GOOD, PLAIN, styled};
 use crate::{exit, terminal};
@@ -149,20 +151,21 @@ fn evidence(reason: &v1::Reason, width: Option<usize>) -> String {
 mod tests {
     use expect_test::expect;
     use facts::name::NodeName;
-    use model::gate::{Action, Basis, ReasonKind, Request, Unavailable, Verdict};
+    use judge::gate::{Action, Basis, ReasonKind, Request, Unavailable, Verdict};
+    use views::convert::IntoMessage;
 
     use super::*;
 
     const HEALTHY: &str =
-        include_str!("../../crates/model/testdata/verdicts/healthy-without-boot-facts.json");
-    const MIGRATING: &str = include_str!("../../crates/model/testdata/verdicts/migrating.json");
+        include_str!("../../crates/judge/testdata/verdicts/healthy-without-boot-facts.json");
+    const MIGRATING: &str = include_str!("../../crates/judge/testdata/verdicts/migrating.json");
 
     fn judged(saved: &str) -> v1::Verdict {
         let mut saved: serde_json::Value = serde_json::from_str(saved).unwrap();
         Basis::from_json(saved["basis"].take())
             .unwrap()
             .judge()
-            .into()
+            .into_message()
     }
 
     fn plain(text: &str) -> String {
@@ -258,7 +261,7 @@ mod tests {
         let request = Request::of_nodes([NodeName::new("pve-01").unwrap()], Action::Reboot);
         let why = "another collector claims this cluster".to_owned();
         let why = Unavailable::new(ReasonKind::AuthorityUnsettled, why, "Stop one.".to_owned());
-        let verdict = Verdict::unknown(&request, why).into();
+        let verdict = Verdict::unknown(&request, why).into_message();
         expect![[r#"
             UNKNOWN - cannot tell if it is safe to reboot pve-01
               unknown: another collector claims this cluster

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use model::cluster::{Cluster, Now};
-use model::gate::{Basis, Request};
-use model::scene::{Scene, Thresholds};
-use model::topology::Site;
+use health::cluster::{Cluster, Now};
+use health::topology::Site;
+use judge::gate::{Basis, Request};
+use judge::scene::{Scene, Thresholds};
 
 /// The configured network layout and rule thresholds. Clones share the data.
 #[derive(Debug, Clone, Default)]

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use facts::identity::ClusterId;
 use facts::text::error_chain;
-use model::cluster::{Cluster, Now};
-use model::trend::{FINE_STEP, Minutes, Sampler, Trends, Window, minutes};
+use health::cluster::{Cluster, Now};
+use health::trend::{FINE_STEP, Minutes, Sampler, Trends, Window, minutes};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
@@ -194,8 +194,8 @@ mod tests {
     use facts::name::NodeName;
     use facts::reading::Reading;
     use facts::report::NodeReport;
+    use health::trend::DAY;
     use jiff::Timestamp;
-    use model::trend::DAY;
 
     use super::*;
     use crate::ledger::sqlite_schema;

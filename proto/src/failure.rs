@@ -3,7 +3,7 @@
 use std::fmt;
 
 use facts::name::{BadName, IfaceName, NodeName, VlanId};
-use model::whatif::{Failure, FailureMode, Part};
+use health::whatif::{Failure, FailureMode, Part};
 
 use crate::v1::{self, Absent, NodeInterface, SwitchLink, failure};
 

@@ -1,8 +1,8 @@
 //! Conversions and accessors for `Subject`, the node, switch or other component that an incident or
 //! a reason is about.
 
-use model::element::Element;
-use model::purpose::Purpose;
+use health::element::Element;
+use health::purpose::Purpose;
 
 use crate::v1::subject::Kind;
 use crate::v1::{self, Absent, Incident, InterfaceVlan, KnetPath, NodeInterface, Subject};

@@ -2,8 +2,8 @@
 
 use facts::ha::Armed;
 use facts::name::NodeName;
-use model::risks::FailureMargin;
-use model::whatif::{
+use health::risks::FailureMargin;
+use health::whatif::{
     Certainty, Fencing, NeedLoss, NetworkLoss, Outcome, Partition, Rank, Reforming, Risk,
 };
 

@@ -4,7 +4,9 @@ use std::fmt;
 
 use facts::name_list::listed;
 
-use crate::v1::{Answer, Incident, Lease, LeaseState, Outcome, OutcomeStatus};
+use crate::v1::{
+    Answer, Incident, Lease, LeaseResponse, LeaseState, Outcome, OutcomeStatus, RolloutNodeState,
+};
 
 impl Answer {
     pub fn word(self) -> &'static str {
@@ -96,5 +98,31 @@ impl Incident {
             "Not confirmed now: the fault is changing, or data is missing. Look again in a minute."
         };
         (self.closed_unix_ms.is_none() && !self.is_found).then_some(words)
+    }
+}
+
+impl Outcome {
+    pub fn is_done(&self) -> bool {
+        self.status() == OutcomeStatus::Done
+    }
+}
+
+impl LeaseResponse {
+    pub fn is_done(&self) -> bool {
+        self.outcome.as_ref().is_some_and(Outcome::is_done)
+    }
+}
+
+impl RolloutNodeState {
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::UpToDate => "left out",
+            Self::Waiting => "waiting",
+            Self::InMaintenance => "in maintenance",
+            Self::Recovering => "recovering",
+            Self::Done => "done",
+            Self::Skipped => "skipped",
+            Self::Unspecified => "unknown",
+        }
     }
 }

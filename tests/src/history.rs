@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use alerts::incident::{MAX_CLOSED, MAX_LINES};
 use anyhow::{Result, ensure};
-use model::incident::{MAX_CLOSED, MAX_LINES};
 use proto::v1::Incident;
 
 /// A problem that recurs within this time after its incident closed reopens that incident.

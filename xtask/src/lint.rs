@@ -22,8 +22,6 @@ pub(crate) fn run() -> Result<()> {
 
     let mut clippy = shell::cargo();
     clippy.args(["clippy", "--workspace", "--all-targets", "--locked"]);
-    // The rules benchmark needs this feature.
-    clippy.args(["--features", "quorate-model/testing"]);
     shell::run(clippy.args(["--", "-D", "warnings"]))?;
 
     let mut doc = shell::cargo();

@@ -13,13 +13,14 @@ const LAYERS: &[&[&str]] = &[
     &["quorate-quorum"],
     &["quorate-facts"],
     &[
-        "quorate-model",
         "quorate-site",
         "quorate-config-file",
         "quorate-systemd-service",
     ],
-    &["quorate-proto"],
-    &["quorate-web-ui"],
+    &["quorate-health"],
+    &["quorate-proto", "quorate-judge"],
+    &["quorate-alerts"],
+    &["quorate-views"],
     &["quorate-agent", "quorate-collector", "quorate"],
     &["quorate-manpages", "quorate-tests"],
     &["quorate-lab", "quorate-trial"],
@@ -28,7 +29,15 @@ const LAYERS: &[&[&str]] = &[
 /// seconds.
 const TOOLS: &[&str] = &["xtask", "quorate-generate"];
 /// The crates that contain only logic and must do no I/O.
-const PURE: &[&str] = &["quorate-quorum", "quorate-facts", "quorate-model"];
+const PURE: &[&str] = &[
+    "quorate-quorum",
+    "quorate-facts",
+    "quorate-health",
+    "quorate-judge",
+    "quorate-alerts",
+];
+/// The crates that contain or use the rules. Editing a rule must not rebuild the agent.
+const NOT_FOR_AGENT: &[&str] = &["quorate-judge", "quorate-alerts", "quorate-views"];
 /// The only dependencies allowed for the I/O-free crates (`PURE`), besides each other.
 const PURE_DEPENDENCIES: &[&str] = &[
     "glob",
@@ -65,7 +74,10 @@ pub(crate) fn check() -> Result<()> {
         let name = text(package, "name");
         let dependencies = package.get("dependencies").and_then(Value::as_array);
         for dependency in dependencies.into_iter().flatten() {
-            let is_for_tests = text(dependency, "kind") == "dev";
+            // The feature `testing` enables the simulator for the fixtures.
+            let is_for_fixtures = text(dependency, "name") == "quorate-site"
+                && dependency.get("optional") == Some(&Value::Bool(true));
+            let is_for_tests = text(dependency, "kind") == "dev" || is_for_fixtures;
             check_dependency(name, text(dependency, "name"), is_for_tests)?;
         }
         let manifest = Path::new(text(package, "manifest_path")).strip_prefix(root)?;
@@ -116,12 +128,16 @@ fn check_dependency(name: &str, used: &str, is_for_tests: bool) -> Result<()> {
         return Ok(());
     }
     ensure!(
+        name != "quorate-agent" || !NOT_FOR_AGENT.contains(&used),
+        "{name} depends on {used}: editing a rule must not rebuild the agent"
+    );
+    ensure!(
         used != "quorate-site" || is_for_tests || own > layer("quorate-collector"),
         "{name} depends on {used}, which is only for tests"
     );
     ensure!(
         layer(used).is_none() || layer(used) < own,
-        "{name} depends on {used}: dependencies flow quorum <- facts <- model <- proto <- web-ui <- agent, collector, cli <- tests <- lab, trial"
+        "{name} depends on {used}: dependencies flow quorum <- facts <- health <- proto, judge <- alerts <- views <- agent, collector, cli <- tests <- lab, trial"
     );
     ensure!(
         !is_pure(name) || is_pure(used) || PURE_DEPENDENCIES.contains(&used),
@@ -191,11 +207,13 @@ mod tests {
     fn crate_may_depend_only_on_lower_layers() {
         let check = |name, used| check_dependency(name, used, false).is_ok();
         assert!(check("quorate-agent", "quorate-proto"));
-        assert!(check("quorate-model", "quorate-quorum"));
+        assert!(check("quorate-judge", "quorate-quorum"));
         assert!(!check("quorate-agent", "quorate-collector"));
         assert!(!check("quorate-proto", "quorate-agent"));
-        assert!(!check("quorate-model", "tokio"));
-        assert!(!check("xtask", "quorate-model"));
+        assert!(!check("quorate-judge", "tokio"));
+        assert!(!check("xtask", "quorate-judge"));
+        assert!(!check("quorate-agent", "quorate-judge"));
+        assert!(!check("quorate-proto", "quorate-judge"));
         assert!(!check("quorate-new", "serde"));
     }
 }

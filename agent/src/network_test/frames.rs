@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::{IfaceName, NodeName, VlanId};
 use facts::network_tests::{Arrival, Delivery, Flow};
-use model::topology::PortId;
-use model::topology::endpoints::Endpoint;
+use health::topology::PortId;
+use health::topology::endpoints::Endpoint;
 use ring::{digest, hmac};
 
 use super::profile::PARTNERS;
@@ -215,7 +215,7 @@ pub(super) fn flows(
 
 #[cfg(test)]
 mod tests {
-    use model::topology::endpoints::NetworkName;
+    use health::topology::endpoints::NetworkName;
 
     use super::*;
 

@@ -26,10 +26,10 @@ use facts::network_tests::{Arrival, FrameTests, NetworkTests, Step, StepAnswer, 
 use facts::reading::Reading;
 use facts::report::{Fact, Facts, Family};
 use facts::text::error_chain;
+use health::topology::PortId;
+use health::topology::endpoints::{self, Endpoint};
 use ipnet::IpNet;
 use jiff::Timestamp;
-use model::topology::PortId;
-use model::topology::endpoints::{self, Endpoint};
 use proto::fact::ReadFact;
 use tokio::sync::oneshot;
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use facts::name::NodeName;
-use model::topology::endpoints::{Endpoint, GuestNetworks};
+use health::topology::endpoints::{Endpoint, GuestNetworks};
 use serde::{Deserialize, Serialize};
 
 use super::setting::Key;

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use facts::name::{IfaceName, LinkNumber};
 use facts::network_tests::Stop;
 use facts::report::{Facts as _, Family};
-use model::topology::PortId;
-use model::topology::endpoints::Endpoint;
+use health::topology::PortId;
+use health::topology::endpoints::Endpoint;
 
 use super::frames::Frame;
 use super::socket::{HEADER_BYTES, PortSocket};

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use facts::name::{IfaceName, NodeName};
 use facts::network_tests::{Delivery, Flow, Stop};
 use facts::text::error_chain;
-use model::topology::PortId;
-use model::topology::endpoints::MAX_ENDPOINTS;
+use health::topology::PortId;
+use health::topology::endpoints::MAX_ENDPOINTS;
 
 use super::frames::{self, Frame, FrameMaker, SMALL_BYTES};
 use super::profile::{self, FrameProfile};

@@ -4,9 +4,10 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::thread::sleep;
 use std::time::Duration;
 
-use model::gate::ReasonKind;
+use judge::gate::ReasonKind;
 use proto::v1;
 use proto::v1::gate_client::GateClient;
+use views::convert::VerdictExt;
 
 use super::{Client, ClientError};
 

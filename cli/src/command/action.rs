@@ -1,6 +1,7 @@
 //! The `--action` option.
 
 use proto::v1;
+use views::convert::FromModel;
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 pub(crate) enum ActionArg {
@@ -12,7 +13,7 @@ pub(crate) enum ActionArg {
     Network,
 }
 
-impl From<ActionArg> for model::gate::Action {
+impl From<ActionArg> for judge::gate::Action {
     fn from(action: ActionArg) -> Self {
         match action {
             ActionArg::Reboot => Self::Reboot,
@@ -25,6 +26,6 @@ impl From<ActionArg> for model::gate::Action {
 
 impl ActionArg {
     pub(crate) fn on_the_wire(self) -> i32 {
-        v1::Action::from(model::gate::Action::from(self)).into()
+        v1::Action::from_model(judge::gate::Action::from(self)).into()
     }
 }

@@ -2,8 +2,10 @@
 
 use std::process::ExitCode;
 
-use model::{gate, rule};
+use judge::gate;
+use judge::rule;
 use proto::v1;
+use views::convert::IntoMessage;
 
 use super::action::ActionArg;
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg, own_node};
@@ -97,7 +99,7 @@ fn check_own_node(action: ActionArg) -> Result<v1::Verdict, DirectError> {
     let (name, survey) = (own_node::name()?, Survey::of_own_node()?);
     let scene = survey.scene();
     let found = rule::findings(&scene);
-    Ok(gate::check_local(&scene, &found, &name, action.into()).into())
+    Ok(gate::check_local(&scene, &found, &name, action.into()).into_message())
 }
 
 fn ask(args: &Args) -> Result<v1::Verdict, ClientError> {

@@ -5,8 +5,10 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anstyle::Style;
-use proto::network_layout::{self, Table};
 use proto::v1::{Diagnosis, DiagnosisEntry, DiagnosisSection, DiagnosisStatus, Severity};
+use views::convert::DiagnosisEntryExt;
+use views::convert::DiagnosisExt;
+use views::network_layout::{self, Table};
 
 use crate::command::{network_table, rank, severity};
 use crate::direct::{DirectError, Survey};
@@ -86,7 +88,7 @@ fn examine(args: &Args) -> Result<Diagnosis, DoctorError> {
     };
     let diagnosis = survey?.diagnose();
     if let Some(path) = args.html.clone() {
-        std::fs::write(&path, web_ui::diagnosis::render(&diagnosis))
+        std::fs::write(&path, views::diagnosis::render(&diagnosis))
             .map_err(|source| DoctorError::Write { path, source })?;
     }
     Ok(diagnosis)

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::process::ExitCode;
 
-use model::rule::{self, RuleId};
+use judge::rule::{self, RuleId};
 
 use crate::terminal::HEAD;
 use crate::{answer, terminal};

@@ -11,9 +11,10 @@ use std::time::{Duration, Instant};
 
 use facts::shell;
 use facts::text::{error_chain, is_unprintable};
-use model::gate::ReasonKind;
+use judge::gate::ReasonKind;
 use proto::v1;
 use serde::Serialize;
+use views::convert::VerdictExt;
 
 use super::action::ActionArg;
 use super::maintenance::seconds;

@@ -7,7 +7,7 @@ use clap::Subcommand;
 use facts::shell;
 use facts::shell_command::ShellCommand;
 use jiff::SignedDuration;
-use model::kind::ReasonKind;
+use judge::kind::ReasonKind;
 use proto::v1;
 
 use super::action::ActionArg;
@@ -118,7 +118,7 @@ pub(crate) fn seconds(text: &str) -> Result<u32, String> {
     let seconds = u32::try_from(time.as_secs()).unwrap_or_default();
     match seconds {
         0 => Err("the minimum is 1 second".to_owned()),
-        1..=model::lease::MAX_PLANNED_S => Ok(seconds),
+        1..=judge::lease::MAX_PLANNED_S => Ok(seconds),
         _ => Err("the maximum is 1 week".to_owned()),
     }
 }

@@ -1,7 +1,7 @@
 //! Prints the tables of `quorate network` and `quorate path`.
 
 use anstyle::Style;
-use proto::network_layout::{Line, Table, Tone};
+use views::network_layout::{Line, Table, Tone};
 
 use crate::command::grid::{self, Cell, GridColumn};
 use crate::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, PLAIN};
@@ -78,7 +78,7 @@ fn style(tone: Tone) -> Style {
 #[cfg(test)]
 mod tests {
     use expect_test::expect;
-    use proto::network_layout::Row;
+    use views::network_layout::Row;
 
     use super::*;
 

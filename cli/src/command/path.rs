@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use proto::network_layout::{self, Line, Tone};
 use proto::v1;
+use views::network_layout::{self, Line, Tone};
 
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
 use crate::command::network_table::{line, table};

@@ -7,11 +7,12 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use jiff::Timestamp;
-use model::gate::Basis;
-use model::text::Text;
+use judge::gate::Basis;
+use judge::text::Text;
 use proto::v1;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use views::convert::FromModel;
 
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
 use crate::{answer, terminal, verdict_output};
@@ -141,7 +142,7 @@ fn again(args: &Args, id: &str) -> Result<(u8, String), ReplayError> {
     }
     let mut stored: StoredVerdict = serde_json::from_str(&text).map_err(ReplayError::NoVerdict)?;
     let basis = Basis::from_json(stored.basis.take()).map_err(ReplayError::NoVerdict)?;
-    let again = v1::Verdict::from(basis.with_current_rules().judge());
+    let again = v1::Verdict::from_model(basis.with_current_rules().judge());
     let is_same =
         serde_json::to_value(&again).is_ok_and(|now| judgement(&now) == judgement(&stored.verdict));
     let replay = Replay {

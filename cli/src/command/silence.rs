@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use clap::{ArgGroup, Subcommand};
+use health::pattern::Pattern;
 use jiff::Timestamp;
-use model::pattern::Pattern;
 use proto::v1;
 
 use super::incidents::number;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::process::ExitCode;
 
+use alerts::alert::lasting;
 use facts::journal::JournalEvent;
 use facts::name::NodeName;
 use facts::name_list::listed;
@@ -11,11 +12,11 @@ use facts::shell;
 use facts::text::error_chain;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use model::alert::lasting;
-use model::rule::{self, Urgency};
-use model::why;
+use judge::rule::{self, Urgency};
+use judge::why;
 use proto::v1;
 use serde::Serialize;
+use views::convert::HasText;
 
 use super::events::since;
 use crate::client::own_node::{self, OwnNodeError};
@@ -228,7 +229,7 @@ fn add_incidents(story: &mut Story, incidents: &[v1::Incident], args: &Args) {
             .push(format!("{more} more: `quorate incidents --all`"));
     }
     let lost_quorum = incidents.iter().any(|one| {
-        rule::named(&one.rule) == Some(rule::corosync_quorum_lost::RULE)
+        rule::named(&one.rule) == Some(rule::corosync::corosync_quorum_lost::RULE)
             && one.opened_unix_ms >= since_ms
     });
     let weak = incidents

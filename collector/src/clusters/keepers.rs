@@ -5,11 +5,11 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
+use alerts::alert::{AlertTransition, Policy};
 use facts::identity::ClusterId;
 use facts::name::NodeName;
 use facts::text::error_chain;
 use jiff::Timestamp;
-use model::alert::{AlertTransition, Policy};
 use tokio::sync::{Mutex, RwLock, Semaphore, watch};
 use tokio::time::{Instant, timeout};
 use tonic::Status;

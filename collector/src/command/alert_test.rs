@@ -4,11 +4,11 @@
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
+use alerts::alert::{Message, MessageKind};
 use anyhow::{Context as _, bail};
 use clap::builder::PossibleValuesParser;
 use facts::text::is_unprintable;
 use jiff::Timestamp;
-use model::alert::{Message, MessageKind};
 use serde_json::Value as Json;
 
 use super::ConfigArg;

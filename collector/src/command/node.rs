@@ -3,7 +3,7 @@
 use facts::name::NodeName;
 use facts::text::error_chain;
 use jiff::Timestamp;
-use model::lease::Lease;
+use judge::lease::Lease;
 
 use super::ConfigArg;
 use super::table::table;

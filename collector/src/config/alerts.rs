@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use alerts::alert::{Grouping, Policy, Route, Times};
 use config_file::value::{refused, text, texts, whole_number, yes_or_no};
 use config_file::{KeyConflict, Taken, Value};
+use health::pattern::Pattern;
 use jiff::civil::Weekday;
 use jiff::tz::TimeZone;
-use model::alert::{Grouping, Policy, Route, Times};
-use model::finding::Severity;
-use model::pattern::Pattern;
-use model::rule;
+use judge::finding::Severity;
+use judge::rule;
 
 use super::Config;
 use crate::notify::{DeliveryConfig, Heartbeat, OWN_RULES};

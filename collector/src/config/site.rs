@@ -9,8 +9,10 @@ use std::sync::Arc;
 use config_file::value::{refused, text, texts, whole_number};
 use config_file::{KeyConflict, Settings, Taken, Value};
 use facts::name::IfaceName;
-use model::scene::{Override, Thresholds};
-use model::topology::{DeclaredSwitch, Dependency, PortPattern, ServicePlace, SharedService, Site};
+use health::topology::{
+    DeclaredSwitch, Dependency, PortPattern, ServicePlace, SharedService, Site,
+};
+use judge::scene::{Override, Thresholds};
 
 use super::Config;
 use super::value::node;

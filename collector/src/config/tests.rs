@@ -1,7 +1,7 @@
 use config_file::Settings as _;
 use expect_test::{Expect, expect};
 use facts::name::{IfaceName, NodeName};
-use model::topology::{PortPattern, ServicePlace, SharedService};
+use health::topology::{PortPattern, ServicePlace, SharedService};
 
 use super::*;
 

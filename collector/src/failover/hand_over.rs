@@ -13,11 +13,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use alerts::alert::has_unsent_critical;
 use facts::identity::ClusterId;
 use facts::name::NodeName;
+use health::fleet::Hearing;
 use jiff::Timestamp;
-use model::alert::has_unsent_critical;
-use model::fleet::Hearing;
 use proto::v1;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};

@@ -1,7 +1,7 @@
 //! Protobuf conversions for acceptances: warnings that an operator accepts until a date.
 
-use model::gate::AcceptRequest;
-use model::lease::accepted::Acceptance;
+use judge::gate::AcceptRequest;
+use judge::lease::accepted::Acceptance;
 use proto::v1;
 use tonic::Status;
 

@@ -5,8 +5,8 @@
 use std::fmt;
 use std::sync::Arc;
 
-use model::alert::SilenceRequest;
-use model::gate::Unavailable;
+use alerts::alert::SilenceRequest;
+use judge::gate::Unavailable;
 use proto::v1;
 use proto::v1::alerts_server::{Alerts, AlertsServer};
 use tonic::{Request, Response, Status};

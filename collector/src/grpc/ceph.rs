@@ -10,8 +10,8 @@ use std::time::Duration;
 use facts::ceph::OkToStop;
 use facts::name::NodeName;
 use facts::report::Family;
-use model::cluster::witness::NEEDED;
-use model::gate::{
+use health::cluster::witness::NEEDED;
+use judge::gate::{
     CephAnswer, CephDaemons, CephQuestion, CephQuestions, OLDEST_ANSWER_MS, Request, ceph_asking,
 };
 use proto::v1;

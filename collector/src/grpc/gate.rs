@@ -7,12 +7,13 @@ use std::sync::Arc;
 use facts::identity::Role;
 use facts::name::NodeName;
 use facts::text::error_chain;
-use model::gate::{ReasonKind, Unavailable, Verdict};
-use model::recovery::differences;
-use model::whatif::Part;
+use health::whatif::Part;
+use judge::gate::{ReasonKind, Unavailable, Verdict};
+use judge::recovery::differences;
 use proto::v1;
 use proto::v1::gate_server::{Gate, GateServer};
 use tonic::{Code, Request, Response, Status};
+use views::convert::FromModel;
 
 use crate::authorization::refusal::{RefusalReason, Refusals};
 use crate::authorization::role::{Asker, asker};
@@ -366,7 +367,7 @@ impl Gate for GateService {
         let named = named(&check)?;
         let is_watch = check.is_watch;
         let verdict = self.verdict(&cluster, check, asker.name()).await?;
-        let verdict = v1::Verdict::from(verdict);
+        let verdict = v1::Verdict::from_model(verdict);
         if !is_watch {
             self.given.count(verdict.answer());
         }

@@ -1,7 +1,7 @@
 //! Converts the model's overview of a cluster (`Glance`) to protobuf messages.
 
 use facts::name::NodeName;
-use model::glance::{
+use judge::glance::{
     BondState, Glance, LinkMatrix, LinkRows, LinkState, NodeBonds, PartitionVotes, Subsystem,
     SubsystemState,
 };

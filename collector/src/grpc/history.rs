@@ -8,16 +8,17 @@ use std::cmp::Ordering;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use alerts::history::HistoryLine;
+use alerts::incident::IncidentStep;
 use facts::identity::ClusterId;
 use facts::name::NodeName;
-use model::history::HistoryLine;
-use model::incident::IncidentStep;
 use prost::Message as _;
 use proto::v1;
 use proto::v1::event::Event as Kind;
 use proto::v1::list_history_response::Item;
 use tokio::sync::mpsc;
 use tonic::Status;
+use views::convert::IntoMessage;
 
 use crate::keeper::handle::Keeper;
 use crate::ledger::decision::{KeptEvent, KeptStep};
@@ -287,8 +288,10 @@ fn of_step(kept: &KeptStep) -> v1::HistoryEntry {
         sentence: happened.sentence,
         incident: Some(kept.step.number),
         severity: Some(
-            said.map_or(v1::Severity::Unspecified, |said| said.severity.into())
-                .into(),
+            said.map_or(v1::Severity::Unspecified, |said| {
+                said.severity.into_message()
+            })
+            .into(),
         ),
         event_json: None,
         cursor: None,

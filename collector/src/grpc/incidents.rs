@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use model::alert::{Alerts, MessageKind};
-use model::finding::Finding;
-use model::incident::{Incident, Number};
+use alerts::alert::{Alerts, MessageKind};
+use alerts::incident::{Incident, Number};
+use judge::finding::Finding;
 use proto::fact::family_to_wire;
 use proto::v1;
+use views::convert::FromModel;
 
 use crate::grpc::silence::{acknowledgement, silence};
 use crate::keeper::Now;
@@ -75,8 +76,8 @@ fn message(
         rule: incident.rule.name.to_owned(),
         nodes: nodes.iter().map(ToString::to_string).collect(),
         subject: Some((&incident.subject).into()),
-        severity: v1::Severity::from(lead_severity).into(),
-        people: proto::text::people(&text),
+        severity: v1::Severity::from_model(lead_severity).into(),
+        people: views::convert::people(&text),
         headline: text.headline,
         detail: text.detail,
         opened_unix_ms: incident.opened_unix_ms,
@@ -168,7 +169,7 @@ fn silence_of(view: &ClusterView, incident: &Incident, now: Now) -> Option<v1::S
 }
 
 fn evidence(view: &ClusterView, found: &Finding, now: Now) -> Vec<v1::Evidence> {
-    let message = |seen: &model::finding::Evidence| {
+    let message = |seen: &judge::finding::Evidence| {
         let node = view.nodes.get(&seen.node);
         let aged = node.and_then(|node| node.facts.get(&seen.family));
         v1::Evidence {

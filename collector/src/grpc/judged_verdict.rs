@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use facts::identity::ClusterId;
 use facts::name::NodeName;
-use model::cluster::Cluster;
-use model::gate::{Action, Basis, Request, Verdict};
-use model::whatif::Part;
+use health::cluster::Cluster;
+use health::whatif::Part;
+use judge::gate::{Action, Basis, Request, Verdict};
 use proto::v1;
 use tonic::Status;
 

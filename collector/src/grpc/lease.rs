@@ -2,16 +2,18 @@
 
 use std::collections::BTreeSet;
 
+use alerts::unplanned::UnplannedShutdown;
 use facts::name::NodeName;
 use facts::power::ShutdownKind;
 use facts::text::is_unprintable;
-use model::lease::{self, Lease, LeaseState, MAX_PLANNED_S, MAX_REASON, PLANNED_S};
-use model::maintenance::UnplannedShutdown;
-use model::recovery::{MissingSign, Reboot, differences, missing};
-use model::scene::Scene;
-use model::whatif::Part;
+use health::whatif::Part;
+use judge::lease::{self, Lease, LeaseState, MAX_PLANNED_S, MAX_REASON, PLANNED_S};
+use judge::recovery::{MissingSign, Reboot, differences, missing};
+use judge::scene::Scene;
 use proto::v1;
 use tonic::Status;
+use views::convert::FromModel;
+use views::convert::IntoMessage;
 
 use crate::declarations::Declarations;
 use crate::grpc::enrol::{bounded, node_name};
@@ -128,8 +130,8 @@ fn overrides(typed: &str, check: &v1::CheckRequest) -> Result<bool, Status> {
 /// [`LeaseView::message`].
 pub(crate) fn response(answer: LeaseAnswer, lease: Option<v1::Lease>) -> v1::LeaseResponse {
     v1::LeaseResponse {
-        outcome: Some(answer.outcome.into()),
-        verdict: answer.verdict.map(Into::into),
+        outcome: Some(answer.outcome.into_message()),
+        verdict: answer.verdict.map(IntoMessage::into_message),
         lease,
     }
 }
@@ -204,14 +206,14 @@ impl LeaseView<'_> {
             number: lease.number,
             nodes: grant.nodes.iter().map(ToString::to_string).collect(),
             switch: grant.switch.as_ref().map(|switch| switch.name.clone()),
-            action: v1::Action::from(grant.action).into(),
+            action: v1::Action::from_model(grant.action).into(),
             owner: grant.owner.clone(),
             reason: grant.reason.clone(),
             began_unix_ms: lease.began_unix_ms,
             planned_s: grant.planned_s,
             state: state(lease.state).into(),
             is_overdue: lease.is_overdue,
-            overridden: overridden.map(|answer| v1::Answer::from(answer).into()),
+            overridden: overridden.map(|answer| v1::Answer::from_model(answer).into()),
             sentence: lease.sentence(),
             detail: lease.words.clone(),
             waiting_for: revoked

@@ -1,11 +1,11 @@
 //! Refuses requests that name a node, switch or corosync network which the cluster does not have.
 
-use model::gate::AcceptRequest;
-use model::lookup;
-use model::rollout::RolloutChange;
-use model::scene::Scene;
-use model::unknown_name::UnknownName;
-use model::whatif::Part;
+use health::unknown_name::UnknownName;
+use health::whatif::Part;
+use judge::gate::AcceptRequest;
+use judge::lookup;
+use judge::rollout::RolloutChange;
+use judge::scene::Scene;
 use tonic::Status;
 
 use crate::declarations::Declarations;

@@ -1,8 +1,9 @@
 //! Answers the `network` and `path` queries from the current view of a cluster.
 
-use model::network::{Overview, Trace};
+use judge::network::{Overview, Trace};
 use proto::v1;
 use tonic::Status;
+use views::convert::IntoMessage;
 
 use crate::declarations::Declarations;
 use crate::keeper::Now;
@@ -21,7 +22,7 @@ pub(crate) fn network(
         name => Overview::of_node(&scene, &view.found, name),
     };
     let overview = overview.map_err(|unknown| Status::not_found(unknown.to_string()))?;
-    Ok((&overview).into())
+    Ok((&overview).into_message())
 }
 
 pub(crate) fn path(
@@ -34,5 +35,5 @@ pub(crate) fn path(
     let to = Some(wanted.destination.as_str()).filter(|name| !name.is_empty());
     let trace = Trace::new(&scene, &view.found, &wanted.source, to);
     let trace = trace.map_err(|unknown| Status::not_found(unknown.to_string()))?;
-    Ok((&trace).into())
+    Ok((&trace).into_message())
 }

@@ -1,7 +1,7 @@
 //! Builds the answer to `quorate network test`.
 
-use model::finding::Finding;
-use model::network_test::{self, PlannedPort, PortState};
+use judge::finding::Finding;
+use judge::network_test::{self, PlannedPort, PortState};
 use proto::v1;
 use tonic::Status;
 

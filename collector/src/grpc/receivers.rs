@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::alert::Alerts;
+use alerts::alert::Alerts;
 use proto::v1;
 
 use crate::keeper::view::ClusterView;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use facts::text::error_chain;
 use jiff::Timestamp;
 use proto::v1;
+use views::convert::HasText;
 
 use crate::authorization::role::Asker;
 use crate::identity::Identities;

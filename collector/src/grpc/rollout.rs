@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use facts::name::NodeName;
-use model::gate::{Action, CephAnswer, Reason, ReasonKind, Request, Verdict, Weight};
-use model::lease::rollout::Decision;
-use model::lease::{Leases, clock};
-use model::placement::Fate;
-use model::rollout::{self, NodeProgress, PlannedGuest, Progress, RolloutChange, RolloutRequest};
+use judge::gate::{Action, CephAnswer, Reason, ReasonKind, Request, Verdict, Weight};
+use judge::lease::rollout::Decision;
+use judge::lease::{Leases, clock};
+use judge::placement::Fate;
+use judge::rollout::{self, NodeProgress, PlannedGuest, Progress, RolloutChange, RolloutRequest};
 use proto::v1;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
+use views::convert::IntoMessage;
 
 use crate::declarations::Declarations;
 use crate::grpc::ceph::{self, Reuse};
@@ -138,7 +139,7 @@ pub(crate) fn message(known: &LeaseView<'_>, answers: &PlanAnswers) -> Result<v1
         summary: progress.summary(verdict),
         nodes: nodes.collect(),
         next: next.map(|it| it.name.to_string()),
-        verdict: verdict.cloned().map(Into::into),
+        verdict: verdict.cloned().map(IntoMessage::into_message),
         commands: commands.collect(),
         ..v1::Rollout::default()
     };
@@ -200,7 +201,7 @@ fn node(
         obstacles: reasons
             .filter(is_obstacle)
             .cloned()
-            .map(Into::into)
+            .map(IntoMessage::into_message)
             .collect(),
         guests: guests.iter().map(guest).collect(),
         differences,

@@ -1,10 +1,11 @@
 //! Protobuf conversions for silences and acknowledgements: their requests and results.
 
-use model::alert::{Acknowledgement, AlertStep, SILENCE_SHOWN_MS, Silence, SilenceRequest};
-use model::gate::RequestOutcome;
-use model::pattern::Pattern;
+use alerts::alert::{Acknowledgement, AlertStep, SILENCE_SHOWN_MS, Silence, SilenceRequest};
+use health::pattern::Pattern;
+use judge::gate::RequestOutcome;
 use proto::v1;
 use tonic::Status;
+use views::convert::IntoMessage;
 
 use crate::grpc::lease::{LeaseView, line, reason};
 use crate::keeper::state::AlertAnswer;
@@ -117,7 +118,7 @@ fn of_silence(silence: v1::Silence) -> v1::AlertResponse {
 /// A response with nothing but an outcome.
 pub(crate) fn response(outcome: RequestOutcome) -> v1::AlertResponse {
     v1::AlertResponse {
-        outcome: Some(outcome.into()),
+        outcome: Some(outcome.into_message()),
         silence: None,
         acknowledgement: None,
     }

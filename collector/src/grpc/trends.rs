@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use alerts::incident::Incident;
 use facts::name::NodeName;
-use model::finding::Severity;
-use model::incident::Incident;
-use model::lease::Lease;
-use model::rule::Urgency;
-use model::trend::{Metric, Origin, Series, SettingChange, Trends, Window, minutes, unix_ms};
+use health::trend::{Metric, Origin, Series, SettingChange, Trends, Window, minutes, unix_ms};
+use judge::finding::Severity;
+use judge::lease::Lease;
+use judge::rule::Urgency;
 use proto::v1;
 use proto::v1::TrendMarkKind;
 
@@ -185,7 +185,7 @@ fn mark(kind: TrendMarkKind, from_unix_ms: i64, to_unix_ms: i64, label: String) 
 
 #[cfg(test)]
 mod tests {
-    use model::trend::{DAY, FINE_STEP, Setting};
+    use health::trend::{DAY, FINE_STEP, Setting};
 
     use super::*;
 

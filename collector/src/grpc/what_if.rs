@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use model::risks::{self, Depth};
-use model::whatif::{Failure, Hypothesis, Part, WhatIf};
+use health::risks::{self, Depth};
+use health::whatif::{Failure, Hypothesis, Part, WhatIf};
 use proto::failure::BadFailure;
 use proto::v1;
 use tonic::Status;
-use web_ui::what_if::OneMore;
+use views::what_if::OneMore;
 
 use crate::declarations::Declarations;
 use crate::keeper::Now;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use facts::identity::{ClusterId, Identity};
+use health::cluster::IdentityRecords;
 use jiff::Timestamp;
-use model::cluster::IdentityRecords;
 use rusqlite::params;
 
 use super::audit::AuditActor;

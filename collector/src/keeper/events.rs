@@ -9,11 +9,11 @@ mod steps;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use alerts::alert;
+use alerts::incident::IncidentTransition;
 use facts::name::NodeName;
-use model::alert;
-use model::fleet::FleetFinding;
-use model::incident::IncidentTransition;
-use model::lease;
+use health::fleet::FleetFinding;
+use judge::lease;
 
 pub(super) use steps::StepOutcome;
 

@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, MutexGuard, PoisonError};
 
-use model::finding::Finding;
-use model::gate::{CephAnswer, CephDaemons, CephQuestion};
+use judge::finding::Finding;
+use judge::gate::{CephAnswer, CephDaemons, CephQuestion};
 use tokio::sync::Mutex;
 
 /// The answers that nodes gave for one verdict.

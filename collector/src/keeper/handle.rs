@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use alerts::alert::{AlertStep, AlertTransition, Policy, SilenceRequest};
 use facts::identity::ClusterId;
 use facts::name::NodeName;
+use health::cluster::IdentityRecords;
 use jiff::Timestamp;
-use model::alert::{AlertStep, AlertTransition, Policy, SilenceRequest};
-use model::cluster::IdentityRecords;
 use proto::v1;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout};

@@ -1,11 +1,11 @@
-//! Detects events that arrive late. [`model::incident::late`] summarises them.
+//! Detects events that arrive late. [`alerts::incident::late`] summarises them.
 //!
 //! An event's time comes from its node's wall clock, corrected by the skew seen in reports and
 //! heartbeats. Until the skew is known, no event counts as late.
 
+use alerts::incident::late::{LATE_MS, LateLine, worth_telling};
 use facts::journal::{JournalEvent, Meaning};
 use facts::name::NodeName;
-use model::incident::late::{LATE_MS, LateLine, worth_telling};
 use proto::v1;
 use v1::event::Event;
 

@@ -33,7 +33,7 @@ mod rule_schedule;
 pub(crate) mod tests;
 
 pub use actor::{LEDGER_FAILS, LEDGER_IS_BACK};
-pub use model::cluster::Now;
+pub use health::cluster::Now;
 
 /// A unique stream id. Later streams have higher ids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use facts::name::NodeName;
 use facts::report::{Fact, Family};
+use health::cluster::HeldFact;
+use health::fleet::{FleetFinding, Hearing};
 use jiff::Timestamp;
-use model::cluster::HeldFact;
-use model::fleet::{FleetFinding, Hearing};
 
 use proto::v1;
 

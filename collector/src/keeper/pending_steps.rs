@@ -11,10 +11,10 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::mem::{discriminant, take};
 use std::sync::Arc;
 
-use model::alert::{self, AlertStep, Alerts, MessageKind, Owed};
-use model::incident::late::{self, LateLine};
-use model::incident::{FIRST_PROVISIONAL, IncidentStep, IncidentTransition, Incidents, Number};
-use model::lease::{self, Leases};
+use alerts::alert::{self, AlertStep, Alerts, MessageKind, Owed};
+use alerts::incident::late::{self, LateLine};
+use alerts::incident::{FIRST_PROVISIONAL, IncidentStep, IncidentTransition, Incidents, Number};
+use judge::lease::{self, Leases};
 
 use super::{MAX_WAITING_STEPS, Now};
 use crate::ledger::decision::LedgerState;
@@ -223,9 +223,9 @@ fn renumber(pending: &mut Owed, numbers: &BTreeMap<Number, Number>) {
 
 #[cfg(test)]
 mod tests {
-    use model::element::Element;
-    use model::finding::Severity;
-    use model::incident::{CloseReason, IncidentDetails};
+    use alerts::incident::{CloseReason, IncidentDetails};
+    use health::element::Element;
+    use judge::finding::Severity;
 
     use super::*;
     use crate::notify::sample;
@@ -243,7 +243,7 @@ mod tests {
             recalls: BTreeSet::new(),
         };
         let (rule, why) = (
-            model::rule::bond_degraded::RULE,
+            judge::rule::bond::bond_degraded::RULE,
             CloseReason::NotFoundAnyMore,
         );
         for id in 1..=MAX_WAITING_STEPS as u64 {

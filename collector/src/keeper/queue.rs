@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
+use alerts::incident::late::LateLine;
 use facts::name::NodeName;
-use model::incident::late::LateLine;
 use prost::Message as _;
 
 use super::intake::NewEvent;

@@ -3,17 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use alerts::incident::{IncidentTransition, IncidentWatch, Incidents, Number};
 use facts::name::NodeName;
 use facts::report::Family;
-use model::cluster::{Cluster, HeldFact, IdentityRecords, NodeFacts, limit_ms};
-use model::finding::Finding;
-use model::fleet::Hearing;
-use model::glance;
-use model::incident::{IncidentTransition, IncidentWatch, Incidents, Number};
-use model::lease::{self, Leases};
-use model::maintenance;
-use model::rule;
-use model::scene::Scene;
+use health::cluster::{Cluster, HeldFact, IdentityRecords, NodeFacts, limit_ms};
+use health::fleet::Hearing;
+use judge::finding::Finding;
+use judge::glance;
+use judge::lease::{self, Leases};
+use judge::maintenance;
+use judge::rule;
+use judge::scene::Scene;
 
 use crate::declarations::Declarations;
 

@@ -12,12 +12,12 @@ mod newer_agents;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use ::alerts::alert::{self, Policy};
 use facts::identity::ClusterId;
 use facts::name::NodeName;
+use health::cluster::IdentityRecords;
+use health::fleet::FleetFinding;
 use jiff::Timestamp;
-use model::alert::{self, Policy};
-use model::cluster::IdentityRecords;
-use model::fleet::FleetFinding;
 use proto::v1;
 use v1::collector_message::Message;
 

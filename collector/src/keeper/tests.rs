@@ -17,7 +17,7 @@ use facts::identity::ClusterId;
 use facts::lldp::Neighbour;
 use facts::name::NodeName;
 use facts::report::Family;
-use model::fleet::{FleetFinding, Hearing};
+use health::fleet::{FleetFinding, Hearing};
 use proto::v1;
 use v1::agent_message::Message as FromAgent;
 use v1::collector_message::Message as ToAgent;

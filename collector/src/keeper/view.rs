@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use alerts::alert::Alerts;
+use alerts::incident::{Incidents, Number};
 use facts::identity::ClusterId;
 use facts::name::NodeName;
 use facts::report::Family;
-use model::alert::Alerts;
-use model::cluster::{Cluster, HeldFact};
-use model::finding::Finding;
-use model::fleet::{FleetFinding, Hearing};
-use model::incident::{Incidents, Number};
-use model::lease::Leases;
+use health::cluster::{Cluster, HeldFact};
+use health::fleet::{FleetFinding, Hearing};
+use judge::finding::Finding;
+use judge::lease::Leases;
 
 use proto::v1;
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use alerts::incident::{FIRST_PROVISIONAL, IncidentStep};
 use facts::identity::ClusterId;
 use facts::name::NodeName;
-use model::incident::{FIRST_PROVISIONAL, IncidentStep};
 use rusqlite::params;
 
 use super::AppendOutcome;

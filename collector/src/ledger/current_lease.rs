@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use facts::identity::ClusterId;
-use model::lease::Lease;
+use judge::lease::Lease;
 use rusqlite::{Connection, OpenFlags};
 
 use super::{LEDGER, LedgerError, read};

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use alerts::alert::{self, Alerts};
+use alerts::incident::{IncidentDetails, IncidentStep, IncidentTransition, Incidents};
 use facts::name::NodeName;
-use model::alert::{self, Alerts};
-use model::incident::{IncidentDetails, IncidentStep, IncidentTransition, Incidents};
-use model::lease::{self, Leases};
+use judge::lease::{self, Leases};
 
 /// A ledger's version: the number of batches (`Decision`) appended so far.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

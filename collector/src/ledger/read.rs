@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use alerts::alert::Alerts;
+use alerts::incident::Incidents;
 use facts::name::NodeName;
-use model::alert::Alerts;
-use model::incident::Incidents;
-use model::lease::Leases;
+use judge::lease::Leases;
 use rusqlite::params;
 
 use super::decision::{

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use facts::identity::ClusterId;
 use facts::text::error_chain;
-use model::trend::Minutes;
+use health::trend::Minutes;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::append::append;

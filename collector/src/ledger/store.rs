@@ -11,7 +11,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use facts::identity::ClusterId;
 use facts::text::error_chain;
-use model::trend::Minutes;
+use health::trend::Minutes;
 use tokio::sync::{Mutex, watch};
 
 use super::decision::{Decision, DecisionId, KeptEvent, KeptStep, LedgerRecord, Revision};

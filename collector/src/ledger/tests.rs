@@ -11,15 +11,15 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
+use alerts::incident::{CloseReason, IncidentDetails, IncidentStep, IncidentTransition};
 use expect_test::expect;
 use facts::identity::ClusterId;
 use facts::name::NodeName;
 use facts::report::Family;
-use model::element::Element;
-use model::finding::Severity;
-use model::gate::Action;
-use model::incident::{CloseReason, IncidentDetails, IncidentStep, IncidentTransition};
-use model::lease::{self, Leases};
+use health::element::Element;
+use judge::finding::Severity;
+use judge::gate::Action;
+use judge::lease::{self, Leases};
 use prost::Message as _;
 
 use super::decision::{Decision, DecisionId, Revision, SpoolId, TakenEvent};
@@ -78,7 +78,7 @@ fn opened(number: u64) -> IncidentTransition {
         number,
         at_unix_ms: 5_000,
         step: IncidentStep::Opened {
-            rule: model::rule::bond_degraded::RULE,
+            rule: judge::rule::bond::bond_degraded::RULE,
             subject: Element::Guest(u32::try_from(number).unwrap()),
             said,
         },
@@ -92,7 +92,7 @@ fn closed(number: u64) -> IncidentTransition {
         at_unix_ms: 6_000,
         step: IncidentStep::Closed {
             why,
-            impact: model::incident::Impact::default(),
+            impact: alerts::incident::Impact::default(),
         },
     }
 }

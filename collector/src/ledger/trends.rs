@@ -10,7 +10,7 @@ use facts::identity::ClusterId;
 use flate2::Compression;
 use flate2::read::DeflateDecoder;
 use flate2::write::DeflateEncoder;
-use model::trend::{
+use health::trend::{
     COARSE_STEP, DAY, FINE_AGE, FINE_STEP, MAX_AGE, Minutes, Trends, minutes, step_start, unix_ms,
 };
 use rusqlite::params;

@@ -12,10 +12,10 @@
 
 use std::time::Duration;
 
+use alerts::alert::{Message, MessageKind};
 use config_file::KeyConflict;
 use jiff::Timestamp;
-use model::alert::{Message, MessageKind};
-use model::finding::Severity;
+use judge::finding::Severity;
 use serde_json::{Value as Json, json};
 
 use super::parts::{PLAIN_BYTES, bearer, fitted, http, lines, link, plain_lines, set};

@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use alerts::alert::MessageKind;
 use config_file::value::{absolute_or_none, refused, texts};
 use config_file::{Taken, Value};
-use model::alert::MessageKind;
 
 use super::message_json::message_json;
 use super::parts::{PLAIN_BYTES, fitted};

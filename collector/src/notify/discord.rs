@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use model::alert::MessageLine;
+use alerts::alert::MessageLine;
 use serde_json::{Value as Json, json};
 
 use super::parts::{
@@ -165,7 +165,7 @@ fn fields(lines: &[MessageLine]) -> Vec<Json> {
 
 #[cfg(test)]
 mod tests {
-    use model::alert::MessageKind;
+    use alerts::alert::MessageKind;
 
     use crate::notify::testing::{Try, is_later};
 

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use facts::text::error_chain;
-use model::fleet::Hearing;
+use health::fleet::Hearing;
 use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -115,9 +115,9 @@ fn has_no_connected_node(view: &ClusterView) -> bool {
 mod tests {
     use std::sync::Arc;
 
+    use alerts::alert::Policy;
     use facts::identity::ClusterId;
-    use model::alert::Policy;
-    use model::pattern::Pattern;
+    use health::pattern::Pattern;
     use tokio::sync::watch;
 
     use super::*;

@@ -12,7 +12,7 @@ use config_file::{KeyConflict, Taken, Value};
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
 use lettre::message::{Mailbox, Message as Letter, MultiPart, SinglePart};
 
-use model::alert::MessageLine;
+use alerts::alert::MessageLine;
 
 use super::parts::{
     HTML_BYTES, PLAIN_BYTES, Tone, fitted, fitted_lines, is_news, lines, link, plain_lines,
@@ -298,7 +298,7 @@ fn html(sending: &OutgoingMessage<'_>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use model::alert::MessageKind;
+    use alerts::alert::MessageKind;
 
     use crate::notify::testing::{Try, is_later};
 

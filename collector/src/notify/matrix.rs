@@ -7,7 +7,7 @@
 
 use serde_json::{Value as Json, json};
 
-use model::alert::MessageLine;
+use alerts::alert::MessageLine;
 
 use super::parts::{
     HTML_BYTES, PLAIN_BYTES, SendMode, Tone, at, bearer, body, delivered, fitted, fitted_lines,
@@ -165,7 +165,7 @@ fn content(sending: &OutgoingMessage<'_>) -> Json {
 
 #[cfg(test)]
 mod tests {
-    use model::alert::MessageKind;
+    use alerts::alert::MessageKind;
 
     use crate::notify::testing::{Try, is_later};
 

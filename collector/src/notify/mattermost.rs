@@ -5,8 +5,8 @@
 //! Markdown, where `@channel` notifies everybody: see [`MARKDOWN`]. With collapsed threads a reply
 //! does not appear in the channel, so important updates are separate posts.
 
+use alerts::alert::MessageLine;
 use config_file::KeyConflict;
-use model::alert::MessageLine;
 use serde_json::{Value as Json, json};
 
 use super::parts::{
@@ -161,7 +161,7 @@ fn marked(lines: &[MessageLine]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use model::alert::MessageKind;
+    use alerts::alert::MessageKind;
 
     use crate::notify::testing::{Try, is_later};
 

@@ -59,7 +59,7 @@ fn moment(unix_ms: i64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use model::alert::MessageKind;
+    use alerts::alert::MessageKind;
 
     use crate::notify::testing::{message, sending};
 

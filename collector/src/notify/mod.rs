@@ -26,7 +26,7 @@ mod worker;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::alert::Message;
+use alerts::alert::Message;
 
 pub(crate) use delivery::{DeliveryConfig, DeliveryService};
 pub(crate) use heartbeat::Heartbeat;
@@ -287,7 +287,7 @@ pub(crate) fn summary(answer: &ChatAnswer) -> String {
     format!(
         "answered {}: {}",
         answer.status,
-        model::alert::cut(body, 200)
+        alerts::alert::cut(body, 200)
     )
 }
 

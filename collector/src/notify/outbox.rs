@@ -11,10 +11,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use alerts::alert::{Alerts, Message, MessageId, MessageKind, Owed};
+use alerts::incident::Number;
 use facts::identity::ClusterId;
-use model::alert::{Alerts, Message, MessageId, MessageKind, Owed};
-use model::finding::Severity;
-use model::incident::Number;
+use judge::finding::Severity;
 
 use crate::keeper::view::ClusterView;
 

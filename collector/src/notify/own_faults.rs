@@ -9,14 +9,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use facts::text::is_unprintable;
-use model::alert::{
+use alerts::alert::{
     AlertStep, AlertTransition, Alerts, MAX_OWED, Message, MessageKind, Owed, Policy, Thread, cut,
     lasting,
 };
-use model::finding::Severity;
-use model::incident::Number;
-use model::text::Text;
+use alerts::incident::Number;
+use facts::text::is_unprintable;
+use judge::finding::Severity;
+use judge::text::Text;
 use serde::{Deserialize, Serialize};
 
 /// The names that select these faults in the `rules` of a route.

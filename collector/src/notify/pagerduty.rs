@@ -5,8 +5,8 @@
 //! alert updates that alert and pages nobody. Resolving an alert that is not open does nothing.
 //! PagerDuty replies 202 before it processes an event, so the final result is unknown here.
 
-use model::alert::MessageKind;
-use model::finding::Severity;
+use alerts::alert::MessageKind;
+use judge::finding::Severity;
 use proto::hex::to_hex;
 use serde_json::{Map, Value as Json, json};
 

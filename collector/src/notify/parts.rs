@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use alerts::alert::{Message, MessageKind, MessageLine};
 use facts::text::is_unprintable;
-use model::alert::{Message, MessageKind, MessageLine};
-use model::finding::Severity;
+use judge::finding::Severity;
 use serde_json::Value as Json;
 
 use super::{ChatAnswer, ChatRequest, DeliveryOutcome, HttpRequest, OutgoingMessage, SecretText};

@@ -9,7 +9,7 @@
 use config_file::KeyConflict;
 use serde_json::{Value as Json, json};
 
-use model::alert::MessageLine;
+use alerts::alert::MessageLine;
 
 use super::parts::{
     Format, SendMode, Tone, at, body, delivered, fitted, fitted_lines, http, is_news, lines, link,
@@ -208,7 +208,7 @@ fn marked(sending: &OutgoingMessage<'_>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use model::alert::MessageKind;
+    use alerts::alert::MessageKind;
 
     use crate::notify::testing::{Try, is_later};
 

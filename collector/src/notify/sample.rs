@@ -1,9 +1,9 @@
 //! Sample messages for testing a receiver. Each says that it is a test, in a cluster named `test`.
 
-use model::alert::{Message, MessageKind};
-use model::finding::Severity;
-use model::rule::{self, RuleId};
-use model::text::Text;
+use alerts::alert::{Message, MessageKind};
+use judge::finding::Severity;
+use judge::rule::{self, RuleId};
+use judge::text::Text;
 
 /// The start time of every sample incident: 2026-11-22 14:03:22 UTC.
 #[cfg(test)]
@@ -26,10 +26,10 @@ pub(crate) const KINDS: [MessageKind; 8] = [
 
 /// The sample incidents, each named after the rule that would report it.
 pub(crate) const SAMPLES: &[Sample] = &[
-    (rule::switch_down::RULE, switch_down),
-    (rule::corosync_node_left::RULE, node_down),
-    (rule::corosync_quorum_lost::RULE, quorum_lost),
-    (rule::bond_degraded::RULE, bond_degraded),
+    (rule::network::switch_down::RULE, switch_down),
+    (rule::corosync::corosync_node_left::RULE, node_down),
+    (rule::corosync::corosync_quorum_lost::RULE, quorum_lost),
+    (rule::bond::bond_degraded::RULE, bond_degraded),
 ];
 
 pub(crate) fn switch_down() -> Message {
@@ -43,7 +43,7 @@ pub(crate) fn switch_down() -> Message {
         explains: 15,
         others: vec!["corosync link 1 of pve-03 is down".to_owned()],
         ..sample(
-            rule::switch_down::RULE,
+            rule::network::switch_down::RULE,
             "switch sw-b",
             Severity::Critical,
             Text::new(
@@ -60,7 +60,7 @@ pub(crate) fn node_down() -> Message {
         quorum: "7 of 8 votes, 5 needed, can lose 2 nodes".to_owned(),
         evidence: vec!["pve-01: pve-03 is not in the membership, 31 s ago".to_owned()],
         ..sample(
-            rule::corosync_node_left::RULE,
+            rule::corosync::corosync_node_left::RULE,
             "pve-03",
             Severity::Critical,
             Text::new(
@@ -77,7 +77,7 @@ pub(crate) fn quorum_lost() -> Message {
         quorum: "4 of 8 votes, 5 needed".to_owned(),
         evidence: vec!["pve-01: Activity blocked, 2 s ago".to_owned()],
         ..sample(
-            rule::corosync_quorum_lost::RULE,
+            rule::corosync::corosync_quorum_lost::RULE,
             "the cluster",
             Severity::Critical,
             Text::new(
@@ -94,7 +94,7 @@ pub(crate) fn bond_degraded() -> Message {
         quorum: "8 of 8 votes, 5 needed, can lose 3 nodes".to_owned(),
         evidence: vec!["pve-04: bond0: eno2 MII Status: down, 2 s ago".to_owned()],
         ..sample(
-            rule::bond_degraded::RULE,
+            rule::bond::bond_degraded::RULE,
             "bond0 of pve-04",
             Severity::Warning,
             Text::new("bond0 of pve-04 has 1 of 2 ports", "eno2 is down"),

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::alert::Policy;
-use model::finding::Severity;
+use alerts::alert::Policy;
+use judge::finding::Severity;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep};
@@ -238,9 +238,9 @@ fn write(path: &Path, json: &[u8]) -> Option<()> {
 
 #[cfg(test)]
 mod tests {
+    use alerts::alert::{AlertStep, MessageKind};
     use facts::identity::ClusterId;
     use facts::name::NodeName;
-    use model::alert::{AlertStep, MessageKind};
 
     use super::*;
     use crate::clusters::placement::{MemberState, PlacedCluster};

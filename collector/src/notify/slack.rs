@@ -10,8 +10,8 @@
 
 use std::time::Duration;
 
+use alerts::alert::MessageLine;
 use config_file::KeyConflict;
-use model::alert::MessageLine;
 use serde_json::{Value as Json, json};
 
 use super::parts::{
@@ -225,7 +225,7 @@ fn marked(lines: &[MessageLine], link: Option<&str>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use model::alert::MessageKind;
+    use alerts::alert::MessageKind;
 
     use crate::notify::testing::{Try, is_later};
 

@@ -197,7 +197,7 @@ fn text(sending: &OutgoingMessage<'_>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use model::alert::MessageKind;
+    use alerts::alert::MessageKind;
 
     use crate::notify::testing::{Try, is_later};
 

@@ -5,9 +5,9 @@
 
 use std::path::Path;
 
+use alerts::alert::Message;
 use minijinja::value::Serde;
 use minijinja::{AutoEscape, Environment, UndefinedBehavior};
-use model::alert::Message;
 use serde_json::Value as Json;
 
 use super::message_json::message_json;
@@ -122,8 +122,8 @@ fn trial(message: &Message) -> OutgoingMessage<'_> {
 
 #[cfg(test)]
 mod tests {
+    use alerts::alert::MessageKind;
     use expect_test::expect;
-    use model::alert::MessageKind;
 
     use crate::notify::testing::{message, sending};
 

@@ -1,7 +1,7 @@
 //! Test helpers: open a receiver from TOML, build its requests and interpret responses.
 
-use model::alert::{Grouping, Message, MessageKind, Policy, Route};
-use model::finding::Severity;
+use alerts::alert::{Grouping, Message, MessageKind, Policy, Route};
+use judge::finding::Severity;
 use serde_json::Value as Json;
 
 use super::sample::{self, BEGAN_UNIX_MS};

@@ -4,11 +4,11 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
+use alerts::alert::{Message, MessageKind};
 use config_file::Settings;
 use expect_test::{expect, expect_file};
-use model::alert::{Message, MessageKind};
-use model::finding::Severity;
-use model::text::{Attribution, PersonAction, Text};
+use judge::finding::Severity;
+use judge::text::{Attribution, PersonAction, Text};
 use serde_json::Value as Json;
 
 use super::sample::{BEGAN_UNIX_MS, SAMPLES};
@@ -284,7 +284,7 @@ fn judged(name: &str, request: &ChatRequest) {
 }
 
 fn cut(body: &str) -> String {
-    model::alert::cut(body, 3_000)
+    alerts::alert::cut(body, 3_000)
 }
 
 #[test]
@@ -442,7 +442,7 @@ fn samples_are_marked_as_tests() {
         assert_eq!(message.rule, name.name);
     }
     assert_eq!(
-        model::alert::moment(BEGAN_UNIX_MS),
+        alerts::alert::moment(BEGAN_UNIX_MS),
         "2026-11-22 14:03:22 UTC"
     );
 }

@@ -6,9 +6,9 @@
 
 use std::path::PathBuf;
 
+use alerts::alert::MessageKind;
 use config_file::value::{absolute_or_none, refused, text};
 use config_file::{KeyConflict, Taken, Value};
-use model::alert::MessageKind;
 use proto::hex::to_hex;
 use ring::hmac;
 

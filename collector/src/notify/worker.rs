@@ -9,10 +9,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
+use alerts::alert::{AlertInput, AlertStep, Message, MessageId, MessageKind, Owed};
 use facts::identity::ClusterId;
-use model::alert::{AlertInput, AlertStep, Message, MessageId, MessageKind, Owed};
-use model::finding::Severity;
-use model::glance;
+use judge::finding::Severity;
+use judge::glance;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
@@ -444,7 +444,7 @@ impl<S: RequestSender> Worker<S> {
                 let sending = OutgoingMessage {
                     message: &thread.last,
                     key: &key,
-                    thread: &model::alert::thread(&thread.last.cluster_id, head),
+                    thread: &alerts::alert::thread(&thread.last.cluster_id, head),
                     first: thread
                         .receipt
                         .as_deref()

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 use facts::hardware_address::HardwareAddress;
-use model::topology::CollectorMachine;
+use health::topology::CollectorMachine;
 
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 const INTERFACES: &str = "/sys/class/net";

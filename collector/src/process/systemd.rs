@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use facts::identity::ClusterId;
-use model::fleet::Hearing;
+use health::fleet::Hearing;
 use systemd_service::Systemd;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet, spawn_blocking};

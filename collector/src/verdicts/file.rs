@@ -8,11 +8,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use facts::identity::ClusterId;
-use model::gate::BasisPiece;
+use judge::gate::BasisPiece;
 use ring::digest::{SHA256, digest};
 use rusqlite::{Connection, OptionalExtension as _, Transaction, params};
 use serde::Serialize;
 use serde_json::{Error as JsonError, Value};
+use views::convert::IntoMessage;
 
 use super::{GivenVerdict, VerdictLine, VerdictsError};
 
@@ -34,10 +35,10 @@ const MARKED_EVERY_MS: i64 = HOUR_MS;
 #[derive(Debug)]
 enum PieceSource {
     Fact(Arc<facts::report::Fact>),
-    Leases(Arc<model::lease::Leases>),
-    Thresholds(Arc<model::scene::Thresholds>),
-    Site(Arc<model::topology::Site>),
-    Found(Arc<Vec<model::finding::Finding>>),
+    Leases(Arc<judge::lease::Leases>),
+    Thresholds(Arc<judge::scene::Thresholds>),
+    Site(Arc<health::topology::Site>),
+    Found(Arc<Vec<judge::finding::Finding>>),
 }
 
 impl PieceSource {
@@ -292,7 +293,7 @@ fn write(
         version: given.version,
         revision: given.revision.0,
         epoch: given.epoch,
-        verdict: given.verdict.clone().into(),
+        verdict: given.verdict.clone().into_message(),
         basis,
     })?;
     transaction
@@ -337,7 +338,7 @@ fn put(
         .query_row(params![hash.as_ref(), at_unix_ms, body], |row| row.get(0))
 }
 
-/// Returns the values in the output of [`model::gate::Basis::to_json`] that are stored separately,
+/// Returns the values in the output of [`judge::gate::Basis::to_json`] that are stored separately,
 /// as deduplicated pieces.
 fn places(basis: &mut Value) -> Vec<&mut Value> {
     let mut places = Vec::new();

@@ -19,7 +19,7 @@ use std::thread;
 
 use facts::identity::ClusterId;
 use facts::text::error_chain;
-use model::gate::{Basis, Verdict};
+use judge::gate::{Basis, Verdict};
 use serde::Serialize;
 use tokio::sync::oneshot;
 

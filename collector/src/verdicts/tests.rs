@@ -6,10 +6,11 @@ use std::sync::Arc;
 use facts::name::NodeName;
 use facts::read_error::ReadError;
 use facts::report::Family;
-use model::cluster::{Cluster, HeldFact, NodeFacts, Now};
-use model::fleet::Hearing;
-use model::gate::{Action, Basis, Request};
+use health::cluster::{Cluster, HeldFact, NodeFacts, Now};
+use health::fleet::Hearing;
+use judge::gate::{Action, Basis, Request};
 use serde_json::Value;
+use views::convert::FromModel;
 
 use super::file::VerdictFile;
 use super::*;
@@ -96,7 +97,7 @@ fn stored_verdict_replays_identically() {
     let again = Basis::from_json(json["basis"].clone()).unwrap();
     assert_eq!(again, given.basis);
     assert_eq!(
-        serde_json::to_value(proto::v1::Verdict::from(again.judge())).unwrap(),
+        serde_json::to_value(proto::v1::Verdict::from_model(again.judge())).unwrap(),
         json["verdict"]
     );
     assert_eq!(file.read(&cluster_id(), "b").unwrap(), None);

@@ -1,10 +1,10 @@
 //! Removes personal data from what a wall screen (a status display without login) shows.
 //!
-//! Generated sentences never contain people's names (see `model::text`), so it is enough to clear
+//! Generated sentences never contain people's names (see `judge::text`), so it is enough to clear
 //! the fields that do.
 
 use proto::v1::{ClusterStatus, Lease};
-use web_ui::now::{TakeDown, TakeDownAnswer};
+use views::now::{TakeDown, TakeDownAnswer};
 
 pub(super) fn hide_people(
     leases: &mut [Lease],
@@ -38,16 +38,17 @@ pub(super) fn hide_people(
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
     use std::sync::Arc;
+    use views::convert::IntoMessage;
 
     use facts::name::NodeName;
-    use model::gate::{Action, Answer, Basis, Request};
-    use model::lease::{Grant, LeaseStep, LeaseTransition, Leases, OverriddenVerdict};
-    use model::scene::Scene;
+    use judge::gate::{Action, Answer, Basis, Request};
+    use judge::lease::{Grant, LeaseStep, LeaseTransition, Leases, OverriddenVerdict};
+    use judge::scene::Scene;
     use proto::v1;
-    use web_ui::links::Links;
-    use web_ui::now::{NowPage, TakeDownTarget};
-    use web_ui::region::{Page, PageContext};
-    use web_ui::wall::WallPage;
+    use views::links::Links;
+    use views::now::{NowPage, TakeDownTarget};
+    use views::region::{Page, PageContext};
+    use views::wall::WallPage;
 
     use super::*;
 
@@ -67,7 +68,7 @@ mod tests {
     /// went through `steps`.
     fn basis(steps: &[LeaseStep]) -> Basis {
         let saved =
-            include_str!("../../../crates/model/testdata/verdicts/healthy-without-boot-facts.json");
+            include_str!("../../../crates/judge/testdata/verdicts/healthy-without-boot-facts.json");
         let mut saved: serde_json::Value = serde_json::from_str(saved).unwrap();
         let mut basis = Basis::from_json(saved["basis"].take()).unwrap();
         let granted = LeaseStep::Granted(Box::new(Grant {
@@ -95,19 +96,19 @@ mod tests {
             });
         }
         let scene = Scene::new(&basis.cluster, basis.now, &basis.thresholds, &basis.site);
-        basis.found = Arc::new(model::rule::findings(&scene.with_leases(Some(&leases))));
+        basis.found = Arc::new(judge::rule::findings(&scene.with_leases(Some(&leases))));
         basis.leases = Some(Arc::new(leases));
         basis.request = Request::of_nodes([node("pve-01")], Action::Reboot);
         basis
     }
 
-    fn incident(found: &model::finding::Finding) -> v1::Incident {
+    fn incident(found: &judge::finding::Finding) -> v1::Incident {
         v1::Incident {
             severity: v1::Severity::Warning.into(),
             is_found: true,
             headline: found.text.headline.clone(),
             detail: found.text.detail.clone(),
-            people: proto::text::people(&found.text),
+            people: views::convert::people(&found.text),
             remedy: found.remedy.clone(),
             acknowledgement: Some(v1::Acknowledgement {
                 by: private(),
@@ -140,7 +141,7 @@ mod tests {
         };
         let mut take_downs = [TakeDown {
             target: TakeDownTarget::Node("pve-01".to_owned()),
-            answer: TakeDownAnswer::Verdict(basis.judge().into()),
+            answer: TakeDownAnswer::Verdict(basis.judge().into_message()),
         }];
         if hides {
             hide_people(&mut leases, &mut status, &mut take_downs);
@@ -154,8 +155,8 @@ mod tests {
             status: &status,
             take_downs: &take_downs,
             risks: None,
-            cabling: &web_ui::cabling::Cabling::default(),
-            measures: &web_ui::link_measures::LinkMeasures::default(),
+            cabling: &views::cabling::Cabling::default(),
+            measures: &views::link_measures::LinkMeasures::default(),
             leases: &leases,
             shows_people: false,
         });

@@ -116,7 +116,7 @@ async fn object(
         }
         "risks" => json::to_line(maker.risks()?),
         "what-if" => {
-            let failures = web_ui::failure::from_words(&values(query, "down"));
+            let failures = views::failure::from_words(&values(query, "down"));
             let request = v1::WhatIfRequest { cluster, failures };
             json::to_line(maker.services.query().what_if(request).await?.get_ref())
         }

@@ -8,7 +8,7 @@ use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use axum::response::{IntoResponse as _, Response};
 use jiff::Timestamp;
 use proto::v1::Answer;
-use web_ui::now::TakeDownAnswer;
+use views::now::TakeDownAnswer;
 
 use super::forms::ClusterQuery;
 use super::reader::HERE;
@@ -34,7 +34,7 @@ pub(super) async fn show(
         Some(TakeDownAnswer::Verdict(verdict)) => verdict.answer(),
         Some(TakeDownAnswer::Ask | TakeDownAnswer::Unknown) | None => Answer::Unknown,
     };
-    let svg = web_ui::badge::svg(name, answer, Timestamp::now());
+    let svg = views::badge::svg(name, answer, Timestamp::now());
     // An image cannot load a style sheet, so allow inline styles.
     let policy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'";
     (

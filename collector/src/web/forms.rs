@@ -10,9 +10,9 @@ use jiff::{SignedDuration, Timestamp};
 use proto::v1;
 use serde::Deserialize;
 use tonic::Status;
-use web_ui::form_target::FormTarget;
-use web_ui::maintenance::BeginForm;
-use web_ui::now::TakeDownTarget;
+use views::form_target::FormTarget;
+use views::maintenance::BeginForm;
+use views::now::TakeDownTarget;
 
 use super::maker::PageMaker;
 use super::server::WebServer;

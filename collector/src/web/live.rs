@@ -1,7 +1,7 @@
 //! Live updates of open pages.
 //!
 //! A page is rendered once for all readers with the same rights, and its changes are sent as
-//! server-sent events ([`web_ui::live`]). The keep-alive event also comes from the rendering, so it
+//! server-sent events ([`views::live`]). The keep-alive event also comes from the rendering, so it
 //! stops if rendering stalls.
 
 use std::convert::Infallible;
@@ -20,10 +20,10 @@ use serde::Deserialize;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
-use web_ui::links::Links;
-use web_ui::live::{ALIVE, ALIVE_EVERY_MS, REGION};
-use web_ui::region::Layout;
-use web_ui::{Page, Region};
+use views::links::Links;
+use views::live::{ALIVE, ALIVE_EVERY_MS, REGION};
+use views::region::Layout;
+use views::{Page, Region};
 
 use super::pages::PageMemory;
 use super::reader::shared_reader;

@@ -13,10 +13,10 @@ use axum::response::{Html, IntoResponse as _, Redirect, Response};
 use facts::text::error_chain;
 use jiff::Timestamp;
 use tokio::task::block_in_place;
-use web_ui::frame::Frame;
-use web_ui::links::Links;
-use web_ui::notice::LoginPage;
-use web_ui::region::PageContext;
+use views::frame::Frame;
+use views::links::Links;
+use views::notice::LoginPage;
+use views::region::PageContext;
 
 use super::oidc::Provider;
 use super::server::WebServer;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use facts::identity::Role;
 use proto::v1;
 use tonic::Status;
-use web_ui::links::Links;
+use views::links::Links;
 
 use super::clusters;
 use super::outlook::VerdictOutlook;

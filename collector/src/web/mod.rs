@@ -1,4 +1,4 @@
-//! The web UI: authentication, routing and data sources. The crate `web_ui` does the rendering.
+//! The web UI: authentication, routing and data sources. The crate `views` does the rendering.
 //!
 //! Reads and actions go through the same services as the CLI, in the name of the visitor
 //! ([`services`]). The page has no cluster state of its own.

@@ -12,18 +12,19 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use facts::identity::ClusterId;
-use model::gate::{
+use health::topology::Topology;
+use health::whatif::Part;
+use judge::gate::{
     Action, Answer, Reason, ReasonKind, Request, Unavailable, VALID_MS, Verdict, Weight,
 };
-use model::topology::Topology;
-use model::whatif::Part;
 use proto::v1;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tonic::Status;
-use web_ui::cabling::Cabling;
-use web_ui::link_measures::LinkMeasures;
-use web_ui::now::{TakeDown, TakeDownAnswer, TakeDownTarget};
+use views::cabling::Cabling;
+use views::convert::IntoMessage;
+use views::link_measures::LinkMeasures;
+use views::now::{TakeDown, TakeDownAnswer, TakeDownTarget};
 
 use super::page_version::PageVersion;
 use super::shared::{SharedReceiver, SharedSender, SharedValues};
@@ -264,5 +265,5 @@ fn answer(verdict: Verdict) -> TakeDownAnswer {
     if verdict.answer == Answer::Unknown && has_only_cephs && is_any {
         return TakeDownAnswer::Ask;
     }
-    TakeDownAnswer::Verdict(verdict.into())
+    TakeDownAnswer::Verdict(verdict.into_message())
 }

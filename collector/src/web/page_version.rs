@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::finding::Finding;
-use model::fleet::Hearing;
+use health::fleet::Hearing;
+use judge::finding::Finding;
 use tokio::sync::watch;
 use tokio::time::timeout;
 

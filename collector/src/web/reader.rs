@@ -14,9 +14,9 @@ use facts::identity::Identity;
 use facts::name::NodeName;
 use jiff::Timestamp;
 use tokio::time::timeout;
-use web_ui::frame::Frame;
-use web_ui::live::SILENT_MS;
-use web_ui::region::PageContext;
+use views::frame::Frame;
+use views::live::SILENT_MS;
+use views::region::PageContext;
 
 use super::clusters::first_cluster;
 use super::live::{PageKey, RenderedPage};

@@ -2,8 +2,8 @@
 //! its updates.
 
 use percent_encoding::percent_decode_str;
-use web_ui::form_target::FormTarget;
-use web_ui::trends::TrendRange;
+use views::form_target::FormTarget;
+use views::trends::TrendRange;
 
 /// The page and cluster that a URL refers to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -5,7 +5,7 @@ use std::time::Instant;
 use jiff::Timestamp;
 use proto::v1;
 use tonic::Status;
-use web_ui::{PageContext, Region};
+use views::{PageContext, Region};
 
 use super::live::RenderedPage;
 use super::maker::PageMaker;
@@ -70,7 +70,7 @@ impl PageMaker {
             can_act: self.can_act,
         };
         let choice = address.as_deref().map(|address| (address, target.range));
-        Some(web_ui::trends::region(context, &trends, choice))
+        Some(views::trends::region(context, &trends, choice))
     }
 
     /// Asks for the time around an incident, and for its node if it has only one.

@@ -2,7 +2,7 @@
 //! units in the field names. A missing or unreadable value is `None`, which means unknown and never
 //! zero or "no".
 //!
-//! This crate uses no I/O and no clock: it turns `&str` into facts. `model` evaluates them.
+//! This crate uses no I/O and no clock: it turns `&str` into facts. `judge` evaluates them.
 
 pub mod identity;
 pub mod name;

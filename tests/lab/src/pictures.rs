@@ -22,7 +22,7 @@ pub(crate) fn run(args: &Pictures) -> Result<()> {
         ("python3", "python3"),
     ])?;
     let mut write = shell::cargo();
-    write.args(["test", "--quiet", "--locked", "-p", "quorate-web-ui"]);
+    write.args(["test", "--quiet", "--locked", "-p", "quorate-views"]);
     shell::run(write.args(["--test", "pages", "every_page_is_well_formed"]))?;
     let pages = fs::canonicalize(PAGES).context("the pages are not there")?;
     fs::create_dir_all(&args.out)?;

@@ -3,6 +3,7 @@
 //!
 //! Needs root, corosync, iproute2, util-linux, curl, chromium and chromium-driver.
 use std::time::Instant;
+use views::convert::HasText;
 
 use nix::sys::signal::Signal;
 use quorate_collector::TRENDS_NOT_SAVED;

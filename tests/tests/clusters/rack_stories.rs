@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use proto::v1;
 use quorate_tests::{Plan, RELAXED_THRESHOLDS, TIMEOUT, TestCluster, declaration, wait_until};
+use views::convert::HasText;
 
 /// Time for all effects of a failure to appear.
 const AFTERMATH: Duration = Duration::from_secs(20);

@@ -2,7 +2,7 @@
 
 use facts::name::NodeName;
 use jiff::Timestamp;
-use model::why::{Cause, Restart, restart_lines};
+use judge::why::{Cause, Restart, restart_lines};
 use quorate_tests::{Journal, Plan, TIMEOUT, TestCluster, wait_until};
 
 use super::{ask, json, text};

@@ -9,12 +9,13 @@ use std::fs;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
-use model::finding::{Finding, Severity};
-use model::gate::Basis;
+use judge::finding::{Finding, Severity};
+use judge::gate::Basis;
 use proto::v1;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use site::Event;
+use views::convert::FromModel;
 
 use crate::plan::FailureKind;
 use crate::plan::crate_path;
@@ -52,7 +53,7 @@ fn replay(record: &Record) -> Result<BTreeSet<FailureKind>> {
             .clone(),
     )?
     .with_current_rules();
-    let verdict = convert(&v1::Verdict::from(basis.judge()))?;
+    let verdict = convert(&v1::Verdict::from_model(basis.judge()))?;
     let mut failures =
         BTreeSet::from_iter(score_verdict(record, &verdict).map(|failure| failure.kind));
 

@@ -8,7 +8,7 @@ pub struct Pictures {
     /// Output directory
     #[arg(default_value = "target/pictures")]
     pub out: PathBuf,
-    /// The example cluster to show; see `crates/web-ui/tests/pages`
+    /// The example cluster to show; see `crates/views/tests/pages`
     #[arg(long, value_name = "NAME", default_value = "dead-switch")]
     pub of: Vec<String>,
 }

@@ -7,6 +7,7 @@ use facts::identity::short_name;
 use facts::name_list::group_by_words;
 use facts::shell;
 use proto::v1;
+use views::convert::HasText;
 
 use crate::command::severity;
 use crate::terminal::{self, DOUBTFUL, GOOD, HEAD, PLAIN};

@@ -4,8 +4,8 @@ mod test;
 
 use std::process::ExitCode;
 
-use proto::network_layout::{self, Line, Tone};
 use proto::v1;
+use views::network_layout::{self, Line, Tone};
 
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
 use crate::command::network_table::{line, table};

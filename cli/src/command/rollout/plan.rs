@@ -2,6 +2,9 @@
 
 use facts::identity::short_name;
 use proto::v1::{self, RolloutNodeState, RolloutState};
+use views::convert::HasText;
+use views::convert::RolloutExt;
+use views::convert::RolloutNodeExt;
 
 use crate::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, PLAIN, styled};
 use crate::verdict_output;

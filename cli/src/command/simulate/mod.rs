@@ -10,7 +10,7 @@ use std::process::ExitCode;
 
 use facts::parse::corosync_conf;
 use facts::text::{BadLine, Unreadable};
-use model::unknown_name::UnknownName;
+use health::unknown_name::UnknownName;
 use quorum::config::{BadQuorumConfig, QuorumConfig};
 use quorum::event::ImpossibleEvent;
 use quorum::forecast::{Forecast, Outlook};

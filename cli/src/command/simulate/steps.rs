@@ -2,7 +2,7 @@
 
 use clap::{Arg, ArgAction, ArgMatches, Command, FromArgMatches};
 use facts::name::NodeId;
-use model::unknown_name::UnknownName;
+use health::unknown_name::UnknownName;
 use quorum::config::QuorumConfig;
 use quorum::event::Event;
 use quorum::story::BadEvent;

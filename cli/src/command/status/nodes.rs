@@ -5,7 +5,7 @@
 
 use anstyle::Style;
 use facts::report::Family;
-use model::cluster::limit_ms;
+use health::cluster::limit_ms;
 use proto::v1;
 
 use super::links::MatrixView;

@@ -7,8 +7,9 @@ use std::fmt::Write as _;
 
 use anstyle::Style;
 use jiff::Timestamp;
-use model::rule::{self, Urgency};
+use judge::rule::{self, Urgency};
 use proto::v1;
+use views::convert::HasText;
 
 use super::nodes::render_nodes;
 use super::receivers;

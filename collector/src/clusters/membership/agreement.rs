@@ -7,7 +7,7 @@ use facts::name::NodeName;
 use facts::reading::Reading;
 use facts::report::{Fact, Family};
 use facts::shell;
-use model::fleet::Hearing;
+use health::fleet::Hearing;
 
 use crate::identity::nodelist::{MAX_NODES, Nodelist};
 use crate::keeper::Now;

@@ -5,8 +5,8 @@ use facts::corosync::Corosync;
 use facts::corosync_conf::{ConfNode, CorosyncConf, CorosyncConfFiles, Totem};
 use facts::reading::{Problem, Reading};
 use facts::report::{Fact, Family};
-use model::cluster::HeldFact;
-use model::fleet::Hearing;
+use health::cluster::HeldFact;
+use health::fleet::Hearing;
 
 use super::*;
 use crate::authority::Claim;

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use alerts::incident::{CloseReason, IncidentDetails, IncidentTransition};
 use expect_test::expect;
 use facts::report::Family;
-use model::element::Element;
-use model::finding::Severity;
-use model::incident::{CloseReason, IncidentDetails, IncidentTransition};
+use health::element::Element;
+use judge::finding::Severity;
 
 use super::*;
 use crate::ledger::decision::{Decision, DecisionId, Revision, SpoolId, TakenEvent};
@@ -88,7 +88,7 @@ impl HistoryFixture {
             recalls: BTreeSet::new(),
         };
         let step = IncidentStep::Opened {
-            rule: model::rule::bond_degraded::RULE,
+            rule: judge::rule::bond::bond_degraded::RULE,
             subject: Element::Node(node(of)),
             said,
         };
@@ -143,7 +143,7 @@ fn two_nodes() -> HistoryFixture {
         4_000,
         IncidentStep::Closed {
             why,
-            impact: model::incident::Impact::default(),
+            impact: alerts::incident::Impact::default(),
         },
     );
     fixture

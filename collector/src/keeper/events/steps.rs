@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use model::alert::{self, Alerts};
-use model::incident::{IncidentTransition, Incidents};
-use model::lease::{self, Leases};
+use alerts::alert::{self, Alerts};
+use alerts::incident::{IncidentTransition, Incidents};
+use judge::lease::{self, Leases};
 
 use super::Events;
 use crate::keeper::Now;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::alert::{
+use alerts::alert::{
     self, AlertInput, AlertStep, AlertTransition, Alerts, Policy, SilenceRefusal, SilenceRequest,
 };
 

@@ -1,7 +1,7 @@
 //! The cluster's name. It comes from identity.db and not from agents, because alert routes match
 //! it.
 
-use model::fleet::FleetFinding;
+use health::fleet::FleetFinding;
 
 use super::KeeperState;
 

@@ -1,7 +1,7 @@
 //! Nodes that have left the cluster's nodelist but still have a valid certificate.
 
 use facts::name::NodeName;
-use model::fleet::FleetFinding;
+use health::fleet::FleetFinding;
 
 use super::KeeperState;
 use crate::keeper::refusal::StreamRefusal;

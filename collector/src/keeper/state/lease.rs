@@ -9,18 +9,18 @@ use std::sync::Arc;
 use facts::identity::short_name;
 use facts::name::NodeName;
 use facts::report::Facts as _;
-use model::element::Element;
-use model::gate::{
+use health::element::Element;
+use health::whatif::Part;
+use judge::gate::{
     self, AcceptRequest, Basis, LeaseEnding, OutcomeStatus, Reason, ReasonKind, Request,
     RequestOutcome, Unavailable, Verdict,
 };
-use model::lease::{
+use judge::lease::{
     Grant, Lease, LeaseStep, LeaseTransition, LeasedSwitch, Leases, OverriddenVerdict,
 };
-use model::recovery::{Reboot, before, tells_of_ceph};
-use model::rollout::{self, RolloutRequest};
-use model::scene::Scene;
-use model::whatif::Part;
+use judge::recovery::{Reboot, before, tells_of_ceph};
+use judge::rollout::{self, RolloutRequest};
+use judge::scene::Scene;
 
 use super::{KeeperState, Output};
 use crate::authority::Claim;

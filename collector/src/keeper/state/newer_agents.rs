@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use facts::name::NodeName;
-use model::fleet::{FleetFinding, Hearing};
+use health::fleet::{FleetFinding, Hearing};
 
 use super::KeeperState;
 use crate::keeper::hello::is_newer;

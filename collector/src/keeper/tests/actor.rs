@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use facts::identity::ClusterId;
 use facts::name::NodeName;
-use model::fleet::Hearing;
-use model::gate::{Action, Request};
+use health::fleet::Hearing;
+use judge::gate::{Action, Request};
 use proto::v1;
 use tokio::sync::{Semaphore, mpsc};
 use v1::agent_message::Message as FromAgent;

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use expect_test::expect;
-use facts::read_error::ReadError;
-use model::alert::{
+use alerts::alert::{
     AlertStep, Alerts, Grouping, MessageKind, Policy, Route, Silence, SilenceRequest,
 };
-use model::finding::Severity;
+use expect_test::expect;
+use facts::read_error::ReadError;
+use judge::finding::Severity;
 
 use super::*;
 use crate::keeper::state::AlertAnswer;
@@ -253,7 +253,7 @@ fn alerted_without_ledger(ledger: Arc<Memory>) -> (KeeperHarness, StreamId) {
 
 fn open_bonds(view: &ClusterView) -> Vec<u64> {
     let open = view.incidents.open();
-    let open = open.filter(|open| open.rule == model::rule::bond_degraded::RULE);
+    let open = open.filter(|open| open.rule == judge::rule::bond::bond_degraded::RULE);
     open.map(|open| open.number).collect()
 }
 
@@ -277,7 +277,7 @@ fn alerts_without_a_ledger_are_added_to_the_stored_ones() {
     let view = harness.view();
     assert!(view.are_alerts_kept && view.leases.is_some());
     assert_eq!(open_bonds(&view), open_bonds(&stored));
-    assert!(view.incidents.last() < model::incident::FIRST_PROVISIONAL);
+    assert!(view.incidents.last() < alerts::incident::FIRST_PROVISIONAL);
     assert_eq!(kinds(&view), [Opened, Opened], "the fault is not over");
 
     let fact = bond(&harness, true);

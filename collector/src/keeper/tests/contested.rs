@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use model::alert::{Grouping, Policy, Route};
-use model::finding::Severity;
-use model::gate::{Answer, ReasonKind};
+use alerts::alert::{Grouping, Policy, Route};
+use judge::finding::Severity;
+use judge::gate::{Answer, ReasonKind};
 
 use super::*;
 use crate::keeper::fresh_answers::FreshAnswers;

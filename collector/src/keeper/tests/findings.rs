@@ -9,7 +9,7 @@ use super::*;
 const BOND: &str = r#"[{"name":"bond0","slaves":[
     {"name":"eno1","mii_status":"up","speed_unknown":false},
     {"name":"eno2","mii_status":"down","speed_unknown":false}]}]"#;
-use model::rule::bond_degraded::RULE;
+use judge::rule::bond::bond_degraded::RULE;
 /// A wait long enough for a finding to open an incident and for the rules to run again.
 const SETTLED_MS: u64 = 5_500;
 /// A wait long enough for an incident to be sent to the ledger, but not for the ledger to be read
@@ -93,7 +93,7 @@ fn report_bond(harness: &mut KeeperHarness, stream: StreamId, revision: u64, is_
 }
 
 /// Checks that incident numbers and subjects map one to one.
-fn check_numbers(incidents: &model::incident::Incidents, seed: u64) {
+fn check_numbers(incidents: &alerts::incident::Incidents, seed: u64) {
     let all = || incidents.open().chain(incidents.closed());
     let numbers: BTreeSet<u64> = all().map(|one| one.number).collect();
     assert_eq!(numbers.len(), all().count(), "seed {seed}");

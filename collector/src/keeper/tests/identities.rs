@@ -1,7 +1,7 @@
 //! Tests of the alerts about copied keys.
 
-use model::alert::{Grouping, MessageKind, Policy, Route};
-use model::finding::Severity;
+use alerts::alert::{Grouping, MessageKind, Policy, Route};
+use judge::finding::Severity;
 
 use super::*;
 

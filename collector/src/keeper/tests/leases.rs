@@ -1,12 +1,12 @@
 //! Tests of leases: exclusivity, persistence and restarts.
 
 use expect_test::expect;
-use model::gate::{Action, Answer, OutcomeStatus, ReasonKind, Request};
-use model::lease::rollout::Decision as RolloutDecision;
-use model::lease::{Lease, LeaseState};
-use model::recovery::Reboot;
-use model::rollout::{RolloutChange, RolloutRequest};
-use model::whatif::Part;
+use health::whatif::Part;
+use judge::gate::{Action, Answer, OutcomeStatus, ReasonKind, Request};
+use judge::lease::rollout::Decision as RolloutDecision;
+use judge::lease::{Lease, LeaseState};
+use judge::recovery::Reboot;
+use judge::rollout::{RolloutChange, RolloutRequest};
 
 use super::*;
 use crate::keeper::fresh_answers::FreshAnswers;

@@ -1,7 +1,7 @@
 //! Tests of stored trends: downsampling, retention, size and writes.
 
 use facts::name::IfaceName;
-use model::trend::{DAY, FINE_STEP, Metric, Minutes, Origin, Trends, unix_ms};
+use health::trend::{DAY, FINE_STEP, Metric, Minutes, Origin, Trends, unix_ms};
 
 use super::*;
 use crate::ledger::retention::Retention;

@@ -2,9 +2,9 @@
 
 use std::fmt::Display;
 
-use model::finding::Severity;
-use model::fleet::Hearing;
-use model::glance::PartitionVotes;
+use health::fleet::Hearing;
+use judge::finding::Severity;
+use judge::glance::PartitionVotes;
 
 use super::family::{MetricLines, seconds};
 use super::snapshot::{ClusterMetrics, MetricsSnapshot};

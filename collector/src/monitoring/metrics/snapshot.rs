@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use model::glance::PartitionVotes;
+use judge::glance::PartitionVotes;
 
 use crate::authorization::refusal::RefusalReason;
 use crate::grpc::receivers::ReceiverHealth;

@@ -7,9 +7,9 @@ use facts::identity::ClusterId;
 use facts::name::NodeName;
 use facts::reading::Reading;
 use facts::report::{Fact, Family};
-use model::cluster::HeldFact;
-use model::fleet::Hearing;
-use model::lease::Leases;
+use health::cluster::HeldFact;
+use health::fleet::Hearing;
+use judge::lease::Leases;
 
 use super::*;
 use crate::authority::Claim;

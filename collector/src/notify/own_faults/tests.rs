@@ -1,5 +1,5 @@
 use expect_test::expect;
-use model::pattern::Pattern;
+use health::pattern::Pattern;
 
 use super::*;
 use crate::notify::testing::policy;
@@ -132,7 +132,7 @@ fn failing_receiver_gets_its_own_fault_only_as_a_probe() {
 
 #[test]
 fn routes_apply_regardless_of_their_clusters() {
-    let messages = |change: fn(&mut model::alert::Route, Vec<Pattern>)| {
+    let messages = |change: fn(&mut alerts::alert::Route, Vec<Pattern>)| {
         let mut harness = Harness::new();
         let patterns = vec![Pattern::new("pev").unwrap()];
         change(&mut harness.policy.routes[0], patterns);

@@ -2,8 +2,8 @@
 
 use std::sync::Mutex;
 
-use model::alert::{AlertTransition, Message, Owed};
-use model::incident::Number;
+use alerts::alert::{AlertTransition, Message, Owed};
+use alerts::incident::Number;
 use tokio::time::sleep;
 
 use super::*;

@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use alerts::incident::{Incident, Number};
 use facts::bond::MiiStatus;
 use facts::report::{Fact, Family};
-use model::element::Element;
-use model::finding::SETTLES_MS;
-use model::fleet::Hearing;
-use model::incident::{Incident, Number};
-use model::rule::RuleId;
-use model::rule::bond_degraded::RULE;
+use health::element::Element;
+use health::fleet::Hearing;
+use judge::finding::SETTLES_MS;
+use judge::rule::RuleId;
+use judge::rule::bond::bond_degraded::RULE;
 use site::{Node, Simulator};
 
 use crate::keeper::URGENT_RULE_INTERVAL_MS;

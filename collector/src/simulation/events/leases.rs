@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::NodeName;
-use model::gate::{Action, Request};
-use model::lease::{LeaseState, Leases, PLANNED_S};
-use model::whatif::Part;
+use health::whatif::Part;
+use judge::gate::{Action, Request};
+use judge::lease::{LeaseState, Leases, PLANNED_S};
 
 use crate::keeper::fresh_answers::FreshAnswers;
 use crate::keeper::state::{BeginLease, LeaseAnswer, LeaseRequest};

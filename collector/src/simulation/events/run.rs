@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use alerts::incident::Incidents;
 use facts::lldp::Neighbour;
 use facts::name::IfaceName;
 use facts::read_error::ReadError;
 use facts::reading::Reading;
 use facts::report::{Fact, Family};
 use fastrand::Rng;
-use model::incident::Incidents;
 use prost::Message as _;
 use proto::v1;
 use site::{Node, Site};

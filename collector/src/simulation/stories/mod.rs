@@ -13,8 +13,8 @@ use std::panic::catch_unwind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use model::gate::{Action, Request};
-use model::whatif::{Failure, Hypothesis, Part, WhatIf};
+use health::whatif::{Failure, Hypothesis, Part, WhatIf};
+use judge::gate::{Action, Request};
 use site::{Node, Site, parse_duration};
 
 use self::transcript::Transcript;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use model::finding::Severity;
-use model::incident::{IncidentStep, IncidentTransition, Incidents, Number};
+use alerts::incident::{IncidentStep, IncidentTransition, Incidents, Number};
+use judge::finding::Severity;
 use serde_json::Value;
 
 use crate::ledger::decision::Decision;

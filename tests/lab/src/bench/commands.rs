@@ -51,8 +51,8 @@ pub(crate) fn run(args: &Bench) -> Result<()> {
 /// Runs the model's benchmark. Returns its figures, and whether all are within their limits.
 fn model_figures() -> Result<(String, bool)> {
     let mut run = shell::cargo();
-    run.args(["bench", "--locked", "--quiet", "-p", "quorate-model"]);
-    run.args(["--features", "testing", "--bench", "brain"]);
+    run.args(["bench", "--locked", "--quiet", "-p", "quorate-alerts"]);
+    run.args(["--bench", "brain"]);
     let output = run.stderr(Stdio::inherit()).output()?;
     let figures = String::from_utf8_lossy(&output.stdout);
     ensure!(!figures.is_empty(), "the model's benchmark did not run");

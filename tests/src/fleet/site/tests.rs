@@ -1,13 +1,13 @@
 //! Checks that the model sees in the sites what the demo and the benchmark say about them.
 
 use facts::name::NodeName;
-use model::cluster::{self, Cluster, HeldFact, Now};
-use model::finding::{Finding, Severity};
-use model::fleet::Hearing;
-use model::gate::{self, Action, Answer, Request, Verdict};
-use model::lease::Leases;
-use model::rule::{self, Urgency};
-use model::scene::{Scene, Thresholds};
+use health::cluster::{self, Cluster, HeldFact, Now};
+use health::fleet::Hearing;
+use judge::finding::{Finding, Severity};
+use judge::gate::{self, Action, Answer, Request, Verdict};
+use judge::lease::Leases;
+use judge::rule::{self, Urgency};
+use judge::scene::{Scene, Thresholds};
 
 use super::*;
 use crate::Fault;
@@ -84,12 +84,12 @@ fn healthy_demo_is_quiet_and_safe_to_reboot() {
 #[test]
 fn each_fault_is_found_by_its_rule() {
     for (fault, rule) in [
-        (Fault::SwitchOff, rule::switch_down::RULE),
-        (Fault::CablePulled, rule::port_down::RULE),
-        (Fault::NodeOff, rule::corosync_node_left::RULE),
-        (Fault::VlanMissing, rule::path_broken::RULE),
-        (Fault::MtuWrong, rule::mtu_peers_differ::RULE),
-        (Fault::BootBroken, rule::boot_would_fail::RULE),
+        (Fault::SwitchOff, rule::network::switch_down::RULE),
+        (Fault::CablePulled, rule::link::port_down::RULE),
+        (Fault::NodeOff, rule::corosync::corosync_node_left::RULE),
+        (Fault::VlanMissing, rule::network::path_broken::RULE),
+        (Fault::MtuWrong, rule::network::mtu_peers_differ::RULE),
+        (Fault::BootBroken, rule::boot::boot_would_fail::RULE),
     ] {
         let (mut found, _) = judge(&demo(Some(fault)), "pve-01");
         found.retain(is_alarm);

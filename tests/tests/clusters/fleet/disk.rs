@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use facts::name::NodeName;
-use model::fleet::FleetFinding;
+use health::fleet::FleetFinding;
 use nix::sys::signal::Signal;
 use quorate_collector::keeper::{LEDGER_FAILS, LEDGER_IS_BACK};
 use quorate_collector::ledger::LedgerError;

@@ -10,7 +10,7 @@ mod own_faults;
 mod storm;
 
 use facts::name::NodeName;
-use model::fleet::FleetFinding;
+use health::fleet::FleetFinding;
 use nix::sys::signal::Signal;
 use serde_json::json;
 

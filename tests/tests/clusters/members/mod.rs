@@ -211,7 +211,7 @@ fn unreachable_member_loses_control_of_its_cluster() {
     };
     wait("RESOLVED", || {
         let kinds = kinds();
-        kinds.is_empty() || kinds.contains(&model::alert::MessageKind::Over.name().into())
+        kinds.is_empty() || kinds.contains(&alerts::alert::MessageKind::Over.name().into())
     });
     eprintln!("messages that Quorate sees no node: {:?}", kinds());
 }

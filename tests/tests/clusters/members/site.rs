@@ -298,7 +298,7 @@ impl MemberSite {
 
     /// The keys of the alerts that notify, except those that were merged into a later one.
     fn decided_alerts(&self) -> BTreeSet<String> {
-        use model::alert::{AlertStep, AlertTransition, MessageKind};
+        use alerts::alert::{AlertStep, AlertTransition, MessageKind};
 
         let (mut keys, mut merged) = (Vec::new(), BTreeSet::new());
         let rows = self.sql("SELECT cluster || ' ' || body FROM alert_step");

@@ -1,0 +1,63 @@
+//! Brings a message up to date that had to wait for its receiver.
+
+use super::message::{Message, MessageKind, evidence_lines, one_line, printable, quorum_line};
+use super::planner::AlertInput;
+use judge::text::lasting;
+
+/// A younger message is sent as it was decided.
+const DELAYED_MS: i64 = 5_000;
+/// From this age on, a message that no finding confirms is marked as old. A watchdog has expired
+/// by then.
+const OUTDATED_MS: i64 = 60_000;
+
+impl Message {
+    /// Takes the text from the current finding. Without one, an old message states its age.
+    pub fn refresh(&mut self, input: &AlertInput<'_>) {
+        let age_ms = input.unix_ms.saturating_sub(self.at_unix_ms);
+        if age_ms < DELAYED_MS || self.kind == MessageKind::Weekly {
+            return;
+        }
+        self.quorum = quorum_line(input.votes);
+        if self.kind.is_end() {
+            return;
+        }
+        // The incident itself is missing while the ledger cannot be written.
+        let found = input.findings.iter().find(|found| {
+            found.rule.name == self.rule && one_line(&found.subject.to_string()) == self.subject
+        });
+        let Some(found) = found else {
+            return self.state_age(input.unix_ms);
+        };
+        let cause = self.cause.and_then(|cause| input.incidents.get(cause));
+        let (text, remedy) = match input.incidents.get(self.incident).zip(cause) {
+            Some((incident, cause)) => incident.described_with(cause, input.findings),
+            None => (found.text.clone(), found.remedy.clone()),
+        };
+        (self.text, self.remedy) = (printable(&text), remedy);
+        self.evidence = evidence_lines(found);
+    }
+
+    /// Adds the age to an old message that no finding confirms.
+    pub fn state_age(&mut self, unix_ms: i64) {
+        let age_ms = unix_ms.saturating_sub(self.at_unix_ms);
+        if age_ms >= OUTDATED_MS && !self.kind.is_end() {
+            self.mark_as_past(&format!("{} ago", lasting(age_ms)));
+        }
+    }
+
+    /// Marks a message whose incident ended before it could be sent.
+    pub fn mark_as_over(&mut self) {
+        self.mark_as_past("already over");
+        self.remedy.clear();
+        self.quorum.clear();
+    }
+
+    fn mark_as_past(&mut self, label: &str) {
+        self.text.headline = format!("{label}: {}", self.text.headline);
+        // The details of urgent incidents predict resets, which have happened or not by now.
+        if !self.alarms.is_empty() {
+            self.text.detail.clear();
+            self.others.clear();
+        }
+    }
+}

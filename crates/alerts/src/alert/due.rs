@@ -1,0 +1,82 @@
+//! Decides when an alert about an incident is sent: at once, after a delay, or never.
+
+use std::sync::Arc;
+
+use super::{AlertStep, Alerts, GIVEN_UP_AFTER_MS, Owed};
+use crate::incident::{Incident, Incidents, is_recent};
+use judge::finding::Severity;
+use judge::rule::{InMaintenance, Urgency};
+
+/// How long a critical incident must last before an alert is sent. The delay filters out short
+/// faults.
+const CRITICAL_LASTS_MS: i64 = 15_000;
+/// How long an incident below critical severity must last before an alert is sent.
+const WARNING_LASTS_MS: i64 = 60_000;
+
+/// Whether the incident has been open long enough for an alert to be sent.
+pub(super) fn lasts(open: &Incident, incidents: &Incidents, now: i64) -> bool {
+    let waits_ms = match (open.rule.urgency, open.said.severity) {
+        (Urgency::AtOnce, _) => 0,
+        (Urgency::IfItLasts, Severity::Critical) => CRITICAL_LASTS_MS,
+        (Urgency::IfItLasts, _) => WARNING_LASTS_MS,
+        (Urgency::WeakPoint, _) => return false,
+    };
+    let has_waited = |one: &Incident| !is_recent(one.since_unix_ms(), waits_ms, now);
+    let mut all = incidents.open().chain(incidents.closed());
+    has_waited(open) || all.any(|earlier| continues(open, earlier) && has_waited(earlier))
+}
+
+/// Whether `open` describes the fault of `earlier` with a wider subject. A flapping link
+/// first shows between two nodes, then at one port, then in the whole network. If each of these
+/// restarted the delay, the alert might never be sent.
+fn continues(open: &Incident, earlier: &Incident) -> bool {
+    let is_wider = || match (&open.subject.nodes()[..], &earlier.subject.nodes()[..]) {
+        ([], [_, ..]) => true,
+        ([node], pair @ [_, _]) => pair.contains(node),
+        _ => false,
+    };
+    let is_ongoing = |closed| closed > open.since_unix_ms();
+    // The effects of planned work are no earlier sign of its faults.
+    let is_effect =
+        earlier.under == Some(open.number) && open.rule.maintenance != InMaintenance::Plan;
+    (earlier.rule == open.rule || is_effect)
+        && earlier.rule.urgency > Urgency::WeakPoint
+        && earlier.closed_unix_ms.is_none_or(is_ongoing)
+        && is_wider()
+}
+
+/// Returns a step that gives up each message that has been pending for too long, even if its
+/// receiver no longer exists. A message about an open critical incident is kept, because its age may
+/// come from a jump of the clock.
+pub(super) fn too_old(
+    alerts: &Alerts,
+    incidents: &Incidents,
+    now: i64,
+) -> impl Iterator<Item = AlertStep> {
+    let is_old = move |pending: &&Arc<Owed>| {
+        let numbers = pending.members.iter().chain([&pending.head]);
+        let mut members = numbers.filter_map(|number| incidents.get(*number));
+        now > pending.message.at_unix_ms.saturating_add(GIVEN_UP_AFTER_MS)
+            && !members.any(|it| it.is_open() && it.said.severity == Severity::Critical)
+    };
+    alerts.owed().filter(is_old).flat_map(|pending| {
+        pending.to.iter().map(|receiver| AlertStep::GivenUp {
+            id: pending.id,
+            receiver: receiver.clone(),
+            why: "not delivered within 7 days".to_owned(),
+        })
+    })
+}
+
+/// Returns whether a critical alert is pending, or still waits out its delay.
+pub fn has_unsent_critical(alerts: &Alerts, incidents: &Incidents, now: i64) -> bool {
+    let is_alarm = |pending: &Arc<Owed>| {
+        pending.message.severity == Severity::Critical && !pending.message.kind.is_end()
+    };
+    // The alert is decided shortly after the delay has passed.
+    let is_waiting = |open: &Incident| {
+        open.said.severity == Severity::Critical
+            && is_recent(open.since_unix_ms(), 2 * CRITICAL_LASTS_MS, now)
+    };
+    alerts.owed().any(is_alarm) || incidents.open().any(is_waiting)
+}

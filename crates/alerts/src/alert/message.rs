@@ -1,0 +1,302 @@
+//! Alert messages. Their content is built once, here; each kind of receiver only formats it.
+
+use facts::name_list::group_by_words;
+use facts::text::is_unprintable;
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::incident::Number;
+use judge::finding::{Finding, Severity};
+use judge::glance::PartitionVotes;
+use judge::text::{Text, numbered};
+
+/// The maximum number of evidence lines in one message.
+pub const MAX_EVIDENCE: usize = 3;
+/// The maximum number of other incidents that a message lists. The rest are only counted.
+pub const MAX_OTHERS: usize = 5;
+
+/// The reason for a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum MessageKind {
+    /// The first message about the incident.
+    Opened,
+    /// The incident is still open, and its text has changed.
+    Changed,
+    /// The incident has become worse.
+    Worse,
+    /// Another incident was added to the ones that this message thread covers.
+    More,
+    /// The incident was over and has come back.
+    Again,
+    /// The incident is still open after a long time.
+    Reminder,
+    /// The incident is over.
+    Over,
+    /// The incident turned out to be an effect of another one. Further messages go to the thread of
+    /// that cause.
+    Joined,
+    /// The incident is over, but nobody is to be notified. Only for services that show open
+    /// incidents.
+    Closed,
+    /// The weekly summary, which belongs to no single incident.
+    Weekly,
+    /// The progress of a rollout, which has a thread but no incident.
+    Progress,
+}
+
+impl MessageKind {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Opened => "opened",
+            Self::Changed => "changed",
+            Self::Worse => "worse",
+            Self::More => "more",
+            Self::Again => "again",
+            Self::Reminder => "reminder",
+            Self::Over => "over",
+            Self::Joined => "joined",
+            Self::Closed => "closed",
+            Self::Weekly => "weekly",
+            Self::Progress => "progress",
+        }
+    }
+
+    /// Whether this kind of message ends its thread.
+    pub fn is_end(self) -> bool {
+        matches!(self, Self::Over | Self::Joined | Self::Closed)
+    }
+}
+
+/// The content of one alert message, independent of the service that delivers it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Message {
+    pub kind: MessageKind,
+    /// The cluster's name.
+    pub cluster: String,
+    /// The cluster's id. Names need not be unique.
+    pub cluster_id: String,
+    /// 0 if the message is about no incident: the weekly one, or a fault of the collector itself.
+    pub incident: Number,
+    pub severity: Severity,
+    pub rule: String,
+    pub subject: String,
+    /// The description of the incident, as also shown in the terminal and the web UI.
+    pub text: Text,
+    pub began_unix_ms: i64,
+    /// The time of the state that this message describes.
+    pub at_unix_ms: i64,
+    /// The current quorum: `OK, 7 of 8 votes, 5 needed, can lose 2 nodes`. Empty if unknown.
+    pub quorum: String,
+    /// At most [`MAX_EVIDENCE`] lines of evidence.
+    pub evidence: Vec<String>,
+    /// The number of other findings that this incident is the cause of.
+    pub explains: usize,
+    /// The incidents in this message with `Urgency::AtOnce`. A new one notifies the receiver again.
+    pub alarms: BTreeSet<Number>,
+    /// The root cause's incident number, if the message is mainly about one of its effects.
+    pub cause: Option<Number>,
+    /// One sentence for each other incident in this message: at most [`MAX_OTHERS`], then a count
+    /// of the rest.
+    pub others: Vec<String>,
+    /// The steps that fix the problem.
+    pub remedy: Vec<String>,
+    /// The URL of the incident's page. Empty if no pages are configured.
+    pub link: String,
+}
+
+/// One labelled line below the headline.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MessageLine {
+    pub label: &'static str,
+    pub words: String,
+    /// Whether `words` is the URL of the incident's page.
+    pub is_link: bool,
+}
+
+impl MessageLine {
+    /// The label of the line that links to the page.
+    pub const LINK_LABEL: &str = "page";
+}
+
+impl Message {
+    /// The keyword that the title starts with: `CRITICAL`, `RESOLVED`.
+    pub fn word(&self) -> &'static str {
+        match (self.kind, self.severity) {
+            (MessageKind::Over | MessageKind::Closed, _) => "RESOLVED",
+            (MessageKind::Joined, _) => "EXPLAINED",
+            (MessageKind::Weekly, _) => "WEEKLY",
+            (MessageKind::Progress, _) => "ROLLOUT",
+            (_, Severity::Critical) => "CRITICAL",
+            (_, Severity::Warning) => "WARNING",
+            (_, Severity::Info) => "INFO",
+        }
+    }
+
+    /// Formats the title, for chats that show one above the body:
+    /// `CRITICAL pve: switch sw-b is down`.
+    pub fn title(&self) -> String {
+        self.labelled(&self.text.headline)
+    }
+
+    /// Formats the title, the detail and the people involved as one line.
+    pub fn summary(&self) -> String {
+        self.labelled(&self.text.attributed())
+    }
+
+    fn labelled(&self, words: &str) -> String {
+        let again = match self.kind {
+            MessageKind::Again => "again: ",
+            MessageKind::Reminder => "still: ",
+            MessageKind::Opened | MessageKind::Changed | MessageKind::Worse | MessageKind::More => {
+                ""
+            }
+            MessageKind::Over | MessageKind::Joined | MessageKind::Closed => "",
+            MessageKind::Weekly | MessageKind::Progress => "",
+        };
+        format!("{} {}: {again}{words}", self.word(), self.cluster)
+    }
+
+    /// The lines below the headline, most important first.
+    pub fn lines(&self) -> Vec<MessageLine> {
+        let mut lines = Vec::new();
+        let mut line = |label, words: String| {
+            if !words.is_empty() {
+                lines.push(MessageLine {
+                    label,
+                    words,
+                    is_link: false,
+                });
+            }
+        };
+        line(
+            if self.kind.is_end() { "began" } else { "since" },
+            moment(self.began_unix_ms),
+        );
+        line("quorum", self.quorum.clone());
+        // A message that ends its thread needs no evidence and no repair steps.
+        if !self.kind.is_end() {
+            let label = match self.kind {
+                MessageKind::Weekly => "note",
+                _ => "and",
+            };
+            for other in &self.others {
+                line(label, other.clone());
+            }
+            for seen in &self.evidence {
+                line("seen", seen.clone());
+            }
+            if self.explains > 0 {
+                line("effects", counted(self.explains));
+            }
+            line("do", numbered(&self.remedy).join("\n"));
+        }
+        if self.incident != 0 {
+            line("incident", format!("#{} {}", self.incident, self.rule));
+        }
+        if !self.link.is_empty() {
+            lines.push(MessageLine {
+                label: MessageLine::LINK_LABEL,
+                words: self.link.clone(),
+                is_link: true,
+            });
+        }
+        lines
+    }
+
+    /// Headline and lines as plain text.
+    pub fn text(&self) -> String {
+        let mut text = self.summary();
+        for line in self.lines() {
+            text.push('\n');
+            text.push_str(line.label);
+            text.push_str(": ");
+            text.push_str(&line.words);
+        }
+        text
+    }
+}
+
+/// Formats a finding's evidence. Identical evidence from several nodes shares a line.
+pub(super) fn evidence_lines(found: &Finding) -> Vec<String> {
+    let groups = group_by_words(&found.evidence, |seen| (seen.node.as_str(), &seen.words));
+    let lines = groups
+        .iter()
+        .map(|seen| one_line(&format!("{}: {}", seen.nodes, seen.words)));
+    lines.take(MAX_EVIDENCE).collect()
+}
+
+/// Formats the vote counts of all cluster partitions as one line.
+pub(super) fn quorum_line(votes: &[PartitionVotes]) -> String {
+    let partitions: Vec<String> = votes.iter().map(ToString::to_string).collect();
+    partitions.join("; ")
+}
+
+fn counted(explained: usize) -> String {
+    match explained {
+        1 => "1 more finding".to_owned(),
+        more => format!("{more} more findings"),
+    }
+}
+
+/// Formats a Unix time in milliseconds as `2026-11-22 14:03:22 UTC`.
+pub fn moment(unix_ms: i64) -> String {
+    Timestamp::from_millisecond(unix_ms).map_or_else(
+        |_| "an invalid time".to_owned(),
+        |at| at.strftime("%Y-%m-%d %H:%M:%S UTC").to_string(),
+    )
+}
+
+/// Truncates `text` to at most `letters` characters, including the ellipsis.
+pub fn cut(text: &str, letters: usize) -> String {
+    match text.char_indices().nth(letters) {
+        None => text.to_owned(),
+        Some(_) => {
+            let kept: String = text.chars().take(letters.saturating_sub(1)).collect();
+            format!("{kept}…")
+        }
+    }
+}
+
+/// Like `cut`, but for services that limit the length in bytes.
+pub fn cut_bytes(text: &str, bytes: usize) -> String {
+    if text.len() <= bytes {
+        return text.to_owned();
+    }
+    let room = bytes.saturating_sub('…'.len_utf8());
+    let end = text
+        .char_indices()
+        .map(|(at, _)| at)
+        .take_while(|at| *at <= room)
+        .last();
+    format!("{}…", text.get(..end.unwrap_or(0)).unwrap_or_default())
+}
+
+/// Keeps the first `limit` items and appends a count of the rest.
+pub(super) fn first_of(mut others: Vec<String>, limit: usize) -> Vec<String> {
+    let more = others.len().saturating_sub(limit);
+    others.truncate(limit);
+    if more > 0 {
+        others.push(format!("{more} more"));
+    }
+    others
+}
+
+/// Replaces unprintable characters. Names from nodes and switches can contain anything, and must
+/// not add lines to a message.
+pub(super) fn one_line(text: &str) -> String {
+    text.replace(is_unprintable, " ")
+}
+
+/// Replaces unprintable characters in every field of `text`, using [`one_line`].
+pub(super) fn printable(text: &Text) -> Text {
+    let mut text = text.clone();
+    let people = text.people.iter_mut();
+    let personal = people.flat_map(|one| [&mut one.name, &mut one.reason]);
+    for part in personal.chain([&mut text.headline, &mut text.detail]) {
+        *part = one_line(part);
+    }
+    text
+}

@@ -1,0 +1,455 @@
+//! Alerts about incidents: one message per cause, never lost and never repeated.
+//!
+//! The state is event-sourced: applying a list of [`AlertTransition`]s builds [`Alerts`], which
+//! holds the pending messages, each receiver's message threads, silences and acknowledgements.
+//! [`decide()`] computes the next transitions from the incidents and the operator's [`Policy`]. It
+//! is stateless and compares what each receiver should know with what it was sent. A route whose
+//! hours begin, a silence that ends and a new receiver therefore need no special case.
+
+mod clock;
+mod decide;
+mod delayed;
+mod deliveries;
+mod due;
+mod lead;
+mod message;
+mod planner;
+mod policy;
+mod progress;
+mod silence;
+#[cfg(test)]
+mod tests;
+mod weekly;
+
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::incident::{Number, RETURN_MS};
+use deliveries::Deliveries;
+use judge::finding::Severity;
+use weekly::Week;
+
+pub use clock::CLOCK_TOLERANCE_MS;
+pub use decide::decide;
+pub use deliveries::AlertDelivery;
+pub use due::has_unsent_critical;
+pub use judge::text::lasting;
+pub use message::{
+    MAX_EVIDENCE, MAX_OTHERS, Message, MessageKind, MessageLine, cut, cut_bytes, moment,
+};
+pub use planner::AlertInput;
+pub use policy::{Grouping, Policy, Route, Times};
+pub use silence::{Acknowledgement, Silence, SilenceRefusal, SilenceRequest};
+
+/// The limit of pending messages per receiver. More are created once some have been delivered.
+/// Critical messages have the same limit of their own, so that warnings cannot keep them out.
+pub const MAX_OWED: usize = 1_000;
+/// The maximum number of active silences.
+pub const MAX_SILENCES: usize = 500;
+/// The age at which an undelivered message is dropped as too old to be useful.
+pub const GIVEN_UP_AFTER_MS: i64 = 7 * 86_400_000;
+/// The time for which an expired silence is still listed.
+pub const SILENCE_SHOWN_MS: i64 = 86_400_000;
+
+/// A message's sequence number within its cluster.
+pub type MessageId = u64;
+/// A silence's sequence number within its cluster.
+pub type SilenceId = u64;
+
+/// One timestamped change to the alert state. Times are the collector's wall clock.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AlertTransition {
+    pub at_unix_ms: i64,
+    pub step: AlertStep,
+}
+
+impl AlertTransition {
+    /// The id of the affected message, or 0 if the step is not about a message.
+    pub fn message(&self) -> MessageId {
+        match &self.step {
+            AlertStep::Owed(pending) => pending.id,
+            AlertStep::Delivered { id, .. }
+            | AlertStep::GivenUp { id, .. }
+            | AlertStep::Overtaken { id, .. } => *id,
+            AlertStep::Silenced(_)
+            | AlertStep::SilenceEnded { .. }
+            | AlertStep::Acknowledged(_)
+            | AlertStep::AcknowledgementOver { .. }
+            | AlertStep::ClockRead
+            | AlertStep::WeekBegins => 0,
+        }
+    }
+
+    /// The number of the incident that started the affected message thread, if the step contains
+    /// it.
+    pub fn head(&self) -> Option<Number> {
+        match &self.step {
+            AlertStep::Owed(pending) => Some(pending.head),
+            _ => None,
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum AlertStep {
+    /// A new message is pending.
+    Owed(Box<Owed>),
+    /// The message was delivered. `receipt` is the receiver's own id for it.
+    Delivered {
+        id: MessageId,
+        receiver: String,
+        receipt: Option<String>,
+    },
+    /// The message will never be delivered.
+    GivenUp {
+        id: MessageId,
+        receiver: String,
+        why: String,
+    },
+    /// The message is dropped because a newer one about the same cause is pending for the same
+    /// receiver.
+    Overtaken {
+        id: MessageId,
+        receiver: String,
+    },
+    Silenced(Silence),
+    SilenceEnded {
+        id: SilenceId,
+        by: String,
+    },
+    Acknowledged(Acknowledgement),
+    /// Removes an acknowledgement, because its incident is closed and can no longer reopen.
+    AcknowledgementOver {
+        incident: Number,
+    },
+    /// Starts the period that the cluster's first weekly summary covers.
+    WeekBegins,
+    /// Only records the time, so that a clock that is set back can be recognized.
+    ClockRead,
+}
+
+/// A pending message and its receivers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Owed {
+    pub id: MessageId,
+    pub to: BTreeSet<String>,
+    /// The number of the incident that started the message thread. It identifies the thread.
+    pub head: Number,
+    /// All incidents that the thread covers.
+    pub members: BTreeSet<Number>,
+    /// The grouping key: incidents with the same key share a thread. Empty if the route does not
+    /// group incidents.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub group: String,
+    /// Whether the thread ends without a notification.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ends_quietly: bool,
+    pub message: Message,
+}
+
+/// The state of a message thread: the messages about one cause that one receiver got.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Thread {
+    pub members: BTreeSet<Number>,
+    pub group: String,
+    pub ends_quietly: bool,
+    /// The highest severity sent since the thread last opened.
+    pub severity: Severity,
+    /// The last message.
+    pub last: Arc<Message>,
+    /// The time of the last notification. Editing a message notifies nobody.
+    pub called_unix_ms: i64,
+    pub is_over: bool,
+    /// The number of `Worse` messages.
+    pub worsenings: u32,
+    /// The receipt of the thread's first message.
+    pub receipt: Option<String>,
+}
+
+/// All pending and sent alerts of a cluster, built by applying [`AlertTransition`]s in order.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Alerts {
+    last_message: MessageId,
+    last_silence: SilenceId,
+    owed: BTreeMap<MessageId, Arc<Owed>>,
+    threads: BTreeMap<(String, Number), Thread>,
+    deliveries: Deliveries,
+    silences: BTreeMap<SilenceId, Silence>,
+    acknowledged: BTreeMap<Number, Acknowledgement>,
+    /// The alerts since the last weekly summary. `None` if the summary has never been enabled.
+    week: Option<Week>,
+    /// The time of the last transition.
+    clock_unix_ms: i64,
+    /// The total number of messages given up.
+    pub given_up: u64,
+}
+
+impl Owed {
+    /// The idempotency key of this message for one receiver. It is stable across retries and
+    /// collector restarts. It includes the time, because message ids are reused after the database
+    /// is restored from a backup.
+    pub fn key(&self, receiver: &str) -> String {
+        let at = self.message.at_unix_ms;
+        format!("{}-{at}-{}-{receiver}", self.thread(), self.id)
+    }
+
+    /// The id shared by all messages of the thread.
+    pub fn thread(&self) -> String {
+        thread(&self.message.cluster_id, self.head)
+    }
+}
+
+/// Builds the globally unique id of a thread.
+pub fn thread(cluster_id: &str, head: Number) -> String {
+    let letters = cluster_id.chars().filter(char::is_ascii_alphanumeric);
+    format!("{}-{head}", letters.collect::<String>())
+}
+
+impl Alerts {
+    /// Creates an empty set whose message ids start after `last_message`.
+    pub fn after(last_message: MessageId) -> Self {
+        Self {
+            last_message,
+            ..Self::default()
+        }
+    }
+
+    pub fn next_message(&self) -> MessageId {
+        self.last_message.saturating_add(1)
+    }
+
+    pub fn next_silence(&self) -> SilenceId {
+        self.last_silence.saturating_add(1)
+    }
+
+    /// The messages that are pending for at least one receiver, oldest first.
+    pub fn owed(&self) -> impl Iterator<Item = &Arc<Owed>> {
+        self.owed.values()
+    }
+
+    /// Whether the message with this id and timestamp is still pending for `receiver`.
+    pub fn owes(&self, id: MessageId, at_unix_ms: i64, receiver: &str) -> bool {
+        self.owed.get(&id).is_some_and(|pending| {
+            pending.message.at_unix_ms == at_unix_ms && pending.to.contains(receiver)
+        })
+    }
+
+    /// The messages to send to `receiver`, in order. Omits changes and reminders that a newer
+    /// message in their thread supersedes; see [`Self::overtaken`].
+    pub fn owed_to(&self, receiver: &str) -> impl Iterator<Item = &Arc<Owed>> {
+        let is_pending = move |pending: &&Arc<Owed>| pending.to.contains(receiver);
+        self.owed
+            .values()
+            .filter(is_pending)
+            .filter(move |pending| !self.is_overtaken(pending, receiver))
+    }
+
+    /// The pending messages for `receiver` that a newer one supersedes.
+    pub fn overtaken(&self, receiver: &str) -> impl Iterator<Item = &Arc<Owed>> {
+        let is_pending = move |pending: &&Arc<Owed>| pending.to.contains(receiver);
+        self.owed
+            .values()
+            .filter(is_pending)
+            .filter(move |pending| self.is_overtaken(pending, receiver))
+    }
+
+    fn is_overtaken(&self, pending: &Owed, receiver: &str) -> bool {
+        let is_later =
+            |later: &Arc<Owed>| later.head == pending.head && later.to.contains(receiver);
+        matches!(
+            pending.message.kind,
+            MessageKind::Changed | MessageKind::Reminder
+        ) && self
+            .owed
+            .range(pending.id.saturating_add(1)..)
+            .any(|(_, later)| is_later(later))
+    }
+
+    /// The deliveries about an incident, oldest first.
+    pub fn deliveries(&self, incident: Number) -> &[AlertDelivery] {
+        self.deliveries.of(incident)
+    }
+
+    /// Returns the receiver's message thread that was started by incident `head`.
+    pub fn thread(&self, receiver: &str, head: Number) -> Option<&Thread> {
+        self.threads.get(&(receiver.to_owned(), head))
+    }
+
+    /// Returns a receiver's message threads, each with the number of the incident that started it.
+    pub fn threads_of<'a>(
+        &'a self,
+        receiver: &'a str,
+    ) -> impl Iterator<Item = (Number, &'a Thread)> {
+        let of = self
+            .threads
+            .range((receiver.to_owned(), Number::MIN)..=(receiver.to_owned(), Number::MAX));
+        of.map(|((_, head), thread)| (*head, thread))
+    }
+
+    /// The active and the recently expired silences.
+    pub fn silences(&self) -> impl Iterator<Item = &Silence> {
+        self.silences.values()
+    }
+
+    pub fn silence(&self, id: SilenceId) -> Option<&Silence> {
+        self.silences.get(&id)
+    }
+
+    pub fn acknowledged(&self, incident: Number) -> Option<&Acknowledgement> {
+        self.acknowledged.get(&incident)
+    }
+
+    pub fn acknowledgements(&self) -> impl Iterator<Item = &Acknowledgement> {
+        self.acknowledged.values()
+    }
+
+    /// Applies one transition. An invalid one, such as for an unknown message, changes nothing.
+    pub fn fold(&mut self, transition: &AlertTransition) {
+        let at = transition.at_unix_ms;
+        self.follow_clock(at);
+        match &transition.step {
+            AlertStep::Owed(pending) => self.take_on(pending, at),
+            AlertStep::Delivered {
+                id,
+                receiver,
+                receipt,
+            } => {
+                if let Some(pending) = self.settled(*id, receiver) {
+                    self.delivered(&pending, receiver, at, None);
+                    let thread = self.threads.get_mut(&(receiver.clone(), pending.head));
+                    let is_first = pending.message.kind == MessageKind::Opened;
+                    if let Some(thread) = thread.filter(|it| it.receipt.is_none() || is_first) {
+                        thread.receipt.clone_from(receipt);
+                    }
+                }
+            }
+            AlertStep::GivenUp { id, receiver, why } => {
+                if let Some(pending) = self.settled(*id, receiver) {
+                    self.delivered(&pending, receiver, at, Some(why));
+                    self.given_up = self.given_up.saturating_add(1);
+                }
+            }
+            AlertStep::Overtaken { id, receiver } => drop(self.settled(*id, receiver)),
+            AlertStep::Silenced(silence) => {
+                self.last_silence = self.last_silence.max(silence.id);
+                self.silences
+                    .retain(|_, old| at < old.until_unix_ms.saturating_add(SILENCE_SHOWN_MS));
+                self.silences.insert(silence.id, silence.clone());
+            }
+            AlertStep::SilenceEnded { id, by } => {
+                if let Some(silence) = self.silences.get_mut(id) {
+                    silence.until_unix_ms = silence.until_unix_ms.min(at);
+                    silence.ended_by = Some(by.clone());
+                }
+            }
+            AlertStep::Acknowledged(acknowledged) => {
+                let incident = acknowledged.incident;
+                self.acknowledged.insert(incident, acknowledged.clone());
+            }
+            AlertStep::AcknowledgementOver { incident } => {
+                self.acknowledged.remove(incident);
+            }
+            AlertStep::WeekBegins => self.week_begins(at),
+            AlertStep::ClockRead => {}
+        }
+    }
+
+    fn take_on(&mut self, pending: &Owed, at: i64) {
+        self.last_message = self.last_message.max(pending.id);
+        self.owed.insert(pending.id, Arc::new(pending.clone()));
+        if pending.message.kind == MessageKind::Weekly {
+            return self.week_begins(at);
+        }
+        let message = Arc::new(pending.message.clone());
+        for receiver in &pending.to {
+            self.record_delivery(receiver, pending, &message, at);
+        }
+        if message.kind == MessageKind::Progress {
+            // The thread of a rollout lasts until the next rollout begins.
+            return self.threads.retain(|(_, head), thread| {
+                *head == pending.head || thread.last.kind != MessageKind::Progress
+            });
+        }
+        if let Some(week) = &mut self.week {
+            week.heads.insert(pending.head);
+            week.told.extend(&pending.members);
+        }
+        // An incident that has been over for this long cannot come back under its number.
+        let heads = self.owed.values().map(|pending| pending.head);
+        let undelivered = LazyCell::new(|| heads.collect::<BTreeSet<_>>());
+        self.threads.retain(|(_, head), thread| {
+            !thread.is_over
+                || at < thread.last.at_unix_ms.saturating_add(FORGOTTEN_AFTER_MS)
+                || undelivered.contains(head)
+        });
+    }
+
+    /// Starts the period of the next weekly summary. Incidents in open threads count as already
+    /// reported.
+    fn week_begins(&mut self, at: i64) {
+        let open = self.threads.values().filter(|thread| !thread.is_over);
+        self.week = Some(Week {
+            since_unix_ms: at,
+            heads: BTreeSet::new(),
+            told: open.flat_map(|thread| thread.members.clone()).collect(),
+        });
+    }
+
+    fn record_delivery(&mut self, receiver: &str, pending: &Owed, message: &Arc<Message>, at: i64) {
+        let key = (receiver.to_owned(), pending.head);
+        let before = self.threads.remove(&key);
+        let is_new = matches!(message.kind, MessageKind::Opened | MessageKind::Again);
+        let severity = before
+            .as_ref()
+            .filter(|_| !is_new)
+            .map_or(message.severity, |thread| {
+                thread.severity.max(message.severity)
+            });
+        let calls = !matches!(message.kind, MessageKind::Changed | MessageKind::Joined);
+        let called = before.as_ref().map(|thread| thread.called_unix_ms);
+        let worsenings = before.as_ref().map_or(0, |thread| thread.worsenings);
+        let thread = Thread {
+            members: pending.members.clone(),
+            group: pending.group.clone(),
+            ends_quietly: pending.ends_quietly,
+            severity,
+            last: Arc::clone(message),
+            called_unix_ms: if calls { at } else { called.unwrap_or(at) },
+            is_over: message.kind.is_end(),
+            worsenings: worsenings.saturating_add((message.kind == MessageKind::Worse).into()),
+            receipt: before.and_then(|thread| thread.receipt),
+        };
+        self.threads.insert(key, thread);
+    }
+
+    fn delivered(&mut self, pending: &Owed, receiver: &str, at: i64, failure: Option<&String>) {
+        let delivery = AlertDelivery {
+            receiver: receiver.to_owned(),
+            kind: pending.message.kind,
+            at_unix_ms: at,
+            failure: failure.cloned(),
+        };
+        self.deliveries.add(pending, &delivery);
+    }
+
+    /// Removes `receiver` from a pending message. Returns the message if it was pending there.
+    fn settled(&mut self, id: MessageId, receiver: &str) -> Option<Arc<Owed>> {
+        let pending = self.owed.get_mut(&id)?;
+        if !Arc::make_mut(pending).to.remove(receiver) {
+            return None;
+        }
+        let pending = Arc::clone(pending);
+        if pending.to.is_empty() {
+            self.owed.remove(&id);
+        }
+        Some(pending)
+    }
+}
+
+/// How long an ended message thread is kept. It exceeds both the time in which an incident can
+/// reopen and the delay of its final message.
+const FORGOTTEN_AFTER_MS: i64 = 2 * RETURN_MS;

@@ -1,0 +1,168 @@
+//! The operator's routes: which alerts go to which receivers, and when.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use jiff::civil::Weekday;
+use jiff::tz::TimeZone;
+
+use crate::incident::Incident;
+use facts::name::NodeName;
+use health::pattern::Pattern;
+use judge::finding::Severity;
+
+/// All routes and all receivers of a collector.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Policy {
+    pub receivers: BTreeSet<String>,
+    pub routes: Vec<Route>,
+    /// The base URL of the web UI, without a trailing `/`. Empty if none is configured.
+    pub page: String,
+    /// The time zone for Monday's weekly message. `None` disables the message.
+    pub weekly: Option<TimeZone>,
+}
+
+/// Selects the incidents that go to a set of receivers. An empty filter matches everything.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Route {
+    pub to: BTreeSet<String>,
+    /// The minimum severity.
+    pub severity: Severity,
+    pub rules: Vec<Pattern>,
+    pub nodes: Vec<Pattern>,
+    /// Patterns for the cluster's name or id.
+    pub clusters: Vec<Pattern>,
+    /// The times at which the route applies. `None` means always.
+    pub times: Option<Times>,
+    pub grouping: Grouping,
+    /// The interval of reminders about an open incident. `None` disables them.
+    pub repeat_ms: Option<i64>,
+    /// Whether to send a message when an incident is resolved.
+    pub tells_end: bool,
+}
+
+/// Selects which incidents share a message.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Grouping {
+    /// No grouping: one message per cause.
+    #[default]
+    Incident,
+    Rule,
+    Node,
+    Cluster,
+}
+
+/// A range of hours on certain days, in a time zone.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Times {
+    /// Empty means every day. A range that crosses midnight belongs to the day on which it begins.
+    pub days: Vec<Weekday>,
+    /// Minutes since midnight; `from == to` is all day, `from > to` goes over midnight.
+    pub from_min: i32,
+    pub to_min: i32,
+    pub zone: TimeZone,
+}
+
+impl Times {
+    pub fn hold_at(&self, unix_ms: i64) -> bool {
+        let Ok(at) = Timestamp::from_millisecond(unix_ms) else {
+            return true;
+        };
+        let at = at.to_zoned(self.zone.clone());
+        let minute = i32::from(at.hour()) * 60 + i32::from(at.minute());
+        let is_day = |day: Weekday| self.days.is_empty() || self.days.contains(&day);
+        let (today, yesterday) = (at.weekday(), at.weekday().previous());
+        if self.from_min == self.to_min {
+            return is_day(today);
+        }
+        if self.from_min < self.to_min {
+            return is_day(today) && (self.from_min..self.to_min).contains(&minute);
+        }
+        (is_day(today) && minute >= self.from_min) || (is_day(yesterday) && minute < self.to_min)
+    }
+}
+
+impl Route {
+    /// Whether the route matches this incident of this cluster at `unix_ms`.
+    pub fn fits(&self, incident: &Incident, cluster: [&str; 2], unix_ms: i64) -> bool {
+        let nodes: Vec<&str> = incident.said.nodes.iter().map(NodeName::as_str).collect();
+        self.fits_rule(incident.rule.name, incident.said.severity, unix_ms)
+            && any(&self.nodes, &nodes)
+            && any(&self.clusters, &cluster)
+    }
+
+    /// Like [`Self::fits`], regardless of nodes and clusters.
+    pub fn fits_rule(&self, rule: &str, severity: Severity, unix_ms: i64) -> bool {
+        severity >= self.severity
+            && any(&self.rules, &[rule])
+            && self
+                .times
+                .as_ref()
+                .is_none_or(|times| times.hold_at(unix_ms))
+    }
+
+    /// Returns the key by which this route groups the incident with others. Empty if it does not
+    /// group.
+    pub fn group_of(&self, incident: &Incident) -> String {
+        match self.grouping {
+            Grouping::Incident => String::new(),
+            Grouping::Rule => format!("rule {}", incident.rule),
+            Grouping::Cluster => "cluster".to_owned(),
+            Grouping::Node => match incident.said.nodes.first() {
+                Some(node) => format!("node {node}"),
+                None => String::new(),
+            },
+        }
+    }
+}
+
+fn any(patterns: &[Pattern], names: &[&str]) -> bool {
+    let fits = |name: &&str| patterns.iter().any(|pattern| pattern.fits(name));
+    patterns.is_empty() || names.iter().any(fits)
+}
+
+impl Policy {
+    /// Whether any route sends a loss of quorum in this cluster, given by name and id, at any hour.
+    pub fn covers(&self, cluster: [&str; 2]) -> bool {
+        let rule = judge::rule::corosync::corosync_quorum_lost::RULE.name;
+        self.routes.iter().any(|route| {
+            !route.to.is_empty() && any(&route.rules, &[rule]) && any(&route.clusters, &cluster)
+        })
+    }
+
+    /// The cluster patterns of the routes that match none of these names and ids. Empty while no
+    /// cluster is known.
+    pub fn unmatched_clusters(&self, known: &[&str]) -> BTreeSet<String> {
+        let patterns = self.routes.iter().flat_map(|route| &route.clusters);
+        patterns
+            .filter(|pattern| !known.is_empty() && !known.iter().any(|name| pattern.fits(name)))
+            .map(ToString::to_string)
+            .collect()
+    }
+
+    /// The receivers of the weekly message: those that get all warnings of this cluster.
+    pub(super) fn weekly_receivers(&self, cluster: [&str; 2]) -> BTreeSet<String> {
+        let fits = |route: &&Route| {
+            let patterns = &route.clusters;
+            let is_named = |name: &&str| patterns.iter().any(|pattern| pattern.fits(name));
+            route.severity < Severity::Critical
+                && route.rules.is_empty()
+                && route.nodes.is_empty()
+                && (patterns.is_empty() || cluster.iter().any(is_named))
+        };
+        let routes = self.routes.iter().filter(fits);
+        routes.flat_map(|route| route.to.clone()).collect()
+    }
+
+    /// Maps each receiver's name to the routes that send to it.
+    pub fn by_receiver(&self) -> BTreeMap<&str, Vec<&Route>> {
+        let routes_to = |receiver: &String| {
+            let routes = self.routes.iter();
+            routes.filter(|route| route.to.contains(receiver)).collect()
+        };
+        let receivers = self.receivers.iter();
+        receivers
+            .map(|receiver| (receiver.as_str(), routes_to(receiver)))
+            .collect()
+    }
+}

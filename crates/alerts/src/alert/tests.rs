@@ -1,0 +1,871 @@
+//! Tests the messages for incidents that open, change, hide each other, close and come back.
+
+mod clock;
+mod grouping;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
+
+use expect_test::expect;
+use jiff::civil::Weekday;
+use jiff::tz::{Offset, TimeZone};
+
+use super::*;
+use crate::incident::{self, CloseReason, IncidentDetails, Incidents};
+use facts::name::{IfaceName, NodeName};
+use health::element::Element;
+use judge::finding::Finding;
+use judge::glance::{self, PartitionVotes};
+use judge::lease::rollout::{News, Rollout};
+
+static ALL_VOTES: LazyLock<Vec<PartitionVotes>> = LazyLock::new(|| {
+    let fixture = judge::testing::ClusterFixture::healthy();
+    glance::votes(&fixture.cluster, fixture.now)
+});
+
+const BEGIN: i64 = 1_800_000_000_000;
+const MIN: i64 = 60_000;
+
+fn node(name: &str) -> NodeName {
+    NodeName::new(name).unwrap()
+}
+
+fn bond(of: &str) -> Element {
+    Element::Iface(node(of), IfaceName::new("bond0").unwrap())
+}
+
+fn route(to: &[&str]) -> Route {
+    Route {
+        to: to.iter().map(|name| (*name).to_owned()).collect(),
+        severity: Severity::Warning,
+        rules: vec![],
+        nodes: vec![],
+        clusters: vec![],
+        times: None,
+        grouping: Grouping::Incident,
+        repeat_ms: None,
+        tells_end: true,
+    }
+}
+
+fn patterns(texts: &[&str]) -> Vec<health::pattern::Pattern> {
+    let patterns = texts
+        .iter()
+        .map(|text| health::pattern::Pattern::new(text).unwrap());
+    patterns.collect()
+}
+
+/// A cluster with hand-made incidents, and the resulting alerts.
+struct AlertHarness {
+    incidents: Incidents,
+    alerts: Alerts,
+    policy: Policy,
+    now: i64,
+    /// The sent messages as (receiver, kind, incident).
+    received: Vec<(String, MessageKind, Number)>,
+    delivers: bool,
+    newly_pending: Vec<Owed>,
+    rollout: Option<Rollout>,
+}
+
+impl AlertHarness {
+    fn new(routes: Vec<Route>) -> Self {
+        let receivers = routes.iter().flat_map(|route| route.to.clone()).collect();
+        Self {
+            incidents: Incidents::default(),
+            alerts: Alerts::default(),
+            policy: Policy {
+                receivers,
+                routes,
+                page: String::new(),
+                weekly: None,
+            },
+            now: BEGIN,
+            received: vec![],
+            delivers: true,
+            newly_pending: vec![],
+            rollout: None,
+        }
+    }
+
+    fn one() -> Self {
+        Self::new(vec![route(&["chat"])])
+    }
+
+    fn step(&mut self, number: Number, step: incident::IncidentStep) {
+        // Backdate a new incident so that it is already due.
+        let is_begin = matches!(
+            step,
+            incident::IncidentStep::Opened { .. } | incident::IncidentStep::CameBack { .. }
+        );
+        self.step_at(self.now - if is_begin { MIN } else { 0 }, number, step);
+    }
+
+    fn step_at(&mut self, at_unix_ms: i64, number: Number, step: incident::IncidentStep) {
+        self.incidents.fold(&incident::IncidentTransition {
+            number,
+            at_unix_ms,
+            step,
+        });
+    }
+
+    /// Builds one finding for each open incident.
+    fn findings(&self) -> Vec<Finding> {
+        let of = |open: &incident::Incident| {
+            let details = &open.said;
+            let found = Finding::new(details.severity, open.subject.clone(), details.text.clone());
+            let found = Finding {
+                rule: open.rule,
+                ..found
+            };
+            if found.is_plan() {
+                found.is_loss_of([]).takes([open.subject.clone()])
+            } else {
+                found
+            }
+        };
+        self.incidents.open().map(of).collect()
+    }
+
+    fn opens(&mut self, number: Number, rule: &str, subject: Element, severity: Severity) {
+        let mut details = new_details(severity, &format!("{rule} of {subject}"));
+        details.nodes = subject.nodes().into_iter().cloned().collect();
+        let rule = judge::rule::named(rule).unwrap();
+        self.step(
+            number,
+            incident::IncidentStep::Opened {
+                rule,
+                subject,
+                said: details,
+            },
+        );
+    }
+
+    fn degrades(&mut self, number: Number, of: &str) {
+        self.opens(number, "bond-degraded", bond(of), Severity::Warning);
+    }
+
+    fn closes(&mut self, number: Number) {
+        let why = CloseReason::NotFoundAnyMore;
+        let since = self.incidents.get(number).map(|open| open.since_unix_ms());
+        let impact = incident::Impact {
+            lasted_ms: self.now - since.unwrap_or(self.now),
+            ..incident::Impact::default()
+        };
+        self.step(number, incident::IncidentStep::Closed { why, impact });
+    }
+
+    fn comes_back(&mut self, number: Number) {
+        let details = new_details(Severity::Warning, "it is there again");
+        self.step(number, incident::IncidentStep::CameBack { said: details });
+    }
+
+    fn under(&mut self, number: Number, cause: Number) {
+        let cause = Some(cause);
+        self.step(number, incident::IncidentStep::Under { cause });
+    }
+
+    fn fold(&mut self, step: AlertStep) {
+        self.alerts.fold(&AlertTransition {
+            at_unix_ms: self.now,
+            step,
+        });
+    }
+
+    /// Advances the clock and sends the messages that are due.
+    fn after(&mut self, ms: i64) -> &mut Self {
+        self.now += ms;
+        self.look();
+        self
+    }
+
+    fn look(&mut self) {
+        self.decide_with(&self.findings());
+    }
+
+    fn decide_with(&mut self, findings: &[Finding]) {
+        for round in 0.. {
+            assert!(round < 4, "there is always more to say");
+            let input = AlertInput {
+                endings: &[],
+                rollout: self.rollout.as_ref(),
+                incidents: &self.incidents,
+                findings,
+                cluster_name: "pve",
+                cluster_id: "0b9d3a52-6a36",
+                votes: &ALL_VOTES,
+                unix_ms: self.now,
+            };
+            let steps = decide(&self.alerts, &self.policy, &input);
+            if steps.is_empty() {
+                return;
+            }
+            for step in &steps {
+                self.alerts.fold(step);
+                if let AlertStep::Owed(pending) = &step.step {
+                    self.receive(pending);
+                }
+            }
+        }
+    }
+
+    fn receive(&mut self, pending: &Owed) {
+        self.newly_pending.push(pending.clone());
+        for receiver in &pending.to {
+            let message = &pending.message;
+            self.received
+                .push((receiver.clone(), message.kind, message.incident));
+            if self.delivers {
+                self.fold(AlertStep::Delivered {
+                    id: pending.id,
+                    receiver: receiver.clone(),
+                    receipt: Some(pending.id.to_string()),
+                });
+            }
+        }
+    }
+
+    /// Asserts the messages sent since the last check.
+    #[track_caller]
+    fn check(&mut self, expect: &[(MessageKind, Number)]) {
+        let received = std::mem::take(&mut self.received);
+        let received: Vec<(MessageKind, Number)> = received
+            .into_iter()
+            .map(|(_, kind, number)| (kind, number))
+            .collect();
+        assert_eq!(received, expect);
+    }
+}
+
+fn new_details(severity: Severity, sentence: &str) -> IncidentDetails {
+    IncidentDetails {
+        severity,
+        text: sentence.into(),
+        recovery: String::new(),
+        nodes: std::collections::BTreeSet::new(),
+        rests_on: BTreeSet::from([(node("pve-09"), facts::report::Family::Bonds)]),
+        is_over_by_any: false,
+        recalls: BTreeSet::new(),
+    }
+}
+
+#[test]
+fn opened_and_resolved_messages_are_each_sent_once() {
+    let mut harness = AlertHarness::one();
+    harness.degrades(1, "pve-01");
+    harness
+        .after(0)
+        .after(5 * MIN)
+        .check(&[(MessageKind::Opened, 1)]);
+    harness.closes(1);
+    harness.after(0).after(MIN).check(&[(MessageKind::Over, 1)]);
+}
+
+#[test]
+fn return_of_quorum_is_sent_while_a_node_stays_down() {
+    let mut harness = AlertHarness::one();
+    let down = Element::Node(node("pve-03"));
+    harness.opens(1, "corosync-node-left", down, Severity::Critical);
+    harness.after(0).check(&[(MessageKind::Opened, 1)]);
+    harness.opens(
+        2,
+        "corosync-quorum-lost",
+        Element::Cluster,
+        Severity::Critical,
+    );
+    harness.under(1, 2);
+    harness.after(MIN).check(&[(MessageKind::Worse, 2)]);
+    harness.closes(2);
+    let sent = [(MessageKind::Over, 2), (MessageKind::Again, 1)];
+    harness.after(MIN).check(&sent);
+}
+
+#[test]
+fn deliveries_outlive_the_incident() {
+    let mut harness = AlertHarness::new(vec![route(&["chat", "phone"])]);
+    harness.degrades(1, "pve-01");
+    harness.after(0);
+    harness.closes(1);
+    harness.after(MIN).after(600 * MIN);
+    let deliveries = harness.alerts.deliveries(1).iter();
+    let deliveries =
+        deliveries.map(|one| (one.receiver.as_str(), one.kind, one.at_unix_ms - BEGIN));
+    let deliveries: Vec<(&str, MessageKind, i64)> = deliveries.collect();
+    let expect = [
+        ("chat", MessageKind::Opened, 0),
+        ("phone", MessageKind::Opened, 0),
+        ("chat", MessageKind::Over, MIN),
+        ("phone", MessageKind::Over, MIN),
+    ];
+    assert_eq!(deliveries, expect);
+}
+
+#[test]
+fn resolved_message_is_delayed_for_a_reopened_incident() {
+    let mut harness = AlertHarness::one();
+    harness.degrades(1, "pve-01");
+    harness.after(0);
+    harness.closes(1);
+    harness
+        .after(MIN)
+        .check(&[(MessageKind::Opened, 1), (MessageKind::Over, 1)]);
+    harness.comes_back(1);
+    harness.after(MIN).check(&[(MessageKind::Again, 1)]);
+    for _ in 0..3 {
+        harness.closes(1);
+        harness.after(2 * MIN);
+        harness.comes_back(1);
+        harness.after(MIN);
+    }
+    harness.check(&[]);
+    harness.closes(1);
+    harness.after(4 * MIN).check(&[]);
+    harness.after(2 * MIN).check(&[(MessageKind::Over, 1)]);
+}
+
+#[test]
+fn fault_that_changes_its_subject_does_not_wait_again() {
+    let pair = Element::Knet {
+        from: node("pve-01"),
+        to: node("pve-02"),
+        link: 0,
+    };
+    let sent = [(MessageKind::Opened, 2)];
+    for (next, is_seamless, expected) in [
+        (Element::Network(0), true, &sent[..]),
+        (bond("pve-02"), true, &sent),
+        (bond("pve-03"), true, &[]),
+        (Element::Network(0), false, &[]),
+    ] {
+        let mut harness = AlertHarness::one();
+        let opened = |subject| incident::IncidentStep::Opened {
+            rule: judge::rule::named("corosync-link-flapping").unwrap(),
+            subject,
+            said: new_details(Severity::Warning, "it flaps"),
+        };
+        harness.step_at(BEGIN, 1, opened(pair.clone()));
+        harness.after(MIN * 3 / 4).closes(1);
+        let begin = if is_seamless { MIN / 2 } else { MIN };
+        harness.step_at(BEGIN + begin, 2, opened(next));
+        harness.after(MIN / 3).check(expected);
+    }
+}
+
+#[test]
+fn cause_found_later_takes_over_the_message_thread() {
+    let mut harness = AlertHarness::one();
+    harness.degrades(1, "pve-01");
+    harness.degrades(2, "pve-02");
+    harness
+        .after(0)
+        .check(&[(MessageKind::Opened, 1), (MessageKind::Opened, 2)]);
+    let switch = Element::Switch("sw-a".to_owned());
+    harness.opens(3, "switch-down", switch, Severity::Warning);
+    harness.under(1, 3);
+    harness.under(2, 3);
+    harness
+        .after(1_000)
+        .check(&[(MessageKind::Worse, 3), (MessageKind::Joined, 2)]);
+    let thread = harness.alerts.thread("chat", 1).unwrap();
+    assert_eq!(thread.members, BTreeSet::from([1, 3]));
+    harness.degrades(4, "pve-04");
+    harness.under(4, 3);
+    harness.after(10_000).check(&[]);
+    // A later edit updates the number of effects.
+    harness.after(MIN).check(&[(MessageKind::Changed, 3)]);
+    for number in [1, 2, 4, 3] {
+        harness.closes(number);
+    }
+    harness.after(1_000).check(&[(MessageKind::Over, 3)]);
+}
+
+#[test]
+fn cause_worse_than_its_sent_effect_notifies_again() {
+    let mut harness = AlertHarness::one();
+    harness.degrades(1, "pve-01");
+    harness.after(0);
+    let switch = Element::Switch("sw-a".to_owned());
+    harness.opens(2, "switch-down", switch, Severity::Critical);
+    harness.under(1, 2);
+    harness
+        .after(0)
+        .check(&[(MessageKind::Opened, 1), (MessageKind::Worse, 2)]);
+}
+
+#[test]
+fn fault_that_outlasts_maintenance_is_sent_again() {
+    let mut harness = AlertHarness::one();
+    harness.degrades(1, "pve-01");
+    harness.after(0);
+    let plan = Element::Node(node("pve-01"));
+    harness.opens(2, "node-in-maintenance", plan, Severity::Info);
+    harness.under(1, 2);
+    harness
+        .after(MIN)
+        .check(&[(MessageKind::Opened, 1), (MessageKind::Joined, 1)]);
+    harness.closes(2);
+    harness.after(0).check(&[(MessageKind::Again, 1)]);
+}
+
+#[test]
+fn open_incident_is_sent_when_silence_expires() {
+    let mut harness = AlertHarness::one();
+    harness.fold(AlertStep::Silenced(Silence {
+        id: 1,
+        rule: None,
+        subject: Some(health::pattern::Pattern::new("pve-01").unwrap()),
+        incident: None,
+        from_unix_ms: BEGIN,
+        until_unix_ms: BEGIN + 10 * MIN,
+        by: "anna".to_owned(),
+        reason: "new cables".to_owned(),
+        ended_by: None,
+    }));
+    harness.degrades(1, "pve-01");
+    harness.degrades(2, "pve-02");
+    harness.after(9 * MIN).check(&[(MessageKind::Opened, 2)]);
+    harness.after(MIN).check(&[(MessageKind::Opened, 1)]);
+}
+
+#[test]
+fn acknowledgement_suppresses_repeats_but_not_escalation() {
+    let hourly = Route {
+        repeat_ms: Some(60 * MIN),
+        ..route(&["chat"])
+    };
+    let mut harness = AlertHarness::new(vec![hourly]);
+    harness.degrades(1, "pve-01");
+    harness.after(0).after(61 * MIN);
+    harness.check(&[(MessageKind::Opened, 1), (MessageKind::Reminder, 1)]);
+    harness.fold(AlertStep::Acknowledged(Acknowledgement {
+        incident: 1,
+        severity: Severity::Warning,
+        at_unix_ms: harness.now,
+        by: "anna".to_owned(),
+        reason: "a new cable comes".to_owned(),
+    }));
+    harness.after(61 * MIN).after(61 * MIN).check(&[]);
+    harness.closes(1);
+    harness.after(MIN).check(&[(MessageKind::Over, 1)]);
+    harness.comes_back(1);
+    harness.after(MIN).check(&[]);
+    let details = new_details(Severity::Critical, "now it is worse");
+    harness.step(1, incident::IncidentStep::Changed { said: details });
+    harness.after(MIN).check(&[(MessageKind::Again, 1)]);
+    harness.closes(1);
+    harness.after(30 * MIN);
+    assert!(harness.alerts.acknowledged(1).is_none());
+}
+
+#[test]
+fn routes_filter_by_severity_rule_node_and_cluster() {
+    let of = |rules: &[&str], nodes: &[&str], clusters: &[&str]| Route {
+        rules: patterns(rules),
+        nodes: patterns(nodes),
+        clusters: patterns(clusters),
+        ..route(&[])
+    };
+    let mut incidents = AlertHarness::one();
+    incidents.degrades(1, "pve-03");
+    let incident = incidents.incidents.get(1).unwrap();
+    let fits = |route: &Route| route.fits(incident, ["pve", "0b9d"], BEGIN);
+    assert!(fits(&of(&["bond-*"], &["pve-0[1-4]"], &["pve"])));
+    assert!(fits(&of(&[], &[], &["0b9d"])));
+    assert!(!fits(&of(&["link-*"], &[], &[])));
+    assert!(!fits(&of(&[], &["pve-0[5-8]"], &[])));
+    assert!(!fits(&of(&[], &[], &["lab"])));
+    let critical = Route {
+        severity: Severity::Critical,
+        ..of(&[], &[], &[])
+    };
+    assert!(!fits(&critical));
+}
+
+#[test]
+fn overnight_time_range_uses_its_time_zone_and_start_day() {
+    let night = Times {
+        days: vec![Weekday::Friday],
+        from_min: 22 * 60,
+        to_min: 6 * 60,
+        zone: TimeZone::fixed(Offset::constant(1)),
+    };
+    let at = |text: &str| {
+        let at: jiff::Timestamp = text.parse().unwrap();
+        night.hold_at(at.as_millisecond())
+    };
+    // 2026-11-20 is a Friday.
+    assert!(!at("2026-11-20T20:59:00Z"));
+    assert!(at("2026-11-20T21:00:00Z"));
+    assert!(at("2026-11-21T04:59:00Z"));
+    assert!(!at("2026-11-21T05:00:00Z"));
+    assert!(!at("2026-11-21T21:30:00Z"));
+}
+
+#[test]
+fn grouped_incidents_share_a_message() {
+    let together = Route {
+        grouping: Grouping::Cluster,
+        ..route(&["chat"])
+    };
+    let mut harness = AlertHarness::new(vec![together]);
+    harness.degrades(1, "pve-01");
+    harness.degrades(2, "pve-02");
+    harness.after(0).check(&[(MessageKind::Opened, 1)]);
+    let others = |harness: &AlertHarness| {
+        harness
+            .alerts
+            .thread("chat", 1)
+            .unwrap()
+            .last
+            .others
+            .clone()
+    };
+    assert_eq!(others(&harness), ["bond-degraded of pve-02/bond0"]);
+    harness.degrades(3, "pve-03");
+    harness.after(0).check(&[(MessageKind::More, 1)]);
+    assert_eq!(others(&harness).len(), 2);
+    harness.closes(1);
+    harness.closes(3);
+    harness.after(MIN).check(&[(MessageKind::Changed, 2)]);
+    harness.closes(2);
+    harness.after(MIN).check(&[(MessageKind::Over, 2)]);
+}
+
+#[test]
+fn incident_about_late_events_closes_without_notification() {
+    let mut harness = AlertHarness::one();
+    let rule = "late-history";
+    harness.opens(1, rule, Element::Cluster, Severity::Critical);
+    harness.after(0).check(&[(MessageKind::Opened, 1)]);
+    harness.closes(1);
+    harness.after(MIN).check(&[(MessageKind::Closed, 1)]);
+}
+
+#[test]
+fn adding_a_receiver_sends_open_incidents_only_to_it() {
+    let mut harness = AlertHarness::one();
+    harness.degrades(1, "pve-01");
+    harness.after(0);
+    harness.policy.receivers.insert("mail".to_owned());
+    harness.policy.routes.push(route(&["mail"]));
+    harness.after(MIN);
+    let expect = [
+        ("chat".to_owned(), MessageKind::Opened, 1),
+        ("mail".to_owned(), MessageKind::Opened, 1),
+    ];
+    assert_eq!(harness.received, expect);
+}
+
+#[test]
+fn superseded_updates_are_skipped_in_pending_messages() {
+    let mut harness = AlertHarness::one();
+    harness.delivers = false;
+    harness.degrades(1, "pve-01");
+    harness.after(0);
+    for sentence in ["one", "two"] {
+        let details = new_details(Severity::Warning, sentence);
+        harness.step(1, incident::IncidentStep::Changed { said: details });
+        harness.after(MIN);
+    }
+    harness.closes(1);
+    harness.after(MIN);
+    let pending: Vec<MessageKind> = harness
+        .alerts
+        .owed_to("chat")
+        .map(|pending| pending.message.kind)
+        .collect();
+    assert_eq!(pending, [MessageKind::Opened, MessageKind::Over]);
+    assert_eq!(harness.alerts.overtaken("chat").count(), 2);
+}
+
+#[test]
+fn full_queue_holds_back_only_warnings() {
+    let mut harness = AlertHarness::one();
+    harness.delivers = false;
+    harness.degrades(1, "pve-01");
+    harness.after(0);
+    let warning = Owed::clone(harness.alerts.owed().next().unwrap());
+    for id in (2..).take(MAX_OWED - 1) {
+        let warning = warning.clone();
+        harness.fold(AlertStep::Owed(Box::new(Owed { id, ..warning })));
+    }
+    harness.degrades(2, "pve-02");
+    let rule = "corosync-quorum-lost";
+    harness.opens(3, rule, Element::Cluster, Severity::Critical);
+    harness.after(0);
+    let added = harness.alerts.owed().skip(MAX_OWED);
+    assert_eq!(Vec::from_iter(added.map(|pending| pending.head)), [3]);
+}
+
+#[test]
+fn delayed_message_drops_an_old_countdown() {
+    let mut harness = AlertHarness::one();
+    harness.delivers = false;
+    let rule = "corosync-quorum-lost";
+    harness.opens(1, rule, Element::Cluster, Severity::Critical);
+    let mut findings = harness.findings();
+    findings[0].text = judge::text::Text::new("no quorum", "pve-02 will reset itself at 08:01");
+    harness.decide_with(&findings);
+    let decided = &harness.alerts.owed().next().unwrap().message;
+    findings[0].text.detail = "1 vote, 2 needed".to_owned();
+    let after = |ms, findings: &[Finding]| {
+        let mut message = decided.clone();
+        message.refresh(&AlertInput {
+            incidents: &harness.incidents,
+            findings,
+            cluster_name: "pve",
+            cluster_id: "",
+            votes: &[],
+            endings: &[],
+            rollout: None,
+            unix_ms: harness.now + ms,
+        });
+        message.summary()
+    };
+    let mut over = decided.clone();
+    over.mark_as_over();
+    let summaries = [
+        after(20_000, &[]),
+        after(5 * MIN, &findings),
+        after(5 * MIN, &[]),
+        over.summary(),
+    ];
+    expect![[r#"
+        CRITICAL pve: no quorum: pve-02 will reset itself at 08:01
+        CRITICAL pve: no quorum: 1 vote, 2 needed
+        CRITICAL pve: 5 min ago: no quorum
+        CRITICAL pve: already over: no quorum"#]]
+    .assert_eq(&summaries.join("\n"));
+}
+
+#[test]
+fn invalid_silence_requests_are_refused() {
+    let harness = AlertHarness::one();
+    let silence = |subject: Option<&str>, until_unix_ms| {
+        let asked = SilenceRequest::Silence(Silence {
+            id: 0,
+            rule: None,
+            subject: subject.map(|text| health::pattern::Pattern::new(text).unwrap()),
+            incident: None,
+            from_unix_ms: 0,
+            until_unix_ms,
+            by: String::new(),
+            reason: String::new(),
+            ended_by: None,
+        });
+        asked.step(&harness.alerts, &harness.incidents, BEGIN)
+    };
+    assert_eq!(silence(None, BEGIN + 1), Err(SilenceRefusal::OfEverything));
+    assert_eq!(silence(Some("pve-01"), BEGIN), Err(SilenceRefusal::Past));
+    let long = silence(Some("pve-01"), i64::MAX);
+    assert!(matches!(long, Err(SilenceRefusal::TooLong { .. })));
+    assert!(silence(Some("pve-01"), BEGIN + 1).is_ok());
+    let expired = SilenceRequest::Expire {
+        id: 7,
+        by: String::new(),
+    };
+    let refused = expired.step(&harness.alerts, &harness.incidents, BEGIN);
+    assert_eq!(refused, Err(SilenceRefusal::NoSilence { id: 7 }));
+}
+
+/// A deterministic pseudo-random generator.
+struct Dice(u64);
+
+impl Dice {
+    fn below(&mut self, limit: u64) -> u64 {
+        self.0 ^= self.0 << 13;
+        self.0 ^= self.0 >> 7;
+        self.0 ^= self.0 << 17;
+        self.0 % limit
+    }
+}
+
+/// Asserts that each message thread starts with `Opened`, and that an ended thread continues only
+/// by reopening.
+fn check_order(harness: &AlertHarness, seed: u64, received: &mut BTreeMap<(String, Number), bool>) {
+    for pending in &harness.newly_pending {
+        for receiver in &pending.to {
+            let is_open = received.get(&(receiver.clone(), pending.head)).copied();
+            let kind = pending.message.kind;
+            let fits = match kind {
+                // An incident that ended long ago is sent as new.
+                MessageKind::Opened => is_open != Some(true),
+                MessageKind::Again => is_open == Some(false),
+                _ => is_open == Some(true),
+            };
+            assert!(
+                fits,
+                "seed {seed}: {kind:?} of #{} to {receiver}",
+                pending.head
+            );
+            received.insert((receiver.clone(), pending.head), !kind.is_end());
+        }
+    }
+}
+
+#[test]
+fn messages_stay_in_order_under_random_incident_changes() {
+    let seeds: u64 = std::env::var_os("QUORATE_LONG").map_or(40, |_| 400);
+    for seed in 1..=seeds {
+        let mut dice = Dice(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1);
+        let grouped = Route {
+            grouping: Grouping::Node,
+            repeat_ms: Some(20 * MIN),
+            ..route(&["mail", "pager"])
+        };
+        let mut harness = AlertHarness::new(vec![route(&["chat", "pager"]), grouped]);
+        let mut received = BTreeMap::new();
+        let mut numbers = 0;
+        for _ in 0..80 {
+            harness.draws(&mut dice, &mut numbers);
+            let pause = i64::try_from(dice.below(4)).unwrap();
+            harness.after(pause * 40_000);
+            check_order(&harness, seed, &mut received);
+            harness.newly_pending.clear();
+        }
+        for number in 1..=numbers {
+            harness.closes(number);
+        }
+        harness.after(30 * MIN);
+        check_order(&harness, seed, &mut received);
+        let open: Vec<_> = received.iter().filter(|(_, is_open)| **is_open).collect();
+        assert!(open.is_empty(), "seed {seed}: never ended: {open:?}");
+    }
+}
+
+impl AlertHarness {
+    /// Applies a random change to a random incident.
+    fn draws(&mut self, dice: &mut Dice, numbers: &mut Number) {
+        let some = 1 + dice.below((*numbers).max(1));
+        let is_open = |number| {
+            let known = self.incidents.get(number);
+            known.map(incident::Incident::is_open)
+        };
+        match (dice.below(7), is_open(some)) {
+            (0 | 1, _) if *numbers < 12 => {
+                *numbers += 1;
+                let of = format!("pve-{:02}", dice.below(4));
+                let severity = [Severity::Info, Severity::Warning, Severity::Critical]
+                    [usize::try_from(dice.below(3)).unwrap()];
+                self.opens(*numbers, "bond-degraded", bond(&of), severity);
+            }
+            (2, Some(true)) => self.closes(some),
+            (2 | 3, Some(false)) => {
+                let closed = self.incidents.get(some).unwrap().closed_unix_ms.unwrap();
+                if self.now < closed + crate::incident::RETURN_MS {
+                    self.comes_back(some);
+                }
+            }
+            (4, Some(true)) => {
+                let severity = [Severity::Warning, Severity::Critical]
+                    [usize::try_from(dice.below(2)).unwrap()];
+                let details = new_details(severity, &format!("sentence {}", dice.below(3)));
+                self.step(some, incident::IncidentStep::Changed { said: details });
+            }
+            (5, Some(true)) => {
+                let cause = 1 + dice.below(*numbers);
+                let is_root = self.incidents.get(cause).is_some_and(|cause| {
+                    cause.is_open() && cause.under.is_none() && cause.number != some
+                });
+                if is_root && self.incidents.under(some).count() == 0 {
+                    self.under(some, cause);
+                }
+            }
+            (6, Some(true)) => self.step(some, incident::IncidentStep::Under { cause: None }),
+            _ => {}
+        }
+    }
+}
+
+#[test]
+fn weekly_message_is_sent_even_without_alerts() {
+    const DAY: i64 = 86_400_000;
+    let mut harness = AlertHarness::one();
+    harness.policy.weekly = Some(TimeZone::UTC);
+    // The test begins on a Friday at 08:00.
+    harness.after(0).after(3 * DAY - 1).check(&[]);
+    harness
+        .after(1)
+        .after(MIN)
+        .check(&[(MessageKind::Weekly, 0)]);
+    let sentence = |harness: &AlertHarness| harness.newly_pending.last().unwrap().message.summary();
+    expect!["WEEKLY pve: all was well for 3 days"].assert_eq(&sentence(&harness));
+    harness.degrades(1, "pve-01");
+    harness.after(0);
+    harness.closes(1);
+    harness
+        .after(DAY)
+        .check(&[(MessageKind::Opened, 1), (MessageKind::Over, 1)]);
+    let opened = incident::IncidentStep::Opened {
+        rule: judge::rule::bond::bond_degraded::RULE,
+        subject: bond("pve-02"),
+        said: new_details(Severity::Warning, "bond0 of pve-02 has 1 of 2 ports"),
+    };
+    harness.step_at(harness.now, 2, opened);
+    harness.after(1_000);
+    harness.closes(2);
+    harness.opens(
+        3,
+        "corosync-single-link",
+        Element::Cluster,
+        Severity::Warning,
+    );
+    harness.after(6 * DAY).check(&[(MessageKind::Weekly, 0)]);
+    let week = &harness.newly_pending.last().unwrap().message;
+    expect![[r#"
+        WEEKLY pve: 7 days: 1 alert, 1 short fault that ended by itself
+        since: 2027-01-18 08:00:00 UTC
+        quorum: OK, 8 of 8 votes, 5 needed, can lose 3 nodes
+        note: weak point: corosync-single-link of the cluster
+        note: ended by itself: bond0 of pve-02 has 1 of 2 ports"#]]
+    .assert_eq(&week.text());
+    // The next weekly summary does not repeat what this one reported.
+    harness.after(7 * DAY).check(&[(MessageKind::Weekly, 0)]);
+    expect!["WEEKLY pve: all was well for 7 days"].assert_eq(&sentence(&harness));
+}
+
+#[test]
+fn pending_alert_of_an_open_critical_incident_survives_a_clock_jump() {
+    let mut harness = AlertHarness::one();
+    harness.delivers = false;
+    let is_unsent = |it: &AlertHarness| has_unsent_critical(&it.alerts, &it.incidents, it.now);
+    harness.degrades(1, "pve-01");
+    harness.after(MIN);
+    assert!(!is_unsent(&harness));
+    harness.opens(2, "bond-degraded", bond("pve-02"), Severity::Critical);
+    harness.after(MIN);
+    assert!(is_unsent(&harness));
+    let later = harness.now + 2 * GIVEN_UP_AFTER_MS;
+    let given_up = due::too_old(&harness.alerts, &harness.incidents, later);
+    assert_eq!((harness.alerts.owed().count(), given_up.count()), (2, 1));
+}
+
+#[test]
+fn rollout_is_one_thread_with_one_message_for_each_change() {
+    let mut harness = AlertHarness::one();
+    for headline in ["0 of 8 done", "1 of 8 done"] {
+        harness.rollout = Some(Rollout {
+            number: 1,
+            owner: "anna".to_owned(),
+            reason: "updates".to_owned(),
+            began_unix_ms: BEGIN,
+            first_lease: 1,
+            nodes: Vec::new(),
+            cancelled: None,
+            news: Some(News {
+                text: headline.into(),
+                at_unix_ms: harness.now,
+            }),
+        });
+        harness
+            .after(0)
+            .after(MIN)
+            .after(600 * MIN)
+            .check(&[(MessageKind::Progress, 0)]);
+    }
+    let [first, second] = harness.newly_pending.as_slice() else {
+        panic!("two messages are sent");
+    };
+    assert_eq!(first.thread(), second.thread());
+    expect!["ROLLOUT pve: 1 of 8 done"].assert_eq(&second.message.summary());
+}

@@ -1,0 +1,316 @@
+//! Tests the path from findings through incidents to alert messages: grouping under a cause must
+//! never hide a worse effect.
+
+use fastrand::Rng;
+
+use super::*;
+use crate::incident::IncidentWatch;
+use health::pattern::Pattern;
+use judge::rule::{self, InMaintenance, RuleId, RuleInput, Urgency};
+use judge::testing::{self, finding_of};
+
+const EFFECT: &str = "the effect";
+const CAUSE: &str = "the cause";
+
+/// Runs findings through incidents to alert messages, in virtual time and with one receiver.
+struct AlertPipeline {
+    cluster: testing::ClusterFixture,
+    watch: IncidentWatch,
+    chat: AlertHarness,
+}
+
+impl AlertPipeline {
+    fn new(cluster: &testing::ClusterFixture, route: Route) -> Self {
+        let mut chat = AlertHarness::new(vec![route]);
+        chat.now = cluster.now.unix_ms;
+        Self {
+            cluster: cluster.clone(),
+            watch: IncidentWatch::default(),
+            chat,
+        }
+    }
+
+    /// Advances the clock by each of `pauses_s` and evaluates `findings` after each. Returns the
+    /// messages that notify a person.
+    fn run(&mut self, findings: &[Finding], pauses_s: &[u64]) -> Vec<Message> {
+        for pause_s in pauses_s {
+            self.cluster.advance_s(*pause_s);
+            let scene = self.cluster.scene();
+            for step in self.watch.update(&self.chat.incidents, findings, &scene) {
+                self.chat.incidents.fold(&step);
+            }
+            self.chat.now = self.cluster.now.unix_ms;
+            self.chat.decide_with(findings);
+        }
+        let sent = self
+            .chat
+            .newly_pending
+            .drain(..)
+            .map(|pending| pending.message);
+        sent.filter(|sent| !matches!(sent.kind, MessageKind::Changed | MessageKind::Joined))
+            .collect()
+    }
+
+    fn silence(&mut self, rule: RuleId) {
+        self.chat.fold(AlertStep::Silenced(Silence {
+            id: 1,
+            rule: Some(Pattern::new(rule.name).unwrap()),
+            subject: None,
+            incident: None,
+            from_unix_ms: 0,
+            until_unix_ms: i64::MAX / 2,
+            by: "anna".to_owned(),
+            reason: "known".to_owned(),
+            ended_by: None,
+        }));
+    }
+
+    fn acknowledge_all(&mut self) {
+        let open = self.chat.incidents.open();
+        for (incident, severity) in Vec::from_iter(open.map(|one| (one.number, one.said.severity)))
+        {
+            self.chat.fold(AlertStep::Acknowledged(Acknowledgement {
+                incident,
+                severity,
+                at_unix_ms: self.chat.now,
+                by: "anna".to_owned(),
+                reason: "known".to_owned(),
+            }));
+        }
+    }
+}
+
+/// Builds two findings: a cause on pve-02, and its effect on pve-01.
+fn cause_and_effect(cause: (RuleId, Severity), effect: (RuleId, Severity)) -> [Finding; 2] {
+    let (going, staying) = (Element::Node(node("pve-02")), Element::Node(node("pve-01")));
+    let link = Element::Knet {
+        from: node("pve-01"),
+        to: node("pve-02"),
+        link: 0,
+    };
+    [
+        finding_of(cause.0, cause.1, going.clone(), CAUSE).takes([going, link.clone()]),
+        finding_of(effect.0, effect.1, staying, EFFECT).is_loss_of([link]),
+    ]
+}
+
+fn rules_with_findings() -> impl Iterator<Item = RuleId> {
+    let rules = rule::ALL.iter().copied();
+    rules.filter(|rule| rule.input != RuleInput::LateEvents)
+}
+
+const SEVERITIES: [Severity; 3] = [Severity::Info, Severity::Warning, Severity::Critical];
+
+#[test]
+fn urgent_finding_is_sent_under_any_cause() {
+    let cluster = testing::ClusterFixture::with_nodes(2);
+    let mut random = Rng::with_seed(40);
+    for effect in rules_with_findings().filter(|rule| rule.urgency == Urgency::AtOnce) {
+        for cause in rules_with_findings().filter(|cause| *cause != effect) {
+            for severity in SEVERITIES {
+                let mut both = cause_and_effect((cause, severity), (effect, Severity::Critical));
+                let mut pipeline = AlertPipeline::new(&cluster, route(&["chat"]));
+                let history = random.u8(0..5);
+                if history < 3 {
+                    pipeline.run(&both[..1], &[0, 4, 61]);
+                }
+                match history {
+                    1 => pipeline.silence(cause),
+                    2 => pipeline.acknowledge_all(),
+                    3 => both[0].settles_ms = 90_000,
+                    _ => {}
+                }
+                let sent = pipeline.run(&both, &[0, 3, 2]);
+                let has_effect = |sent: &Message| {
+                    sent.severity == Severity::Critical && sent.text().contains(EFFECT)
+                };
+                assert!(
+                    sent.iter().any(has_effect),
+                    "{effect} under {severity} {cause}, history {history}: {sent:#?}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn message_is_about_the_critical_effect_if_its_cause_is_milder() {
+    let cluster = testing::ClusterFixture::with_nodes(2);
+    let mut random = Rng::with_seed(41);
+    let faults = rules_with_findings().filter(|rule| rule.maintenance != InMaintenance::Plan);
+    let faults: Vec<RuleId> = faults.collect();
+    let effects: Vec<&RuleId> = faults
+        .iter()
+        .filter(|rule| rule.urgency > Urgency::WeakPoint)
+        .collect();
+    let pairs = faults
+        .iter()
+        .map(|cause| (*cause, **random.choice(&effects).unwrap()));
+    let mut pairs: Vec<_> = pairs.collect();
+    pairs.extend(
+        effects
+            .iter()
+            .map(|effect| (*random.choice(&faults).unwrap(), **effect)),
+    );
+    for (cause, effect) in pairs.into_iter().filter(|(cause, effect)| cause != effect) {
+        for route_severity in [Severity::Warning, Severity::Critical] {
+            let severity = *random.choice(&SEVERITIES[..2]).unwrap();
+            let both = cause_and_effect((cause, severity), (effect, Severity::Critical));
+            let route = Route {
+                severity: route_severity,
+                ..route(&["chat"])
+            };
+            let mut pipeline = AlertPipeline::new(&cluster, route);
+            if random.bool() {
+                pipeline.run(&both[..1], &[0, 4, 61]);
+            }
+            let sent = pipeline.run(&both, &[0, 3, 15]);
+            let last = sent
+                .last()
+                .unwrap_or_else(|| panic!("{effect} under {cause} is not sent"));
+            assert_eq!(
+                (last.severity, last.rule.as_str()),
+                (Severity::Critical, effect.name),
+                "under {cause}"
+            );
+            assert!(last.text().contains(CAUSE), "{effect} under {cause}");
+        }
+    }
+}
+
+#[test]
+fn end_of_the_worst_effect_is_sent_while_its_cause_remains() {
+    let cause = (
+        rule::corosync::corosync_route_diverted::RULE,
+        Severity::Warning,
+    );
+    let both = cause_and_effect(
+        cause,
+        (
+            rule::corosync::corosync_quorum_lost::RULE,
+            Severity::Critical,
+        ),
+    );
+    let mut pipeline =
+        AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));
+    let mut run = |findings: &[Finding]| -> Vec<(MessageKind, Severity)> {
+        let sent = pipeline.run(findings, &[0, 4, 61, 301]);
+        sent.iter().map(|sent| (sent.kind, sent.severity)).collect()
+    };
+    assert_eq!(run(&both[..1]), [(MessageKind::Opened, Severity::Warning)]);
+    for _ in 0..2 {
+        assert_eq!(run(&both), [(MessageKind::Worse, Severity::Critical)]);
+        let remains = [
+            (MessageKind::Over, Severity::Critical),
+            (MessageKind::Again, Severity::Warning),
+        ];
+        assert_eq!(run(&both[..1]), remains);
+    }
+    assert_eq!(run(&[]), [(MessageKind::Over, Severity::Warning)]);
+}
+
+#[test]
+fn silencing_a_cause_also_silences_its_minor_effects() {
+    let cause = rule::network::switch_down::RULE;
+    let effect = (
+        rule::corosync::corosync_network_down::RULE,
+        Severity::Critical,
+    );
+    let both = cause_and_effect((cause, Severity::Critical), effect);
+    let mut pipeline =
+        AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));
+    pipeline.silence(cause);
+    assert_eq!(pipeline.run(&both, &[0, 4, 61]), []);
+}
+
+#[test]
+fn silenced_effect_does_not_escalate_its_cause() {
+    let effect = rule::corosync::corosync_quorum_lost::RULE;
+    let cause = (
+        rule::corosync::corosync_route_diverted::RULE,
+        Severity::Warning,
+    );
+    let both = cause_and_effect(cause, (effect, Severity::Critical));
+    let mut pipeline =
+        AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));
+    pipeline.silence(effect);
+    let sent = pipeline.run(&both, &[0, 4, 61]);
+    assert_eq!(
+        Vec::from_iter(sent.iter().map(|sent| sent.severity)),
+        [Severity::Warning]
+    );
+}
+
+#[test]
+fn cluster_wide_quorum_loss_notifies_again_after_partial_loss() {
+    let lost = (
+        rule::corosync::corosync_quorum_lost::RULE,
+        Severity::Critical,
+    );
+    let mut both = cause_and_effect(lost, lost);
+    both[0].subject = Element::Cluster;
+    let mut pipeline =
+        AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));
+    assert_eq!(pipeline.run(&both[1..], &[0, 4, 61]).len(), 1);
+    let sent = pipeline.run(&both, &[0, 4]);
+    assert_eq!(
+        Vec::from_iter(sent.iter().map(|sent| sent.kind)),
+        [MessageKind::Worse]
+    );
+}
+
+#[test]
+fn acknowledged_cause_is_sent_if_it_reopens_with_an_urgent_effect() {
+    let cause = (rule::network::switch_down::RULE, Severity::Critical);
+    let both = cause_and_effect(
+        cause,
+        (
+            rule::corosync::corosync_quorum_lost::RULE,
+            Severity::Critical,
+        ),
+    );
+    let mut pipeline =
+        AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));
+    pipeline.run(&both[..1], &[0, 4]);
+    pipeline.acknowledge_all();
+    assert_eq!(pipeline.run(&[], &[1, 31])[0].kind, MessageKind::Over);
+    assert_eq!(pipeline.run(&both[..1], &[0, 4]), []);
+    assert_eq!(pipeline.run(&both, &[0, 4])[0].kind, MessageKind::Again);
+}
+
+#[test]
+fn acknowledging_a_cause_stops_reminders_of_its_worst_effect() {
+    let cause = (
+        rule::corosync::corosync_route_diverted::RULE,
+        Severity::Warning,
+    );
+    let both = cause_and_effect(
+        cause,
+        (
+            rule::corosync::corosync_quorum_lost::RULE,
+            Severity::Critical,
+        ),
+    );
+    let route = Route {
+        repeat_ms: Some(MIN),
+        ..route(&["chat"])
+    };
+    let mut pipeline = AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route);
+    assert_eq!(
+        pipeline.run(&both, &[0, 4, 61]).last().unwrap().kind,
+        MessageKind::Reminder
+    );
+    pipeline.chat.fold(AlertStep::Acknowledged(Acknowledgement {
+        incident: 1,
+        severity: Severity::Warning,
+        at_unix_ms: pipeline.chat.now,
+        by: "anna".to_owned(),
+        reason: "known".to_owned(),
+    }));
+    assert_eq!(pipeline.run(&both, &[61, 61]), []);
+    pipeline.run(&[], &[1, 31, 1]);
+    assert_eq!(
+        pipeline.chat.incidents.worst_past_effects()[&1].rule,
+        both[1].rule
+    );
+}

@@ -1,0 +1,140 @@
+//! The weekly summary message: short faults that caused no alert, new weaknesses of the setup, and
+//! upcoming expiries. It is also sent if all was well.
+
+use std::collections::BTreeSet;
+
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, ToSpan as _};
+
+use super::message::{Message, MessageKind, first_of, one_line, quorum_line};
+use super::{AlertInput, Alerts, Owed, Policy};
+use crate::incident::{Incident, Number};
+use health::element::Element;
+use judge::finding::Severity;
+use judge::rule::Urgency;
+use judge::text::Text;
+
+/// The hour on Monday at which the message is sent, in the collector's local time.
+const HOUR: i8 = 8;
+const DAY_MS: i64 = 86_400_000;
+/// The shortest period that a weekly summary covers. A cluster that is added on Sunday skips the
+/// next day's summary.
+const SHORTEST_MS: i64 = 2 * DAY_MS;
+const MAX_LINES: usize = 12;
+
+/// The alerts since the last weekly message.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Week {
+    pub(super) since_unix_ms: i64,
+    /// The message threads of this week, each identified by the incident that started it.
+    pub(super) heads: BTreeSet<Number>,
+    pub(super) told: BTreeSet<Number>,
+}
+
+/// The weekly message, if it is due.
+pub(super) fn weekly(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -> Option<Owed> {
+    let week = alerts.week.as_ref()?;
+    let monday = last_monday(policy.weekly.as_ref()?, input.unix_ms)?;
+    let to = policy.weekly_receivers([input.cluster_name, input.cluster_id]);
+    // Right after the collector starts, it has no data to say that all is well.
+    let has_data = !input.votes.is_empty();
+    if to.is_empty() || !has_data || monday < week.since_unix_ms.saturating_add(SHORTEST_MS) {
+        return None;
+    }
+    Some(Owed {
+        id: 0,
+        to,
+        head: 0,
+        members: BTreeSet::new(),
+        group: String::new(),
+        ends_quietly: true,
+        message: message(week, &policy.page, input),
+    })
+}
+
+/// Returns the Unix time in milliseconds at which this week's summary is due. Returns `None` on
+/// Monday before `HOUR`.
+fn last_monday(zone: &TimeZone, unix_ms: i64) -> Option<i64> {
+    let now = Timestamp::from_millisecond(unix_ms).ok()?;
+    let today = now.to_zoned(zone.clone()).date();
+    let since_monday = today.weekday().to_monday_zero_offset();
+    let monday = today.checked_sub(since_monday.days()).ok()?;
+    let monday = monday.at(HOUR, 0, 0, 0).to_zoned(zone.clone()).ok()?;
+    let monday_ms = monday.timestamp().as_millisecond();
+    (monday_ms <= unix_ms).then_some(monday_ms)
+}
+
+fn message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
+    let is_since = |at: Option<i64>| at.is_some_and(|at| at >= week.since_unix_ms);
+    let is_weak_point = |incident: &&Incident| incident.rule.urgency == Urgency::WeakPoint;
+    let closed = input.incidents.closed();
+    let quiet: Vec<&Incident> = closed
+        .filter(|over| is_since(over.closed_unix_ms) && !over.was_effect)
+        .filter(|over| !week.told.contains(&over.number) && !is_weak_point(over))
+        .collect();
+    let open = || input.incidents.open().filter(|open| open.under.is_none());
+    let still_open = open().filter(|open| !is_weak_point(open)).count();
+    let new_weak_points = open()
+        .filter(is_weak_point)
+        .filter(|open| is_since(Some(open.opened_unix_ms)));
+    let weak_points =
+        new_weak_points.map(|open| format!("weak point: {}", open.said.text.attributed()));
+    let lines = input.endings.iter().cloned().chain(weak_points);
+    let lines = lines.chain(quiet.iter().map(|over| short(over)));
+    let lines = lines.map(|line| one_line(&line)).collect();
+    let days = input.unix_ms.saturating_sub(week.since_unix_ms) / DAY_MS;
+    Message {
+        kind: MessageKind::Weekly,
+        cluster: input.cluster_name.to_owned(),
+        cluster_id: input.cluster_id.to_owned(),
+        incident: 0,
+        severity: Severity::Info,
+        rule: "weekly".to_owned(),
+        subject: Element::Cluster.to_string(),
+        text: text(days, week.heads.len(), quiet.len(), still_open),
+        began_unix_ms: week.since_unix_ms,
+        at_unix_ms: input.unix_ms,
+        quorum: quorum_line(input.votes),
+        evidence: Vec::new(),
+        explains: 0,
+        alarms: BTreeSet::new(),
+        cause: None,
+        others: first_of(lines, MAX_LINES),
+        remedy: Vec::new(),
+        link: match page {
+            "" => String::new(),
+            page => format!("{page}/?cluster={}", input.cluster_id),
+        },
+    }
+}
+
+/// Builds the summary's text: `all was well for 7 days`, or
+/// `7 days: 2 alerts, 1 short fault that ended by itself`.
+fn text(days: i64, alerts: usize, quiet: usize, open: usize) -> Text {
+    let alerts = match alerts {
+        0 => None,
+        1 => Some("1 alert".to_owned()),
+        many => Some(format!("{many} alerts")),
+    };
+    let quiet = match quiet {
+        0 => None,
+        1 => Some("1 short fault that ended by itself".to_owned()),
+        many => Some(format!("{many} short faults that ended by themselves")),
+    };
+    let open = (open > 0).then(|| format!("{open} still open"));
+    let parts: Vec<String> = [alerts, quiet, open].into_iter().flatten().collect();
+    match parts.as_slice() {
+        [] => format!("all was well for {days} days").into(),
+        parts => Text::new(format!("{days} days"), parts.join(", ")),
+    }
+}
+
+/// Describes a fault that ended without an alert:
+/// `ended by itself: eth1 of pve-03 has no link (3 times)`.
+fn short(over: &Incident) -> String {
+    let times = match over.returns_unix_ms.len() {
+        0 => String::new(),
+        returns => format!(" ({} times)", returns + 1),
+    };
+    format!("ended by itself: {}{times}", over.said.text.attributed())
+}

@@ -1,0 +1,309 @@
+//! History that arrives late: journal lines that nodes wrote while they were disconnected. They are
+//! reported as one incident in the past tense, which closes once no more lines arrive.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+
+use super::{IncidentDetails, IncidentStep, IncidentTransition, Incidents, Number};
+use facts::journal::{JournalEvent, Meaning};
+use facts::name::NodeName;
+use health::element::Element;
+use judge::finding::Severity;
+use judge::rule::node::late_history::RULE;
+use judge::text::Text;
+
+/// A journal line that is older than this when it arrives is history.
+pub const LATE_MS: i64 = 300_000;
+/// The number of late lines that an incident records. Beyond it, only a node's first line of each
+/// kind is recorded.
+const MAX_RECORDED: u64 = 40;
+/// The maximum number of node names in one sentence.
+const MAX_NAMED: usize = 4;
+
+/// Returns the phrase that follows the node names in the summary, such as `lost quorum`. `None` if
+/// the event is not worth reporting late.
+fn words(meaning: &Meaning) -> Option<&'static str> {
+    Some(match meaning {
+        Meaning::WatchdogRanOut => "let the HA watchdog expire",
+        Meaning::FencesItself => "gave up the HA lock to be fenced",
+        Meaning::Fencing => "saw a node fenced",
+        Meaning::QuorumLost => "lost quorum",
+        Meaning::Started => "restarted",
+        Meaning::WatchdogNear => "nearly let the HA watchdog expire",
+        Meaning::HaLockLost => "lost the HA lock",
+        Meaning::TokenLost => "lost corosync's token",
+        Meaning::CorosyncPaused => "did not let corosync run in time",
+        Meaning::PeerUnreachable => "lost all corosync links to a peer",
+        Meaning::CardHung => "had a network card that hung",
+        Meaning::CarrierLost => "had a network card that lost its carrier",
+        Meaning::QdeviceLost => "lost the qdevice",
+        // A container's bond logs the same lines as the node's. The cards' lines show the same faults.
+        Meaning::NoActivePort
+        | Meaning::PortLost
+        | Meaning::KernelFault
+        | Meaning::PmxcfsFailed
+        | Meaning::PmxcfsRetries
+        | Meaning::PmxcfsWriteLost
+        | Meaning::LoopbackFailed
+        | Meaning::HaLoopSlow
+        | Meaning::DaemonCrashed
+        | Meaning::MembershipForming
+        | Meaning::MembershipComplete
+        | Meaning::PmxcfsRestarts
+        | Meaning::OwnFrameReturned
+        | Meaning::CardIsBack
+        | Meaning::WatchdogIsFed
+        | Meaning::Other(_) => return None,
+    })
+}
+
+/// One journal line that arrived late.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LateLine {
+    pub node: NodeName,
+    /// The time of the line, by the collector's wall clock.
+    pub at_unix_ms: i64,
+    pub what: Meaning,
+    /// The line's program and message: `corosync: [QUORUM] This node is …`.
+    pub words: String,
+}
+
+/// The meaning of a line and its time by the node's clock. `None` if it is not worth reporting
+/// late.
+pub fn worth_telling(line: &JournalEvent) -> Option<(Meaning, i64)> {
+    let meaning = line
+        .meaning
+        .clone()
+        .filter(|meaning| words(meaning).is_some())?;
+    Some((meaning, line.time?.as_millisecond()))
+}
+
+/// A summary of the journal events that arrived late.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct History {
+    who: BTreeMap<Meaning, BTreeSet<NodeName>>,
+    first_unix_ms: Option<i64>,
+    last_unix_ms: Option<i64>,
+    /// The number of lines recorded.
+    pub told: u64,
+}
+
+impl History {
+    pub(super) fn add(&mut self, node: &NodeName, what: &Meaning, at_unix_ms: i64) {
+        self.who
+            .entry(what.clone())
+            .or_default()
+            .insert(node.clone());
+        let first = self.first_unix_ms.unwrap_or(at_unix_ms);
+        self.first_unix_ms = Some(first.min(at_unix_ms));
+        self.last_unix_ms = self.last_unix_ms.max(Some(at_unix_ms));
+        self.told = self.told.saturating_add(1);
+    }
+
+    fn has(&self, late: &LateLine) -> bool {
+        let who = self.who.get(&late.what);
+        who.is_some_and(|nodes| nodes.contains(&late.node))
+    }
+
+    pub(super) fn severity(&self) -> Severity {
+        match self.who.keys().next() {
+            None => Severity::Info,
+            Some(worst) if *worst <= Meaning::QuorumLost => Severity::Critical,
+            Some(_) => Severity::Warning,
+        }
+    }
+
+    /// Builds the summary text:
+    /// `at 2026-11-21 10:02:11 UTC, reported late: pve-01 and pve-02 lost quorum; …`.
+    pub(super) fn text(&self) -> Text {
+        let clauses = self.who.iter();
+        let clauses =
+            clauses.filter_map(|(what, nodes)| Some(format!("{} {}", named(nodes), words(what)?)));
+        let clauses: Vec<String> = clauses.collect();
+        let (first, last) = (moment(self.first_unix_ms), moment(self.last_unix_ms));
+        let when = if first == last {
+            format!("at {first} UTC")
+        } else {
+            format!("from {first} to {last} UTC")
+        };
+        Text::new(format!("{when}, reported late"), clauses.join("; "))
+    }
+}
+
+fn moment(unix_ms: Option<i64>) -> String {
+    let at = unix_ms.and_then(|ms| Timestamp::from_millisecond(ms).ok());
+    at.map_or_else(
+        || "an unknown time".to_owned(),
+        |at| at.strftime("%F %T").to_string(),
+    )
+}
+
+fn named(nodes: &BTreeSet<NodeName>) -> String {
+    let names: Vec<&str> = nodes.iter().map(NodeName::as_str).collect();
+    match names.as_slice() {
+        [] => String::new(),
+        [one] => (*one).to_owned(),
+        [first @ .., last] if names.len() <= MAX_NAMED => {
+            format!("{} and {last}", first.join(", "))
+        }
+        many => format!(
+            "{} and {} more nodes",
+            many.iter()
+                .take(MAX_NAMED)
+                .copied()
+                .collect::<Vec<_>>()
+                .join(", "),
+            many.len() - MAX_NAMED
+        ),
+    }
+}
+
+/// Returns the incident transitions that record the `late` journal lines, in the order to store
+/// them.
+pub fn steps(
+    incidents: &Incidents,
+    late: &[LateLine],
+    now_unix_ms: i64,
+) -> Vec<IncidentTransition> {
+    if late.is_empty() {
+        return Vec::new();
+    }
+    let mut steps = Vec::new();
+    let open = incidents.open().find(|open| open.rule == RULE);
+    let (number, mut history) = match open {
+        Some(open) => (open.number, open.history.clone()),
+        None => {
+            let number = incidents.last() + 1;
+            steps.push(opened(number, now_unix_ms));
+            (number, History::default())
+        }
+    };
+    for line in late {
+        if history.told >= MAX_RECORDED && history.has(line) {
+            continue;
+        }
+        history.add(&line.node, &line.what, line.at_unix_ms);
+        let (node, words) = (line.node.clone(), line.words.clone());
+        steps.push(IncidentTransition {
+            number,
+            at_unix_ms: now_unix_ms,
+            step: IncidentStep::Told {
+                happened_unix_ms: line.at_unix_ms,
+                node,
+                what: line.what.clone(),
+                words,
+            },
+        });
+    }
+    steps
+}
+
+fn opened(number: Number, at_unix_ms: i64) -> IncidentTransition {
+    let details = IncidentDetails {
+        severity: Severity::Info,
+        text: "late events are arriving from the time without a connection".into(),
+        recovery: String::new(),
+        nodes: BTreeSet::new(),
+        rests_on: BTreeSet::new(),
+        is_over_by_any: false,
+        recalls: BTreeSet::new(),
+    };
+    IncidentTransition {
+        number,
+        at_unix_ms,
+        step: IncidentStep::Opened {
+            rule: RULE,
+            subject: Element::Cluster,
+            said: details,
+        },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::incident::{CloseReason, IncidentWatch};
+    use expect_test::expect;
+    use judge::testing::{ClusterFixture, name};
+
+    const AT: i64 = 1_800_000_000_000;
+
+    fn late_line(node: &str, after_s: i64, what: Meaning) -> LateLine {
+        LateLine {
+            node: name(node),
+            at_unix_ms: AT + after_s * 1_000,
+            what,
+            words: "corosync: words".to_owned(),
+        }
+    }
+
+    fn fold(incidents: &mut Incidents, steps: &[IncidentTransition]) {
+        steps.iter().for_each(|step| incidents.fold(step));
+    }
+
+    #[test]
+    fn late_events_form_one_incident() {
+        let mut incidents = Incidents::default();
+        let first = [
+            late_line("pve-02", 60, Meaning::QuorumLost),
+            late_line("pve-01", 58, Meaning::QuorumLost),
+        ];
+        let steps = super::steps(&incidents, &first, AT + 3_600_000);
+        fold(&mut incidents, &steps);
+        let more = [late_line("pve-03", 0, Meaning::CarrierLost)];
+        let steps = super::steps(&incidents, &more, AT + 3_601_000);
+        fold(&mut incidents, &steps);
+        let open: Vec<_> = incidents.open().collect();
+        assert_eq!(open.len(), 1);
+        assert_eq!(open[0].said.severity, Severity::Critical);
+        expect!["from 2027-01-15 08:00:00 to 2027-01-15 08:01:00 UTC, reported late: pve-01 and pve-02 lost quorum; pve-03 had a network card that lost its carrier"].assert_eq(&open[0].said.text.to_string());
+        let lines: Vec<i64> = open[0].lines.iter().map(|line| line.at_unix_ms).collect();
+        assert!(lines.is_sorted(), "{lines:?}");
+    }
+
+    #[test]
+    fn incident_closes_when_no_more_late_events_arrive() {
+        let mut fixture = ClusterFixture::healthy();
+        let (mut incidents, mut watch) = (Incidents::default(), IncidentWatch::default());
+        let steps = super::steps(&incidents, &[late_line("pve-01", 0, Meaning::Started)], AT);
+        fold(&mut incidents, &steps);
+        assert!(watch.update(&incidents, &[], &fixture.scene()).is_empty());
+        fixture.advance_s(20);
+        let more = [late_line("pve-02", 0, Meaning::Started)];
+        let steps = super::steps(&incidents, &more, AT);
+        fold(&mut incidents, &steps);
+        assert!(watch.update(&incidents, &[], &fixture.scene()).is_empty());
+        fixture.advance_s(20);
+        assert!(watch.update(&incidents, &[], &fixture.scene()).is_empty());
+        fixture.advance_s(20);
+        let over = watch.update(&incidents, &[], &fixture.scene());
+        assert!(matches!(
+            over[0].step,
+            IncidentStep::Closed {
+                why: CloseReason::AllTold,
+                ..
+            }
+        ));
+    }
+
+    #[test]
+    fn capped_flood_of_late_events_still_lists_every_node() {
+        let flood: Vec<LateLine> = (0..10_000)
+            .map(|number| late_line("pve-01", number, Meaning::CarrierLost))
+            .chain([late_line("pve-08", 0, Meaning::CarrierLost)])
+            .collect();
+        let steps = super::steps(&Incidents::default(), &flood, AT);
+        assert_eq!(steps.len() as u64, 1 + MAX_RECORDED + 1);
+        let mut incidents = Incidents::default();
+        fold(&mut incidents, &steps);
+        let open = incidents.open().next().unwrap();
+        expect!["from 2027-01-15 08:00:00 to 2027-01-15 08:00:39 UTC, reported late: pve-01 and pve-08 had a network card that lost its carrier"].assert_eq(&open.said.text.to_string());
+    }
+
+    #[test]
+    fn bond_lines_open_no_incident() {
+        assert_eq!(words(&Meaning::NoActivePort), None);
+        assert_eq!(words(&Meaning::PortLost), None);
+    }
+}

@@ -1,0 +1,41 @@
+//! The limit on open incidents. It applies to each rule and each set of reporting nodes separately,
+//! and critical incidents count apart from others. So a flood takes only its own places.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Incidents;
+use facts::name::NodeName;
+use judge::finding::{Finding, Severity};
+use judge::rule::{MAX_FINDINGS, RuleId};
+
+/// The size of one share. Further findings open their incidents once others close.
+pub const MAX_OPEN: usize = 64;
+
+const _: () = assert!(
+    MAX_OPEN < MAX_FINDINGS,
+    "a full share must not lose the findings of its open incidents"
+);
+
+/// The number of open incidents by rule, by whether they are critical, and by reporting nodes.
+pub(super) struct Shares<'a>(BTreeMap<(RuleId, bool, BTreeSet<&'a NodeName>), usize>);
+
+impl<'a> Shares<'a> {
+    pub(super) fn of(incidents: &'a Incidents) -> Self {
+        let mut used = BTreeMap::new();
+        for open in incidents.open() {
+            let reporters = open.said.rests_on.iter().map(|(node, _)| node).collect();
+            let is_critical = open.said.severity == Severity::Critical;
+            *used.entry((open.rule, is_critical, reporters)).or_default() += 1;
+        }
+        Self(used)
+    }
+
+    /// Takes a place for the finding. Returns `false` if its share is full.
+    pub(super) fn admit(&mut self, finding: &'a Finding) -> bool {
+        let is_critical = finding.severity == Severity::Critical;
+        let share = (finding.rule, is_critical, finding.reporters());
+        let used = self.0.entry(share).or_default();
+        *used += 1;
+        *used <= MAX_OPEN
+    }
+}

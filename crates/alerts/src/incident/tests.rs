@@ -1,0 +1,628 @@
+use super::*;
+use facts::bond::MiiStatus;
+use facts::ha::{Disarm, FencingState, ServiceState};
+use facts::read_error::ReadError;
+use facts::reading::Reading;
+use health::cluster::ha_testing;
+use health::fleet::Hearing;
+use judge::finding::Finding;
+use judge::network_testing::set_inactive;
+use judge::rule::storage::ceph_testing;
+use judge::rule::{self, RuleInput};
+use judge::testing::{ClusterFixture, finding_of, iface, known, name, value};
+
+/// A test cluster together with the incidents that its findings produce.
+struct Watched {
+    fixture: ClusterFixture,
+    watch: IncidentWatch,
+    incidents: Incidents,
+    written: Vec<IncidentTransition>,
+}
+
+impl Watched {
+    fn healthy() -> Self {
+        Self::of(ClusterFixture::healthy())
+    }
+
+    fn of(fixture: ClusterFixture) -> Self {
+        Self {
+            fixture,
+            watch: IncidentWatch::default(),
+            incidents: Incidents::default(),
+            written: Vec::new(),
+        }
+    }
+
+    /// Evaluates the rules twice, three seconds apart, so that new findings get old enough to open
+    /// incidents.
+    fn look(&mut self) -> Vec<IncidentTransition> {
+        let mut steps = self.look_once();
+        self.fixture.advance_s(3);
+        steps.extend(self.look_once());
+        steps
+    }
+
+    /// Evaluates the rules and applies the resulting incident transitions.
+    fn look_once(&mut self) -> Vec<IncidentTransition> {
+        // Other findings on eight healthy nodes are irrelevant here.
+        let mut found = rule::findings(&self.fixture.scene());
+        found.retain(|finding| finding.rule.name.starts_with("bond-"));
+        self.look_at(&found)
+    }
+
+    fn look_at(&mut self, found: &[Finding]) -> Vec<IncidentTransition> {
+        let scene = self.fixture.scene();
+        let steps = self.watch.update(&self.incidents, found, &scene);
+        for step in &steps {
+            self.incidents.fold(step);
+        }
+        self.written.extend(steps.clone());
+        steps
+    }
+
+    fn port(&mut self, status: MiiStatus) {
+        self.fixture.edit("pve-03", |report| {
+            value(&mut report.bonds)[0].slaves[1].mii_status = Some(status);
+        });
+    }
+
+    /// Advances the clock, evaluating every ten seconds.
+    fn wait_s(&mut self, seconds: u64) {
+        for _ in 0..seconds / 10 {
+            self.fixture.advance_s(10);
+            self.look_once();
+        }
+    }
+
+    /// Reports these findings once a second for the given time.
+    fn found_for_s(&mut self, seconds: u64, found: &[Finding]) {
+        for _ in 0..seconds {
+            self.look_at(found);
+            self.fixture.advance_s(1);
+        }
+    }
+
+    /// The number, rule and cause of each open incident.
+    fn placed(&self) -> Vec<(Number, &str, Option<Number>)> {
+        let open = self.incidents.open();
+        open.map(|open| (open.number, open.rule.name, open.under))
+            .collect()
+    }
+
+    fn open(&self) -> Vec<(Number, String)> {
+        let open = self.incidents.open();
+        open.map(|open| (open.number, open.rule.to_string()))
+            .collect()
+    }
+}
+
+#[test]
+fn degraded_bond_is_not_resolved_by_losing_its_last_port() {
+    let mut watched = Watched::healthy();
+    watched.port(MiiStatus::Down);
+    watched.look();
+    let degraded = watched.open().remove(0);
+
+    for (status, is_open) in [(MiiStatus::Down, true), (MiiStatus::Up, false)] {
+        watched.fixture.edit("pve-03", |report| {
+            for port in &mut value(&mut report.bonds)[0].slaves {
+                port.mii_status = Some(status.clone());
+            }
+        });
+        watched.wait_s(200);
+        assert_eq!(watched.open().contains(&degraded), is_open);
+    }
+}
+
+#[test]
+fn restart_does_not_resolve_a_rate_before_it_is_counted_again() {
+    let mut watched = Watched::healthy();
+    let node = name("pve-03");
+    let subject = health::element::Element::Iface(node.clone(), iface("eno1"));
+    let severity = judge::finding::Severity::Warning;
+    let found = finding_of(
+        rule::link::link_flapping::RULE,
+        severity,
+        subject,
+        "eno1 flaps",
+    );
+    let found = found.seen_in(&node, facts::report::Family::Links, "it flaps");
+    watched.found_for_s(10, &[found]);
+    watched.watch = IncidentWatch::default();
+    watched.wait_s(590);
+    assert_eq!(watched.open().len(), 1);
+    watched.wait_s(70);
+    assert!(watched.open().is_empty());
+}
+
+#[test]
+fn incident_opens_once_and_closes_after_the_fault_stays_away() {
+    let mut watched = Watched::healthy();
+    assert!(watched.look().is_empty());
+    watched.port(MiiStatus::Down);
+    assert_eq!(watched.look().len(), 1);
+    assert!(watched.look().is_empty());
+    watched.port(MiiStatus::Up);
+    watched.wait_s(20);
+    assert_eq!(watched.open().len(), 1);
+    watched.wait_s(20);
+    assert!(watched.open().is_empty());
+    assert_eq!(watched.incidents.closed().count(), 1);
+}
+
+#[test]
+fn duration_ignores_clock_jumps() {
+    let lasted_ms = |jump_ms: i64| {
+        let mut watched = Watched::healthy();
+        watched.port(MiiStatus::Down);
+        watched.look();
+        watched.wait_s(60);
+        watched.fixture.now.unix_ms += jump_ms;
+        watched.wait_s(60);
+        watched.port(MiiStatus::Up);
+        watched.wait_s(60);
+        let over = watched.incidents.closed().next().unwrap();
+        over.impact_since(over.opened_unix_ms).lasted_ms
+    };
+    assert_eq!([0, 1_800_000, -1_800_000].map(lasted_ms), [133_000; 3]);
+}
+
+#[test]
+fn incident_is_recovering_only_if_fresh_data_shows_no_fault() {
+    let mut watched = Watched::healthy();
+    watched.port(MiiStatus::Down);
+    watched.look();
+    assert!(watched.watch.recovering(&watched.incidents, &[]).is_empty());
+    watched.port(MiiStatus::Up);
+    watched.wait_s(10);
+    assert_eq!(
+        watched.watch.recovering(&watched.incidents, &[]),
+        [1].into()
+    );
+    let (newer, _) = switch_and_bonds();
+    assert!(
+        watched
+            .watch
+            .recovering(&watched.incidents, &[newer])
+            .is_empty()
+    );
+    watched.fixture.hearing("pve-03", Hearing::Silent);
+    watched.wait_s(10);
+    assert_eq!(watched.open().len(), 1);
+    assert!(watched.watch.recovering(&watched.incidents, &[]).is_empty());
+}
+
+#[test]
+fn incident_stays_open_while_its_node_is_silent() {
+    let mut watched = Watched::healthy();
+    watched.port(MiiStatus::Down);
+    watched.look();
+    watched.fixture.hearing("pve-03", Hearing::Silent);
+    watched.wait_s(3_600);
+    assert_eq!(watched.open(), [(1, "bond-degraded".to_owned())]);
+}
+
+#[test]
+fn unreadable_fact_keeps_the_incident_open() {
+    let mut watched = Watched::healthy();
+    watched.port(MiiStatus::Down);
+    watched.look();
+    watched.fixture.edit("pve-03", |report| {
+        report.bonds = Reading::Failed(ReadError::other("permission denied"));
+    });
+    watched.wait_s(600);
+    assert_eq!(watched.open().len(), 1);
+}
+
+#[test]
+fn removing_a_node_closes_its_incidents() {
+    let mut watched = Watched::healthy();
+    watched.port(MiiStatus::Down);
+    watched.look();
+    let gone = name("pve-03");
+    watched.fixture.cluster.forget(&gone);
+    let steps = watched.look_once();
+    let last = &steps.last().unwrap().step;
+    assert!(
+        matches!(
+            last,
+            IncidentStep::Closed {
+                why: CloseReason::NodeGone,
+                ..
+            }
+        ),
+        "{last:?}"
+    );
+}
+
+#[test]
+fn flapping_fault_stays_one_open_incident() {
+    let mut watched = Watched::healthy();
+    for _ in 0..4 {
+        watched.port(MiiStatus::Down);
+        watched.look();
+        watched.port(MiiStatus::Up);
+        watched.wait_s(50);
+    }
+    let numbers: Vec<Number> = watched
+        .open()
+        .into_iter()
+        .map(|(number, _)| number)
+        .collect();
+    assert_eq!(numbers, [1], "it came back three times, and is still open");
+    watched.wait_s(700);
+    assert!(watched.open().is_empty());
+}
+
+#[test]
+fn restart_neither_closes_nor_duplicates_incidents() {
+    let mut watched = Watched::healthy();
+    watched.port(MiiStatus::Down);
+    watched.look();
+    let mut again = Watched::healthy();
+    for step in &watched.written {
+        again.incidents.fold(step);
+    }
+    assert_eq!(again.incidents, watched.incidents);
+    again.fixture.cluster = health::cluster::Cluster::default();
+    assert!(again.look_once().is_empty(), "no node is heard yet");
+    again.port(MiiStatus::Down);
+    assert!(again.look().is_empty());
+    assert_eq!(again.open(), [(1, "bond-degraded".to_owned())]);
+}
+
+#[test]
+fn recently_closed_incidents_keep_their_numbers() {
+    let details = IncidentDetails {
+        severity: Severity::Warning,
+        text: "it is wrong".into(),
+        recovery: String::new(),
+        nodes: std::collections::BTreeSet::new(),
+        rests_on: BTreeSet::new(),
+        is_over_by_any: false,
+        recalls: BTreeSet::new(),
+    };
+    let mut incidents = Incidents::default();
+    let mut is_over = |number: Number, at_unix_ms: i64| {
+        let rule = rule::bond::bond_degraded::RULE;
+        let subject = Element::Guest(u32::try_from(number).unwrap());
+        let details = details.clone();
+        let why = CloseReason::NotFoundAnyMore;
+        for step in [
+            IncidentStep::Opened {
+                rule,
+                subject,
+                said: details,
+            },
+            IncidentStep::Closed {
+                why,
+                impact: Impact::default(),
+            },
+        ] {
+            incidents.fold(&IncidentTransition {
+                number,
+                at_unix_ms,
+                step,
+            });
+        }
+        (
+            incidents.closed().count(),
+            incidents
+                .about(rule::bond::bond_degraded::RULE, &Element::Guest(1))
+                .is_some(),
+        )
+    };
+    let many = MAX_CLOSED as Number * 2;
+    for number in 1..many {
+        is_over(number, 0);
+    }
+    assert_eq!(is_over(many, RETURN_MS - 1), (MAX_CLOSED * 2, true));
+    assert_eq!(is_over(many + 1, RETURN_MS), (MAX_CLOSED, false));
+}
+
+#[test]
+fn short_lived_finding_opens_no_incident() {
+    let mut watched = Watched::healthy();
+    watched.port(MiiStatus::Down);
+    assert!(watched.look_once().is_empty());
+    watched.fixture.advance_s(2);
+    assert!(watched.look_once().is_empty());
+    watched.port(MiiStatus::Up);
+    assert!(watched.look().is_empty());
+    watched.port(MiiStatus::Down);
+    assert!(watched.look_once().is_empty(), "it began anew");
+}
+
+/// Builds a finding for a failed switch, and findings for the two bonds that lose a port with it.
+fn switch_and_bonds() -> (Finding, [Finding; 2]) {
+    let port = |of: &str| Element::Iface(name(of), iface("eno1"));
+    let bond = |of: &str| {
+        let bond = Element::Iface(name(of), iface("bond0"));
+        let found = Finding::new(Severity::Warning, bond, format!("a port of {of} is down"));
+        let found = found.is_loss_of([port(of)]);
+        Finding {
+            rule: rule::bond::bond_degraded::RULE,
+            ..found.seen_in(&name(of), Family::Bonds, "down")
+        }
+    };
+    let switch = Element::Switch("a".to_owned());
+    let found = Finding::new(Severity::Critical, switch, "the switch is down".to_owned());
+    let found = found.takes([port("pve-01"), port("pve-02")]);
+    let switch = Finding {
+        rule: rule::network::switch_down::RULE,
+        ..found.seen_in(&name("pve-01"), Family::Bonds, "down")
+    };
+    (switch, [bond("pve-01"), bond("pve-02")])
+}
+
+#[test]
+fn effect_with_a_new_subject_keeps_its_cause_until_that_closes() {
+    let mut watched = Watched::healthy();
+    let (switch, [one, other]) = switch_and_bonds();
+    let both = one.symptoms.union(&other.symptoms).cloned();
+    let both = Finding {
+        subject: Element::Cluster,
+        ..one.clone().is_loss_of(both)
+    };
+    watched.found_for_s(5, &[switch.clone(), both]);
+    watched.found_for_s(10, std::slice::from_ref(&other));
+    let expect = [
+        (1, "switch-down", None),
+        (2, "bond-degraded", Some(1)),
+        (3, "bond-degraded", Some(1)),
+    ];
+    assert_eq!(watched.placed(), expect);
+    watched.found_for_s(25, &[other]);
+    assert_eq!(
+        watched.placed(),
+        [(3, "bond-degraded", None)],
+        "it stands by itself then"
+    );
+}
+
+#[test]
+fn fault_that_begins_after_a_cause_ended_is_not_its_effect() {
+    let mut watched = Watched::healthy();
+    let (switch, [one, other]) = switch_and_bonds();
+    watched.found_for_s(5, &[switch, one]);
+    watched.found_for_s(1, &[]);
+    watched.found_for_s(4, &[other]);
+    assert!(watched.placed().contains(&(3, "bond-degraded", None)));
+}
+
+#[test]
+fn replaced_incident_gets_the_cause_of_its_replacement() {
+    let mut watched = Watched::healthy();
+    let (switch, [one, _]) = switch_and_bonds();
+    let again = Finding {
+        subject: Element::Cluster,
+        ..one.clone()
+    };
+    watched.found_for_s(5, &[one]);
+    watched.found_for_s(5, &[switch.clone(), again]);
+    let expect = [
+        (1, "bond-degraded", Some(2)),
+        (2, "switch-down", None),
+        (3, "bond-degraded", Some(2)),
+    ];
+    assert_eq!(watched.placed(), expect);
+}
+
+#[test]
+fn ended_fault_is_not_attributed_to_later_cause() {
+    let mut watched = Watched::healthy();
+    let (switch, [one, other]) = switch_and_bonds();
+    watched.found_for_s(5, &[one]);
+    watched.found_for_s(5, &[switch, other]);
+    assert!(watched.placed().contains(&(1, "bond-degraded", None)));
+}
+
+/// Generates findings about guests, with random cause-and-effect relations between them.
+fn by_chance(chance: &mut fastrand::Rng) -> Vec<Finding> {
+    const GUESTS: u32 = 5;
+    let found = |guest| {
+        let is_lost = Finding::new(Severity::Warning, Element::Guest(guest), "it is lost");
+        let is_lost = is_lost.seen_in(&name("pve-01"), Family::Bonds, "down");
+        Finding {
+            rule: rule::ha::ha_service_error::RULE,
+            ..is_lost
+        }
+    };
+    let mut findings: Vec<Finding> = (0..GUESTS).filter(|_| chance.bool()).map(found).collect();
+    for finding in &mut findings {
+        let takes = (0..GUESTS).filter(|_| chance.u8(..3) == 0);
+        finding.takes = takes.map(Element::Guest).collect();
+    }
+    findings
+}
+
+#[test]
+fn causes_never_form_a_cycle() {
+    for seed in 0..200 {
+        let mut chance = fastrand::Rng::with_seed(seed);
+        // The findings are only about guests, so one node is enough.
+        let mut watched = Watched::of(ClusterFixture::with_nodes(1));
+        for _ in 0..50 {
+            let found = by_chance(&mut chance);
+            watched.found_for_s(chance.u64(1..20), &found);
+            let under: BTreeMap<Number, Option<Number>> = watched
+                .incidents
+                .open()
+                .map(|open| (open.number, open.under))
+                .collect();
+            for number in under.keys() {
+                let above = |below: &Number| under.get(below).copied().flatten();
+                let steps = std::iter::successors(Some(*number), above).take(under.len() + 1);
+                assert!(
+                    steps.count() <= under.len(),
+                    "seed {seed}: {:#?}",
+                    watched.placed()
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn flood_from_one_node_takes_only_its_own_share() {
+    let mut watched = Watched::of(ClusterFixture::with_nodes(3));
+    let unmonitored = |count: usize| {
+        move |report: &mut facts::report::NodeReport| {
+            let bonds = value(&mut report.bonds);
+            let template = facts::bond::Bond {
+                mii_polling_ms: Some(0),
+                ..bonds[0].clone()
+            };
+            bonds.extend((1..=count).map(|nth| facts::bond::Bond {
+                name: iface(&format!("bond{nth}")),
+                ..template.clone()
+            }));
+        }
+    };
+    let look = |watched: &mut Watched| {
+        for _ in 0..2 {
+            let found = rule::findings(&watched.fixture.advance_s(3).scene());
+            assert!(found.len() < 4 * rule::MAX_FINDINGS, "{}", found.len());
+            watched.look_at(&found);
+        }
+    };
+    watched.fixture.edit("pve-01", unmonitored(2_100));
+    look(&mut watched);
+    watched.fixture.edit("pve-02", unmonitored(1));
+    watched.fixture.leave(3).hearing("pve-03", Hearing::Silent);
+    look(&mut watched);
+    let count = |rule, node| {
+        let open = watched.incidents.open();
+        open.filter(|it| it.rule == rule && it.said.nodes.contains(&name(node)))
+            .count()
+    };
+    assert_eq!(
+        count(rule::bond::bond_no_monitoring::RULE, "pve-01"),
+        MAX_OPEN
+    );
+    assert_eq!(count(rule::bond::bond_no_monitoring::RULE, "pve-02"), 1);
+    assert_eq!(count(rule::corosync::corosync_node_left::RULE, "pve-03"), 1);
+}
+
+#[test]
+fn incident_closes_without_a_revoked_witness() {
+    let mut watched = Watched::of(ClusterFixture::with_nodes(3));
+    let watch_for_a_minute = |watched: &mut Watched| {
+        for _ in 0..6 {
+            let scene = watched.fixture.advance_s(10).scene();
+            let found = rule::findings_of(rule::corosync::corosync_node_left::RULE, &scene);
+            watched.look_at(&found);
+        }
+        watched.incidents.open().count()
+    };
+    watched.fixture.leave(3);
+    assert_eq!(watch_for_a_minute(&mut watched), 1);
+    watched
+        .fixture
+        .hearing("pve-01", Hearing::Revoked)
+        .all_are_members();
+    assert_eq!(watch_for_a_minute(&mut watched), 0);
+}
+
+#[test]
+fn finding_that_keeps_returning_opens_an_incident() {
+    let mut watched = Watched::healthy();
+    watched.port(MiiStatus::Down);
+    let mut found = rule::findings(&watched.fixture.scene());
+    found.retain(|finding| finding.rule.name.starts_with("bond-"));
+    let found = Vec::from_iter(found.into_iter().map(|finding| finding.settles_in(10_000)));
+    let flap = |watched: &mut Watched, times, absent_s| {
+        for _ in 0..times {
+            watched.found_for_s(5, &found);
+            watched.found_for_s(absent_s, &[]);
+        }
+    };
+    flap(&mut watched, 10, 40);
+    flap(&mut watched, 3, 5);
+    assert!(watched.open().is_empty());
+    flap(&mut watched, 2, 5);
+    assert_eq!(watched.open().len(), 1);
+}
+
+#[test]
+fn disagreement_is_an_incident_after_five_minutes() {
+    let mut watched = Watched::of(ClusterFixture::with_nodes(3));
+    watched.fixture.edit("pve-02", |report| {
+        value(&mut report.corosync).members.as_mut().unwrap().pop();
+    });
+    let found = rule::findings_of(rule::node::nodes_disagree::RULE, &watched.fixture.scene());
+    watched.found_for_s(300, &found);
+    assert!(watched.open().is_empty());
+    watched.found_for_s(1, &found);
+    assert_eq!(watched.open(), [(1, "nodes-disagree".to_owned())]);
+}
+
+#[test]
+fn every_rule_that_needs_a_witness_waits_for_one() {
+    for &id in rule::ALL {
+        let needs_quorum = id.input == RuleInput::Quorate;
+        if !needs_quorum && id.input != RuleInput::Guests {
+            continue;
+        }
+        let mut watched = Watched::of(ClusterFixture::with_nodes(3));
+        let found = finding_of(id, Severity::Warning, Element::Cluster, "it is wrong");
+        watched.found_for_s(10, &[found]);
+        watched.fixture.edit_all(|_, report| {
+            if needs_quorum {
+                value(&mut report.corosync).quorate = Some(false);
+            } else {
+                report.members = Reading::Failed(ReadError::timeout("late"));
+            }
+        });
+        watched.found_for_s(60, &[]);
+        assert_eq!(watched.open().len(), 1, "{id}");
+        // The cluster is dissolved.
+        watched.fixture.edit_all(|_, report| {
+            report.members = known(facts::members::Members::default());
+            report.corosync_conf = Reading::Absent;
+        });
+        watched.found_for_s(60, &[]);
+        assert!(watched.open().is_empty(), "{id}");
+    }
+}
+
+#[test]
+fn ha_ceph_and_storage_faults_stay_open_until_somebody_can_tell() {
+    let open_later = |watched: &mut Watched| {
+        let families = [Family::Ha, Family::Ceph, Family::Storage];
+        for _ in 0..30 {
+            let mut found = rule::findings(&watched.fixture.advance_s(10).scene());
+            found.retain(|it| it.evidence.iter().any(|it| families.contains(&it.family)));
+            watched.look_at(&found);
+        }
+        watched.open()
+    };
+    let mut fixture = ceph_testing::with_ceph(false);
+    ha_testing::with_ha(&mut fixture);
+    ceph_testing::stop(&mut fixture, &[], &[4]);
+    set_inactive(&mut fixture, "pve-01", "nas");
+    fixture.edit_all(|_, report| {
+        let manager = value(&mut report.ha).manager.as_mut().unwrap();
+        manager.disarm = Some(Disarm {
+            mode: None,
+            state: Some(FencingState::Disarmed),
+        });
+        let services = manager.service_status.as_mut().unwrap();
+        services.get_mut("vm:101").unwrap().state = Some(ServiceState::Error);
+    });
+    let mut watched = Watched::of(fixture);
+    let open = open_later(&mut watched);
+    assert!(open.len() >= 4, "{open:?}");
+    watched.fixture.edit_all(|_, report| {
+        value(&mut report.corosync).quorate = Some(false);
+        value(&mut report.ceph).osds_down = None;
+        value(&mut report.storage).inactive = None;
+    });
+    assert_eq!(open_later(&mut watched), open);
+    watched.fixture.all_are_members().edit_all(|_, report| {
+        report.ha = Reading::Absent;
+        report.ceph = Reading::Absent;
+        value(&mut report.storage).inactive = Some(Vec::new());
+    });
+    assert!(open_later(&mut watched).is_empty());
+}

@@ -1,0 +1,8 @@
+//! Tracks findings over time as incidents, and decides who gets which message.
+//!
+//! This crate has no I/O, clock, async or randomness. `docs/architecture.md` lists the invariants.
+
+pub mod alert;
+pub mod history;
+pub mod incident;
+pub mod unplanned;

@@ -1,0 +1,163 @@
+//! Nodes that went down, or are about to, without a lease.
+//!
+//! The list is derived from incidents, which are persisted. It therefore survives a collector
+//! restart while the node is down.
+
+use crate::incident::Incidents;
+use facts::name::NodeName;
+use facts::power::ShutdownKind;
+use health::cluster::{Cluster, GoingDown, Now, RememberedValue};
+use judge::lease::{Leases, clock};
+use judge::rule::node::node_shutting_down;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UnplannedShutdown {
+    pub node: NodeName,
+    pub kind: ShutdownKind,
+    pub since_unix_ms: i64,
+    /// A complete sentence that describes the shutdown.
+    pub sentence: String,
+}
+
+impl UnplannedShutdown {
+    /// Returns the nodes that shut down without a lease. Each is listed until it reports a new
+    /// boot, cancels the shutdown, or leaves the cluster.
+    pub fn all(incidents: &Incidents, leases: &Leases, cluster: &Cluster, now: Now) -> Vec<Self> {
+        let open = incidents
+            .open()
+            .filter(|open| open.rule == node_shutting_down::RULE);
+        let recalled = open.flat_map(|open| &open.said.recalls);
+        let going = recalled.filter_map(|(node, recall)| match recall {
+            RememberedValue::GoingDown(going) => Some((node, going)),
+            RememberedValue::Speed { .. }
+            | RememberedValue::Ports { .. }
+            | RememberedValue::Switch { .. }
+            | RememberedValue::Routed { .. }
+            | RememberedValue::Stalled { .. } => None,
+        });
+        let is_away = |(node, going): &(&NodeName, &GoingDown)| {
+            let is_leased = leases
+                .lease_of(node)
+                .is_some_and(|lease| lease.covers(node, going.kind));
+            let is_back = cluster.nodes.get(*node).is_some_and(|node| {
+                node.is_speaking(now)
+                    && node
+                        .going_down()
+                        .is_none_or(|is| is.boot_id != going.boot_id)
+            });
+            !is_leased && !is_back && !cluster.gone.contains(*node)
+        };
+        let announced = going
+            .filter(is_away)
+            .map(|(node, going)| Self::from_node(node, going));
+        announced.collect()
+    }
+
+    fn from_node(node: &NodeName, going: &GoingDown) -> Self {
+        let since = clock(going.since_unix_ms);
+        Self {
+            node: node.clone(),
+            kind: going.kind,
+            sentence: format!(
+                "{node} is down or going down outside maintenance ({}), since {since}",
+                what(going.kind)
+            ),
+            since_unix_ms: going.since_unix_ms,
+        }
+    }
+}
+
+fn what(kind: ShutdownKind) -> &'static str {
+    match kind {
+        ShutdownKind::Reboot => "a reboot",
+        ShutdownKind::Shutdown => "a shutdown",
+        ShutdownKind::Unknown => "a reboot or a shutdown",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::expect;
+
+    use super::*;
+    use crate::incident::IncidentWatch;
+    use facts::power::{Power, PowerState, ScheduledShutdown, ShutdownMode};
+    use health::fleet::Hearing;
+    use judge::rule;
+    use judge::testing::{ClusterFixture, known, name};
+
+    fn power(fixture: &mut ClusterFixture, state: PowerState) {
+        fixture.edit("pve-02", |report| {
+            report.power = known(Power {
+                state,
+                ..Power::default()
+            })
+        });
+    }
+
+    fn announce(fixture: &mut ClusterFixture, mode: ShutdownMode) {
+        fixture.edit("pve-02", |report| {
+            report.power = known(Power {
+                state: PowerState::ShuttingDown,
+                scheduled: Some(ScheduledShutdown {
+                    mode: Some(mode),
+                    ..ScheduledShutdown::default()
+                }),
+                ..Power::default()
+            });
+        });
+    }
+
+    /// Records the current findings as incidents, and returns the unplanned shutdowns that the
+    /// maintenance list shows.
+    fn unplanned(
+        fixture: &ClusterFixture,
+        watch: &mut IncidentWatch,
+        incidents: &mut Incidents,
+    ) -> Vec<UnplannedShutdown> {
+        let found = rule::findings(&fixture.scene());
+        for step in watch.update(incidents, &found, &fixture.scene()) {
+            incidents.fold(&step);
+        }
+        let leases = fixture.leases.as_ref().unwrap();
+        UnplannedShutdown::all(incidents, leases, &fixture.cluster, fixture.now)
+    }
+
+    #[test]
+    fn unplanned_shutdown_stays_listed_across_collector_restart() {
+        let (mut fixture, mut incidents) = (ClusterFixture::with_nodes(3), Incidents::default());
+        let mut watch = IncidentWatch::waiting(0);
+        power(&mut fixture, PowerState::Running);
+        assert_eq!(unplanned(&fixture, &mut watch, &mut incidents), []);
+        announce(&mut fixture, ShutdownMode::PowerOff);
+        let listed = unplanned(&fixture, &mut watch, &mut incidents);
+        assert_eq!(listed.len(), 1);
+        assert_eq!(listed[0].kind, ShutdownKind::Shutdown);
+        expect!["pve-02 is down or going down outside maintenance (a shutdown), since 2027-01-15 08:00 UTC"]
+            .assert_eq(&listed[0].sentence);
+
+        fixture.leave(2).hearing("pve-02", Hearing::Silent);
+        fixture.advance_s(7_200);
+        assert_eq!(unplanned(&fixture, &mut watch, &mut incidents), listed);
+
+        // Simulate a collector restart: only the ledger's contents remain.
+        fixture.cluster = Cluster::default();
+        fixture.hearing("pve-02", Hearing::NeverHeard);
+        fixture.cluster.nodes.remove(&name("pve-02"));
+        fixture.cluster.recall(incidents.recalls());
+        fixture.advance_s(1);
+        let mut watch = IncidentWatch::default();
+        assert_eq!(unplanned(&fixture, &mut watch, &mut incidents), listed);
+
+        fixture
+            .hearing("pve-02", Hearing::Connected)
+            .reboot("pve-02");
+        power(&mut fixture, PowerState::Running);
+        fixture.all_are_members();
+        assert_eq!(unplanned(&fixture, &mut watch, &mut incidents), []);
+        let going = &fixture.cluster.nodes[&name("pve-02")].past.going_down;
+        assert!(going.is_none());
+        let mut recalls = incidents.recalls();
+        assert!(recalls.any(|(_, recall)| matches!(recall, RememberedValue::GoingDown(_))));
+    }
+}

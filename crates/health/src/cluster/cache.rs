@@ -1,0 +1,157 @@
+//! Keeps results that are expensive to compute from a cluster until the facts behind them change.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+
+use super::{FreshNode, Node, Now};
+use facts::name::NodeName;
+use facts::report::{Fact, Family};
+
+/// A value that is computed from a cluster's facts.
+pub(crate) trait Derived: Any + Send + Sync {
+    /// Returns the value for the cluster in which `node` has new facts, or `None` if it has to be
+    /// computed again.
+    fn after_update(self: Arc<Self>, node: &Node, now: Now) -> Option<Arc<dyn Derived>>;
+}
+
+/// Holds one derived value, which is computed on first use and shared by the cluster's clones.
+#[derive(Clone, Default)]
+pub struct Cache {
+    value: Arc<OnceLock<Arc<dyn Derived>>>,
+    /// The last value that became invalid. Parts of it can go into the next one.
+    earlier: Option<Arc<dyn Derived>>,
+    checked: Arc<Mutex<Checked>>,
+}
+
+/// Results about single facts. A fact never changes, and a weak pointer keeps its address from being
+/// reused, so these results hold for every clone of the cluster.
+#[derive(Default)]
+struct Checked {
+    /// For each kind, facts that all say the same.
+    alike: BTreeMap<Family, Vec<Weak<Fact>>>,
+    /// For each search, the input in which it last found nothing.
+    in_vain: BTreeMap<&'static str, SearchInput>,
+}
+
+struct SearchInput {
+    nodes: Vec<NodeName>,
+    facts: Vec<Option<Weak<Fact>>>,
+    other: Box<dyn Any + Send>,
+}
+
+impl Cache {
+    /// Returns `None` if the cache holds a value of another type. `init` gets the earlier value.
+    pub(crate) fn get_or_init<T: Derived>(&self, init: impl FnOnce(Option<&T>) -> T) -> Option<&T> {
+        let earlier = self.earlier.as_ref().and_then(downcast::<T>);
+        downcast(self.value.get_or_init(|| Arc::new(init(earlier))))
+    }
+
+    /// Whether all these facts say the same. Compares only those that are new since the last such
+    /// result, so `is_same` must always be the same relation.
+    pub(super) fn are_alike(
+        &self,
+        family: Family,
+        facts: &[&Arc<Fact>],
+        is_same: impl Fn(&Fact, &Fact) -> bool,
+    ) -> bool {
+        let mut checked = self.checked();
+        let alike = checked.alike.entry(family).or_default();
+        let (mut known, mut new): (Option<&Fact>, Vec<&Fact>) = (None, Vec::new());
+        for &fact in facts {
+            if alike.iter().any(|it| it.as_ptr() == Arc::as_ptr(fact)) {
+                known = Some(&**fact);
+            } else {
+                new.push(&**fact);
+            }
+        }
+        if new.is_empty() {
+            return true;
+        }
+        let reference = known.or_else(|| new.pop());
+        let are_alike = reference.is_some_and(|one| new.iter().all(|&other| is_same(one, other)));
+        if are_alike {
+            *alike = facts.iter().copied().map(Arc::downgrade).collect();
+        }
+        are_alike
+    }
+
+    /// Runs `search`, unless it found nothing in the same facts before. It must read nothing but the
+    /// nodes' names, these kinds of facts and `other`; debug builds check its result anyway.
+    pub fn search<T, O: Any + Send + PartialEq>(
+        &self,
+        name: &'static str,
+        nodes: &[FreshNode<'_>],
+        families: &[Family],
+        other: O,
+        search: impl FnOnce() -> Vec<T>,
+    ) -> Vec<T> {
+        let mut input = SearchInput {
+            nodes: nodes.iter().map(|node| node.name().clone()).collect(),
+            facts: Vec::new(),
+            other: Box::new(other),
+        };
+        for node in nodes {
+            let facts = families.iter().map(|family| node.shared_fact(*family));
+            input.facts.extend(facts.map(|it| it.map(Arc::downgrade)));
+        }
+        let address = |fact: &Option<Weak<Fact>>| fact.as_ref().map(Weak::as_ptr);
+        let is_known = self.checked().in_vain.get(name).is_some_and(|last| {
+            let addresses = last.facts.iter().map(address);
+            last.nodes == input.nodes
+                && last.other.downcast_ref::<O>() == input.other.downcast_ref()
+                && addresses.eq(input.facts.iter().map(address))
+        });
+        if is_known {
+            #[cfg(any(test, feature = "testing"))]
+            if super::testing::VERIFIES_CACHE.load(std::sync::atomic::Ordering::Relaxed) {
+                assert!(search().is_empty(), "{name} reads more than it declares");
+            }
+            return Vec::new();
+        }
+        let found = search();
+        if found.is_empty() {
+            self.checked().in_vain.insert(name, input);
+        }
+        found
+    }
+
+    fn checked(&self) -> MutexGuard<'_, Checked> {
+        self.checked.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn update(&mut self, node: &Node, now: Now) {
+        let Some(value) = self.value.get().cloned() else {
+            return;
+        };
+        self.earlier = None;
+        match Arc::clone(&value).after_update(node, now) {
+            Some(kept) if Arc::ptr_eq(&kept, &value) => {}
+            Some(kept) => self.value = Arc::new(OnceLock::from(kept)),
+            None => {
+                self.value = Arc::new(OnceLock::new());
+                self.earlier = Some(value);
+            }
+        }
+    }
+}
+
+fn downcast<T: Derived>(value: &Arc<dyn Derived>) -> Option<&T> {
+    let value: &dyn Derived = &**value;
+    let value: &dyn Any = value;
+    value.downcast_ref()
+}
+
+/// A cache is no part of the cluster's state.
+impl PartialEq for Cache {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl fmt::Debug for Cache {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Cache")
+    }
+}

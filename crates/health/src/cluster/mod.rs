@@ -1,0 +1,218 @@
+//! The collector's view of one cluster: each node's facts, their age, and their history.
+//!
+//! Only [`Cluster::apply`] and [`Cluster::forget`] change the facts. Rules and failure simulations
+//! read the cluster and [`Now`]; nothing here reads a clock. They see only fresh facts: a reading
+//! that is too old, or comes from a silent node, counts as unknown.
+
+mod cache;
+mod freshness;
+#[cfg(any(test, feature = "testing"))]
+pub mod ha_testing;
+mod identities;
+#[cfg(any(test, feature = "testing"))]
+pub mod network_testing;
+mod node;
+mod past;
+mod port_use;
+#[cfg(any(test, feature = "testing"))]
+pub mod tested_testing;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
+pub mod witness;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+pub use cache::Cache;
+pub(crate) use cache::Derived;
+pub use freshness::limit_ms;
+pub use identities::{IdentityRecords, NodeIdentities};
+pub use node::{HeldFact, Node, NodeFacts};
+pub use past::{
+    BondPast, GoingDown, NodePast, PortPast, RememberedValue, Return, Sample, ShutdownProgress,
+    SwitchChassis, TransitionTimes,
+};
+
+use crate::fleet::Hearing;
+use facts::name::{NodeId, NodeName};
+use facts::report::{Fact, Facts, Family, NodeReport};
+
+/// The maximum number of nodes stored. A corosync cluster has far fewer.
+pub const MAX_NODES: usize = 256;
+
+/// The collector's current time: `mono_ms` for ages and deadlines, `unix_ms` for display.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Now {
+    /// Milliseconds since the collector started, on a monotonic clock.
+    pub mono_ms: u64,
+    /// Milliseconds since 1970.
+    pub unix_ms: i64,
+}
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Cluster {
+    /// The cluster's name, as the nodes report it. Empty until the first one does.
+    pub name: String,
+    /// The state of each node. Copy-on-write, so that cloning the cluster is cheap.
+    pub nodes: BTreeMap<NodeName, Arc<Node>>,
+    /// Nodes that were explicitly removed from the cluster, as opposed to not known yet.
+    pub gone: BTreeSet<NodeName>,
+    /// Only rules read this, so a saved verdict has their findings instead.
+    pub identities: NodeIdentities,
+    /// Counts the node updates dropped because there were already [`MAX_NODES`] nodes.
+    pub nodes_not_kept: u64,
+    /// Historical values, such as a port's best speed, that were restored from open incidents for
+    /// nodes that have not reported yet.
+    pub recalled: BTreeMap<NodeName, BTreeSet<RememberedValue>>,
+    pub cache: Cache,
+}
+
+impl Cluster {
+    /// Builds a cluster from one node's report, for use on that node.
+    ///
+    /// Ages come from the node's own clock. A fact is left out if the agent has not read it yet, or
+    /// if its timestamp is in the future.
+    pub fn of_one(name: &NodeName, report: &NodeReport, now: Now) -> Self {
+        let held = |family: &Family| {
+            let fact = Some(report.fact(*family)).filter(|it| *it != family.never_heard())?;
+            let age_ms = match fact.standing().at {
+                Some(at) => now.unix_ms.checked_sub(at.as_millisecond())?,
+                None => 0,
+            };
+            let read_at_ms = now.mono_ms.cast_signed().checked_sub(age_ms)?;
+            let fact = Arc::new(fact);
+            (age_ms >= 0).then_some((*family, HeldFact { fact, read_at_ms }))
+        };
+        let seen = NodeFacts {
+            hearing: Hearing::Connected,
+            heard_at_ms: Some(now.mono_ms),
+            facts: Arc::new(Family::ALL.iter().filter_map(held).collect()),
+            ..NodeFacts::never_heard()
+        };
+        let mut cluster = Self::default();
+        cluster.apply(name, seen, now);
+        cluster.recall_last_working(name, report);
+        cluster
+    }
+
+    /// Restores the speeds that a node's agent has remembered, for a cluster without history.
+    pub fn recall_last_working(&mut self, name: &NodeName, report: &NodeReport) {
+        let cards = report.agent.known().into_iter();
+        let speeds = cards.flat_map(|it| &it.last_working).filter_map(|card| {
+            let (port, best_mbps) = (card.name.clone(), card.speed_mbps?);
+            Some((name.clone(), RememberedValue::Speed { port, best_mbps }))
+        });
+        self.recall(&Vec::from_iter(speeds));
+    }
+
+    /// Stores the current facts of one node and updates its history.
+    pub fn apply(&mut self, node: &NodeName, seen: NodeFacts, now: Now) {
+        if self.nodes.len() >= MAX_NODES && !self.nodes.contains_key(node) {
+            self.nodes_not_kept = self.nodes_not_kept.saturating_add(1);
+            return;
+        }
+        self.gone.remove(node);
+        let kept = self
+            .nodes
+            .entry(node.clone())
+            .or_insert_with(|| Arc::new(Node::new(node.clone())));
+        let kept = Arc::make_mut(kept);
+        for recall in self.recalled.remove(node).unwrap_or_default() {
+            Arc::make_mut(&mut kept.past).recall(&recall);
+        }
+        kept.apply(seen, now);
+        self.cache.update(kept, now);
+    }
+
+    /// Restores historical values, such as a port's best speed, from open incidents after a
+    /// collector restart.
+    pub fn recall<'a>(
+        &mut self,
+        recalls: impl IntoIterator<Item = &'a (NodeName, RememberedValue)>,
+    ) {
+        for (node, recall) in recalls {
+            match self.nodes.get_mut(node) {
+                Some(node) => {
+                    Arc::make_mut(&mut Arc::make_mut(node).past).recall(recall);
+                    self.cache = Cache::default();
+                }
+                None => {
+                    let later = self.recalled.entry(node.clone()).or_default();
+                    later.insert(recall.clone());
+                }
+            }
+        }
+    }
+
+    /// Removes the node from the cluster.
+    pub fn forget(&mut self, node: &NodeName) {
+        self.nodes.remove(node);
+        self.cache = Cache::default();
+        if self.gone.len() < MAX_NODES {
+            self.gone.insert(node.clone());
+        }
+    }
+
+    /// Returns the nodes that are currently reporting.
+    pub fn fresh(&self, now: Now) -> impl Iterator<Item = FreshNode<'_>> {
+        self.nodes
+            .values()
+            .filter(move |node| node.is_speaking(now))
+            .map(move |node| FreshNode {
+                cluster: self,
+                node,
+                now,
+            })
+    }
+
+    /// Looks up a node's name by its id, in the agreed nodelist.
+    pub fn name_of(&self, id: NodeId, now: Now) -> Option<NodeName> {
+        let nodes: Vec<FreshNode<'_>> = self.fresh(now).collect();
+        let (_, conf) = witness::nodelist(&nodes)?;
+        let mut entries = conf.nodes.iter();
+        let found = entries.find(|entry| entry.node_id == Some(id.get()))?;
+        NodeName::new(found.name.clone()?).ok()
+    }
+}
+
+/// A view of a reporting node that exposes only its fresh facts.
+#[derive(Debug, Clone, Copy)]
+pub struct FreshNode<'a> {
+    pub cluster: &'a Cluster,
+    pub node: &'a Node,
+    pub now: Now,
+}
+
+impl<'a> FreshNode<'a> {
+    /// Returns the age of one of the node's journal lines, by the node's own clock. It is negative
+    /// if that clock was set back.
+    pub fn age_of_line_ms(&self, line: &facts::journal::JournalEvent) -> Option<i64> {
+        let skew_ms = self.node.seen.skew_ms.unwrap_or_default();
+        let now_ms = self.now.unix_ms.saturating_add(skew_ms);
+        Some(now_ms.saturating_sub(line.time?.as_millisecond()))
+    }
+
+    pub fn name(&self) -> &'a NodeName {
+        &self.node.name
+    }
+
+    /// Returns the fact of this kind if it is fresh.
+    fn shared_fact(&self, family: Family) -> Option<&'a Arc<Fact>> {
+        let held = self.node.held(family)?;
+        (held.age_ms(self.now) <= limit_ms(family)).then_some(&held.fact)
+    }
+
+    /// Whether the node reports that it could not read this kind of fact.
+    pub fn has_failed(&self, family: Family) -> bool {
+        self.fact(family)
+            .is_some_and(|fact| fact.standing().failed.is_some())
+    }
+}
+
+impl Facts for FreshNode<'_> {
+    fn fact(&self, family: Family) -> Option<&Fact> {
+        self.shared_fact(family).map(|fact| &**fact)
+    }
+}

@@ -1,0 +1,92 @@
+//! Gives a cluster of `network_testing::trunk` the results of active tests.
+
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "tests may panic"
+)]
+
+use super::network_testing::{ClusterFixture, iface, ip, known, mac, number_of, vlan};
+use super::testing::node_name;
+use facts::network_tests::{Arrival, Delivery, Echo, Flow, FrameTests, TestPort};
+
+/// The VLANs of the trunk with their MTUs. 0 is untagged, and no guest runs in 31.
+const VLANS: [(u64, u32); 5] = [
+    (0, 1_500),
+    (20, 1_500),
+    (30, 1_500),
+    (31, 1_500),
+    (40, 9_000),
+];
+
+/// A node's number and the number of one of its cards.
+pub type Card = (u32, u32);
+
+/// Runs frame tests between all ports of different nodes. `delivery` gets sender, receiver and VLAN.
+/// The echoes of the healthy site would contradict lost frames, so they go. [`test_echoes`] adds new ones.
+pub fn test_frames(
+    fixture: &mut ClusterFixture,
+    aggregate: Option<&str>,
+    delivery: impl Fn(Card, Card, u64) -> Delivery,
+) {
+    let id = |(node, card): Card| (node_name(node), iface(&format!("nic{card}")));
+    let cards = || (1..=3).flat_map(|node| [(node, 0), (node, 1)]);
+    fixture.edit_all(|node, report| {
+        let mut frames = FrameTests::default();
+        for to in cards().filter(|it| it.0 == number_of(node)) {
+            frames.ports.push(TestPort {
+                name: id(to).1,
+                mac: mac("0e:71:00:00:00:01"),
+                aggregate: aggregate.map(iface),
+                is_tried: true,
+                is_named: false,
+                has_received: false,
+            });
+            for from in cards().filter(|it| it.0 != to.0) {
+                frames.arrivals.extend(VLANS.map(|(tag, bytes)| Arrival {
+                    flow: Flow {
+                        from: id(from),
+                        to: id(to),
+                        bytes,
+                        vlans: vec![(tag > 0).then(|| vlan(tag))],
+                    },
+                    delivery: delivery(from, to, tag),
+                    is_recent: true,
+                }));
+            }
+        }
+        let mut tests = report.tests.known().cloned().unwrap_or_default();
+        tests.frames = Some(frames);
+        tests.echoes.clear();
+        report.tests = known(tests);
+    });
+}
+
+/// Returns the results of frame tests in which one port fails in one VLAN, or in all.
+pub fn bad_port(
+    bad: Card,
+    in_vlan: Option<u64>,
+    failure: Delivery,
+) -> impl Fn(Card, Card, u64) -> Delivery {
+    move |from, to, tag| match [from, to].contains(&bad) && in_vlan.is_none_or(|it| it == tag) {
+        true => failure,
+        false => Delivery::Passed,
+    }
+}
+
+/// Runs echo tests of 9000 bytes in the storage network. `delivery` gets the nodes' numbers.
+pub fn test_echoes(fixture: &mut ClusterFixture, delivery: impl Fn(u32, u32) -> Option<Delivery>) {
+    fixture.edit_all(|node, report| {
+        let own = number_of(node);
+        let echo = |peer: u32| Echo {
+            peer: node_name(peer),
+            source: ip(&format!("10.40.0.{own}")),
+            destination: ip(&format!("10.40.0.{peer}")),
+            bytes: 9_000,
+            delivery: delivery(own, peer),
+        };
+        let mut tests = report.tests.known().cloned().unwrap_or_default();
+        tests.echoes = (1..=3).filter(|peer| *peer != own).map(echo).collect();
+        report.tests = known(tests);
+    });
+}

@@ -1,0 +1,362 @@
+//! Cluster-wide facts, which several nodes report: the nodelist, the membership, the files in
+//! `/etc/pve`, and Ceph's state.
+//!
+//! One node can be wrong, because it is late, broken, or its key was stolen. So no code picks a
+//! report by something that the node controls, such as a version or a timestamp. Instead:
+//!
+//! - `quorate` and `of_ceph` select the witnesses.
+//! - The gate checks the report of every witness, and the worst result counts.
+//! - A rule reports a fault unless two witnesses deny it (`is_fault`).
+//! - Everything else uses the value that most witnesses report (`accounts`, `nodelist`).
+//! - A `Dispute` that lasts is an incident.
+
+use std::borrow::Cow;
+use std::cmp::Reverse;
+
+use super::{FreshNode, Node};
+use crate::fleet::Hearing;
+use facts::ceph::{Ceph, DaemonKind};
+use facts::corosync_conf::CorosyncConf;
+use facts::ha::{Armed, Ha};
+use facts::name::NodeName;
+use facts::report::{Fact, Facts as _, Family};
+use facts::shell;
+
+/// The number of witnesses that good news needs.
+pub const NEEDED: usize = 2;
+
+/// Returns whether a fault counts, given how many witnesses report and deny it.
+pub fn is_fault(reporting: usize, denying: usize) -> bool {
+    reporting > 0 && denying < NEEDED
+}
+
+/// Returns the nodes of the quorate partition. Only they have a current `/etc/pve`.
+///
+/// A claim of quorum that no second node shares does not count if one of the claimed members
+/// reports that it has no quorum.
+pub fn quorate<'a>(nodes: &'a [FreshNode<'_>]) -> Vec<&'a FreshNode<'a>> {
+    let reports = |node: &FreshNode<'_>, is_quorate: bool| {
+        node.corosync().and_then(|corosync| corosync.quorate) == Some(is_quorate)
+    };
+    let claiming: Vec<&FreshNode<'a>> = nodes.iter().filter(|node| reports(node, true)).collect();
+    if let [alone] = claiming.as_slice() {
+        let members = member_ids(alone).unwrap_or_default();
+        let denying = nodes.iter().filter(|node| reports(node, false));
+        let mut ids = denying.filter_map(|node| node.corosync()?.node_id);
+        if ids.any(|id| members.contains(&id)) {
+            return Vec::new();
+        }
+    }
+    claiming
+}
+
+/// Returns the witnesses for a part of Ceph's state. A node that cannot reach Ceph is none.
+///
+/// Each node polls the same monitors, so a reading is outdated as soon as two other
+/// nodes have newer ones.
+pub fn of_ceph<'a>(
+    nodes: &'a [FreshNode<'_>],
+    has_part: impl Fn(&Ceph) -> bool,
+) -> Vec<&'a FreshNode<'a>> {
+    let age_ms = |node: &FreshNode<'_>| Some(node.node.held(Family::Ceph)?.age_ms(node.now));
+    let reporting = nodes
+        .iter()
+        .filter(|node| node.ceph().is_some_and(&has_part));
+    let mut witnesses: Vec<&FreshNode<'a>> = reporting.collect();
+    witnesses.sort_by_key(|node| age_ms(node));
+    if let Some(oldest_ms) = witnesses.get(NEEDED - 1).map(|node| age_ms(node)) {
+        witnesses.retain(|node| age_ms(node) <= oldest_ms);
+    }
+    witnesses
+}
+
+/// Whether all nodes report the same local corosync.conf, or the same HA state. These facts are large
+/// and nearly always equal, so callers ask this cached question before they compare them.
+pub fn are_unanimous(nodes: &[FreshNode<'_>], family: Family) -> bool {
+    let Some(first) = nodes.first() else {
+        return true;
+    };
+    let facts = Vec::from_iter(nodes.iter().filter_map(|node| node.shared_fact(family)));
+    first.cluster.cache.are_alike(family, &facts, say_the_same)
+}
+
+fn say_the_same(one: &Fact, other: &Fact) -> bool {
+    match (one, other) {
+        (Fact::CorosyncConf(one), Fact::CorosyncConf(other)) => {
+            one.known().map(|it| &it.local) == other.known().map(|it| &it.local)
+        }
+        (Fact::Ha(one), Fact::Ha(other)) => {
+            one.known().map(ha_content) == other.known().map(ha_content)
+        }
+        _ => false,
+    }
+}
+
+/// One value, and the witnesses that report it.
+#[derive(Debug)]
+pub struct Account<'a, T> {
+    pub value: T,
+    pub witnesses: Vec<&'a FreshNode<'a>>,
+}
+
+/// Groups the witnesses by the value that they report, the largest group first.
+pub fn accounts<'a, T: PartialEq>(
+    witnesses: impl IntoIterator<Item = &'a FreshNode<'a>>,
+    read: impl Fn(&'a FreshNode<'a>) -> Option<T>,
+) -> Vec<Account<'a, T>> {
+    let mut accounts: Vec<Account<'a, T>> = Vec::new();
+    for witness in witnesses {
+        let Some(value) = read(witness) else { continue };
+        match accounts.iter_mut().find(|account| account.value == value) {
+            Some(account) => account.witnesses.push(witness),
+            None => accounts.push(Account {
+                value,
+                witnesses: vec![witness],
+            }),
+        }
+    }
+    accounts.sort_by_key(|account| Reverse(account.witnesses.len()));
+    accounts
+}
+
+/// Returns the corosync.conf that most nodes have, and one of these nodes.
+///
+/// Two quorate nodes outweigh any number of others. In a tie, the enrolled nodes and the last
+/// reports of silent nodes decide, because a node controls neither.
+pub fn nodelist<'a>(nodes: &'a [FreshNode<'_>]) -> Option<(&'a NodeName, &'a CorosyncConf)> {
+    if are_unanimous(nodes, Family::CorosyncConf) {
+        let node = nodes.iter().find(|node| local_conf(node).is_some())?;
+        return Some((node.name(), local_conf(node)?));
+    }
+    let cluster = nodes.first()?.cluster;
+    let mut copies = accounts(nodes, local_conf);
+    if copies.len() > 1 {
+        let quorate = quorate(nodes);
+        let enrolled = || cluster.nodes.values().map(|node| &**node);
+        copies.sort_by_cached_key(|copy| {
+            let is_quorate = |node: &&&FreshNode<'_>| is_among(node, &quorate);
+            let in_quorum = copy.witnesses.iter().filter(is_quorate).count();
+            let remembered = enrolled().filter(|node| last_conf(node) == Some(copy.value));
+            Reverse((
+                (in_quorum >= NEEDED).then_some(in_quorum),
+                copy.witnesses.len(),
+                Reverse(mismatches(copy.value, enrolled())),
+                remembered.count(),
+                in_quorum,
+                copy.value.totem.config_version,
+            ))
+        });
+    }
+    let agreed = copies.first()?;
+    Some((agreed.witnesses.first()?.name(), agreed.value))
+}
+
+/// Returns the nodes and the quorum settings that corosync runs with.
+///
+/// These are in the file of [`nodelist`], unless corosync rejects that file or has not loaded it.
+/// Then they come from corosync's map, if all nodes agree. A rejected file is never used.
+pub fn running_conf<'a>(nodes: &'a [FreshNode<'_>]) -> Option<Cow<'a, CorosyncConf>> {
+    let (_, file) = nodelist(nodes)?;
+    let is_unanimous = are_unanimous(nodes, Family::CorosyncConf);
+    let is_it = |conf: &CorosyncConf| is_unanimous || conf == file;
+    let holders = || {
+        nodes
+            .iter()
+            .filter(|node| local_conf(node).is_some_and(is_it))
+    };
+    let mut starts = holders().filter_map(|node| node.corosync_conf()?.start.as_ref());
+    let is_rejected = starts.any(|start| start.rejection.is_some());
+    let mut versions = holders().filter_map(|node| node.corosync()?.config_version);
+    if !is_rejected && versions.all(|it| Some(it) == file.totem.config_version) {
+        return Some(Cow::Borrowed(file));
+    }
+    let maps = nodes.iter().filter_map(|node| node.cmap());
+    let mut all = maps.filter_map(facts::parse::corosync_conf::running);
+    let agreed = all.next().filter(|first| {
+        let rules = quorum::config::QuorumConfig::new(first);
+        all.all(|other| quorum::config::QuorumConfig::new(&other) == rules)
+    });
+    let fallback = (!is_rejected).then_some(Cow::Borrowed(file));
+    agreed.map(Cow::Owned).or(fallback)
+}
+
+pub fn is_among(node: &FreshNode<'_>, witnesses: &[&FreshNode<'_>]) -> bool {
+    witnesses.iter().any(|other| other.name() == node.name())
+}
+
+/// Returns the corosync.conf that the node's corosync reads, if it has a nodelist.
+pub fn local_conf<'a>(node: &'a FreshNode<'_>) -> Option<&'a CorosyncConf> {
+    let conf = node.corosync_conf()?.local.as_ref()?;
+    (!conf.nodes.is_empty()).then_some(conf)
+}
+
+fn last_conf(node: &Node) -> Option<&CorosyncConf> {
+    match &*node.held(Family::CorosyncConf)?.fact {
+        Fact::CorosyncConf(files) if node.seen.hearing != Hearing::Revoked => {
+            files.known()?.local.as_ref()
+        }
+        _ => None,
+    }
+}
+
+/// Counts the enrolled nodes that a nodelist lacks, and its entries that are not enrolled.
+fn mismatches<'a>(conf: &CorosyncConf, enrolled: impl Iterator<Item = &'a Node>) -> (usize, usize) {
+    let (mut lacking, mut listed) = (0, 0);
+    for node in enrolled {
+        let mut names = conf.nodes.iter().map(|entry| entry.name.as_deref());
+        if names.any(|name| name == Some(node.name.as_str())) {
+            listed += 1;
+        } else if node.seen.hearing != Hearing::Revoked {
+            lacking += 1;
+        }
+    }
+    (lacking, conf.nodes.len().saturating_sub(listed))
+}
+
+/// Returns the sorted ids of the members that the node reports.
+pub fn member_ids(node: &FreshNode<'_>) -> Option<Vec<u32>> {
+    let members = node.corosync()?.members.as_ref()?;
+    let mut ids: Vec<u32> = members.iter().map(|member| member.node_id).collect();
+    ids.sort_unstable();
+    Some(ids)
+}
+
+/// Returns the HA state without its timestamps, which differ between any two readings.
+pub fn ha_content(ha: &Ha) -> impl PartialEq + '_ {
+    let manager = ha.manager.as_ref().map(|it| {
+        let states = (&it.node_status, &it.service_status);
+        (&it.master_node, it.is_old, states, &it.disarm)
+    });
+    let lrms = ha.lrm.iter();
+    let lrms = lrms.map(|(node, lrm)| (node, &lrm.mode, &lrm.state, lrm.is_old));
+    (manager, lrms.collect::<Vec<_>>(), &ha.config, &ha.commands)
+}
+
+/// Combines reports on one watchdog. A witness that does not know is ignored.
+pub fn armed(reports: impl Iterator<Item = Armed>) -> Armed {
+    let known = reports.filter(|armed| *armed != Armed::Unknown);
+    let worst = known.max_by_key(|armed| *armed == Armed::Yes);
+    worst.unwrap_or(Armed::Unknown)
+}
+
+/// A cluster-wide fact on which witnesses can disagree.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Topic {
+    Membership,
+    Nodelist,
+    Ha,
+    Storage,
+    CephDaemons,
+    CephHealth,
+}
+
+impl Topic {
+    pub const ALL: [Self; 6] = [
+        Self::Membership,
+        Self::Nodelist,
+        Self::Ha,
+        Self::Storage,
+        Self::CephDaemons,
+        Self::CephHealth,
+    ];
+
+    pub fn family(self) -> Family {
+        match self {
+            Self::Membership => Family::Corosync,
+            Self::Nodelist => Family::CorosyncConf,
+            Self::Ha => Family::Ha,
+            Self::Storage => Family::Storage,
+            Self::CephDaemons | Self::CephHealth => Family::Ceph,
+        }
+    }
+
+    /// Compares the witnesses. One that could read only a part of the fact is left out, unless that
+    /// part is used anyway, as for the membership and the nodelist.
+    pub fn dispute<'a>(self, nodes: &'a [FreshNode<'_>]) -> Option<Dispute<'a>> {
+        if matches!(self, Self::Nodelist | Self::Ha) && are_unanimous(nodes, self.family()) {
+            return None;
+        }
+        let mut witnesses = match self {
+            Self::Nodelist | Self::Ha | Self::Storage => quorate(nodes),
+            Self::Membership | Self::CephDaemons | Self::CephHealth => nodes.iter().collect(),
+        };
+        witnesses.retain(|node| {
+            let fact = node.fact(self.family());
+            matches!(self, Self::Membership | Self::Nodelist)
+                || fact.is_some_and(|fact| fact.standing().problems.is_empty())
+        });
+        match self {
+            Self::Membership => Dispute::among(overlapping(accounts(witnesses, member_ids))),
+            Self::Nodelist => Dispute::among(accounts(witnesses, |node| {
+                let conf = local_conf(node)?;
+                let entries = conf.nodes.iter().map(|it| (&it.name, it.node_id, it.votes));
+                Some((entries.collect::<Vec<_>>(), &conf.quorum))
+            })),
+            Self::Ha => Dispute::among(accounts(witnesses, |node| node.ha().map(ha_content))),
+            Self::Storage => Dispute::among(accounts(witnesses, |node| {
+                node.storage().map(|it| (&it.configured, &it.replication))
+            })),
+            Self::CephDaemons => Dispute::among(accounts(witnesses, |node| {
+                let ceph = node.ceph()?;
+                let daemons = ceph.daemons.as_ref()?.iter();
+                let daemons: Vec<_> = daemons.filter(|it| it.kind != DaemonKind::Mgr).collect();
+                let osds = ceph.osdmap.as_ref().map(|map| map.num_osds);
+                let mds = ceph.fsmap.as_ref().map(facts::ceph::FsMap::num_daemons);
+                Some((daemons, osds, mds, &ceph.monmap, &ceph.networks))
+            })),
+            Self::CephHealth => Dispute::among(accounts(witnesses, |node| {
+                node.ceph()?.health.as_ref()?.status.as_ref()
+            })),
+        }
+    }
+}
+
+/// Keeps the memberships that share a node with another one. Partitions without a common member do
+/// not contradict each other.
+fn overlapping(mut all: Vec<Account<'_, Vec<u32>>>) -> Vec<Account<'_, Vec<u32>>> {
+    let lists: Vec<Vec<u32>> = all.iter().map(|account| account.value.clone()).collect();
+    all.retain(|Account { value, .. }| {
+        let mut others = lists.iter().filter(|other| *other != value);
+        others.any(|other| value.iter().any(|id| other.binary_search(id).is_ok()))
+    });
+    all
+}
+
+/// Witnesses that contradict each other.
+#[derive(Debug)]
+pub struct Dispute<'a> {
+    /// The groups that agree among themselves, the largest first. There are at least two.
+    pub sides: Vec<Vec<&'a NodeName>>,
+}
+
+impl<'a> Dispute<'a> {
+    pub fn among<T>(accounts: Vec<Account<'a, T>>) -> Option<Self> {
+        let names = |account: Account<'a, T>| -> Vec<&'a NodeName> {
+            account.witnesses.iter().map(|node| node.name()).collect()
+        };
+        let sides: Vec<_> = accounts.into_iter().map(names).collect();
+        (sides.len() > 1).then_some(Self { sides })
+    }
+
+    /// Returns the single node that contradicts all others, if at least two others agree.
+    pub fn dissenter(&self) -> Option<&'a NodeName> {
+        match self.sides.as_slice() {
+            [most, rest] if most.len() >= NEEDED && rest.len() == 1 => rest.first().copied(),
+            _ => None,
+        }
+    }
+
+    /// Returns the step that ends the dispute.
+    pub fn remedy(&self) -> String {
+        match self.dissenter() {
+            Some(node) => format!(
+                "If this lasts, check the agent and the clock of {node}. If it is broken or its key \
+                 was stolen, run `{}`.",
+                shell!("quorate-collector node revoke {}", node)
+            ),
+            None => "If this lasts, compare `quorate-agent snapshot` on these nodes with their real state. If one is broken \
+                     or its key was stolen, run `quorate-collector node revoke NAME`."
+                .to_owned(),
+        }
+    }
+}

@@ -1,0 +1,14 @@
+//! The state of a cluster: its nodes' facts, its topology, and what a failure would do to it.
+//!
+//! This crate has no I/O, clock, async or randomness. `docs/architecture.md` lists the invariants.
+
+pub mod cluster;
+pub mod element;
+pub mod fleet;
+pub mod pattern;
+pub mod purpose;
+pub mod risks;
+pub mod topology;
+pub mod trend;
+pub mod unknown_name;
+pub mod whatif;

@@ -1,0 +1,186 @@
+//! Lists what a node's active tests cover: its addresses, and the VLANs in use on each port.
+//!
+//! The agent calls this with its own facts, so a collector has no say in it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ipnet::IpNet;
+use serde::{Deserialize, Serialize};
+
+use super::directory::cards;
+use super::view::NodeView;
+use super::{Failover, PathState, Stack, StackPort};
+use facts::bond::is_passing;
+use facts::link::Link;
+use facts::name::{IfaceName, VlanId};
+use facts::planned::Running;
+use facts::report::Facts;
+
+/// The maximum number of endpoints of one node: 256 VLANs on two ports.
+pub const MAX_ENDPOINTS: usize = 512;
+
+/// Bridges, each with a VLAN tag that guests have on it.
+pub type GuestNetworks = BTreeSet<(IfaceName, Option<VlanId>)>;
+
+/// One VLAN on one port.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Endpoint {
+    pub port: IfaceName,
+    /// The tag on the cable.
+    pub vlan: Option<VlanId>,
+    pub mtu_bytes: u32,
+    /// The port's bond, if the switch can deliver a frame to any port of it.
+    pub aggregate: Option<IfaceName>,
+    pub networks: BTreeSet<NetworkName>,
+}
+
+/// The name by which nodes know that they are meant to be in the same network.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum NetworkName {
+    Subnet(IpNet),
+    Bridge(IfaceName),
+}
+
+impl Endpoint {
+    /// Whether frames should pass between the two.
+    pub fn should_reach(&self, other: &Self) -> bool {
+        self.vlan == other.vlan && !self.networks.is_disjoint(&other.networks)
+    }
+}
+
+fn view(facts: &impl Facts) -> Option<NodeView<'_>> {
+    let running = Running {
+        links: facts.links()?,
+        bonds: facts.bonds().map_or(&[], Vec::as_slice),
+        bridges: facts.bridges().map_or(&[], Vec::as_slice),
+        ovs: facts.ovs(),
+        routes: facts.routes(),
+    };
+    let configuration = facts.interfaces().and_then(|it| it.current.as_ref());
+    Some(NodeView::new(&running, configuration))
+}
+
+fn prefixed<'a>(view: &NodeView<'a>) -> Vec<(&'a Link, IpNet)> {
+    let all = view.addresses();
+    all.filter_map(|(link, it)| Some((link, IpNet::new(it.address, it.prefix_len?).ok()?)))
+        .collect()
+}
+
+/// Returns the node's global addresses with their prefix lengths, or `None` if they are unknown.
+pub fn addresses(facts: &impl Facts) -> Option<BTreeSet<IpNet>> {
+    let all = prefixed(&view(facts)?).into_iter();
+    Some(all.map(|(_, address)| address).collect())
+}
+
+/// Returns the networks of the node's running guests.
+pub fn guest_networks(facts: &impl Facts) -> GuestNetworks {
+    let guests = facts.guests().into_iter().flat_map(|it| &it.here);
+    let running = guests.filter(|guest| guest.running != Some(false));
+    running
+        .flat_map(cards)
+        .filter_map(|(card, _)| Some((IfaceName::new(card.bridge.clone()?).ok()?, card.vlan)))
+        .collect()
+}
+
+/// Returns the endpoints of the node's addresses and of these guest networks.
+///
+/// Meshes are left out. Each of their ports is meant to reach only some nodes.
+pub fn endpoints(facts: &impl Facts, guest_networks: &GuestNetworks) -> Vec<Endpoint> {
+    let Some(view) = view(facts) else {
+        return Vec::new();
+    };
+    let mut subnets: BTreeMap<IpNet, BTreeSet<&IfaceName>> = BTreeMap::new();
+    for (link, address) in prefixed(&view) {
+        let homes = subnets.entry(address.trunc()).or_default();
+        homes.insert(&link.name);
+    }
+    let own = subnets.iter().filter(|(_, homes)| homes.len() == 1);
+    let own = own.filter_map(|(subnet, homes)| {
+        let stack = Stack::below(&view, homes.first()?);
+        Some((NetworkName::Subnet(*subnet), stack))
+    });
+    let of_guests = guest_networks.iter().map(|(bridge, tag)| {
+        let stack = Stack::of_guest(&view, bridge, *tag);
+        (NetworkName::Bridge(bridge.clone()), stack)
+    });
+    let mut found: BTreeMap<(Option<VlanId>, IfaceName), Endpoint> = BTreeMap::new();
+    for (network, stack) in own.chain(of_guests).filter(|(_, it)| is_testable(it)) {
+        let vlan = stack.vlans.first().copied();
+        let bond = stack.bond();
+        let aggregate = bond.filter(|it| it.failover != Failover::ActiveBackup);
+        for port in stack.ports.iter().filter(|port| can_send(&view, port)) {
+            let endpoint = found.entry((vlan, port.name.clone()));
+            let endpoint = endpoint.or_insert_with(|| Endpoint {
+                port: port.name.clone(),
+                vlan,
+                mtu_bytes: 0,
+                aggregate: aggregate.map(|it| it.bond.clone()),
+                networks: BTreeSet::new(),
+            });
+            let mtu_bytes = stack.mtu_bytes().unwrap_or_default();
+            endpoint.mtu_bytes = endpoint.mtu_bytes.max(mtu_bytes);
+            endpoint.networks.insert(network.clone());
+        }
+    }
+    found.into_values().take(MAX_ENDPOINTS).collect()
+}
+
+fn is_testable(stack: &Stack) -> bool {
+    let failover = stack.bond().map(|bond| bond.failover);
+    let is_mesh = stack.is_bridged() || failover == Some(Failover::Broadcast);
+    !is_mesh && stack.defect.is_none() && stack.vlans.len() <= 1 && stack.mtu_bytes().is_some()
+}
+
+/// A switch drops the frames of a port that LACP has not accepted. The bond rules report that.
+fn can_send(view: &NodeView<'_>, port: &StackPort) -> bool {
+    view.link(port.name.as_str()).is_some_and(|link| {
+        let lacp = link.bond_port.as_ref().and_then(|it| it.actor_port_state);
+        port.state == PathState::Up
+            && link.link_type.as_deref() != Some("infiniband")
+            && lacp.is_none_or(is_passing)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::network_testing::{self, ClusterFixture, iface, vlan};
+    use crate::cluster::testing::name;
+
+    /// Returns port, VLAN, MTU and aggregate of each endpoint of pve-01.
+    fn of_first(fixture: &ClusterFixture, others: &GuestNetworks) -> Vec<String> {
+        let node = fixture
+            .cluster
+            .fresh(fixture.now)
+            .find(|it| *it.name() == name("pve-01"))
+            .unwrap();
+        let all = endpoints(&node, &(&guest_networks(&node) | others));
+        let line = |it: &Endpoint| {
+            let vlan = it.vlan.map_or(0, VlanId::get);
+            let aggregate = it.aggregate.as_ref().map_or("-", IfaceName::as_str);
+            format!("{} {vlan} {} {aggregate}", it.port, it.mtu_bytes)
+        };
+        all.iter().map(line).collect()
+    }
+
+    #[test]
+    fn only_vlans_in_use_are_tested_on_active_and_standby_ports() {
+        let fixture = network_testing::trunk(network_testing::ACTIVE_BACKUP);
+        let mut expected = Vec::new();
+        for (vlan, mtu) in [(0, 1_500), (20, 1_500), (30, 1_500), (40, 9_000)] {
+            expected.extend(["nic0", "nic1"].map(|port| format!("{port} {vlan} {mtu} -")));
+        }
+        assert_eq!(of_first(&fixture, &GuestNetworks::new()), expected);
+    }
+
+    #[test]
+    fn vlan_of_another_nodes_guest_is_tested_if_the_bridge_carries_it() {
+        let mut fixture = network_testing::trunk(network_testing::LACP);
+        network_testing::pull(&mut fixture, "pve-01", "nic1");
+        let others = [31, 99].map(|id| (iface("vmbr0"), Some(vlan(id))));
+        let found = of_first(&fixture, &others.into());
+        assert!(found.contains(&"nic0 31 1500 bond0".to_owned()));
+        assert_eq!(found.len(), 5, "{found:?}");
+    }
+}

@@ -1,0 +1,667 @@
+//! The graph of all nodes' needs and paths, and its cache.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::change::{self, Change};
+use super::directory::{Directory, GuestIndex, uses};
+use super::stack::{is_port, is_veth, port_state};
+use super::tested::Tested;
+use super::trace::{Tracer, guest_network, storage_users};
+use super::view::NodeView;
+use super::{Need, PathState, cables};
+use crate::cluster::{Cluster, Derived, FreshNode, HeldFact, Node, Now, limit_ms};
+use crate::fleet::Hearing;
+use crate::purpose::Purpose;
+use facts::boot::Boot;
+use facts::ceph::Ceph;
+use facts::hardware_address::HardwareAddress;
+use facts::interfaces::Configuration;
+use facts::kernel::Naming;
+use facts::link::Link;
+use facts::name::{IfaceName, NodeName, is_guest_interface};
+use facts::packages::Packages;
+use facts::planned::{Planned, Running, plan};
+use facts::report::{Fact, Facts, Family};
+
+/// The maximum number of cards considered per node. SR-IOV can create hundreds.
+const MAX_CARDS: usize = 1_024;
+/// The maximum number of ports per node. Those in use come first.
+const MAX_PORTS: usize = 64;
+
+/// The kinds of facts that the graph is built from.
+const INPUTS: [Family; 18] = [
+    Family::Links,
+    Family::Bonds,
+    Family::Bridges,
+    Family::Ovs,
+    Family::Routes,
+    Family::Lldp,
+    Family::Interfaces,
+    Family::Guests,
+    Family::Storage,
+    Family::CorosyncConf,
+    Family::Corosync,
+    Family::Members,
+    Family::Ceph,
+    Family::Ha,
+    Family::Boot,
+    Family::Packages,
+    Family::Tasks,
+    Family::Tests,
+];
+
+/// The needs of all nodes with their paths, as far as the ports. It knows nothing of switches.
+#[derive(Debug, Default)]
+pub struct Graph {
+    pub nodes: BTreeMap<NodeName, GraphNode>,
+    /// The running guests, by the hardware addresses of their plugged-in cards.
+    pub guests_by_mac: Arc<BTreeMap<HardwareAddress, u32>>,
+    /// The networks that join nodes.
+    pub(super) networks: Vec<Network>,
+    pub tested: Tested,
+}
+
+#[derive(Debug, Default)]
+pub struct GraphNode {
+    /// Whether the node reports its interfaces now. Otherwise all of this is the last known state.
+    pub is_current: bool,
+    /// Whether its guests, storages and routes are all known, so that no need is missing.
+    pub is_complete: bool,
+    /// The needs, ordered by purpose.
+    pub needs: Vec<Need>,
+    /// All storages with their users, but without paths. `needs` lacks the local ones and Ceph's.
+    pub(super) storages: Vec<Need>,
+    pub ports: BTreeMap<IfaceName, GraphPort>,
+    /// The effect of applying the node's network files. `None` if it cannot be predicted.
+    pub change: Option<Change>,
+    /// The effect of applying them without a boot. `None` unless the next boot renames a card.
+    pub change_by_reload: Option<Change>,
+    /// Whether some path passes through another node.
+    pub(super) depends_on_nodes: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GraphPort {
+    pub state: PathState,
+    pub far_end: FarEnd,
+}
+
+/// The other end of a port's cable.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum FarEnd {
+    /// A switch, by its LLDP chassis id.
+    Switch(String),
+    Node(NodeName),
+    /// Probably this node, but nothing rules out a switch.
+    AssumedNode(NodeName),
+    Unknown,
+}
+
+/// A network that joins nodes.
+#[derive(Debug)]
+pub(super) struct Network {
+    /// The nodes, each with the index of its need.
+    pub(super) members: Vec<(NodeName, usize)>,
+    /// Whether some members reach each other over their own cables or through a third member.
+    pub(super) is_mesh: bool,
+}
+
+impl GraphNode {
+    pub fn need(&self, purpose: &Purpose) -> Option<&Need> {
+        let first = self.needs.partition_point(|need| need.purpose < *purpose);
+        self.needs
+            .get(first)
+            .filter(|need| need.purpose == *purpose)
+    }
+
+    /// Returns the need for a storage. It has no paths unless the storage has a server of its own.
+    pub fn storage(&self, id: &str) -> Option<&Need> {
+        let mut needs = self.needs.iter().chain(&self.storages);
+        needs.find(|need| matches!(&need.purpose, Purpose::Storage(it) if it == id))
+    }
+
+    /// Returns the needs with a traced path over this port.
+    pub fn needs_on<'a>(&'a self, port: &'a IfaceName) -> impl Iterator<Item = &'a Need> {
+        let needs = self.needs.iter();
+        needs.filter(|need| need.stacks().any(|stack| stack.has_port(port)))
+    }
+}
+
+impl FarEnd {
+    pub fn node(&self) -> Option<&NodeName> {
+        match self {
+            Self::Node(node) | Self::AssumedNode(node) => Some(node),
+            Self::Switch(_) | Self::Unknown => None,
+        }
+    }
+}
+
+/// A node's fresh facts while it reports, and its last known ones while it is silent.
+#[derive(Clone, Copy, Debug)]
+pub struct Reporter<'a> {
+    pub(super) node: &'a Node,
+    pub(super) fresh: Option<FreshNode<'a>>,
+}
+
+impl<'a> Reporter<'a> {
+    pub fn new(cluster: &'a Cluster, node: &'a Node, now: Now) -> Self {
+        let is_speaking = node.is_speaking(now);
+        let fresh = is_speaking.then_some(FreshNode { cluster, node, now });
+        Self { node, fresh }
+    }
+
+    pub fn name(&self) -> &'a NodeName {
+        &self.node.name
+    }
+
+    /// Traces guest networks that the node may not need yet. Empty if its interfaces are unknown.
+    pub fn guest_needs(&self, purposes: &[Purpose]) -> Vec<Need> {
+        let Some(view) = self.view() else {
+            return Vec::new();
+        };
+        purposes.iter().map(|it| guest_network(&view, it)).collect()
+    }
+
+    fn is_complete(&self) -> bool {
+        let is_absent = |family: Family| self.fact(family).is_some_and(|it| *it == family.absent());
+        let guests = self.guests().is_some_and(|guests| {
+            let mut running = guests.here.iter().filter(|it| it.running != Some(false));
+            guests.left_out == 0 && running.all(|guest| guest.config.is_some())
+        });
+        (guests || is_absent(Family::Guests))
+            && (self.storage().is_some() || is_absent(Family::Storage))
+            && (self.routes().is_some() || is_absent(Family::Routes))
+    }
+
+    fn running(&self) -> Option<Running<'_>> {
+        Some(Running {
+            links: self.links()?,
+            bonds: self.bonds().map_or(&[], Vec::as_slice),
+            bridges: self.bridges().map_or(&[], Vec::as_slice),
+            ovs: self.ovs(),
+            routes: self.routes(),
+        })
+    }
+
+    /// Returns the links without the alternative names that ifupdown2 cannot resolve.
+    fn without_unresolved_altnames<'l>(&self, links: &'l [Link]) -> Cow<'l, [Link]> {
+        let mut links = Cow::Borrowed(links);
+        let is_old = self.packages().and_then(Packages::resolves_altnames) == Some(false);
+        if is_old && links.iter().any(|it| !it.altnames.is_empty()) {
+            links.to_mut().iter_mut().for_each(|it| it.altnames.clear());
+        }
+        links
+    }
+
+    /// Returns the links, if the next boot renames a card. The new name is added as an altname, so
+    /// that the files can use it while the prediction keeps today's names.
+    fn renamed_links(&self, links: &[Link]) -> Option<Vec<Link>> {
+        let renames = Vec::from_iter(renames(self.boot()?));
+        renames.first()?;
+        let mut links = links.to_vec();
+        for (old, new) in renames {
+            let link = links.iter_mut().find(|link| link.name == *old);
+            if let Some(link) = link {
+                link.altnames.push(new.clone());
+            }
+        }
+        Some(links)
+    }
+
+    /// Returns the configuration that the next reload or boot applies, and the network that it builds
+    /// from these links.
+    fn planned(&self, links: &[Link]) -> Option<(&Configuration, Planned)> {
+        // Interfaces in an unread file would look removed.
+        let standing = self.fact(Family::Interfaces)?.standing();
+        let files = self.interfaces().filter(|_| standing.problems.is_empty())?;
+        let current = files.current.as_ref()?;
+        let next = files.pending.as_ref().unwrap_or(current);
+        let running = Running {
+            links,
+            ..self.running()?
+        };
+        Some((next, plan(next, current, &running)?))
+    }
+
+    fn view(&self) -> Option<NodeView<'_>> {
+        let configuration = self.interfaces().and_then(|it| it.current.as_ref());
+        Some(NodeView::new(&self.running()?, configuration))
+    }
+}
+
+/// Returns the cards that a link file renames at the next boot, each with its new name.
+fn renames(boot: &Boot) -> impl Iterator<Item = (&IfaceName, &String)> {
+    let cards = boot.kernels.iter().flat_map(|it| &it.cards);
+    cards.take(MAX_CARDS).filter_map(|card| match &card.naming {
+        Naming::LinkFile(new) if new != card.name.as_str() => Some((&card.name, new)),
+        _ => None,
+    })
+}
+
+impl Facts for Reporter<'_> {
+    fn fact(&self, family: Family) -> Option<&Fact> {
+        match &self.fresh {
+            Some(fresh) => fresh.fact(family),
+            None => self.node.seen.fact(family),
+        }
+    }
+
+    /// A node that loses its path to Ceph gets no answer from it, and still has the same needs.
+    fn ceph(&self) -> Option<&Ceph> {
+        match self.fact(Family::Ceph)? {
+            Fact::Ceph(reading) => reading.known().or(self.node.past.last_ceph.as_deref()),
+            _ => None,
+        }
+    }
+}
+
+/// The part of a node that follows from its own facts and the directory alone. Tracing is most of the
+/// work for a graph, so this is kept while other nodes change.
+#[derive(Default)]
+struct NodeTrace {
+    /// Those of Ceph's networks that the node takes part in.
+    ceph: Vec<Purpose>,
+    storages: Vec<Need>,
+    needs: Arc<Vec<Need>>,
+    ports: BTreeMap<IfaceName, GraphPort>,
+    /// The predictions behind [`GraphNode::change`] and [`GraphNode::change_by_reload`].
+    predictions: [Option<Prediction>; 2],
+}
+
+/// A node as its network files would make it.
+struct Prediction {
+    needs: Arc<Vec<Need>>,
+    /// The change without its harms, which depend on the other nodes' paths.
+    change: Change,
+}
+
+impl NodeTrace {
+    fn new(
+        node: &Reporter<'_>,
+        view: Option<&NodeView<'_>>,
+        directory: &Directory,
+        ceph: Vec<Purpose>,
+    ) -> Self {
+        let mut trace = Self {
+            ceph,
+            storages: storage_users(node, directory),
+            ..Self::default()
+        };
+        let Some(view) = view else {
+            return trace;
+        };
+        trace.needs = Arc::new(trace.needs_in(node, view, directory));
+        trace.ports = ports(view, &trace.needs);
+        if node.fresh.is_some() {
+            let links = node.without_unresolved_altnames(view.links);
+            let as_named_now = trace.predict(node, &links, directory);
+            trace.predictions = match node.renamed_links(&links) {
+                Some(links) => [trace.predict(node, &links, directory), as_named_now],
+                None => [as_named_now, None],
+            };
+        }
+        trace
+    }
+
+    fn needs_in(
+        &self,
+        node: &Reporter<'_>,
+        view: &NodeView<'_>,
+        directory: &Directory,
+    ) -> Vec<Need> {
+        let tracer = Tracer {
+            node,
+            view,
+            directory,
+            ceph: &self.ceph,
+            storages: &self.storages,
+        };
+        tracer.needs()
+    }
+
+    fn predict(
+        &self,
+        node: &Reporter<'_>,
+        links: &[Link],
+        directory: &Directory,
+    ) -> Option<Prediction> {
+        let (next, planned) = node.planned(links)?;
+        let state = Running {
+            links: &planned.links,
+            bonds: &planned.bonds,
+            bridges: &planned.bridges,
+            ovs: planned.ovs.as_ref(),
+            routes: Some(&planned.routes),
+        };
+        let view = NodeView::new(&state, Some(next));
+        let mut change = Change::default();
+        change.add_conflicts(node.name(), &view, directory);
+        change.missing_ports.clone_from(&planned.missing_ports);
+        let needs = self.needs_in(node, &view, directory);
+        // The files of most nodes change nothing, so one copy is enough.
+        let needs = match needs == *self.needs {
+            true => Arc::clone(&self.needs),
+            false => Arc::new(needs),
+        };
+        Some(Prediction { needs, change })
+    }
+}
+
+impl Graph {
+    /// Connects the traces of the nodes.
+    fn assemble<'a>(
+        views: &'a [(Reporter<'a>, Option<NodeView<'a>>)],
+        reporters: &[Reporter<'_>],
+        directory: &Directory,
+        traces: &BTreeMap<NodeName, Arc<NodeTrace>>,
+    ) -> Self {
+        let mut graph = Self {
+            guests_by_mac: Arc::clone(&directory.guests.ids_by_mac),
+            ..Self::default()
+        };
+        for (node, view) in views {
+            let Some(trace) = traces.get(node.name()) else {
+                continue;
+            };
+            let part = GraphNode {
+                is_current: view.is_some() && node.fresh.is_some(),
+                is_complete: view.is_some() && node.is_complete(),
+                needs: trace.needs.to_vec(),
+                storages: trace.storages.clone(),
+                ports: trace.ports.clone(),
+                ..GraphNode::default()
+            };
+            graph.nodes.insert(node.name().clone(), part);
+        }
+        graph.join(directory, reporters);
+        cables::find(&mut graph, views);
+        graph.tested = Tested::new(&graph, views);
+        for (name, trace) in traces {
+            let changes = trace.predictions.each_ref().map(|prediction| {
+                let prediction = prediction.as_ref()?;
+                Some(Change {
+                    harms: change::compare(&graph, name, &prediction.needs)?.harms,
+                    ..prediction.change.clone()
+                })
+            });
+            if let Some(part) = graph.nodes.get_mut(name) {
+                [part.change, part.change_by_reload] = changes;
+            }
+        }
+        graph
+    }
+
+    /// Links the needs that belong to the same network, and marks the routers among its members.
+    fn join(&mut self, directory: &Directory, reporters: &[Reporter<'_>]) {
+        for network in &directory.networks {
+            let member = |(name, address): (&NodeName, &Option<_>)| {
+                let mut needs = self.nodes.get(name)?.needs.iter();
+                let is_it = |it: &Need| it.purpose == network.purpose && it.address == *address;
+                Some((name.clone(), needs.position(is_it)?))
+            };
+            let mut joined = Network {
+                members: network.members.iter().filter_map(member).collect(),
+                is_mesh: false,
+            };
+            let needs = || self.members(&joined).map(|(_, _, need)| need);
+            let paths = needs().flat_map(|need| &need.paths);
+            let relays: Vec<NodeName> = paths.flat_map(|it| it.relays.iter().cloned()).collect();
+            let others = network.members.len().saturating_sub(1);
+            let is_partial = |need: &Need| {
+                let mut paths = need.paths.iter();
+                need.is_traced() && paths.any(|it| (1..others).contains(&it.next_nodes.len()))
+            };
+            let is_mesh = needs().any(is_partial);
+            joined.is_mesh = is_mesh;
+            for (name, index) in joined.members.iter().filter(|(it, _)| relays.contains(it)) {
+                let reporter = reporters.iter().find(|it| it.name() == name);
+                let forwards = reporter.and_then(|it| it.routes()?.forwards);
+                if let Some(need) = self
+                    .nodes
+                    .get_mut(name)
+                    .and_then(|it| it.needs.get_mut(*index))
+                {
+                    need.forwards |= forwards != Some(false);
+                }
+            }
+            self.networks.push(joined);
+        }
+    }
+
+    pub(super) fn members<'a>(
+        &'a self,
+        network: &'a Network,
+    ) -> impl Iterator<Item = (&'a NodeName, &'a GraphNode, &'a Need)> {
+        network.members.iter().filter_map(|(name, index)| {
+            let node = self.nodes.get(name)?;
+            Some((name, node, node.needs.get(*index)?))
+        })
+    }
+
+    pub fn need(&self, node: &NodeName, purpose: &Purpose) -> Option<&Need> {
+        self.nodes.get(node)?.need(purpose)
+    }
+
+    /// Returns the nodes that report their interfaces now.
+    pub fn current(&self) -> impl Iterator<Item = (&NodeName, &GraphNode)> {
+        self.nodes.iter().filter(|(_, node)| node.is_current)
+    }
+}
+
+/// Traces a guest network that the node does not need yet. `None` if its interfaces are unknown.
+pub fn guest_need(node: &FreshNode<'_>, purpose: &Purpose) -> Option<Need> {
+    let reporter = Reporter {
+        node: node.node,
+        fresh: Some(*node),
+    };
+    reporter.view().map(|view| guest_network(&view, purpose))
+}
+
+/// Returns the node's cards. A veth counts only if a path uses it.
+fn ports(view: &NodeView<'_>, needs: &[Need]) -> BTreeMap<IfaceName, GraphPort> {
+    let is_used = |name: &IfaceName| {
+        let mut paths = needs.iter().flat_map(|need| &need.paths);
+        paths.any(|path| path.stack.has_port(name))
+    };
+    let links = view
+        .links
+        .iter()
+        .filter(|it| !is_guest_interface(it.name.as_str()));
+    let cards = links.filter(|link| {
+        is_port(link)
+            && (!is_veth(link)
+                || is_used(&link.name)
+                || view.addresses().any(|(home, _)| home.name == link.name))
+    });
+    let port = |link: &facts::link::Link| {
+        let (state, far_end) = (port_state(view, link), FarEnd::Unknown);
+        (link.name.clone(), GraphPort { state, far_end })
+    };
+    let (used, spare): (Vec<_>, Vec<_>) = cards.take(MAX_CARDS).partition(|it| is_used(&it.name));
+    used.into_iter()
+        .chain(spare)
+        .take(MAX_PORTS)
+        .map(port)
+        .collect()
+}
+
+/// The facts of one node that a graph was built from.
+struct NodeInputs {
+    name: NodeName,
+    state: (Hearing, bool),
+    all_facts: Arc<BTreeMap<Family, HeldFact>>,
+    /// Those of [`INPUTS`] that counted.
+    facts: [Option<Arc<Fact>>; INPUTS.len()],
+}
+
+impl NodeInputs {
+    fn of(node: &Node, now: Now) -> Self {
+        Self {
+            name: node.name.clone(),
+            state: (node.seen.hearing, node.is_speaking(now)),
+            all_facts: Arc::clone(&node.seen.facts),
+            facts: INPUTS.map(|family| input(node, family, now).cloned()),
+        }
+    }
+
+    /// Whether the node has the same state as then, and equivalent facts of these kinds.
+    fn matches(
+        &self,
+        node: &Node,
+        now: Now,
+        families: &[Family],
+        is_alike: impl Fn(&Fact, &Fact) -> bool,
+    ) -> bool {
+        let all = INPUTS.into_iter().zip(&self.facts);
+        let mut compared = all.filter(|(family, _)| families.contains(family));
+        self.name == node.name
+            && self.state == (node.seen.hearing, node.is_speaking(now))
+            && compared.all(
+                |(family, then)| match (then.as_ref(), input(node, family, now)) {
+                    (Some(one), Some(other)) => Arc::ptr_eq(one, other) || is_alike(one, other),
+                    (one, other) => one.is_none() && other.is_none(),
+                },
+            )
+    }
+}
+
+/// Returns a node's fact if it counts: it is fresh, or the last one of a silent node.
+fn input(node: &Node, family: Family, now: Now) -> Option<&Arc<Fact>> {
+    let held = node.held(family)?;
+    let counts = !node.is_speaking(now) || held.age_ms(now) <= limit_ms(family);
+    counts.then_some(&held.fact)
+}
+
+/// Whether two readings give the same graph. These facts change often in parts that it ignores.
+fn have_same_structure(one: &Fact, other: &Fact) -> bool {
+    fn both<T>(
+        one: &facts::reading::Reading<T>,
+        other: &facts::reading::Reading<T>,
+        is_same: impl Fn(&T, &T) -> bool,
+    ) -> bool {
+        let pair = one.known().zip(other.known());
+        pair.is_some_and(|(one, other)| is_same(one, other))
+    }
+    match (one, other) {
+        (Fact::Ha(one), Fact::Ha(other)) => both(one, other, |a, b| a.config == b.config),
+        (Fact::Boot(one), Fact::Boot(other)) => both(one, other, |a, b| renames(a).eq(renames(b))),
+        (Fact::Packages(one), Fact::Packages(other)) => both(one, other, |a, b| {
+            a.resolves_altnames() == b.resolves_altnames()
+        }),
+        (Fact::Ceph(one), Fact::Ceph(other)) => both(one, other, |a, b| {
+            (&a.networks, &a.daemons) == (&b.networks, &b.daemons)
+        }),
+        (Fact::Storage(one), Fact::Storage(other)) => both(one, other, |a, b| {
+            (&a.configured, &a.iscsi_portals) == (&b.configured, &b.iscsi_portals)
+        }),
+        (Fact::Tasks(one), Fact::Tasks(other)) => both(one, other, |a, b| {
+            a.written_storages().eq(b.written_storages())
+        }),
+        _ => false,
+    }
+}
+
+/// A graph, and the facts and parts that it was built from.
+struct CachedGraph {
+    inputs: Vec<Arc<NodeInputs>>,
+    directory: Arc<Directory>,
+    traces: Arc<BTreeMap<NodeName, Arc<NodeTrace>>>,
+    graph: Arc<Graph>,
+}
+
+impl CachedGraph {
+    /// Builds the graph. It reuses the parts of an `earlier` one whose inputs are unchanged.
+    fn build(cluster: &Cluster, now: Now, earlier: Option<&Self>) -> Self {
+        let nodes = cluster.nodes.values();
+        let nodes = nodes.filter(|node| node.seen.hearing != Hearing::Revoked);
+        let reporters = Vec::from_iter(nodes.map(|node| Reporter::new(cluster, node, now)));
+        let views = Vec::from_iter(reporters.iter().map(|node| (*node, node.view())));
+        let guests = match earlier.filter(|it| it.has_same_guests(cluster, now)) {
+            Some(earlier) => Arc::clone(&earlier.directory.guests),
+            None => Arc::new(GuestIndex::new(&reporters)),
+        };
+        let directory = Directory::new(&views, guests);
+        let earlier = earlier.filter(|it| *it.directory == directory);
+        let mut traces = BTreeMap::new();
+        for (node, view) in &views {
+            let mut ceph = vec![Purpose::CephPublic, Purpose::CephCluster];
+            ceph.retain(|purpose| uses(&views, node, purpose));
+            let kept = earlier.and_then(|it| it.trace_of(node.node, now));
+            let trace = match kept.filter(|it| it.ceph == ceph) {
+                Some(trace) => Arc::clone(trace),
+                None => Arc::new(NodeTrace::new(node, view.as_ref(), &directory, ceph)),
+            };
+            traces.insert(node.name().clone(), trace);
+        }
+        let graph = Graph::assemble(&views, &reporters, &directory, &traces);
+        let nodes = cluster.nodes.values();
+        Self {
+            inputs: nodes.map(|it| Arc::new(NodeInputs::of(it, now))).collect(),
+            directory: Arc::new(directory),
+            traces: Arc::new(traces),
+            graph: Arc::new(graph),
+        }
+    }
+
+    fn has_same_guests(&self, cluster: &Cluster, now: Now) -> bool {
+        let mut nodes = cluster.nodes.values().zip(&self.inputs);
+        self.inputs.len() == cluster.nodes.len()
+            && nodes.all(|(node, then)| {
+                then.matches(node, now, &GuestIndex::INPUTS, have_same_structure)
+            })
+    }
+
+    /// Returns the node's inputs, unless its facts have changed since in a way that matters.
+    fn inputs_of(&self, node: &Node, now: Now) -> Option<&Arc<NodeInputs>> {
+        let then = self.inputs.iter().find(|it| it.name == node.name)?;
+        let is_same = then.matches(node, now, &INPUTS, have_same_structure);
+        is_same.then_some(then)
+    }
+
+    fn trace_of(&self, node: &Node, now: Now) -> Option<&Arc<NodeTrace>> {
+        self.inputs_of(node, now)?;
+        self.traces.get(&node.name)
+    }
+}
+
+impl Cluster {
+    /// Returns the graph of needs and paths. It is rebuilt only after the network has changed.
+    pub fn graph(&self, now: Now) -> Arc<Graph> {
+        let build = |earlier: Option<&CachedGraph>| CachedGraph::build(self, now, earlier);
+        let cached = self.cache.get_or_init::<CachedGraph>(build);
+        // Nodes go silent without an update, and clones of the cluster can differ.
+        let is_unchanged = |(node, then): (&Arc<Node>, &Arc<NodeInputs>)| {
+            let is_same = then.state == (node.seen.hearing, node.is_speaking(now))
+                && Arc::ptr_eq(&then.all_facts, &node.seen.facts);
+            is_same || then.matches(node, now, &INPUTS, |_, _| false)
+        };
+        let valid = cached.filter(|cached| {
+            let mut nodes = self.nodes.values().zip(&cached.inputs);
+            cached.inputs.len() == self.nodes.len() && nodes.all(is_unchanged)
+        });
+        match valid {
+            Some(valid) => Arc::clone(&valid.graph),
+            None => CachedGraph::build(self, now, cached).graph,
+        }
+    }
+}
+
+impl Derived for CachedGraph {
+    /// Drops the graph if the node's new facts change it, or if some of them have gone stale.
+    fn after_update(self: Arc<Self>, node: &Node, now: Now) -> Option<Arc<dyn Derived>> {
+        let before = self.inputs_of(node, now)?;
+        if Arc::ptr_eq(&before.all_facts, &node.seen.facts) {
+            return Some(self);
+        }
+        let new = Arc::new(NodeInputs::of(node, now));
+        let replace = |it| Arc::clone(if Arc::ptr_eq(it, before) { &new } else { it });
+        Some(Arc::new(Self {
+            inputs: self.inputs.iter().map(replace).collect(),
+            directory: Arc::clone(&self.directory),
+            traces: Arc::clone(&self.traces),
+            graph: Arc::clone(&self.graph),
+        }))
+    }
+}

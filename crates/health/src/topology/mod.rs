@@ -1,0 +1,86 @@
+//! The graph of needs and paths: what each node needs the network for, and what that rests on.
+//!
+//! A path leads from a route through VLANs, bridges and bonds to ports, and from there to a switch
+//! or another node. [`Graph`] holds the paths as far as the nodes can read them, and
+//! [`Graph::evaluate`] says what the loss of some elements does to them. Rules, failure
+//! simulations and the gate all call that function.
+//!
+//! [`Topology`] adds the switches. A switch is identified by the operator's declaration
+//! ([`Site`]), else by LLDP, else by its LACP system.
+
+mod cables;
+mod change;
+mod contradiction;
+mod directory;
+pub mod endpoints;
+mod evaluate;
+mod graph;
+mod need;
+mod pattern;
+mod place;
+mod site;
+mod stack;
+mod switch;
+pub mod tested;
+#[cfg(test)]
+mod tests;
+mod trace;
+mod view;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::cluster::{Cluster, Now};
+use facts::name::{IfaceName, NodeName};
+
+pub use cables::is_between_nodes;
+pub use change::{Change, Harm, HarmKind};
+pub use contradiction::{Contradiction, contradictions};
+pub use directory::{network_of, storages};
+pub use evaluate::{Effect, Failures, LostPeer, PortFailure};
+pub use graph::{FarEnd, Graph, GraphNode, GraphPort};
+pub use graph::{Reporter, guest_need};
+pub use need::{Basis, Host, Need, Path};
+pub use pattern::{BadPortPattern, PortPattern};
+pub use place::{claims, place};
+pub use site::{CollectorMachine, DeclaredSwitch, Dependency, ServicePlace, SharedService, Site};
+pub use stack::{BondRequirement, Defect, Failover, PortGrouping, Stack, StackPort};
+pub use stack::{is_nic, is_port};
+pub use switch::{Switch, SwitchBasis, SwitchId, SwitchOf};
+
+/// A port of a node: a NIC, or an interface that takes its place.
+pub type PortId = (NodeName, IfaceName);
+
+/// Whether a need, or an element of its path, is working.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PathState {
+    Down,
+    Unknown,
+    Up,
+}
+
+/// The graph, with the switch behind each port.
+#[derive(Debug, Clone, Default)]
+pub struct Topology {
+    pub graph: Arc<Graph>,
+    /// The ports of the nodes that report.
+    pub ports: BTreeMap<PortId, SwitchOf>,
+    pub switches: BTreeMap<SwitchId, Switch>,
+}
+
+impl Topology {
+    pub fn from_cluster(cluster: &Cluster, now: Now, site: &Site) -> Self {
+        let mut topology = Self {
+            graph: cluster.graph(now),
+            ..Self::default()
+        };
+        switch::find(&mut topology, cluster, now, site);
+        topology
+    }
+
+    /// Returns the switch behind a port, as far as it is known.
+    pub fn switch_of(&self, node: &NodeName, port: &IfaceName) -> &SwitchOf {
+        let port = self.ports.get(&(node.clone(), port.clone()));
+        port.unwrap_or(&SwitchOf::Unknown)
+    }
+}

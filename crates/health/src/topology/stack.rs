@@ -1,0 +1,676 @@
+//! Follows an interface down through VLANs, bridges, bonds and tunnels to its ports.
+
+use core::net::IpAddr;
+use std::fmt;
+
+use super::PathState;
+use super::view::NodeView;
+use facts::bond::{BondMode, LacpRate, MiiStatus};
+use facts::bridge::VlanRange;
+use facts::link::{BridgePortState, Link};
+use facts::name::{IfaceName, NodeName, VlanId};
+use facts::ovs::{OvsBondMode, OvsBridge, OvsInterfaceKind, OvsLacpStatus, OvsPort};
+
+/// The maximum number of interfaces visited for one stack. It also ends cycles.
+const MAX_STEPS: usize = 64;
+/// The maximum number of ports of one stack. With more it counts as untraced.
+const MAX_PORTS: usize = 32;
+
+/// The maximum number of bridge ports searched for uplinks.
+const MAX_MEMBERS: usize = 1_024;
+/// The maximum number of peers whose routes are followed for one tunnel.
+const MAX_TUNNEL_PEERS: usize = 64;
+
+/// The part of a path that lies inside one node.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Stack {
+    /// The interfaces above the ports, from the top down.
+    pub through: Vec<IfaceName>,
+    /// The VLAN tags on the cable.
+    pub vlans: Vec<VlanId>,
+    /// Empty if the stack is internal or defective, or cannot be traced.
+    pub ports: Vec<StackPort>,
+    pub grouping: PortGrouping,
+    /// The interface with the smallest MTU, and that MTU.
+    pub narrowest: Option<(IfaceName, u32)>,
+    pub defect: Option<Defect>,
+    /// Whether the traffic stays inside the node on purpose.
+    pub is_internal: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StackPort {
+    pub name: IfaceName,
+    pub state: PathState,
+    /// Whether the port carries nothing until another one fails.
+    pub is_standby: bool,
+    /// The node at the other end of the cable, if it is not a switch.
+    pub peer: Option<NodeName>,
+}
+
+/// How the ports of a stack are combined.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum PortGrouping {
+    #[default]
+    Single,
+    Bond(BondRequirement),
+    /// The ports of a bridge that runs spanning tree. Any of them suffices.
+    SpanningTree,
+    /// Several ports of a bridge. It is unknown which of them leads to the destination.
+    Several,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BondRequirement {
+    pub bond: IfaceName,
+    pub failover: Failover,
+    /// The minimum number of working ports that the bond needs to carry traffic.
+    pub at_least: u32,
+    /// Whether the other end answers LACP.
+    pub has_partner: bool,
+}
+
+/// How a bond handles a port that keeps its carrier but passes no traffic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Failover {
+    /// LACP times out after 3 s.
+    LacpFast,
+    /// LACP times out after 90 s.
+    LacpSlow,
+    /// The bond checks only the carrier, and uses one port at a time.
+    ActiveBackup,
+    /// The bond sends everything on all ports.
+    Broadcast,
+    /// The bond checks only the carrier, or its behaviour is unknown.
+    Blind,
+}
+
+/// A setting of the node that breaks a path, whatever the state of the cables.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Defect {
+    Missing(IfaceName),
+    Disabled(IfaceName),
+    /// A bridge or bond lacks the ports that it is meant to have.
+    NoUplink(IfaceName),
+    VlanNotCarried {
+        interface: IfaceName,
+        vlan: VlanId,
+    },
+    /// A VLAN interface on a bridge's uplink receives that VLAN's frames before the bridge does.
+    VlanTaken {
+        interface: IfaceName,
+        vlan: VlanId,
+        by: IfaceName,
+    },
+    NoAddress(IpAddr),
+    NoRoute,
+}
+
+impl fmt::Display for Defect {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Missing(name) => write!(f, "{name} is missing"),
+            Self::Disabled(name) => write!(f, "{name} is disabled"),
+            Self::NoUplink(name) => write!(f, "{name} has no uplink"),
+            Self::VlanNotCarried { interface, vlan } => {
+                write!(f, "{interface} does not carry VLAN {vlan}")
+            }
+            Self::VlanTaken { vlan, by, .. } => write!(f, "{by} takes VLAN {vlan} from the bridge"),
+            Self::NoAddress(address) => write!(f, "address {address} is missing"),
+            Self::NoRoute => f.write_str("there is no route"),
+        }
+    }
+}
+
+impl Stack {
+    pub(super) fn defective(defect: Defect) -> Self {
+        Self {
+            defect: Some(defect),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn internal() -> Self {
+        Self {
+            is_internal: true,
+            ..Self::default()
+        }
+    }
+
+    /// Traces the traffic that the node itself sends on this interface.
+    pub(super) fn below(view: &NodeView<'_>, top: &IfaceName) -> Self {
+        let Some(link) = view.link(top.as_str()) else {
+            return Self::default();
+        };
+        let mut search = Search::new(view);
+        search.is_from_node = true;
+        search.descend(link, None);
+        search.finish()
+    }
+
+    /// Traces the traffic of a guest's card.
+    pub(super) fn of_guest(view: &NodeView<'_>, bridge: &IfaceName, tag: Option<VlanId>) -> Self {
+        let Some(link) = view.link(bridge.as_str()) else {
+            return Self::defective(Defect::Missing(bridge.clone()));
+        };
+        let mut search = Search::new(view);
+        let is_unaware =
+            link.kind.as_deref() == Some("bridge") && link.vlan_filtering != Some(true);
+        // Proxmox VE creates this bridge when the first guest with the tag starts.
+        let on_demand = tag.filter(|_| is_unaware);
+        let on_demand = on_demand.and_then(|tag| view.link(&format!("{bridge}v{tag}")));
+        match (on_demand, tag) {
+            (Some(on_demand), _) if view.members(&on_demand.name).next().is_some() => {
+                search.descend(on_demand, None);
+            }
+            (_, Some(tag)) if is_unaware => {
+                search.stack.vlans.push(tag);
+                search.descend(link, None);
+                // Proxmox VE needs an uplink, and adds a VLAN interface such as `nic0.30` to each.
+                let uplinks = search.uplinks(link);
+                let is_too_long =
+                    |it: &&Link| IfaceName::new(format!("{}.{tag}", it.name)).is_err();
+                if uplinks.is_empty() || uplinks.iter().any(is_too_long) {
+                    let (interface, vlan) = (bridge.clone(), tag);
+                    search.fail(Defect::VlanNotCarried { interface, vlan });
+                }
+            }
+            _ => {
+                search.stack.vlans.extend(tag);
+                search.descend(link, tag);
+            }
+        }
+        search.finish()
+    }
+
+    /// The interface at which the stack begins.
+    pub fn top(&self) -> Option<&IfaceName> {
+        let port = || self.ports.first().map(|port| &port.name);
+        self.through.first().or_else(port)
+    }
+
+    /// The only port, or else the bond or bridge that combines the ports.
+    pub fn card(&self) -> Option<&IfaceName> {
+        match (&self.grouping, self.ports.as_slice()) {
+            (_, [port]) => Some(&port.name),
+            (PortGrouping::Bond(bond), _) => Some(&bond.bond),
+            _ => self.through.last(),
+        }
+    }
+
+    pub fn has_port(&self, name: &IfaceName) -> bool {
+        self.ports.iter().any(|port| port.name == *name)
+    }
+
+    pub fn shares_a_port_with(&self, other: &Self) -> bool {
+        self.ports.iter().any(|port| other.has_port(&port.name))
+    }
+
+    pub fn mtu_bytes(&self) -> Option<u32> {
+        self.narrowest.as_ref().map(|(_, mtu)| *mtu)
+    }
+
+    /// Whether the stack ends in something that cannot be followed, such as a VPN.
+    pub fn is_untraced(&self) -> bool {
+        self.ports.is_empty() && self.defect.is_none() && !self.is_internal
+    }
+
+    pub fn bond(&self) -> Option<&BondRequirement> {
+        match &self.grouping {
+            PortGrouping::Bond(bond) => Some(bond),
+            _ => None,
+        }
+    }
+
+    /// Whether the ports belong to a bridge, which forwards between them.
+    pub(super) fn is_bridged(&self) -> bool {
+        matches!(
+            self.grouping,
+            PortGrouping::SpanningTree | PortGrouping::Several
+        )
+    }
+
+    pub fn speaks_lacp(&self) -> bool {
+        self.bond()
+            .is_some_and(|bond| matches!(bond.failover, Failover::LacpFast | Failover::LacpSlow))
+    }
+}
+
+/// Returns whether the link can be a NIC. A veth counts if its peer is in another namespace, as on
+/// a node that is itself a container.
+pub fn is_port(link: &Link) -> bool {
+    let link_type = link.link_type.as_deref();
+    let is_ether = link_type.is_none_or(|is| is == "ether" || is == "infiniband");
+    let is_card = match link.kind.as_deref() {
+        None | Some("ipoib" | "dsa") => true,
+        Some("veth") => link.link.is_none(),
+        Some(_) => false,
+    };
+    is_ether && is_card && link.vlan.is_none() && link.name.as_str() != "lo"
+}
+
+/// Returns whether the link is a port with hardware behind it: a NIC or one of its functions.
+pub fn is_nic(link: &Link) -> bool {
+    is_port(link) && !is_veth(link)
+}
+
+pub(super) fn is_veth(link: &Link) -> bool {
+    link.kind.as_deref() == Some("veth")
+}
+
+/// Returns a port's state. A bond knows more about it than the carrier shows.
+pub(super) fn port_state(view: &NodeView<'_>, link: &Link) -> PathState {
+    let mut slaves = view.bonds.iter().flat_map(|bond| &bond.slaves);
+    let slave = slaves.find(|port| port.name == link.name);
+    let ovs_bonds = view.ovs.and_then(|ovs| ovs.bonds.as_ref());
+    let mut members = ovs_bonds.into_iter().flatten().flat_map(|it| &it.members);
+    let is_disabled = members.any(|it| it.name == link.name.as_str() && it.enabled == Some(false));
+    if link.admin_up == Some(false) || link.carrier == Some(false) || is_disabled {
+        return PathState::Down;
+    }
+    match (slave.and_then(|it| it.mii_status.as_ref()), link.carrier) {
+        (Some(MiiStatus::Down | MiiStatus::GoingBack), _) => PathState::Down,
+        (Some(MiiStatus::Up | MiiStatus::GoingDown), _) | (None, Some(true)) => PathState::Up,
+        _ => PathState::Unknown,
+    }
+}
+
+struct Search<'v, 'a> {
+    view: &'v NodeView<'a>,
+    stack: Stack,
+    bonds: Vec<BondRequirement>,
+    /// Set by an interface with several lower interfaces that do not form a known bond.
+    fork: Option<PortGrouping>,
+    steps: usize,
+    /// Whether the frames enter the next bridge by its own interface, and not by a port.
+    is_from_node: bool,
+}
+
+impl<'v, 'a> Search<'v, 'a> {
+    fn new(view: &'v NodeView<'a>) -> Self {
+        Self {
+            view,
+            stack: Stack::default(),
+            bonds: Vec::new(),
+            fork: None,
+            steps: 0,
+            is_from_node: false,
+        }
+    }
+
+    fn finish(mut self) -> Stack {
+        self.stack.grouping = match (self.fork, self.bonds.pop()) {
+            (Some(fork), _) => fork,
+            (None, Some(bond)) if self.bonds.is_empty() => PortGrouping::Bond(bond),
+            (None, _) if self.stack.ports.len() > 1 => PortGrouping::Several,
+            (None, _) => PortGrouping::Single,
+        };
+        if self.stack.ports.len() > MAX_PORTS {
+            self.stack.ports.clear();
+        }
+        self.stack.is_internal &= self.stack.ports.is_empty();
+        self.stack
+    }
+
+    fn fail(&mut self, defect: Defect) {
+        self.stack.defect.get_or_insert(defect);
+    }
+
+    fn measure(&mut self, link: &Link) {
+        let is_smaller = |mtu: &u32| self.stack.mtu_bytes().is_none_or(|least| *mtu < least);
+        if let Some(mtu) = link.mtu_bytes.filter(is_smaller) {
+            self.stack.narrowest = Some((link.name.clone(), mtu));
+        }
+    }
+
+    fn add_port(&mut self, link: &Link, is_standby: bool) {
+        if self.stack.ports.len() > MAX_PORTS {
+            return;
+        }
+        self.measure(link);
+        self.stack.ports.push(StackPort {
+            name: link.name.clone(),
+            state: port_state(self.view, link),
+            is_standby: is_standby || link.bridge_port == Some(BridgePortState::Blocking),
+            peer: None,
+        });
+    }
+
+    /// Follows frames that enter `link` from above, with the VLAN `tag` if they have one.
+    fn descend(&mut self, link: &'a Link, tag: Option<VlanId>) {
+        self.steps += 1;
+        if self.steps > MAX_STEPS || self.stack.through.contains(&link.name) {
+            return;
+        }
+        if is_port(link) {
+            return self.add_port(link, false);
+        }
+        self.stack.through.push(link.name.clone());
+        if let Some((bridge, port)) = self.ovs_port(&link.name) {
+            return self.descend_ovs(link, bridge, port, tag);
+        }
+        self.measure(link);
+        if link.admin_up == Some(false) && self.fork.is_none() {
+            self.fail(Defect::Disabled(link.name.clone()));
+        }
+        let lower = link.link.as_ref();
+        let lower = lower.and_then(|name| self.view.link(name.as_str()));
+        match (link.kind.as_deref(), lower) {
+            (Some("bridge"), _) => self.descend_bridge(link, tag),
+            (Some("bond"), _) => self.descend_bond(link),
+            (Some("vlan"), Some(lower)) => {
+                self.stack.vlans.extend(link.vlan);
+                self.require_own_vlan(lower, link.vlan);
+                self.descend(lower, link.vlan);
+            }
+            (Some("macvlan" | "ipvlan"), Some(lower)) => self.descend(lower, tag),
+            // SDN joins two bridges with a veth pair.
+            (Some("veth"), Some(peer)) => {
+                let master = peer.master.as_ref();
+                if let Some(bridge) = master.and_then(|name| self.view.link(name.as_str())) {
+                    self.is_from_node = false;
+                    self.descend(bridge, tag);
+                }
+            }
+            (Some("vxlan"), _) => self.descend_tunnel(link),
+            _ => {}
+        }
+    }
+
+    /// Returns the VLAN table of a port of a VLAN-aware bridge, or of the bridge itself.
+    fn vlans_of(&self, bridge: &Link, port: &IfaceName) -> Option<&'a [VlanRange]> {
+        let mut bridges = self.view.bridges.iter();
+        let table = bridges.find(|it| it.name.as_ref() == Some(&bridge.name))?;
+        let vlans = if *port == bridge.name {
+            &table.vlans
+        } else {
+            &table
+                .ports
+                .iter()
+                .take(MAX_MEMBERS)
+                .find(|it| it.name == *port)?
+                .vlans
+        };
+        let is_aware = bridge.vlan_filtering.or(table.vlan_filtering) == Some(true);
+        vlans.as_deref().filter(|_| is_aware)
+    }
+
+    /// A VLAN interface on a bridge works only if the bridge itself is a member of the VLAN.
+    fn require_own_vlan(&mut self, lower: &Link, vlan: Option<VlanId>) {
+        if let Some((own, vlan)) = self.vlans_of(lower, &lower.name).zip(vlan)
+            && range_with(own, vlan).is_none()
+        {
+            let interface = lower.name.clone();
+            self.fail(Defect::VlanNotCarried { interface, vlan });
+        }
+    }
+
+    fn uplinks(&self, bridge: &Link) -> Vec<&'a Link> {
+        let mut uplinks: Vec<&Link> = self.view.members(&bridge.name).take(MAX_MEMBERS).collect();
+        uplinks.retain(|port| !matches!(port.kind.as_deref(), Some("tun" | "dummy")));
+        // Beside a real uplink, a veth leads to a container or to a bridge further up.
+        if uplinks.iter().any(|port| !is_veth(port)) {
+            uplinks.retain(|port| !is_veth(port));
+        }
+        uplinks
+    }
+
+    fn descend_bridge(&mut self, bridge: &'a Link, tag: Option<VlanId>) {
+        let mut uplinks = self.uplinks(bridge);
+        let Some(first) = uplinks.first().copied() else {
+            let configured = self.view.configured(&bridge.name);
+            let configured = configured.and_then(|it| it.bridge.as_ref());
+            let is_absent = |port: &String| {
+                let mut members = self.view.members(&bridge.name);
+                members.all(|it| it.name.as_str() != port)
+            };
+            match configured.is_some_and(|it| it.ports.iter().any(is_absent)) {
+                true => self.fail(Defect::NoUplink(bridge.name.clone())),
+                false => self.stack.is_internal = true,
+            }
+            return;
+        };
+        if uplinks.len() > MAX_PORTS {
+            return;
+        }
+        let mut tag = tag;
+        if tag.is_none() {
+            tag = self.own_native_vlan(bridge, &uplinks);
+            self.stack.vlans.extend(tag);
+        }
+        if let Some(vlan) = tag {
+            let defect_of = |port: &'a Link| self.vlan_defect(bridge, port, vlan);
+            if uplinks.iter().all(|port| defect_of(port).is_some()) {
+                self.stack.defect = self.stack.defect.clone().or(defect_of(first));
+            } else {
+                uplinks.retain(|port| defect_of(port).is_none());
+            }
+            let is_untagged = |port: &&Link| {
+                let vlans = self.vlans_of(bridge, &port.name);
+                vlans.is_some_and(|all| range_with(all, vlan).is_some_and(|it| it.untagged))
+            };
+            if uplinks.iter().all(is_untagged) {
+                self.stack.vlans.retain(|it| *it != vlan);
+                tag = None;
+            }
+        }
+        if uplinks.len() > 1 {
+            self.fork = Some(fork(bridge.stp));
+        }
+        for uplink in uplinks {
+            self.descend(uplink, tag);
+        }
+    }
+
+    /// Returns the VLAN that the node's untagged frames enter on a VLAN-aware bridge. Those of a guest
+    /// are not checked, because a card without a tag is often a trunk.
+    fn own_native_vlan(&self, bridge: &Link, uplinks: &[&Link]) -> Option<VlanId> {
+        let is_known = |port: &&Link| self.vlans_of(bridge, &port.name).is_some();
+        let own = self.vlans_of(bridge, &bridge.name)?;
+        let native = own.iter().find(|range| range.pvid)?;
+        (self.is_from_node && uplinks.iter().all(is_known)).then_some(native.first)
+    }
+
+    fn vlan_defect(&self, bridge: &Link, uplink: &'a Link, vlan: VlanId) -> Option<Defect> {
+        let interface = uplink.name.clone();
+        let range = self
+            .vlans_of(bridge, &uplink.name)
+            .map(|all| range_with(all, vlan));
+        let is_tagged = range.flatten().is_none_or(|range| !range.untagged);
+        if let Some(other) = self
+            .view
+            .vlan_on(&uplink.name, vlan.get())
+            .filter(|_| is_tagged)
+        {
+            let by = other.name.clone();
+            return Some(Defect::VlanTaken {
+                interface,
+                vlan,
+                by,
+            });
+        }
+        range?
+            .is_none()
+            .then_some(Defect::VlanNotCarried { interface, vlan })
+    }
+
+    fn descend_bond(&mut self, link: &'a Link) {
+        let bond = self.view.bonds.iter().find(|bond| bond.name == link.name);
+        let details = link.bond.as_ref();
+        let lacp = bond.and_then(|bond| bond.lacp.as_ref());
+        let mode = bond.and_then(|it| it.mode.as_ref());
+        let mode = mode.or_else(|| details?.mode.as_ref());
+        let rate = lacp.and_then(|it| it.rate.as_ref());
+        let failover = match (mode, rate.or_else(|| details?.lacp_rate.as_ref())) {
+            (Some(BondMode::Ieee8023ad), Some(LacpRate::Fast)) => Failover::LacpFast,
+            (Some(BondMode::Ieee8023ad), _) => Failover::LacpSlow,
+            (Some(BondMode::ActiveBackup), _) => Failover::ActiveBackup,
+            (Some(BondMode::Broadcast), _) => Failover::Broadcast,
+            _ => Failover::Blind,
+        };
+        let active = bond.and_then(|bond| bond.active_slave.as_ref());
+        let active = active.filter(|_| failover == Failover::ActiveBackup);
+        let ports: Vec<&Link> = self.view.members(&link.name).take(MAX_PORTS + 1).collect();
+        if ports.is_empty() && self.fork.is_none() {
+            self.fail(Defect::NoUplink(link.name.clone()));
+        }
+        for port in ports {
+            self.add_port(port, active.is_some_and(|active| *active != port.name));
+        }
+        // Without details of the bond, its minimum number of ports is unknown.
+        if bond.is_none() && details.is_none() {
+            self.fork = Some(PortGrouping::Several);
+            return;
+        }
+        let at_least = lacp
+            .and_then(|it| it.min_links)
+            .or_else(|| details?.min_links);
+        let at_least = at_least.filter(|_| mode == Some(&BondMode::Ieee8023ad));
+        let partner = bond.and_then(|bond| bond.partner_mac.as_ref());
+        self.bonds.push(BondRequirement {
+            bond: link.name.clone(),
+            failover,
+            at_least: at_least.unwrap_or(1).max(1),
+            has_partner: partner.is_some_and(|mac| !mac.is_zero()),
+        });
+    }
+
+    /// Continues in the underlay. The tunnel's frames have none of the tags from above it.
+    fn descend_tunnel(&mut self, link: &Link) {
+        let configured = self.view.configured(&link.name);
+        let peers = configured
+            .into_iter()
+            .flat_map(|it| &it.tunnel_peers)
+            .take(MAX_TUNNEL_PEERS);
+        let peers = peers.filter(|peer| self.view.homes(**peer).next().is_none());
+        let hops = peers.flat_map(|peer| self.view.route_to(*peer, None).active);
+        let mut lower: Vec<&Link> = hops
+            .filter_map(|hop| self.view.link(hop.interface.as_str()))
+            .collect();
+        lower.sort_by_key(|link| &link.name);
+        lower.dedup_by_key(|link| &link.name);
+        self.stack.vlans.clear();
+        self.is_from_node = true;
+        if lower.len() > 1 {
+            self.fork = Some(PortGrouping::Several);
+        }
+        for link in lower {
+            self.descend(link, None);
+        }
+    }
+
+    /// Returns the Open vSwitch bridge and internal port with this name.
+    fn ovs_port(&self, name: &IfaceName) -> Option<(&'a OvsBridge, &'a OvsPort)> {
+        let bridges = self.view.ovs?.bridges.iter();
+        let mut ports = bridges.flat_map(|it| it.ports.iter().map(move |port| (it, port)));
+        ports.find(|(_, port)| {
+            let mut kinds = port.interfaces.iter().map(|interface| &interface.kind);
+            port.name.as_deref() == Some(name.as_str())
+                && kinds.any(|kind| *kind == Some(OvsInterfaceKind::Internal))
+        })
+    }
+
+    fn descend_ovs(
+        &mut self,
+        top: &Link,
+        bridge: &'a OvsBridge,
+        own: &OvsPort,
+        tag: Option<VlanId>,
+    ) {
+        // Guests do not pass through the bridge's own interface, which is often left down.
+        if bridge.name.as_deref() != Some(top.name.as_str()) {
+            self.measure(top);
+            if top.admin_up == Some(false) {
+                self.fail(Defect::Disabled(top.name.clone()));
+            }
+        }
+        let own_tag = own.tag.and_then(|tag| VlanId::new(tag.into()).ok());
+        let own_tag = own_tag.filter(|_| tag.is_none());
+        self.stack.vlans.extend(own_tag);
+        let cards = |port: &'a OvsPort| -> Vec<&'a Link> {
+            let links = port.interfaces.iter();
+            let links = links.filter_map(|it| self.view.link(it.name.as_deref()?));
+            let leads_out = |it: &&Link| is_port(it) || it.kind.as_deref() == Some("bond");
+            links.filter(leads_out).collect()
+        };
+        let uplinks = bridge.ports.iter().map(|port| (port, cards(port)));
+        let mut uplinks: Vec<_> = uplinks.filter(|(_, cards)| !cards.is_empty()).collect();
+        let Some((first, _)) = uplinks.first() else {
+            let mut interfaces = bridge.ports.iter().flat_map(|port| &port.interfaces);
+            self.stack.is_internal = interfaces.all(|it| {
+                use OvsInterfaceKind::{Internal, System, Tap};
+                matches!(it.kind, None | Some(Internal | System | Tap))
+            });
+            return;
+        };
+        if let Some(vlan) = tag.or(own_tag) {
+            let is_native = |port: &OvsPort| port.tag == Some(vlan.get());
+            let carries = |port: &OvsPort| {
+                let is_listed = port.trunks.is_empty() || port.trunks.contains(&vlan.get());
+                is_native(port) || (!port.is_access && is_listed)
+            };
+            if uplinks.iter().any(|(port, _)| carries(port)) {
+                uplinks.retain(|(port, _)| carries(port));
+            } else if let Some(interface) = ovs_name(first) {
+                self.fail(Defect::VlanNotCarried { interface, vlan });
+            }
+            if uplinks.iter().all(|(port, _)| is_native(port)) {
+                self.stack.vlans.retain(|it| *it != vlan);
+            }
+        }
+        if uplinks.len() > 1 {
+            self.fork = Some(fork(bridge.stp));
+        }
+        for (port, cards) in uplinks {
+            match (cards.as_slice(), ovs_name(port)) {
+                ([_, _, ..], Some(name)) => self.add_ovs_bond(name, &cards),
+                _ => cards.into_iter().for_each(|card| self.descend(card, None)),
+            }
+        }
+    }
+
+    fn add_ovs_bond(&mut self, name: IfaceName, cards: &[&Link]) {
+        let bonds = self.view.ovs.and_then(|ovs| ovs.bonds.as_ref());
+        let bond = bonds
+            .into_iter()
+            .flatten()
+            .find(|it| it.name == name.as_str());
+        let status = bond.and_then(|bond| bond.lacp_status.as_ref());
+        let has_partner = status == Some(&OvsLacpStatus::Negotiated);
+        let failover = match bond.and_then(|bond| bond.mode.as_ref()) {
+            // Open vSwitch does not report the LACP rate, and slow is the default.
+            _ if has_partner || status == Some(&OvsLacpStatus::Configured) => Failover::LacpSlow,
+            Some(OvsBondMode::ActiveBackup) => Failover::ActiveBackup,
+            _ => Failover::Blind,
+        };
+        let active = bond.and_then(|bond| bond.active_member.as_deref());
+        let active = active.filter(|_| failover == Failover::ActiveBackup);
+        for card in cards {
+            self.add_port(card, active.is_some_and(|it| it != card.name.as_str()));
+        }
+        self.stack.through.push(name.clone());
+        self.bonds.push(BondRequirement {
+            bond: name,
+            failover,
+            at_least: 1,
+            has_partner,
+        });
+    }
+}
+
+fn fork(runs_stp: bool) -> PortGrouping {
+    match runs_stp {
+        true => PortGrouping::SpanningTree,
+        false => PortGrouping::Several,
+    }
+}
+
+fn range_with(ranges: &[VlanRange], vlan: VlanId) -> Option<&VlanRange> {
+    ranges
+        .iter()
+        .find(|it| (it.first..=it.last).contains(&vlan))
+}
+
+fn ovs_name(port: &OvsPort) -> Option<IfaceName> {
+    IfaceName::new(port.name.clone()?).ok()
+}

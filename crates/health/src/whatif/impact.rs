@@ -1,0 +1,265 @@
+//! Sorts the graph's effects into those on quorum and those on storage, guests and other networks.
+
+use std::collections::BTreeMap;
+
+use super::WhatIf;
+use super::catalog::ItemId;
+use super::mask::NodeMask;
+use super::part::FailureMode;
+use super::present::MAX_LINKS;
+use crate::purpose::Purpose;
+use crate::topology::{Effect, Failures, Host, PathState};
+use facts::name::NodeName;
+
+/// The paths that a set of simulated failures affects.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Impact {
+    /// For each corosync link, the nodes whose address on it is down.
+    pub(crate) down: [NodeMask; MAX_LINKS],
+    pub(crate) unknown: [NodeMask; MAX_LINKS],
+    /// The pairs of nodes that lose each other on a link that both still have.
+    pub(crate) cuts: Vec<Cut>,
+    /// The nodes without a path to the qdevice.
+    pub(crate) qdevice_down: NodeMask,
+    pub(crate) qdevice_unknown: NodeMask,
+    /// The nodes with a path that stays up, but with less redundancy.
+    pub(crate) thinner: NodeMask,
+    pub(crate) needs: Vec<NeedLoss>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Cut {
+    pub(crate) link: usize,
+    pub(crate) from: usize,
+    pub(crate) to: usize,
+    pub(crate) is_certain: bool,
+}
+
+/// A storage or a network other than corosync's that running nodes lose.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NeedLoss {
+    pub purpose: Purpose,
+    pub nodes: Vec<NodeName>,
+    /// Whether the nodes lose it for certain. Otherwise they might.
+    pub is_certain: bool,
+    /// Whether the loss stops guests, their disks or the nodes' way to the outside.
+    pub is_vital: bool,
+    /// Whether a running job on one of the nodes writes to it.
+    pub has_job: bool,
+    /// Whether the paths are known as far as the ports.
+    pub is_traced: bool,
+    /// The running guests that depend on it.
+    pub guests: Vec<u32>,
+    /// The failed node that runs the server or the router.
+    pub host: Option<Host>,
+}
+
+impl Impact {
+    /// Returns whether no corosync connection is down or possibly down.
+    pub(crate) fn is_nothing(&self) -> bool {
+        let mut masks = self.down.iter().chain(&self.unknown);
+        self.cuts.is_empty() && masks.all(NodeMask::is_empty)
+    }
+
+    /// Returns the nodes that `from` loses on a link, as (for certain, possibly).
+    pub(crate) fn cut_from(&self, link: usize, from: usize) -> (NodeMask, NodeMask) {
+        let of = |is_certain: bool| {
+            let cuts = self.cuts.iter();
+            let cuts =
+                cuts.filter(|it| (it.link, it.from, it.is_certain) == (link, from, is_certain));
+            NodeMask::from_places(cuts.map(|cut| cut.to))
+        };
+        (of(true), of(false))
+    }
+
+    fn mark(&mut self, link: Option<usize>, place: usize, state: PathState) {
+        let mask = match (state, link) {
+            (PathState::Up, _) => Some(&mut self.thinner),
+            (PathState::Down, Some(link)) => self.down.get_mut(link),
+            (PathState::Unknown, Some(link)) => self.unknown.get_mut(link),
+            (PathState::Down, None) => Some(&mut self.qdevice_down),
+            (PathState::Unknown, None) => Some(&mut self.qdevice_unknown),
+        };
+        if let Some(mask) = mask {
+            mask.set(place);
+        }
+    }
+}
+
+impl WhatIf {
+    /// Translates the failed parts into failures of the graph's elements.
+    pub fn failures(&self, failed: &[(ItemId, FailureMode)]) -> Failures {
+        let mut failures = self.catalog.failures(&self.topology, failed);
+        failures.nodes.retain(|node| !self.absent.contains(node));
+        failures.absent.clone_from(&self.absent);
+        failures.is_fast_lacp_in_time = self
+            .present
+            .token_ms
+            .is_some_and(|ms| ms > super::LACP_FAST_MS);
+        failures
+    }
+
+    pub(super) fn impact(&self, failed: &[(ItemId, FailureMode)]) -> Impact {
+        let failures = self.failures(failed);
+        let mut impact = self.impact_on_untraced(&failures);
+        let mut losses = BTreeMap::new();
+        for effect in self.topology.graph.evaluate(&failures) {
+            let Some(place) = self.present.place(effect.node) else {
+                continue;
+            };
+            match effect.need.purpose {
+                Purpose::Corosync(link) => {
+                    if let Some(index) = self.present.links.iter().position(|it| it.link == link) {
+                        self.add_corosync(&mut impact, index, place, &effect);
+                    }
+                }
+                Purpose::Qdevice => impact.mark(None, place, doubting_defects(&effect)),
+                _ => match lost(&effect) {
+                    Some(PathState::Up) => impact.thinner.set(place),
+                    Some(state) => add_loss(&mut losses, &effect, state, &failures),
+                    None => {}
+                },
+            }
+        }
+        impact.needs = losses.into_values().collect();
+        impact
+    }
+
+    /// Marks the corosync links and qdevice connections of which the graph knows nothing.
+    fn impact_on_untraced(&self, failures: &Failures) -> Impact {
+        let mut impact = Impact::default();
+        let is_outside = failures.is_outside || !failures.networks.is_empty();
+        for (place, name) in self.present.names.iter().enumerate().filter(|_| is_outside) {
+            let is_listed = |purpose| self.topology.graph.need(name, &purpose).is_some();
+            for (index, link) in self.present.links.iter().enumerate() {
+                if failures.networks.contains(&link.link) {
+                    impact.mark(Some(index), place, PathState::Down);
+                } else if failures.is_outside && !is_listed(Purpose::Corosync(link.link)) {
+                    impact.mark(Some(index), place, PathState::Unknown);
+                }
+            }
+            if !is_listed(Purpose::Qdevice) {
+                impact.mark(None, place, PathState::Unknown);
+            }
+        }
+        impact
+    }
+
+    fn add_corosync(&self, impact: &mut Impact, link: usize, from: usize, effect: &Effect<'_>) {
+        if !impact.down.get(link).is_some_and(|down| down.has(from)) {
+            impact.mark(Some(link), from, doubting_defects(effect));
+        }
+        let cuts = effect.lost_peers.iter().filter_map(|peer| {
+            let (to, is_certain) = (
+                self.present.place(peer.node)?,
+                peer.after == PathState::Down,
+            );
+            Some(Cut {
+                link,
+                from,
+                to,
+                is_certain,
+            })
+        });
+        impact.cuts.extend(cuts);
+    }
+}
+
+/// Corosync itself says whether it is connected. If it is, although the graph finds no address or
+/// no route, the graph does not know the path.
+fn doubting_defects(effect: &Effect<'_>) -> PathState {
+    let has_ports = effect
+        .need
+        .paths
+        .iter()
+        .any(|path| !path.stack.ports.is_empty());
+    match effect.before {
+        PathState::Down if !has_ports => PathState::Unknown,
+        _ => effect.after,
+    }
+}
+
+/// Returns the new state of a need, or `None` if it is broken already.
+fn lost(effect: &Effect<'_>) -> Option<PathState> {
+    let peers = effect
+        .lost_peers
+        .iter()
+        .filter(|it| it.before > PathState::Down);
+    (effect.before > PathState::Down).then(|| peers.map(|it| it.after).fold(effect.after, Ord::min))
+}
+
+type LossKey<'a> = (&'a Purpose, PathState, bool, bool);
+
+fn add_loss<'a>(
+    losses: &mut BTreeMap<LossKey<'a>, NeedLoss>,
+    effect: &Effect<'a>,
+    state: PathState,
+    failures: &Failures,
+) {
+    let need = effect.need;
+    let (is_vital, is_traced) = (need.is_vital(), need.is_traced());
+    let loss = losses.entry((&need.purpose, state, is_vital, is_traced));
+    let loss = loss.or_insert_with(|| {
+        let mut hosts = need.paths.iter().flat_map(|path| &path.hosts);
+        NeedLoss {
+            purpose: need.purpose.clone(),
+            nodes: Vec::new(),
+            is_certain: state == PathState::Down,
+            is_vital,
+            has_job: false,
+            is_traced,
+            guests: Vec::new(),
+            host: hosts
+                .find(|host| failures.nodes.contains(&host.node))
+                .cloned(),
+        }
+    });
+    loss.has_job |= need.has_job;
+    if loss.nodes.last() != Some(effect.node) {
+        loss.nodes.push(effect.node.clone());
+        loss.guests.extend(&need.guests);
+    }
+}
+
+/// Losses that read as one statement: the same nodes lose them, for the same reason.
+#[derive(Debug)]
+pub struct LossGroup<'a> {
+    pub first: &'a NeedLoss,
+    pub purposes: Vec<&'a Purpose>,
+    pub nodes: std::collections::BTreeSet<&'a NodeName>,
+    pub guests: std::collections::BTreeSet<u32>,
+}
+
+impl<'a> LossGroup<'a> {
+    /// Groups the losses. Guest networks share a group although their nodes differ, because each
+    /// node has other guests.
+    pub fn of<K: PartialEq>(losses: &'a [NeedLoss], key: impl Fn(&NeedLoss) -> K) -> Vec<Self> {
+        let is_of_guests = |loss: &NeedLoss| matches!(loss.purpose, Purpose::Guests { .. });
+        let mut groups: Vec<Self> = Vec::new();
+        for loss in losses {
+            let fits = |group: &Self| {
+                let first = group.first;
+                let same_nodes = group.nodes.iter().copied().eq(&loss.nodes);
+                (first.is_certain, &first.host, key(first))
+                    == (loss.is_certain, &loss.host, key(loss))
+                    && (same_nodes || (is_of_guests(first) && is_of_guests(loss)))
+            };
+            let index = groups.iter().position(fits).unwrap_or(groups.len());
+            if index == groups.len() {
+                let (purposes, nodes, guests) = Default::default();
+                groups.push(Self {
+                    first: loss,
+                    purposes,
+                    nodes,
+                    guests,
+                });
+            }
+            if let Some(group) = groups.get_mut(index) {
+                group.purposes.push(&loss.purpose);
+                group.nodes.extend(&loss.nodes);
+                group.guests.extend(&loss.guests);
+            }
+        }
+        groups
+    }
+}

@@ -1,0 +1,197 @@
+//! Simulates failures: who loses a network or storage, who keeps quorum, and who is fenced.
+//!
+//! A [`Hypothesis`] is a set of failed parts ([`catalog`]). The graph of needs says which paths they
+//! take down ([`impact`]), the nodes split into groups ([`reach`]), and the quorum model decides for
+//! each group ([`ballot`]), starting from the current state. An empty hypothesis gives the current
+//! state. Parts that are down stay down, and an unknown input makes the results that depend on it
+//! unknown.
+//!
+//! The simulation assumes that switches stay connected to each other unless their link is named,
+//! and that all named parts fail at once.
+
+mod ballot;
+mod catalog;
+mod impact;
+mod mask;
+mod outcome;
+mod part;
+mod play;
+mod present;
+mod rank;
+mod reach;
+mod sentence;
+#[cfg(test)]
+pub(crate) mod tests;
+
+use std::collections::BTreeSet;
+
+use crate::cluster::{Cluster, Now};
+use crate::purpose::Purpose;
+use crate::topology::{PathState, ServicePlace, SharedService, Site, Topology, place};
+use crate::unknown_name::UnknownName;
+use facts::name::{LinkNumber, NodeName};
+
+pub use impact::LossGroup;
+pub use impact::NeedLoss;
+pub use outcome::{Fencing, NetworkLoss, Outcome, Partition, Rank, Reforming};
+pub use part::{Failure, FailureMode, Hypothesis, Part};
+pub use present::NotKnown;
+
+pub use rank::{Risk, RiskEffect};
+
+use catalog::{Catalog, Item, ItemId};
+use present::Present;
+
+/// The minimum time from corosync reporting a loss of quorum until a node with an active HA
+/// watchdog resets itself, if the report takes at most 15 s.
+pub const FENCES_AFTER_S: u32 = 45;
+/// The timeout of the HA watchdog: it resets the node after this long without a renewal.
+pub const WATCHDOG_MS: u64 = 60_000;
+/// The timeout of fast-rate LACP.
+const LACP_FAST_MS: u64 = 3_000;
+
+/// The failure simulator, initialised with the cluster's current state.
+#[derive(Debug, Clone)]
+pub struct WhatIf {
+    present: Present,
+    topology: Topology,
+    catalog: Catalog,
+    /// The nodes that neither report nor are in a membership.
+    absent: BTreeSet<NodeName>,
+    ballot: ballot::Ballot,
+    qdevice: Option<ServicePlace>,
+    collector: Option<ServicePlace>,
+    reforming_warning_ms: u64,
+}
+
+/// A yes-or-no answer that can be unknown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Certainty {
+    No,
+    Unknown,
+    Yes,
+}
+
+impl WhatIf {
+    /// Creates a simulator from the cluster's current state. It reports forming a new membership as
+    /// dangerous if that takes longer than `reforming_warning_ms`.
+    pub fn new(
+        cluster: &Cluster,
+        now: Now,
+        site: &Site,
+        reforming_warning_ms: u32,
+    ) -> Result<Self, NotKnown> {
+        let mut present = Present::from_cluster(cluster, now)?;
+        let topology = Topology::from_cluster(cluster, now, site);
+        let graph = &topology.graph;
+        for (place, name) in present.names.clone().iter().enumerate() {
+            for index in 0..present.links.len() {
+                let link = present
+                    .links
+                    .get(index)
+                    .map(|it| Purpose::Corosync(it.link));
+                let need = link.and_then(|link| graph.need(name, &link));
+                if need.is_some_and(|need| graph.state(name, need) == PathState::Down) {
+                    present.doubt(place, index);
+                }
+            }
+        }
+        let is_absent = |(place, name): &(usize, &NodeName)| {
+            let is_member = present.memberships.iter().any(|it| it.members.has(*place));
+            !is_member && !graph.nodes.get(*name).is_some_and(|node| node.is_current)
+        };
+        let absent = present.names.iter().enumerate().filter(is_absent);
+        let absent = absent.map(|(_, name)| name.clone()).collect();
+        Ok(Self {
+            catalog: Catalog::new(&present, &absent, &topology, cluster, now),
+            absent,
+            present,
+            topology,
+            ballot: ballot::Ballot::default(),
+            qdevice: place(cluster, now, site, SharedService::Qdevice),
+            collector: place(cluster, now, site, SharedService::Collector),
+            reforming_warning_ms: reforming_warning_ms.into(),
+        })
+    }
+
+    /// Returns a simulator that takes the qdevice to be outside the cluster, whatever is known.
+    pub fn with_qdevice_outside(&self) -> Self {
+        Self {
+            qdevice: Some(ServicePlace::External),
+            ..self.clone()
+        }
+    }
+
+    pub fn topology(&self) -> &Topology {
+        &self.topology
+    }
+
+    /// Returns the parts whose failure is worth ranking. Single guest VLANs, unused interfaces and
+    /// nodes that are down are left out, but can be simulated too.
+    pub fn parts(&self) -> impl Iterator<Item = &Part> {
+        let ranked = self.catalog.items.iter().take(self.catalog.ranked);
+        ranked.map(|item| &item.part)
+    }
+
+    /// Simulates the failures in `hypothesis`. Fails if it names a part that does not exist.
+    pub fn play(&mut self, hypothesis: &Hypothesis) -> Result<Outcome, UnknownName> {
+        let failed = self.failed(hypothesis)?;
+        let result = self.simulate_failures(&failed);
+        Ok(self.outcome(&result))
+    }
+
+    pub fn failed(
+        &mut self,
+        hypothesis: &Hypothesis,
+    ) -> Result<Vec<(ItemId, FailureMode)>, UnknownName> {
+        let mut failed = Vec::new();
+        for failure in &hypothesis.failures {
+            let found = self.catalog.find(&failure.part);
+            let id = found.ok_or_else(|| self.no_such(&failure.part))?;
+            if !failed.contains(&(id, failure.mode)) {
+                failed.push((id, failure.mode));
+            }
+        }
+        Ok(failed)
+    }
+
+    fn no_such(&self, asked: &Part) -> UnknownName {
+        if let Part::SwitchLink(one, other) = asked {
+            let is_switch = |name: &&String| {
+                let mut switches = self.topology.switches.iter();
+                switches.any(|(id, it)| id.0 == **name || it.label == **name)
+            };
+            if let Some(name) = [one, other].into_iter().find(|name| !is_switch(name)) {
+                return self.no_such(&Part::Switch(name.clone()));
+            }
+            let (kind, name) = asked.kind_and_name();
+            return UnknownName::unfit(kind, &name, "name two different switches");
+        }
+        let kind = std::mem::discriminant(asked);
+        let of_kind = |item: &&Item| std::mem::discriminant(&item.part) == kind;
+        let named = |item: &Item| match &item.part {
+            Part::Switch(_) => item.label.clone(),
+            part => part.kind_and_name().1,
+        };
+        let known = self.catalog.items.iter().filter(of_kind).map(named);
+        let (kind, name) = asked.kind_and_name();
+        UnknownName::new(kind, &name, known)
+    }
+
+    fn name(&self, place: usize) -> Option<&NodeName> {
+        self.present.names.get(place)
+    }
+
+    fn names(&self, of: &mask::NodeMask) -> Vec<NodeName> {
+        of.iter()
+            .filter_map(|place| self.name(place).cloned())
+            .collect()
+    }
+
+    fn link(&self, index: usize) -> Option<LinkNumber> {
+        self.present
+            .links
+            .get(index)
+            .map(|link_state| link_state.link)
+    }
+}

@@ -1,0 +1,514 @@
+//! Judges a cluster from one reading of each node, without a collector.
+//!
+//! It runs the same rules and simulations as a collector. It has no history and knows no leases.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem::discriminant;
+
+use facts::name::NodeName;
+use facts::name_list::listed;
+use facts::reading::Problem;
+use facts::report::{Facts as _, Family};
+use facts::text::counted;
+use jiff::Timestamp;
+
+use crate::cause::Causes;
+use crate::finding::{Finding, Severity};
+use crate::kind::Scope;
+use crate::network::Overview;
+use crate::rule::{self, GateEffect, Urgency};
+use crate::scene::Scene;
+use crate::text::Text;
+use crate::why::{self, Cause, Restart};
+use health::cluster::{FreshNode, witness};
+use health::element::Element;
+use health::risks::{self, Depth};
+use health::whatif::{Part, Rank, Risk, WhatIf};
+
+const NEVER_CHECKED: [&str; 2] = [
+    "who else is in maintenance, so this is no permission to reboot",
+    "faults that need history or network tests, such as flapping links",
+];
+
+/// The result of one look at a cluster.
+#[derive(Debug)]
+pub struct Diagnosis {
+    /// The cluster's name. Empty if no node reports one.
+    pub cluster: String,
+    pub read: Vec<NodeName>,
+    /// The number of the cluster's nodes, read or not.
+    pub nodes: usize,
+    /// Sorted by section, and in each the worst first.
+    pub entries: Vec<Entry>,
+    pub network: Overview,
+    /// The limits of this diagnosis, each as a noun phrase.
+    pub not_checked: Vec<String>,
+}
+
+/// The parts of a diagnosis, the most pressing first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Section {
+    Broken,
+    /// A node or one of its sources could not be read.
+    Unread,
+    NextBoot,
+    WeakPoint,
+    Restart,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Entry {
+    pub section: Section,
+    /// Its rule is [`rule::RuleId::UNKNOWN`] if the entry does not come from a rule.
+    pub finding: Finding,
+    /// The findings that this one explains, the worst first.
+    pub effects: Vec<Finding>,
+    /// The time of a past event.
+    pub at: Option<Timestamp>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Status {
+    Ok,
+    Warning,
+    Critical,
+    /// Nothing critical was found, but something could not be read.
+    Unknown,
+}
+
+/// The results of reading the nodes, other than their facts.
+#[derive(Debug, Default)]
+pub struct Background {
+    /// Whether only one node was asked for. Otherwise every node without facts counts as unread.
+    pub is_local: bool,
+    pub unread: Vec<UnreadNode>,
+    pub restarts: Vec<Restart>,
+    pub not_checked: Vec<String>,
+}
+
+#[derive(Debug)]
+pub struct UnreadNode {
+    pub name: NodeName,
+    pub why: String,
+    pub remedy: String,
+}
+
+impl Diagnosis {
+    pub fn new(scene: &Scene<'_>, background: Background) -> Self {
+        let found = rule::findings(scene);
+        let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+        let conf = witness::nodelist(&nodes).map(|(_, conf)| conf);
+        let mut not_checked = NEVER_CHECKED.map(str::to_owned).to_vec();
+        not_checked.extend(background.not_checked);
+        not_checked.extend(partly_read(&nodes));
+
+        let mut entries = by_cause(&found);
+        entries.extend(background.unread.iter().map(unread_node));
+        entries.extend(nodes.iter().filter_map(unread_sources));
+        if let Some(conf) = conf {
+            // Without the others' cabling, every link would look like the last one.
+            let points = match background.is_local && conf.nodes.len() > 1 {
+                true => Err("only this node was read".to_owned()),
+                false => single_points(scene, &nodes),
+            };
+            match points {
+                Ok(points) => entries.extend(points),
+                Err(why) => not_checked.push(format!("single points of failure ({why})")),
+            }
+        }
+        entries.extend(restarts(background.restarts));
+
+        let read = Vec::from_iter(nodes.iter().map(|node| node.name().clone()));
+        let mut all = BTreeSet::from_iter(read.iter().cloned());
+        all.extend(background.unread.into_iter().map(|node| node.name));
+        let configured = conf.into_iter().flat_map(rule::corosync::membership::names);
+        let mut others = BTreeSet::from_iter(configured.map(|it| it.1));
+        let members = nodes.iter().filter_map(|node| node.members());
+        others.extend(members.flat_map(|it| &it.nodes).map(|it| it.name.clone()));
+        others.retain(|name| !all.contains(name));
+        if !background.is_local {
+            entries.extend(others.iter().map(missing_node));
+        } else if !others.is_empty() {
+            let others = listed(Vec::from_iter(&others));
+            not_checked.push(format!("the state of {others}"));
+        }
+        entries.sort_by_key(|entry| (entry.section, Reverse(entry.severity())));
+        Self {
+            cluster: (conf.and_then(|conf| conf.totem.cluster_name.clone())).unwrap_or_default(),
+            read,
+            nodes: all.len() + others.len(),
+            entries,
+            network: Overview::new(scene, &found),
+            not_checked,
+        }
+    }
+
+    pub fn status(&self) -> Status {
+        let is_unread = |entry: &Entry| entry.section == Section::Unread;
+        match self.entries.iter().map(Entry::severity).max() {
+            Some(Severity::Critical) => Status::Critical,
+            _ if self.read.is_empty() || self.entries.iter().any(is_unread) => Status::Unknown,
+            Some(Severity::Warning) => Status::Warning,
+            Some(Severity::Info) | None => Status::Ok,
+        }
+    }
+
+    /// `1 fault, 2 weak points; read 7 of 8 nodes`
+    pub fn summary(&self) -> String {
+        let count = |section| {
+            self.entries
+                .iter()
+                .filter(|it| it.section == section)
+                .count()
+        };
+        let mut parts = vec![match count(Section::Broken) {
+            0 => "no fault found".to_owned(),
+            faults => counted(faults, "fault"),
+        }];
+        let others = [
+            (Section::NextBoot, "boot problem"),
+            (Section::WeakPoint, "weak point"),
+        ];
+        let others = others.into_iter().filter(|it| count(it.0) > 0);
+        parts.extend(others.map(|(section, noun)| counted(count(section), noun)));
+        let (read, all) = (self.read.len(), counted(self.nodes, "node"));
+        format!("{}; read {read} of {all}", parts.join(", "))
+    }
+}
+
+impl Entry {
+    fn new(section: Section, finding: Finding) -> Self {
+        Self {
+            section,
+            finding,
+            effects: Vec::new(),
+            at: None,
+        }
+    }
+
+    /// The severity of the finding or of its worst effect.
+    pub fn severity(&self) -> Severity {
+        let effects = self.effects.iter().map(|effect| effect.severity);
+        effects.fold(self.finding.severity, Ord::max)
+    }
+}
+
+/// Returns an entry for each finding that no other one explains.
+fn by_cause(found: &[Finding]) -> Vec<Entry> {
+    let causes = Causes::among(found);
+    let mut effects = BTreeMap::<_, Vec<Finding>>::new();
+    let mut roots = Vec::new();
+    for finding in found {
+        match causes.cause_of(finding) {
+            Some(cause) => effects
+                .entry(cause.key())
+                .or_default()
+                .push(finding.clone()),
+            None => roots.push(finding),
+        }
+    }
+    let mut entries = Vec::new();
+    for root in roots {
+        let mut effects = effects.remove(&root.key()).unwrap_or_default();
+        effects.sort_by_key(|effect| Reverse((effect.severity, effect.rule.urgency)));
+        let section = effects.iter().map(section).fold(section(root), Ord::min);
+        entries.push(Entry {
+            effects,
+            ..Entry::new(section, root.clone())
+        });
+    }
+    entries
+}
+
+fn section(finding: &Finding) -> Section {
+    match finding.rule.gate {
+        _ if finding.rule.urgency == Urgency::WeakPoint => Section::WeakPoint,
+        GateEffect::Counts { kind, .. } if kind.scope() == Scope::Return => Section::NextBoot,
+        _ if finding.severity == Severity::Info && !finding.is_plan() => Section::WeakPoint,
+        _ => Section::Broken,
+    }
+}
+
+fn unread(name: &NodeName, text: Text, remedy: &str) -> Entry {
+    let finding = Finding::new(Severity::Warning, Element::Node(name.clone()), text);
+    Entry::new(Section::Unread, finding.affects([name]).remedy(remedy))
+}
+
+fn unread_node(node: &UnreadNode) -> Entry {
+    let text = Text::new(format!("cannot read {}", node.name), &node.why);
+    unread(&node.name, text, &node.remedy)
+}
+
+fn missing_node(name: &NodeName) -> Entry {
+    let headline = format!("{name} was not read");
+    let remedy = format!("Run `quorate-agent capture` on {name}, and add its tree to --root.");
+    unread(
+        name,
+        Text::new(headline, "it is a node of this cluster"),
+        &remedy,
+    )
+}
+
+/// Returns an entry if sources of the node are stale, or if they or whole files of them could not be
+/// read. The rules find nothing in them.
+fn unread_sources(node: &FreshNode<'_>) -> Option<Entry> {
+    let why = |family: &Family| {
+        // The tool only confirms corosync's answer, and also fails on a node that is in no cluster.
+        let is_needed = *family != Family::Quorumtool || node.corosync().is_some();
+        let Some(fact) = node.fact(*family) else {
+            let why = "the agent has no current reading".to_owned();
+            return is_needed.then(|| (family.key(), why));
+        };
+        let standing = fact.standing();
+        // The journal's problems are about its past, such as a gap.
+        let is_file = |it: &&Problem| it.line_number.is_none() && *family != Family::Journal;
+        let file = standing.problems.iter().find(is_file);
+        let file = file.map(|it| format!("{}: {}", it.source, it.why));
+        let why = standing.failed.map(|error| error.detail.clone()).or(file)?;
+        is_needed.then(|| (family.key(), why))
+    };
+    let (sources, reasons): (Vec<&str>, Vec<String>) = Family::ALL.iter().filter_map(why).unzip();
+    let name = node.name();
+    let headline = format!("cannot read {} on {name}", sources.join(", "));
+    let remedy = format!("`quorate-agent snapshot` on {name} shows the error of each source.");
+    Some(unread(name, Text::new(headline, reasons.first()?), &remedy))
+}
+
+/// Names the sources of which only a part could be read.
+fn partly_read(nodes: &[FreshNode<'_>]) -> Vec<String> {
+    let of_family = |family: &Family| {
+        let is_partial = |node: &&FreshNode<'_>| {
+            let fact = node.fact(*family);
+            fact.is_some_and(|fact| !fact.standing().problems.is_empty())
+        };
+        let names = Vec::from_iter(nodes.iter().filter(is_partial).map(FreshNode::name));
+        let (source, nodes) = (family.key(), listed(&names));
+        (!names.is_empty()).then(|| format!("unreadable parts of {source} on {nodes}"))
+    };
+    Family::ALL.iter().filter_map(of_family).collect()
+}
+
+/// Simulates every single failure. Returns an entry for each kind that can cost a network or quorum.
+fn single_points(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Result<Vec<Entry>, String> {
+    if witness::quorate(nodes).is_empty() {
+        return Err("no node reports quorum".to_owned());
+    }
+    let warning_ms = scene.thresholds.reforming_warning_ms;
+    let mut present = WhatIf::new(scene.cluster, scene.now, scene.site, warning_ms)
+        .map_err(|error| error.to_string())?;
+    let all = risks::risks(&mut present, Depth::Singles).risks;
+    let kind = |risk: &Risk| {
+        let part = risk.failures.first().map(|it| discriminant(&it.part));
+        (risk.rank, risk.worst, part)
+    };
+    let mut groups: Vec<(&Risk, usize)> = Vec::new();
+    for risk in all.iter().filter(|risk| risk.worst >= Rank::NetworkLost) {
+        match groups.iter_mut().find(|it| kind(it.0) == kind(risk)) {
+            Some((_, similar)) => *similar += 1,
+            None => groups.push((risk, 0)),
+        }
+    }
+    let points = groups.into_iter();
+    Ok(points.filter_map(|it| single_point(it.0, it.1)).collect())
+}
+
+fn single_point(risk: &Risk, similar: usize) -> Option<Entry> {
+    let remedy = match &risk.failures.first()?.part {
+        Part::Node(_) | Part::Qdevice => {
+            "Add a node or a QDevice outside the cluster, and let no node depend on another one."
+        }
+        Part::Iface(..) => "Give this network a second card: a bond, or another corosync link.",
+        Part::Switch(_) | Part::System(_) | Part::SwitchLink(..) => {
+            "Connect the nodes to a second, independent switch."
+        }
+        Part::UnknownSwitches => "Install lldpd on every node, so that the switches are known.",
+        Part::Vlan(_) | Part::Network(_) => "Add a corosync link on a separate network.",
+    };
+    let sentence = &risk.sentence;
+    let text = match similar {
+        0 => sentence.clone(),
+        _ => format!(
+            "{sentence} Likewise for {}.",
+            counted(similar, "similar failure")
+        ),
+    };
+    // A result that depends on unknown cabling is no reason for a warning.
+    let severity = if risk.rank >= Rank::NetworkLost {
+        Severity::Warning
+    } else {
+        Severity::Info
+    };
+    let finding = Finding::new(severity, Element::Cluster, text).remedy(remedy);
+    Some(Entry::new(Section::WeakPoint, finding))
+}
+
+/// Returns the newest restart first.
+fn restarts(all: Vec<Restart>) -> Vec<Entry> {
+    let mut by_cause = BTreeMap::<Cause, Vec<Restart>>::new();
+    for restart in all {
+        by_cause.entry(restart.cause).or_default().push(restart);
+    }
+    let mut entries = Vec::new();
+    for (cause, restarts) in by_cause {
+        let remedy = match cause {
+            Cause::Asked => None,
+            Cause::NoQuorum => Some("`journalctl -b -1 -u corosync` shows which links failed."),
+            Cause::CorosyncCrashed | Cause::CorosyncStopped => {
+                Some("`journalctl -b -1 -u corosync` shows why corosync ended.")
+            }
+            Cause::HaStuck => Some("Read `journalctl -b -1 -u pve-cluster -u pve-ha-lrm`."),
+            Cause::Kernel => Some("Read `journalctl -b -1 -k` and /var/lib/systemd/pstore."),
+            Cause::Power => Some("Check the power supply and the event log of the BMC."),
+        };
+        for (at, sentence) in why::restart_lines(restarts) {
+            let finding = Finding::new(Severity::Info, Element::Cluster, sentence)
+                .remedy_in_steps(Vec::from_iter(remedy.map(str::to_owned)));
+            entries.push(Entry {
+                at: Some(at),
+                ..Entry::new(Section::Restart, finding)
+            });
+        }
+    }
+    entries.sort_by_key(|entry| Reverse(entry.at));
+    entries
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use facts::read_error::ReadError;
+    use facts::reading::Reading;
+    use facts::report::NodeReport;
+
+    use super::*;
+    use crate::testing::{ClusterFixture, name};
+    use health::cluster::Cluster;
+
+    fn diagnose(fixture: &ClusterFixture) -> Diagnosis {
+        Diagnosis::new(&fixture.scene(), Background::default())
+    }
+
+    fn has(diagnosis: &Diagnosis, section: Section) -> bool {
+        diagnosis.entries.iter().any(|it| it.section == section)
+    }
+
+    #[test]
+    fn healthy_cluster_has_no_fault() {
+        let diagnosis = diagnose(&ClusterFixture::healthy());
+        assert!(!has(&diagnosis, Section::Broken), "{diagnosis:#?}");
+        assert!(matches!(diagnosis.status(), Status::Ok | Status::Warning));
+        assert_eq!((diagnosis.read.len(), diagnosis.nodes), (8, 8));
+    }
+
+    #[test]
+    fn every_finding_appears_once_and_the_worst_comes_first() {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.leave(3);
+        let diagnosis = diagnose(&fixture);
+        assert_eq!(diagnosis.status(), Status::Critical);
+        assert_eq!(diagnosis.entries[0].severity(), Severity::Critical);
+        let entries = diagnosis.entries.iter();
+        let shown = entries.flat_map(|it| it.effects.iter().chain([&it.finding]));
+        let shown = shown.filter(|it| it.rule != rule::RuleId::UNKNOWN);
+        assert_eq!(shown.count(), rule::findings(&fixture.scene()).len());
+    }
+
+    #[test]
+    fn unread_node_or_source_is_unknown() {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.cluster.forget(&name("pve-08"));
+        let background = Background {
+            unread: vec![UnreadNode {
+                name: name("pve-08"),
+                why: "Host key verification failed.".to_owned(),
+                remedy: "Log in once.".to_owned(),
+            }],
+            ..Background::default()
+        };
+        let diagnosis = Diagnosis::new(&fixture.scene(), background);
+        assert_eq!(diagnosis.status(), Status::Unknown);
+        assert_eq!((diagnosis.read.len(), diagnosis.nodes), (7, 8));
+
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-02", |report| {
+            report.storage = Reading::Failed(ReadError::other("denied"));
+        });
+        assert_eq!(diagnose(&fixture).status(), Status::Unknown);
+    }
+
+    #[test]
+    fn unread_file_of_a_source_is_unknown() {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-02", |report| {
+            if let Reading::Known { problems, .. } = &mut report.bonds {
+                problems.push(Problem::whole("proc/net/bonding/bond1", "denied"));
+            }
+        });
+        assert_eq!(diagnose(&fixture).status(), Status::Unknown);
+    }
+
+    #[test]
+    fn missing_node_is_unknown_unless_only_one_was_asked_for() {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.cluster.forget(&name("pve-08"));
+        assert_eq!(diagnose(&fixture).status(), Status::Unknown);
+        let local = Background {
+            is_local: true,
+            ..Background::default()
+        };
+        let diagnosis = Diagnosis::new(&fixture.scene(), local);
+        assert!(!has(&diagnosis, Section::Unread), "{diagnosis:#?}");
+    }
+
+    #[test]
+    fn one_node_alone_names_no_single_point_of_the_cluster() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.cluster.forget(&name("pve-02"));
+        fixture.cluster.forget(&name("pve-03"));
+        let local = Background {
+            is_local: true,
+            ..Background::default()
+        };
+        let diagnosis = Diagnosis::new(&fixture.scene(), local);
+        let unchecked = "single points of failure (only this node was read)";
+        assert!(diagnosis.not_checked.iter().any(|it| it == unchecked));
+    }
+
+    #[test]
+    fn source_that_a_starting_agent_has_not_read_is_unknown() {
+        let mut fixture = ClusterFixture::healthy();
+        let mut report = NodeReport::never_heard();
+        for family in Family::ALL {
+            report.replace(family.absent());
+        }
+        let mut has_unread = |report: &NodeReport| {
+            fixture.cluster = Cluster::of_one(&name("pve-02"), report, fixture.now);
+            has(&diagnose(&fixture), Section::Unread)
+        };
+        assert!(!has_unread(&report));
+        report.bonds = Reading::NeverHeard;
+        assert!(has_unread(&report));
+    }
+
+    #[test]
+    fn stale_source_is_unknown() {
+        let mut fixture = ClusterFixture::healthy();
+        let node = name("pve-02");
+        let mut seen = fixture.base.cluster.nodes[&node].seen.clone();
+        let facts = Arc::make_mut(&mut seen.facts);
+        facts.get_mut(&Family::Storage).unwrap().read_at_ms = -86_400_000;
+        fixture.base.cluster.apply(&node, seen, fixture.base.now);
+        assert_eq!(diagnose(&fixture).status(), Status::Unknown);
+    }
+
+    #[test]
+    fn two_nodes_are_single_points_of_failure() {
+        let diagnosis = diagnose(&ClusterFixture::with_nodes(2));
+        let is_simulated = |it: &Entry| {
+            it.finding.rule == rule::RuleId::UNKNOWN && it.severity() == Severity::Warning
+        };
+        assert!(diagnosis.entries.iter().any(is_simulated), "{diagnosis:#?}");
+    }
+}

@@ -1,0 +1,305 @@
+//! Findings: the problems that rules detect, each with its subject, description and evidence.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::rule_spec::{InMaintenance, RuleId};
+use crate::text::Text;
+use facts::name::NodeName;
+use facts::report::Family;
+use health::cluster::RememberedValue;
+use health::element::Element;
+
+/// The severity of a finding.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Severity {
+    /// Worth knowing, but notifies nobody.
+    Info,
+    /// Something is worse than it should be; nothing has stopped.
+    Warning,
+    /// Guests, quorum or a node are lost, or the next failure loses them.
+    Critical,
+}
+
+impl fmt::Display for Severity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Info => "info",
+            Self::Warning => "warning",
+            Self::Critical => "critical",
+        })
+    }
+}
+
+/// One reading that a finding is based on.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Evidence {
+    pub node: NodeName,
+    pub family: Family,
+    /// A short form of the reading, such as `eno2: MII status down`. Journal lines are verbatim.
+    pub words: String,
+}
+
+/// A problem that a rule currently detects on one subject.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Finding {
+    pub rule: RuleId,
+    pub severity: Severity,
+    /// The affected component, such as a node or an interface. Together with `rule`, it
+    /// identifies the finding, so it must not depend on measured values.
+    pub subject: Element,
+    /// The affected nodes.
+    pub nodes: BTreeSet<NodeName>,
+    /// Numbers that distinguish two faults of the same subject, such as an MTU or VLAN ids. If an
+    /// operator has accepted the finding, it warns again when they change.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub values: Vec<u32>,
+    pub text: Text,
+    pub evidence: Vec<Evidence>,
+    /// The cluster components that this finding reports as lost or impaired. Another finding counts
+    /// as its cause if that finding's `takes` covers all of them.
+    pub symptoms: BTreeSet<Element>,
+    /// The cluster components that are lost as a result of this fault.
+    pub takes: BTreeSet<Element>,
+    /// The steps that fix the problem.
+    pub remedy: Vec<String>,
+    /// Instructions to undo the remedy. Empty if the remedy changes nothing.
+    pub undo: String,
+    /// The text for when the problem is over: `switch sw-b is back`.
+    #[serde(default)]
+    pub recovery: String,
+    /// The time for which the finding must persist before it is reported. This hides transient
+    /// states.
+    pub settles_ms: u64,
+    /// Whether the finding is known to be younger than `settles_ms`, and so may be transient. Set
+    /// by `alerts::incident::IncidentWatch`, which has the history.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_settling: bool,
+    /// Whether a question to the node found this, which its reported facts may not show yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_from_probe: bool,
+    /// Whether the incident can close once any one of the facts in `evidence` is read again. If
+    /// `false`, all of them must be.
+    pub is_over_by_any: bool,
+    /// The historical values that the rule compared the current state with, such as a port's best
+    /// speed.
+    pub recalls: BTreeSet<(NodeName, RememberedValue)>,
+}
+
+/// The default time that a finding must persist before it is reported. Nodes report one event at
+/// different moments, and faults spread: one node loses a link before the other.
+pub const SETTLES_MS: u64 = 3_000;
+
+impl Finding {
+    /// Creates a finding. `rule` is filled in later, when the rule returns it.
+    pub fn new(severity: Severity, subject: Element, text: impl Into<Text>) -> Self {
+        Self {
+            rule: RuleId::UNKNOWN,
+            nodes: BTreeSet::new(),
+            values: Vec::new(),
+            is_settling: false,
+            is_from_probe: false,
+            severity,
+            symptoms: BTreeSet::from([subject.clone()]),
+            subject,
+            text: text.into(),
+            evidence: Vec::new(),
+            takes: BTreeSet::new(),
+            remedy: Vec::new(),
+            undo: String::new(),
+            recovery: String::new(),
+            settles_ms: SETTLES_MS,
+            is_over_by_any: false,
+            recalls: BTreeSet::new(),
+        }
+    }
+
+    /// Sets how long the finding must persist before it is reported. The default is [`SETTLES_MS`].
+    #[must_use]
+    pub fn settles_in(mut self, settles_ms: u64) -> Self {
+        self.settles_ms = settles_ms;
+        self
+    }
+
+    #[must_use]
+    pub fn recalls(mut self, node: &NodeName, recall: RememberedValue) -> Self {
+        self.recalls.insert((node.clone(), recall));
+        self
+    }
+
+    #[must_use]
+    pub fn is_over_by_any(mut self) -> Self {
+        self.is_over_by_any = true;
+        self
+    }
+
+    #[must_use]
+    pub fn seen_in(mut self, node: &NodeName, family: Family, words: impl Into<String>) -> Self {
+        self.evidence.push(Evidence {
+            node: node.clone(),
+            family,
+            words: words.into(),
+        });
+        self
+    }
+
+    /// Sets the components that the finding reports as lost. The default is its subject.
+    #[must_use]
+    pub fn is_loss_of(mut self, elements: impl IntoIterator<Item = Element>) -> Self {
+        self.symptoms = elements.into_iter().collect();
+        self
+    }
+
+    #[must_use]
+    pub fn takes(mut self, elements: impl IntoIterator<Item = Element>) -> Self {
+        self.takes.extend(elements);
+        self
+    }
+
+    #[must_use]
+    pub fn remedy(mut self, what_to_do: impl Into<String>) -> Self {
+        self.remedy = vec![what_to_do.into()];
+        self
+    }
+
+    #[must_use]
+    pub fn remedy_in_steps(mut self, steps: impl Into<Vec<String>>) -> Self {
+        self.remedy = steps.into();
+        self
+    }
+
+    #[must_use]
+    pub fn undo(mut self, how: impl Into<String>) -> Self {
+        self.undo = how.into();
+        self
+    }
+
+    #[must_use]
+    pub fn recovers_as(mut self, words: impl Into<String>) -> Self {
+        self.recovery = words.into();
+        self
+    }
+
+    /// Sets the affected nodes, where [`Self::implied_nodes`] would be wrong.
+    #[must_use]
+    pub fn affects<'a>(mut self, nodes: impl IntoIterator<Item = &'a NodeName>) -> Self {
+        self.nodes.extend(nodes.into_iter().cloned());
+        self
+    }
+
+    /// Sets [`Self::values`], the numbers that distinguish this fault from others of the subject.
+    #[must_use]
+    pub fn identified_by(mut self, values: impl IntoIterator<Item = u32>) -> Self {
+        self.values = values.into_iter().collect();
+        self
+    }
+
+    /// Returns the nodes that the subject belongs to. If there are none, returns the nodes that
+    /// report the fault or lose something by it.
+    pub fn implied_nodes(&self) -> BTreeSet<NodeName> {
+        let mut nodes = self.subject.nodes();
+        if nodes.is_empty() {
+            nodes.extend(self.evidence.iter().map(|evidence| &evidence.node));
+            let lost = self.symptoms.iter().chain(&self.takes);
+            let own = lost.filter(|element| !matches!(element, Element::Knet { .. }));
+            nodes.extend(own.flat_map(Element::nodes));
+        }
+        nodes.into_iter().cloned().collect()
+    }
+
+    /// The nodes whose reports are the evidence.
+    pub fn reporters(&self) -> BTreeSet<&NodeName> {
+        self.evidence.iter().map(|seen| &seen.node).collect()
+    }
+
+    /// Whether this finding is a cause of `other`: it takes everything that `other` reports as lost, and more.
+    pub fn explains(&self, other: &Self) -> bool {
+        !other.symptoms.is_empty()
+            && other.symptoms.iter().all(|element| self.is_taken(element))
+            && self.key() != other.key()
+            && !other.takes_all_of(self)
+            && (!self.is_plan() || self.predicts(other))
+    }
+
+    /// Whether this finding announces planned work.
+    pub fn is_plan(&self) -> bool {
+        self.rule.maintenance == InMaintenance::Plan
+    }
+
+    fn predicts(&self, other: &Self) -> bool {
+        match other.rule.maintenance {
+            InMaintenance::Plan | InMaintenance::Expected => true,
+            InMaintenance::ExpectedOnTarget => self.is_taken(&other.subject),
+            InMaintenance::NeverExpected => false,
+        }
+    }
+
+    fn is_taken(&self, element: &Element) -> bool {
+        self.takes.iter().any(|taken| taken.holds(element))
+    }
+
+    /// Whether one entry of `self.takes` covers all symptoms of `other`. `false` if `other` has no
+    /// symptoms, as with a deliberate shutdown.
+    fn takes_all_of(&self, other: &Self) -> bool {
+        let holds_all = |taken: &Element| other.symptoms.iter().all(|element| taken.holds(element));
+        !other.symptoms.is_empty() && self.takes.iter().any(holds_all)
+    }
+
+    pub fn key(&self) -> (RuleId, &Element) {
+        (self.rule, &self.subject)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use facts::name::{IfaceName, LinkNumber};
+
+    fn node(name: &str) -> NodeName {
+        NodeName::new(name).unwrap()
+    }
+
+    fn iface(of: &str, name: &str) -> Element {
+        Element::Iface(node(of), IfaceName::new(name).unwrap())
+    }
+
+    fn finding(subject: Element) -> Finding {
+        Finding::new(Severity::Warning, subject, String::new())
+    }
+
+    #[test]
+    fn cause_explains_its_effects_but_not_itself() {
+        let ports = [iface("pve-01", "eno1"), iface("pve-02", "eno1")];
+        let switch = finding(Element::Switch("a".to_owned())).takes(ports.clone());
+        let bond = finding(iface("pve-01", "bond0")).is_loss_of([ports[0].clone()]);
+        let other = finding(iface("pve-01", "bond1")).is_loss_of([iface("pve-01", "eno9")]);
+        assert!(switch.explains(&bond));
+        assert!(!switch.explains(&other));
+        assert!(!bond.explains(&switch));
+        assert!(!switch.explains(&switch));
+    }
+
+    #[test]
+    fn lost_node_explains_links_to_it() {
+        let down = finding(Element::Node(node("pve-04"))).takes([Element::Node(node("pve-04"))]);
+        let link = LinkNumber::try_from(0).unwrap();
+        let knet = |from, to| Element::Knet {
+            from: node(from),
+            to: node(to),
+            link,
+        };
+        assert!(down.explains(&finding(knet("pve-01", "pve-04"))));
+        assert!(!down.explains(&finding(knet("pve-01", "pve-02"))));
+    }
+
+    #[test]
+    fn findings_that_cause_each_other_do_not_explain_each_other() {
+        let one = finding(iface("pve-01", "bond0")).takes([iface("pve-01", "eno1")]);
+        let other = finding(iface("pve-01", "eno1")).takes([iface("pve-01", "bond0")]);
+        assert!(!one.explains(&other));
+        assert!(!other.explains(&one));
+    }
+}

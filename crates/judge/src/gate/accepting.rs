@@ -1,0 +1,202 @@
+//! Grants, revokes and applies acceptances: an operator's decision to tolerate a known problem
+//! until a date. See [`crate::lease::accepted`].
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::case::Case;
+use super::outcome::RequestOutcome;
+use super::verdict::{Reason, Weight};
+use crate::cause::Causes;
+use crate::finding::Finding;
+use crate::kind::ReasonKind;
+use crate::lease::accepted::{
+    Acceptance, AcceptedFinding, CONDITIONS, MAX_ACCEPTED, MAX_ACCEPTED_S,
+};
+use crate::lease::{Leases, clock};
+use crate::request::{Action, Request};
+use crate::rule::{self, RuleId};
+use crate::scene::Scene;
+use facts::report::Facts as _;
+use health::element::Element;
+use health::topology::{SharedService, claims};
+
+/// Downgrades the warnings and blockers that an operator has accepted to notes.
+pub(super) fn evaluate(case: &Case<'_>, reasons: &mut [Reason]) {
+    for reason in reasons {
+        if reason.weight != Weight::Warning && reason.weight != Weight::Blocker {
+            continue;
+        }
+        if let Some(acceptance) = case.accepted(&reason.key()) {
+            apply(acceptance, reason);
+        }
+    }
+}
+
+/// Downgrades a reason to a note, and adds the acceptance's details to its text.
+pub(super) fn apply(acceptance: &Acceptance, reason: &mut Reason) {
+    reason.weight = Weight::Note;
+    reason.text = acceptance.annotate(reason.text.clone());
+}
+
+/// A request to accept a problem, as the person typed it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AcceptRequest {
+    /// The kind of problem to accept, as named in the verdict's JSON.
+    pub kind: String,
+    /// The node, switch, guest or other part that has the problem, as the verdict names it.
+    pub subject: String,
+    pub until_unix_ms: i64,
+    pub reason: String,
+    pub by: String,
+}
+
+/// Returns the acceptance to store, or a refusal. Only a current problem can be accepted, so that a
+/// typo cannot accept a future one.
+pub fn accept(
+    scene: &Scene<'_>,
+    found: &[Finding],
+    leases: &Leases,
+    asked: &AcceptRequest,
+) -> Result<Acceptance, RequestOutcome> {
+    let now_unix_ms = scene.now.unix_ms;
+    let kind = kind(&asked.kind)?;
+    let standing = standing(scene, found, kind);
+    let named = |(subject, _): &(&Element, _)| is_called(subject, &asked.subject);
+    let Some((subject, findings)) = standing.iter().find(named) else {
+        let problem = format!(
+            "nothing to accept: {:?} has no {} now",
+            asked.subject,
+            kind.name()
+        );
+        return Err(RequestOutcome::refused(with_suggestions(
+            &problem,
+            standing.keys(),
+        )));
+    };
+    let longest_ms = now_unix_ms.saturating_add(MAX_ACCEPTED_S * 1_000);
+    if asked.until_unix_ms <= now_unix_ms || asked.until_unix_ms > longest_ms {
+        return Err(RequestOutcome::refused(format!(
+            "cannot accept until {}: --until must be in the future, at most {} days away",
+            clock(asked.until_unix_ms),
+            MAX_ACCEPTED_S / 86_400
+        )));
+    }
+    if leases.accepted().is_full_for(kind, subject, now_unix_ms) {
+        return Err(RequestOutcome::refused(format!(
+            "{MAX_ACCEPTED} conditions are accepted already; revoke one first"
+        )));
+    }
+    Ok(Acceptance {
+        kind,
+        subject: subject.clone(),
+        findings: findings.clone(),
+        by: asked.by.clone(),
+        reason: asked.reason.clone(),
+        until_unix_ms: asked.until_unix_ms,
+    })
+}
+
+/// Finds the acceptance to revoke.
+pub fn revoke_acceptance<'a>(
+    leases: &'a Leases,
+    kind_named: &str,
+    subject: &str,
+    now_unix_ms: i64,
+) -> Result<&'a Acceptance, RequestOutcome> {
+    let kind = kind(kind_named)?;
+    let mut accepted = leases.accepted().at(now_unix_ms);
+    let is_meant = |one: &&Acceptance| one.kind == kind && is_called(&one.subject, subject);
+    accepted.find(is_meant).ok_or_else(|| {
+        let all = leases.accepted().at(now_unix_ms);
+        let of_kind = all.filter(|one| one.kind == kind).map(|one| &one.subject);
+        let problem = format!(
+            "nothing to revoke: {} of {subject:?} is not accepted",
+            kind.name()
+        );
+        RequestOutcome::refused(with_suggestions(&problem, of_kind))
+    })
+}
+
+fn kind(named: &str) -> Result<ReasonKind, RequestOutcome> {
+    let of_rules = rule::ALL.iter().copied().filter_map(acceptable_as);
+    let kinds: BTreeSet<ReasonKind> = of_rules.chain(CONDITIONS).collect();
+    kinds
+        .iter()
+        .copied()
+        .find(|kind| kind.name() == named)
+        .ok_or_else(|| {
+            let names: Vec<&str> = kinds.iter().map(|kind| kind.name()).collect();
+            RequestOutcome::refused(format!(
+                "{named:?} cannot be accepted; choose from {}",
+                names.join(", ")
+            ))
+        })
+}
+
+/// Returns the reason kind under which an operator can accept this rule's findings, or `None` if
+/// they cannot be accepted.
+fn acceptable_as(rule: RuleId) -> Option<ReasonKind> {
+    rule.gate.counts_as().filter(|_| rule.acceptable)
+}
+
+/// Whether `name` names the subject. A guest also matches its bare number.
+fn is_called(subject: &Element, name: &str) -> bool {
+    let is_number = matches!(subject, Element::Guest(number) if number.to_string() == name);
+    is_number || subject.to_string() == name
+}
+
+fn with_suggestions<'a>(problem: &str, subjects: impl Iterator<Item = &'a Element>) -> String {
+    let subjects: Vec<String> = subjects.map(ToString::to_string).collect();
+    match subjects.as_slice() {
+        [] => problem.to_owned(),
+        some => format!("{problem}. Did you mean {}?", some.join(", ")),
+    }
+}
+
+/// The subjects that have this kind of problem now, each with the findings that accepting it would cover.
+fn standing(
+    scene: &Scene<'_>,
+    found: &[Finding],
+    kind: ReasonKind,
+) -> BTreeMap<Element, Vec<AcceptedFinding>> {
+    let nobody = Request::of_nodes([], Action::Upgrade);
+    let case = Case::new(scene, &nobody, false);
+    let mut standing: BTreeMap<Element, Vec<AcceptedFinding>> = BTreeMap::new();
+    match kind {
+        ReasonKind::NodeDown => {
+            let names = case.names.iter().cloned();
+            let down = names.filter(|(id, _)| case.is_member(*id) == Some(false));
+            standing.extend(down.map(|(_, name)| (Element::Node(name), Vec::new())));
+        }
+        ReasonKind::CanaryFailed => {
+            let regressions = scene.leases.into_iter().flat_map(|it| it.regressions());
+            standing.extend(regressions.map(|it| (Element::Node(it.node.clone()), Vec::new())));
+        }
+        ReasonKind::NoBackupSeen => {
+            let guests = case.fresh_nodes.iter().filter_map(|node| node.guests());
+            let numbers = guests.flat_map(|guests| guests.here.iter().map(|guest| guest.id));
+            standing.extend(numbers.map(|number| (Element::Guest(number), Vec::new())));
+        }
+        ReasonKind::CollectorHere => {
+            let service = SharedService::Collector;
+            let hosts = claims(scene.cluster, scene.now, scene.site, service).into_iter();
+            standing.extend(hosts.map(|name| (Element::Node(name), Vec::new())));
+        }
+        _ => {
+            let acceptable = || found.iter().filter(|one| one.rule.acceptable);
+            let causes = Causes::among(acceptable());
+            for one in acceptable().filter(|one| acceptable_as(one.rule) == Some(kind)) {
+                // Accepting a dead switch includes the bonds that it has degraded.
+                let is_covered = |other: &&Finding| {
+                    *other == one || one.explains(other) || causes.cause_of(other) == Some(one)
+                };
+                let covered = acceptable().filter(is_covered).map(AcceptedFinding::from);
+                standing
+                    .entry(one.subject.clone())
+                    .or_default()
+                    .extend(covered);
+            }
+        }
+    }
+    standing
+}

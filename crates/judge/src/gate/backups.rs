@@ -1,0 +1,86 @@
+//! Before an upgrade, warns of guests for which no recent backup was seen. Backups made from
+//! elsewhere are invisible to the node, so this never proves that there is none.
+
+use super::case::Case;
+use super::verdict::Reason;
+use crate::kind::ReasonKind;
+use crate::request::Action;
+use crate::text::Text;
+use facts::name::NodeName;
+use facts::report::{Facts as _, Family};
+use facts::tasks::Backups;
+use health::element::Element;
+
+/// The maximum age of a backup that counts as recent. Long enough for a weekly job.
+const RECENT_DAYS: i64 = 8;
+const DAY_MS: i64 = 86_400_000;
+
+pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
+    if case.request.action != Action::Upgrade {
+        return;
+    }
+    for node in case.targets() {
+        let Some(guests) = node.guests() else {
+            continue;
+        };
+        let backups = node.tasks().and_then(|tasks| tasks.backups.as_ref());
+        let is_recent =
+            |id: u32| backups.is_some_and(|backups| is_recent(backups, id, case.scene.now.unix_ms));
+        let (needless, without): (Vec<u32>, Vec<u32>) = guests
+            .here
+            .iter()
+            .filter(|guest| guest.config.as_ref().is_none_or(|config| !config.template))
+            .filter(|guest| !is_recent(guest.id))
+            .map(|guest| guest.id)
+            .partition(|id| case.accepted(&key(*id)).is_some());
+        let name = node.name();
+        reasons.extend(needless.iter().map(|id| needs_none(name, *id)));
+        if without.is_empty() {
+            continue;
+        }
+        let without: Vec<String> = without.iter().map(ToString::to_string).collect();
+        let text = Text::new(
+            format!(
+                "no recent backup of {} on {name}",
+                if without.len() == 1 {
+                    "one guest"
+                } else {
+                    "guests"
+                }
+            ),
+            format!(
+                "no vzdump of {} was seen in the last {RECENT_DAYS} days",
+                without.join(", ")
+            ),
+        );
+        reasons.push(
+            Reason::warning(ReasonKind::NoBackupSeen, Element::Node(name.clone()), text)
+                .seen(case.evidence(node, Family::Tasks, "list of tasks"))
+                .remedy("Back up first: `vzdump ID --mode snapshot --storage STORAGE`. Quorate does not see backups made by other tools."),
+        );
+    }
+}
+
+/// Returns the key under which an operator accepts that this guest has no backup.
+fn key(id: u32) -> (ReasonKind, Element) {
+    (ReasonKind::NoBackupSeen, Element::Guest(id))
+}
+
+/// Builds the reason for a guest whose missing backup was accepted. The `accepting` module later
+/// adds who accepted it and why.
+fn needs_none(node: &NodeName, id: u32) -> Reason {
+    let (kind, subject) = key(id);
+    let text = Text::new(
+        format!("no recent backup of {subject} on {node}"),
+        format!("no vzdump was seen in the last {RECENT_DAYS} days"),
+    );
+    Reason::warning(kind, subject, text)
+}
+
+/// Returns whether the guest has a recent backup. A job for several guests does not name them, so
+/// it counts for all.
+fn is_recent(backups: &Backups, id: u32, now_unix_ms: i64) -> bool {
+    let own = backups.newest_of_guest.get(&id).copied();
+    let newest = own.max(backups.newest_of_several);
+    newest.is_some_and(|at| at.as_millisecond() + RECENT_DAYS * DAY_MS >= now_unix_ms)
+}

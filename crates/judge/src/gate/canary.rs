@@ -1,0 +1,205 @@
+//! Refuses to restart a node with an update that damaged another node with the same hardware.
+
+use std::collections::BTreeSet;
+
+use super::case::Case;
+use super::verdict::Reason;
+use crate::kind::ReasonKind;
+use crate::lease::CardState;
+use crate::lease::canary::{Damage, Regression, is_kernel};
+use crate::recovery::{cards, is_unbooted, kernels};
+use crate::request::Action;
+use crate::rule::boot::boot_problems::is_configured;
+use crate::text::Text;
+use facts::kernel::version_numbers;
+use facts::name::IfaceName;
+use facts::name_list::listed;
+use facts::report::Facts as _;
+use facts::shell;
+use facts::shell_command::ShellCommand;
+use health::cluster::FreshNode;
+use health::element::Element;
+use health::purpose::Purpose;
+
+/// The maximum number of packages that a remedy names. The next verdict names the rest.
+const MAX_NAMED: usize = 20;
+
+pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
+    let leases = case.scene.leases;
+    let leases = leases.filter(|_| case.request.action.stops_guests());
+    for regression in leases.into_iter().flat_map(|it| it.regressions()) {
+        let of_node = |node| Some((node, threat(case, regression, node)?));
+        let found = case.targets().find_map(of_node);
+        reasons.extend(found.map(|(node, damage)| reason(case, regression, damage, node)));
+    }
+}
+
+/// Returns a damage that the node's next upgrade or boot would repeat.
+fn threat<'a>(
+    case: &Case<'_>,
+    regression: &'a Regression,
+    node: &FreshNode<'_>,
+) -> Option<&'a Damage> {
+    let gets_kernel = regression
+        .kernel
+        .iter()
+        .any(|it| gets_kernel(case, node, it));
+    let mut damages = regression.damages.iter();
+    damages.find(|damage| {
+        let mut suspects = regression.suspects(damage);
+        (gets_kernel || suspects.any(|it| gets_package(case, regression, node, it)))
+            && cards(node).is_some_and(|cards| is_exposed(regression, damage, node, &cards))
+    })
+}
+
+/// Whether the node can install such a package. Its list of updates is up to a day old, so an upgrade
+/// can bring any.
+fn can_install(case: &Case<'_>, node: &FreshNode<'_>, is_it: impl Fn(&str) -> bool) -> bool {
+    let updates = node.packages().and_then(|it| it.updates.as_ref());
+    case.request.action == Action::Upgrade
+        || updates.is_none_or(|all| all.keys().any(|name| is_it(name)))
+}
+
+fn is_older(one: &str, other: &str) -> bool {
+    version_numbers(one).lt(version_numbers(other))
+}
+
+/// Whether the node is about to move to this kernel or past it. It is if that cannot be told.
+fn gets_kernel(case: &Case<'_>, node: &FreshNode<'_>, kernel: &str) -> bool {
+    let Some(kernels) = kernels(node) else {
+        return true;
+    };
+    let next = kernels.next.as_ref().map(|next| next.version.as_str());
+    if !is_older(&kernels.running, kernel) {
+        return kernels.running != kernel && next == Some(kernel);
+    }
+    let is_waiting = can_install(case, node, is_kernel);
+    next.is_none_or(|next| !is_older(next, kernel)) || (is_waiting && kernels.pinned.is_none())
+}
+
+/// Whether the node is about to install this version or a later one, or has not booted with it yet.
+fn gets_package(
+    case: &Case<'_>,
+    regression: &Regression,
+    node: &FreshNode<'_>,
+    (name, version): (&String, &String),
+) -> bool {
+    let Some(packages) = node.packages() else {
+        return true;
+    };
+    let Some(installed) = packages.versions.get(name) else {
+        return false;
+    };
+    if is_older(installed, version) {
+        return !packages.on_hold.contains(name) && can_install(case, node, |it| it == name);
+    }
+    let booted_at = node.power().and_then(|power| power.booted_at);
+    let is_old_boot = booted_at.is_none_or(|at| at.as_millisecond() < regression.since_unix_ms);
+    // A node that has a later version can have booted this one already.
+    let is_ahead = |is_unbooted: bool| is_unbooted && (installed == version || is_old_boot);
+    *node.name() != regression.node && is_unbooted(node, name).map_or(is_old_boot, is_ahead)
+}
+
+/// Whether the node has the hardware and the need that were damaged, and is not prepared.
+fn is_exposed(
+    regression: &Regression,
+    damage: &Damage,
+    node: &FreshNode<'_>,
+    cards: &[CardState],
+) -> bool {
+    let like = |damaged: &IfaceName, card: &CardState| {
+        // The canary's other cards have shown that they are not affected.
+        let is_other_slot = card.driver.is_some() && !regression.drivers.contains_key(&card.name);
+        card.is_used
+            && regression.drivers.get(damaged) == Some(&card.driver)
+            && (card.name == *damaged || is_other_slot)
+    };
+    // One of the two nodes can have more cards.
+    let own = cards.iter().filter(|card| card.is_in_service());
+    let own = BTreeSet::from_iter(own.map(|card| &card.driver));
+    let theirs = regression
+        .drivers
+        .iter()
+        .filter(|(name, _)| !regression.spare.contains(*name));
+    let theirs = BTreeSet::from_iter(theirs.map(|(_, driver)| driver));
+    let has_same_drivers = own.is_subset(&theirs) || theirs.is_subset(&own);
+    match damage {
+        Damage::Renamed { card: old, to } => cards.iter().any(|card| {
+            let has_new_name = card.name == *old && is_configured(node, to.as_str());
+            like(old, card) && !card.is_pinned && !has_new_name
+        }),
+        Damage::CardLost(lost) => cards.iter().any(|card| like(lost, card)),
+        Damage::Broken(purpose) => has_same_drivers && needs(node, purpose),
+        Damage::StayedDown => has_same_drivers,
+    }
+}
+
+fn needs(node: &FreshNode<'_>, purpose: &Purpose) -> bool {
+    let graph = node.cluster.graph(node.now);
+    graph
+        .nodes
+        .get(node.name())
+        .is_none_or(|own| match purpose {
+            _ if !own.is_complete => true,
+            Purpose::Storage(id) => own.storage(id).is_some(),
+            _ => own.need(purpose).is_some(),
+        })
+}
+
+fn reason(
+    case: &Case<'_>,
+    regression: &Regression,
+    damage: &Damage,
+    target: &FreshNode<'_>,
+) -> Reason {
+    let nodes = case.fresh_nodes.iter();
+    let exposed = nodes.filter(|node| threat(case, regression, node).is_some());
+    let exposed = Vec::from_iter(exposed.map(FreshNode::name));
+    let have = if exposed.len() == 1 { "has" } else { "have" };
+    let same = damage.card().map_or("hardware", |_| "card");
+    let kernel = regression.kernel.iter().map(|it| format!("kernel {it}"));
+    let packages = regression.suspects(damage).take(3);
+    let update = kernel.chain(packages.map(|(name, version)| format!("{name} {version}")));
+    let detail = format!(
+        "{} {have} the same {same} and the same update ({})",
+        listed(exposed),
+        Vec::from_iter(update).join(", ")
+    );
+    let mut steps = Vec::new();
+    if let Damage::Renamed { .. } = damage {
+        let pin =
+            "Pin the names of the cards with link files first: see `quorate explain boot-at-risk`.";
+        steps.push(pin.to_owned());
+    } else {
+        let pin = "Keep the running kernel with `proxmox-boot-tool kernel pin VERSION`.";
+        steps.extend(regression.kernel.as_ref().map(|_| pin.to_owned()));
+        let suspects = regression.suspects(damage);
+        let due = suspects.filter(|it| gets_package(case, regression, target, *it));
+        let (waiting, installed): (Vec<_>, Vec<_>) = due.partition(|(name, version)| {
+            let own = target.packages().and_then(|it| it.versions.get(*name));
+            own.is_none_or(|own| is_older(own, version))
+        });
+        let names = |all: &[(&String, &String)]| {
+            let names = all.iter().take(MAX_NAMED).map(|(name, _)| name.as_str());
+            (!all.is_empty()).then(|| ShellCommand::default().args(names))
+        };
+        let hold = |names| {
+            let command = shell!("apt-mark hold").append(&names);
+            format!("Hold back the update with `{command}`.")
+        };
+        let downgrade = |names| format!("Downgrade and hold what is already installed: `{names}`.");
+        steps.extend(names(&waiting).map(hold));
+        steps.extend(names(&installed).map(downgrade));
+    }
+    let kind = ReasonKind::CanaryFailed;
+    steps.push(format!(
+        "If the cause is fixed in another way: `{}`.",
+        shell!(
+            "quorate accept {} {} --until 30d --reason TEXT",
+            kind.name(),
+            regression.node
+        )
+    ));
+    let text = Text::new(regression.headline(damage), detail);
+    Reason::blocker(kind, Element::Node(regression.node.clone()), text).remedy_in_steps(steps)
+}

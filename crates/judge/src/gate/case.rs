@@ -1,0 +1,186 @@
+//! The input of the gate's checks: a request, such as a reboot, with the current state of the
+//! cluster.
+
+use std::collections::BTreeSet;
+
+use super::Request;
+use super::verdict::{Reason, ReasonEvidence};
+use crate::finding::Finding;
+use crate::kind::ReasonKind;
+use crate::lease::accepted::Acceptance;
+use crate::rule::corosync::membership::{all_have, names, nodelist};
+use crate::rule::findings_of;
+use crate::rule::link::port_unreachable;
+use crate::scene::Scene;
+use crate::text::Text;
+use facts::name::NodeName;
+use facts::report::{Facts as _, Family};
+use health::cluster::FreshNode;
+use health::element::Element;
+
+pub(super) struct Case<'a> {
+    pub(super) scene: &'a Scene<'a>,
+    pub(super) request: &'a Request,
+    /// Whether the requester holds the maintenance lease for the requested nodes.
+    pub(super) is_holder: bool,
+    /// All reporting nodes.
+    pub(super) fresh_nodes: Vec<FreshNode<'a>>,
+    /// The agreed nodelist.
+    pub(super) names: BTreeSet<(u32, NodeName)>,
+}
+
+impl<'a> Case<'a> {
+    pub(super) fn new(scene: &'a Scene<'a>, request: &'a Request, is_holder: bool) -> Self {
+        let fresh_nodes: Vec<FreshNode<'a>> = scene.nodes().collect();
+        let agreed = nodelist(&fresh_nodes).map(|(_, conf)| names(conf).collect());
+        Self {
+            scene,
+            request,
+            is_holder,
+            names: agreed.unwrap_or_default(),
+            fresh_nodes,
+        }
+    }
+
+    pub(super) fn is_target(&self, node: &NodeName) -> bool {
+        self.request.nodes.contains(node)
+    }
+
+    /// The target nodes that report.
+    pub(super) fn targets(&self) -> impl Iterator<Item = &FreshNode<'a>> {
+        self.fresh_nodes
+            .iter()
+            .filter(|node| self.is_target(node.name()))
+    }
+
+    /// The target nodes that are known but do not report.
+    pub(super) fn silent_targets(&self) -> impl Iterator<Item = &'a NodeName> {
+        let nodes = self.request.nodes.iter();
+        nodes.filter(|name| {
+            self.scene.cluster.nodes.contains_key(*name) && self.node(name).is_none()
+        })
+    }
+
+    /// The reporting nodes that are not targets.
+    pub(super) fn others(&self) -> impl Iterator<Item = &FreshNode<'a>> {
+        self.fresh_nodes
+            .iter()
+            .filter(|node| !self.is_target(node.name()))
+    }
+
+    pub(super) fn node(&self, name: &NodeName) -> Option<&FreshNode<'a>> {
+        self.fresh_nodes.iter().find(|node| node.name() == name)
+    }
+
+    /// Whether the node is in the corosync membership. `None` if the quorate nodes disagree or none
+    /// reports.
+    pub(super) fn is_member(&self, id: u32) -> Option<bool> {
+        all_have(&self.fresh_nodes, id)
+    }
+
+    /// Whether all reporting quorate nodes agree that the node is not a member.
+    pub(super) fn is_out(&self, name: &NodeName) -> bool {
+        let mut names = self.names.iter();
+        let id = names.find(|(_, known)| known == name);
+        id.is_some_and(|(id, _)| self.is_member(*id) == Some(false))
+    }
+
+    /// Returns an operator's current acceptance of this problem, if any. For problems that the gate
+    /// detects itself, without a rule.
+    pub(super) fn accepted(&self, key: &(ReasonKind, Element)) -> Option<&'a Acceptance> {
+        let accepted = self.scene.leases?.accepted();
+        accepted.covering(key, self.scene.now.unix_ms)
+    }
+
+    /// Returns the finding about the failed port that explains why this node's agent is silent.
+    pub(super) fn cause_of_silence(&self, name: &NodeName) -> Option<Finding> {
+        let found = findings_of(port_unreachable::RULE, self.scene);
+        found.into_iter().find(|it| it.nodes.contains(name))
+    }
+
+    pub(super) fn evidence(
+        &self,
+        node: &FreshNode<'_>,
+        family: Family,
+        words: impl Into<String>,
+    ) -> Option<ReasonEvidence> {
+        let held = node.node.held(family)?;
+        Some(ReasonEvidence {
+            node: node.name().clone(),
+            family,
+            words: words.into(),
+            age_ms: held.age_ms(self.scene.now),
+        })
+    }
+
+    /// Copies a finding's rule, evidence and remedy into a reason, so that the web page, chat
+    /// alerts and the terminal show the same.
+    pub(super) fn reason_from(&self, reason: Reason, found: &Finding) -> Reason {
+        let seen = found.evidence.iter().filter_map(|seen| {
+            let node = self.node(&seen.node)?;
+            self.evidence(node, seen.family, seen.words.clone())
+        });
+        let seen: Vec<ReasonEvidence> = seen.collect();
+        reason
+            .found_by(found.rule)
+            .seen(seen)
+            .remedy_in_steps(found.remedy.clone())
+            .undo(found.undo.clone())
+    }
+
+    /// Explains why a node's fact is unusable as evidence: `pve-03 does not report its tasks`.
+    pub(super) fn gap(&self, node: &FreshNode<'_>, family: Family) -> Text {
+        let (name, what) = (node.name(), called(family));
+        let Some(fact) = node.fact(family) else {
+            return match node.node.held(family) {
+                Some(_) => format!("{name} last reported its {what} too long ago").into(),
+                None => format!("{name} does not report its {what}").into(),
+            };
+        };
+        let state = fact.standing();
+        match state.failed {
+            Some(error) => Text::new(
+                format!("{name} cannot read its {what}"),
+                error.detail.as_str(),
+            ),
+            None if state.known => format!("{name} reports only a part of its {what}").into(),
+            None => format!("{name} does not report its {what}").into(),
+        }
+    }
+
+    /// Whether the node's data of this kind is known, fresh and completely read. An unread file
+    /// could hide a reason to refuse.
+    pub(super) fn is_whole(&self, node: &FreshNode<'_>, family: Family) -> bool {
+        node.fact(family).is_some_and(|fact| {
+            let standing = fact.standing();
+            standing.known && standing.problems.is_empty()
+        })
+    }
+
+    /// Whether this kind of data is known not to exist on the node. Data that failed to read, is
+    /// stale or was not reported does not count as absent.
+    pub(super) fn is_absent(&self, node: &FreshNode<'_>, family: Family) -> bool {
+        node.fact(family)
+            .is_some_and(|fact| *fact == family.absent())
+    }
+}
+
+/// Returns the user-facing name for a kind of data.
+pub(super) fn called(family: Family) -> &'static str {
+    match family {
+        Family::Power => "boot state",
+        Family::Boot => "boot files",
+        Family::Interfaces => "network configuration",
+        Family::Links => "network ports",
+        Family::CorosyncConf => "corosync.conf",
+        Family::Ha => "HA state",
+        Family::Ceph => "Ceph daemons",
+        Family::Corosync => "corosync state",
+        Family::Cmap => "running corosync settings",
+        Family::Members => "cluster membership",
+        Family::Ovs => "Open vSwitch",
+        Family::Tests => "network tests",
+        Family::Host => "load",
+        other => other.key(),
+    }
+}

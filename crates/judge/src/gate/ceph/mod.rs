@@ -1,0 +1,317 @@
+//! Checks whether the Ceph daemons on the target nodes can stop. Only Ceph knows, and it must be
+//! asked at that moment. [`ceph_asking`] lists the questions, the caller puts the answers into the
+//! `Scene`, and this module judges them.
+//!
+//! A network change is judged like a reboot, because unreachable daemons are as lost as stopped
+//! ones.
+
+mod answers;
+mod daemons;
+mod health;
+mod stopped;
+
+use std::collections::BTreeSet;
+
+use crate::scene::{CephAnswer, CephDaemons, CephQuestion};
+use crate::text::Text;
+use answers::{AnswerState, FAMILY, age_ms, askable, latest_answers, state};
+pub use answers::{CephQuestions, MAX_DAEMONS, OLDEST_ANSWER_MS, ceph_asking};
+use daemons::DaemonList;
+
+use super::case::Case;
+use super::verdict::{Reason, ReasonEvidence, Weight};
+use super::witnesses::{disputed, worst};
+use crate::kind::ReasonKind;
+use ::health::cluster::witness::{self, Topic};
+use ::health::element::Element;
+use facts::ceph::OkToStop;
+use facts::name::{NodeName, enumerated};
+use facts::report::Facts as _;
+use facts::shell;
+
+/// The maximum number of placement groups named in a message.
+const FEW_PGS: usize = 5;
+
+/// Proof that no target has Ceph, or that Ceph allows all daemons there to stop.
+#[derive(Debug)]
+pub(super) struct MayStop(());
+
+pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<MayStop> {
+    let mut fresh_nodes = case.fresh_nodes.iter();
+    if fresh_nodes.all(|node| case.is_absent(node, FAMILY)) {
+        return Some(MayStop(()));
+    }
+    let listing = DaemonList::from_case(case);
+    let mut against: Vec<Reason> = unread(case, &listing).collect();
+    against.extend(unlisted(case, &listing));
+    let questions = listing.questions(&case.request.nodes);
+    let all = questions.iter();
+
+    against.extend(all.flat_map(|question| judged(case, question)));
+    against.extend(stopped::evaluate(case, &listing, &questions));
+    let is_enough = against.iter().all(|it| it.weight < Weight::Missing);
+    // The questions cover the daemons of all lists, so one wrong list can leave them unanswered.
+    let dispute = || Topic::CephDaemons.dispute(&case.fresh_nodes);
+    reasons.extend(against.into_iter().map(|reason| {
+        match (reason.weight == Weight::Missing).then(dispute).flatten() {
+            Some(dispute) => disputed(reason, &dispute),
+            None => reason,
+        }
+    }));
+    let witnesses = witness::of_ceph(&case.fresh_nodes, |ceph| ceph.daemons.is_some());
+    reasons.extend(worst(witnesses.iter().filter_map(|node| {
+        let reason = managers(case, &DaemonList::of(node.ceph()?));
+        Some((node.name(), Vec::from_iter(reason)))
+    })));
+    if !questions.is_empty() {
+        reasons.extend(health::evaluate(case));
+    }
+    is_enough.then_some(MayStop(()))
+}
+
+/// Reasons for reporting targets whose Ceph state is neither known nor known to be absent.
+/// Two complete lists from other nodes make up for that.
+fn unread(case: &Case<'_>, listing: &DaemonList<'_>) -> impl Iterator<Item = Reason> {
+    let is_confirmed = listing.is_whole && listing.whole_lists >= witness::NEEDED;
+    let targets = case.targets().filter(move |_| !is_confirmed);
+    let unread = targets.filter(|node| node.ceph().is_none() && !case.is_absent(node, FAMILY));
+    unread.map(|node| {
+        let name = node.name();
+        let sentence = case.gap(node, FAMILY);
+        let reason = Reason::missing(
+            ReasonKind::CephNotAsked,
+            Element::Node(name.clone()),
+            sentence,
+        );
+        reason.remedy(format!(
+            "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
+        ))
+    })
+}
+
+/// Returns a reason if the list of Ceph daemons is needed but incomplete, because Ceph must be
+/// asked about all daemons.
+///
+/// A node that reports no Ceph has no daemons unless the monitors list some. For a silent node the
+/// other nodes must supply the list, unless they have no Ceph either.
+fn unlisted(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
+    if listing.is_whole {
+        return None;
+    }
+    let is_reported = case.fresh_nodes.iter().any(|node| node.ceph().is_some());
+    let is_denied = || {
+        case.fresh_nodes
+            .iter()
+            .any(|node| case.is_absent(node, FAMILY))
+    };
+    let is_somewhere = is_reported || !is_denied();
+    let is_here = case.targets().any(|node| node.ceph().is_some());
+    let is_unseen = case.silent_targets().next().is_some() || !case.request.things.is_empty();
+    let is_needed = is_here || (is_unseen && is_somewhere);
+    if !is_needed {
+        return None;
+    }
+    let names = case.request.names();
+    let why = listing.gap.as_deref().unwrap_or("no node reports them");
+    let sentence = Text::new(format!("the Ceph daemons on {names} are unknown"), why);
+    let reason = Reason::missing(ReasonKind::CephNotAsked, subject(case), sentence);
+    Some(reason.remedy(
+        "`ceph node ls` lists them. `quorate-agent snapshot` on a Ceph node shows what the agent cannot read.",
+    ))
+}
+
+/// Judges the answers to one question. The worst one counts, and a yes needs a second witness. A
+/// node that fails to ask Ceph is no witness.
+fn judged(case: &Case<'_>, question: &CephQuestion) -> Vec<Reason> {
+    if question.ids.len() > MAX_DAEMONS {
+        let (names, count) = (case.request.names(), question.ids.len());
+        let text = Text::new(
+            format!("Ceph was not asked about the daemons on {names}"),
+            format!("{count} daemons are too many for one check; the limit is {MAX_DAEMONS}"),
+        );
+        let reason = Reason::missing(ReasonKind::CephNotAsked, subject(case), text);
+        return vec![reason.remedy(by_hand(question))];
+    }
+    let answers = latest_answers(case.scene, question);
+    if answers.is_empty() {
+        let why = "it was not asked yet (ok-to-stop)".to_owned();
+        return vec![unconfirmed(case, question, ReasonKind::CephNotAsked, why)];
+    }
+    let replies: Vec<_> = answers.iter().filter(|it| it.said.is_ok()).collect();
+    let mut reasons = worst(
+        replies
+            .iter()
+            .map(|it| (&it.node, vec![judged_answer(case, it)])),
+    );
+    if reasons.iter().any(|reason| reason.weight > Weight::Note) {
+        reasons.retain(|reason| reason.weight > Weight::Note);
+        return reasons;
+    }
+    let alone = replies.first().filter(|_| replies.len() < witness::NEEDED);
+    let alone = alone.map(|answer| &answer.node);
+    if replies.is_empty() || alone.is_some_and(|it| askable(case).any(|other| other != it)) {
+        let failures = answers.iter().filter_map(|it| it.said.clone().err());
+        let only = alone.map(|node| format!("only {node} answered"));
+        let why: Vec<String> = only.into_iter().chain(failures).collect();
+        return vec![unconfirmed(
+            case,
+            question,
+            ReasonKind::CephNoAnswer,
+            why.join("; "),
+        )];
+    }
+    let mut nodes = case.fresh_nodes.iter();
+    if let Some(alone) = alone
+        && nodes.any(|node| node.name() != alone && !case.is_absent(node, FAMILY))
+    {
+        let why = format!("only {alone} reaches Ceph, so no second node confirms its yes");
+        reasons.push(Reason {
+            weight: Weight::Warning,
+            ..unconfirmed(case, question, ReasonKind::CephNoAnswer, why)
+        });
+    }
+    reasons
+}
+
+fn unconfirmed(case: &Case<'_>, question: &CephQuestion, kind: ReasonKind, why: String) -> Reason {
+    let text = Text::new(
+        format!("Ceph has not confirmed that {question} can stop"),
+        why,
+    );
+    Reason::missing(kind, subject(case), text).remedy(by_hand(question))
+}
+
+/// Judges one node's answer. A yes is a note; anything else prevents a GO.
+fn judged_answer(case: &Case<'_>, answer: &CephAnswer) -> Reason {
+    let question = &answer.question;
+    let names = case.request.names();
+    // Proxmox names a monitor or an MDS after its node.
+    let daemons = if question.ids.iter().map(String::as_str).eq(case
+        .request
+        .nodes
+        .iter()
+        .map(NodeName::as_str))
+    {
+        question.to_string()
+    } else {
+        format!("{question} on {names}")
+    };
+    match state(case.scene, answer) {
+        AnswerState::None(why) => unconfirmed(case, question, ReasonKind::CephNoAnswer, why),
+        AnswerState::No(reply) => {
+            let sentence = Text::new(
+                format!("Ceph says that {daemons} cannot stop now"),
+                words(reply),
+            );
+            let (remedy, undo) = way_out(question.what);
+            let reason = Reason::blocker(ReasonKind::CephNotOk, subject(case), sentence);
+            let reason = reason.seen([evidence(case, answer, "not ok to stop")]);
+            reason.remedy(remedy).undo(undo)
+        }
+        AnswerState::Yes => {
+            let sentence = match question.what {
+                CephDaemons::Mon => format!("Ceph keeps its own quorum without {daemons}").into(),
+                CephDaemons::Osd => Text::new(
+                    format!("Ceph I/O goes on without {daemons}"),
+                    "redundancy is lower meanwhile",
+                ),
+                CephDaemons::Mds => format!("CephFS stays available without {daemons}").into(),
+            };
+            let reason = Reason::note(ReasonKind::CephOk, subject(case), sentence);
+            reason.seen([evidence(case, answer, "ok to stop")])
+        }
+    }
+}
+
+fn subject(case: &Case<'_>) -> Element {
+    let mut nodes = case.request.nodes.iter();
+    match (nodes.next(), nodes.next()) {
+        (Some(node), None) => Element::Node(node.clone()),
+        _ => Element::Cluster,
+    }
+}
+
+fn evidence(case: &Case<'_>, answer: &CephAnswer, words: &str) -> ReasonEvidence {
+    ReasonEvidence {
+        node: answer.node.clone(),
+        family: FAMILY,
+        words: format!("{}: {words}", answer.question),
+        age_ms: age_ms(case.scene, answer),
+    }
+}
+
+/// Formats Ceph's explanation of its reply, with the placement groups that would block I/O.
+fn words(reply: &OkToStop) -> String {
+    let text = Some(reply.text.trim().to_owned()).filter(|text| !text.is_empty());
+    // A group can be listed twice: as inactive now, and as becoming inactive.
+    let groups: BTreeSet<&str> = reply.inactive_pgs.iter().map(String::as_str).collect();
+    let few: Vec<&str> = groups.iter().copied().take(FEW_PGS).collect();
+    let more = match groups.len() - few.len() {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    let groups = (!few.is_empty()).then(|| {
+        format!(
+            "placement groups that would block I/O: {}{more}",
+            few.join(", ")
+        )
+    });
+    let words: Vec<String> = text.into_iter().chain(groups).collect();
+    if words.is_empty() {
+        return "it does not say why".to_owned();
+    }
+    words.join("; ")
+}
+
+/// Returns advice with the read-only command that lets the operator ask Ceph the same question.
+fn by_hand(question: &CephQuestion) -> String {
+    let daemons = match question.what {
+        CephDaemons::Mon => "mon",
+        CephDaemons::Osd => "osd",
+        CephDaemons::Mds => "mds",
+    };
+    format!(
+        "Run `quorate check` again, or ask Ceph yourself: `{}` (it stops nothing). \
+         Go on only if Ceph agrees; if it does not answer, check `ceph -s`.",
+        shell!("ceph {} ok-to-stop", daemons).args(&question.ids)
+    )
+}
+
+/// Returns what the operator can do when Ceph refuses to stop these daemons, and how to undo it.
+fn way_out(what: CephDaemons) -> (&'static str, &'static str) {
+    match what {
+        CephDaemons::Mon => (
+            "Bring the other monitors into the quorum (`ceph quorum_status`), or create one more on another node: `pveceph mon create`.",
+            "`pveceph mon destroy NODE` removes the one that was created.",
+        ),
+        CephDaemons::Osd => (
+            "Check `ceph -s`. Start the OSDs that are down, and wait until all placement groups are active+clean. \
+             `noout` does not help. A pool whose size equals its min_size cannot lose any OSD (`ceph osd pool ls \
+             detail`).",
+            "",
+        ),
+        CephDaemons::Mds => (
+            "Start a standby on another node, or create one: `pveceph mds create`.",
+            "`pveceph mds destroy NAME` removes the one that was created.",
+        ),
+    }
+}
+
+/// Warns if no manager would be left. A manager holds no data, and a standby takes over by itself.
+/// Without any, Ceph has no statistics and cannot answer ok-to-stop.
+fn managers(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
+    let nodes = &case.request.nodes;
+    if !listing.takes_all_managers(nodes) {
+        return None;
+    }
+    let sentence = Text::new(
+        format!("{} runs the only Ceph manager", enumerated(nodes)),
+        "without it Ceph has no statistics, and cannot say if OSDs are safe to stop",
+    );
+    let reason = Reason::warning(ReasonKind::CephManager, subject(case), sentence);
+    Some(
+        reason
+            .remedy("Run `pveceph mgr create` on another node.")
+            .undo("`pveceph mgr destroy NODE` removes it."),
+    )
+}

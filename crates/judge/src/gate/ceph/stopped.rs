@@ -1,0 +1,148 @@
+//! Judges the daemons that are already down or cut off, where Ceph's answer is late or missing.
+
+use std::collections::BTreeSet;
+
+use super::answers::{AnswerState, latest_answers, state};
+use super::daemons::DaemonList;
+use super::subject;
+use crate::gate::case::Case;
+use crate::gate::verdict::Reason;
+use crate::kind::ReasonKind;
+use crate::rule::storage::ceph_view::osds_down;
+use crate::scene::{CephDaemons, CephQuestion};
+use crate::text::Text;
+use facts::ceph::{Ceph, Daemon, DaemonKind};
+use facts::name::enumerated;
+use facts::report::Facts as _;
+use health::cluster::witness;
+use health::purpose::Purpose;
+use health::topology::PathState;
+
+pub(super) fn evaluate(
+    case: &Case<'_>,
+    listing: &DaemonList<'_>,
+    questions: &[CephQuestion],
+) -> Vec<Reason> {
+    let witnesses = witness::of_ceph(&case.fresh_nodes, |_| true);
+    let reports: Vec<&Ceph> = witnesses.iter().filter_map(|node| node.ceph()).collect();
+    let is_stopped = |daemon: &&Daemon| {
+        case.fresh_nodes.iter().any(|node| {
+            let local = node.storage().and_then(|it| it.local_ceph.as_ref());
+            daemon.is_on(node.name()) && local.is_some_and(|it| it.is_stopped(daemon))
+        })
+    };
+    let mut reasons = Vec::new();
+    for question in questions {
+        let of_kind = listing.of_kind(question.what.kind()).filter(is_stopped);
+        let stopped: BTreeSet<String> = of_kind.map(|it| it.id.clone()).collect();
+        let of_kind = listing.of_kind(question.what.kind());
+        let cut_off = of_kind.filter(|it| is_cut_off(case, it));
+        let cut_off: BTreeSet<String> = cut_off.map(|it| it.id.clone()).collect();
+        let lost = lost_quorum(case, &reports, question, &stopped);
+        reasons.extend(lost.or_else(|| unnoticed(case, &reports, question, &stopped, &cut_off)));
+    }
+    reasons
+}
+
+/// Returns a blocker if too few monitors would remain. With one down, Ceph often answers too late.
+fn lost_quorum(
+    case: &Case<'_>,
+    reports: &[&Ceph],
+    question: &CephQuestion,
+    stopped: &BTreeSet<String>,
+) -> Option<Reason> {
+    let answers = latest_answers(case.scene, question);
+    let states = Vec::from_iter(answers.iter().map(|it| state(case.scene, it)));
+    let is_refused = states.iter().any(|it| matches!(it, AnswerState::No(_)));
+    if question.what != CephDaemons::Mon || is_refused {
+        return None;
+    }
+    // A yes is newer than the reports: the monitor may be back.
+    let has_yes = states.contains(&AnswerState::Yes);
+    let is_down = |id: &String| {
+        let is_out = |ceph: &&Ceph| ceph.monitors_down().is_some_and(|down| down.contains(id));
+        stopped.contains(id) || (!has_yes && reports.iter().all(is_out))
+    };
+    let mut maps = reports.iter().filter_map(|ceph| ceph.monmap.as_ref());
+    let all = maps.find_map(|map| map.mons.as_ref())?;
+    let names = all.iter().map(|mon| mon.name.clone());
+    let others = names.filter(|id| !question.ids.contains(id));
+    let (down, left): (Vec<String>, Vec<String>) = others.partition(is_down);
+    if down.is_empty() || left.len() * 2 > all.len() {
+        return None;
+    }
+    let text = Text::new(
+        format!("Ceph would lose its quorum without {question}"),
+        format!(
+            "{} of {} monitors would remain; already down: {}",
+            left.len(),
+            all.len(),
+            enumerated(&down)
+        ),
+    );
+    let reason = Reason::blocker(ReasonKind::CephNotOk, subject(case), text);
+    Some(reason.remedy(
+        "Start the monitors that are down: `systemctl start ceph-mon.target` on their nodes.",
+    ))
+}
+
+/// Returns a reason if Ceph still counts on a daemon of a remaining node that is stopped or cut off.
+/// Ceph takes up to half a minute to notice that, and its yes means nothing until then.
+fn unnoticed(
+    case: &Case<'_>,
+    reports: &[&Ceph],
+    question: &CephQuestion,
+    stopped: &BTreeSet<String>,
+    cut_off: &BTreeSet<String>,
+) -> Option<Reason> {
+    let is_counted = |ceph: &&Ceph| match question.what {
+        CephDaemons::Mon => {
+            let down = ceph.monitors_down().unwrap_or_default();
+            (ceph.quorum_names.iter().flatten()).any(|id| stopped.contains(id))
+                || cut_off.iter().any(|id| !down.contains(id))
+        }
+        CephDaemons::Osd => {
+            let down = osds_down(ceph).unwrap_or_default();
+            // An OSD that was taken out is in no list of those that are down, so compare the numbers.
+            let counts = (ceph.osdmap.as_ref()).and_then(|map| map.num_osds.zip(map.num_up_osds));
+            let stopped = u64::try_from(stopped.len()).unwrap_or(u64::MAX);
+            counts.is_some_and(|(all, up)| all.saturating_sub(up) < stopped)
+                || (cut_off.iter()).any(|id| !id.parse::<u32>().is_ok_and(|id| down.contains(&id)))
+        }
+        // Ceph lists an MDS only while it counts on it.
+        CephDaemons::Mds => true,
+    };
+    let lost = stopped
+        .union(cut_off)
+        .filter(|id| !question.ids.contains(*id));
+    let others = CephQuestion {
+        what: question.what,
+        ids: lost.cloned().collect(),
+    };
+    if others.ids.is_empty() || !reports.iter().any(is_counted) {
+        return None;
+    }
+    let text = Text::new(
+        format!("Ceph may not have noticed the loss of {others} yet"),
+        match cut_off.is_empty() {
+            true => "its answer can still count on a stopped daemon",
+            false => "its answer can still count on a node that is cut off",
+        },
+    );
+    let reason = Reason::missing(ReasonKind::CephNoAnswer, subject(case), text);
+    Some(reason.remedy("Check `ceph -s` and `quorate status`, and try again in a minute."))
+}
+
+/// Whether the daemon is on a remaining node that has no path to a network which the daemon needs.
+fn is_cut_off(case: &Case<'_>, daemon: &Daemon) -> bool {
+    let graph = case.scene.cluster.graph(case.scene.now);
+    let mut names = case.others().map(|node| node.name());
+    let Some(name) = names.find(|name| daemon.is_on(name)) else {
+        return false;
+    };
+    let is_cut = |network: Purpose| {
+        let need = graph.need(name, &network).filter(|need| need.is_traced());
+        need.is_some_and(|need| graph.state(name, need) == PathState::Down)
+    };
+    is_cut(Purpose::CephPublic) || (daemon.kind == DaemonKind::Osd && is_cut(Purpose::CephCluster))
+}

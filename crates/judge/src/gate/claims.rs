@@ -1,0 +1,181 @@
+//! Decides what a verdict can claim for a promise that no reason speaks against.
+//!
+//! Finding nothing wrong is not enough: a claim needs the proofs of its checks, and the facts that
+//! it speaks of.
+
+use super::case::Case;
+use super::ceph::ceph_asking;
+use super::promises::Promise;
+use super::verdict::{Reason, Weight};
+use crate::kind::ReasonKind;
+use crate::scene::{CephDaemons, CephQuestion};
+use facts::name::{NodeName, enumerated};
+use facts::report::{Facts as _, Family};
+use facts::text::counted;
+use health::cluster::FreshNode;
+
+/// Which checks have returned their proofs.
+pub(super) struct Proven {
+    pub(super) quorum: bool,
+    pub(super) ceph: bool,
+    pub(super) guests: bool,
+    pub(super) next_boot: bool,
+}
+
+pub(super) enum Claim {
+    /// The evidence is complete. The text follows the notes that form the promise's line.
+    Checked(Option<String>),
+    /// Evidence is missing. The text says which, or is empty if a reason does.
+    Unchecked(String),
+}
+
+impl Default for Claim {
+    fn default() -> Self {
+        Self::Unchecked(String::new())
+    }
+}
+
+/// The claim for each promise. By default nothing is checked.
+#[derive(Default)]
+pub(super) struct Claims {
+    pub(super) quorum: Claim,
+    pub(super) network: Claim,
+    pub(super) guests: Claim,
+    pub(super) next_boot: Claim,
+    /// What no node can read about the targets' return.
+    pub(super) unknowable: Option<String>,
+}
+
+impl Claims {
+    pub(super) fn new(case: &Case<'_>, proven: &Proven, reasons: &[Reason]) -> Self {
+        let request = case.request;
+        // The checks of the targets find nothing wrong with a node that does not report.
+        let all_report =
+            request.parts().next().is_some() && case.targets().count() == request.nodes.len();
+        let mut claims = Self::default();
+        if proven.quorum {
+            claims.quorum = Claim::Checked(None);
+        }
+        if all_report && proven.ceph {
+            claims.network = network(case, reasons);
+        }
+        if all_report && proven.guests {
+            claims.guests = guests(case, reasons);
+        }
+        if all_report && proven.next_boot {
+            claims.next_boot = next_boot(case);
+        }
+        claims.unknowable = if request.things.is_empty() {
+            let boots = case.targets().filter_map(|node| node.boot());
+            let mut kernels = boots.filter_map(|boot| boot.kernels.as_ref());
+            let unread =
+                match kernels.any(|it| it.loader.kind == facts::kernel::LoaderKind::BootTool) {
+                    true => "firmware; what proxmox-boot-tool last wrote to the boot partitions",
+                    false => "firmware",
+                };
+            request.action.stops_guests().then(|| unread.to_owned())
+        } else {
+            Some(format!("the return of {}", enumerated(&request.things)))
+        };
+        claims
+    }
+}
+
+fn network(case: &Case<'_>, reasons: &[Reason]) -> Claim {
+    let has = |kind: ReasonKind| reasons.iter().any(|reason| reason.kind == kind);
+    let graph = case.scene.cluster.graph(case.scene.now);
+    // A target's addresses and guests show whether it serves the other nodes.
+    let is_traced = |name: &NodeName| {
+        let node = graph.nodes.get(name);
+        node.is_some_and(|it| it.is_current && it.is_complete)
+    };
+    let is_known = has(ReasonKind::NetworkKept)
+        && !has(ReasonKind::ReadingMissing)
+        && case.request.nodes.iter().all(is_traced);
+    if !is_known {
+        return Claim::Unchecked("the paths of some nodes are not known".to_owned());
+    }
+    let daemons = |question: &CephQuestion| {
+        let noun = match question.what {
+            CephDaemons::Mon => "monitor",
+            CephDaemons::Osd => "OSD",
+            CephDaemons::Mds => "metadata server",
+        };
+        counted(question.ids.len(), noun)
+    };
+    let asked = ceph_asking(case.scene, case.request).filter(|_| has(ReasonKind::CephOk));
+    let spared = asked.map(|asked| enumerated(asked.questions.iter().map(daemons)));
+    Claim::Checked(spared.map(|daemons| format!("Ceph can spare {daemons}")))
+}
+
+fn guests(case: &Case<'_>, reasons: &[Reason]) -> Claim {
+    let request = case.request;
+    let is_lost = |it: &Reason| it.kind == ReasonKind::NetworkLost && it.weight == Weight::Blocker;
+    if reasons.iter().any(is_lost) {
+        return Claim::Unchecked("guests may depend on what the nodes would lose".to_owned());
+    }
+    if request.nodes.is_empty() || !request.action.stops_guests() {
+        return Claim::Checked(Some("no guest is stopped or moved".to_owned()));
+    }
+    let all = case.targets().filter_map(|node| node.guests());
+    let running = Vec::from_iter(all.flat_map(|it| &it.here).map(|guest| guest.running));
+    if running.contains(&None) {
+        return Claim::Unchecked("it is not known which guests run".to_owned());
+    }
+    let is_described = |it: &Reason| it.is_for_line() && it.promise() == Some(Promise::Guests);
+    Claim::Checked(if reasons.iter().any(is_described) {
+        None
+    } else if running.contains(&Some(true)) {
+        Some("nothing holds up the shutdown".to_owned())
+    } else {
+        Some(format!("no guest runs on {}", request.names()))
+    })
+}
+
+/// A part of the next boot that rules judge, and whether a node reports enough for them.
+type BootPart = (&'static str, fn(&Case<'_>, &FreshNode<'_>) -> bool);
+
+const NETWORK_FILES: BootPart = ("network files", |case, node| {
+    let graph = case.scene.cluster.graph(case.scene.now);
+    let own = graph.nodes.get(node.name());
+    own.is_some_and(|it| it.change.is_some())
+});
+
+const BOOT_PARTS: &[BootPart] = &[
+    ("kernel", |_, node| {
+        node.boot().is_some_and(|it| it.kernels.is_some())
+    }),
+    NETWORK_FILES,
+    ("corosync files", |_, node| {
+        node.corosync_conf().is_some_and(|it| it.start.is_some())
+    }),
+    ("packages", |case, node| {
+        node.packages().is_some_and(|it| it.unsettled.is_some())
+            || case.is_absent(node, Family::Packages)
+    }),
+    ("disk space", |_, node| {
+        node.boot().is_some_and(|it| it.file_systems.is_some())
+    }),
+];
+
+fn next_boot(case: &Case<'_>) -> Claim {
+    if case.request.nodes.is_empty() {
+        return Claim::Checked(Some("no node restarts".to_owned()));
+    }
+    // Without a boot, a fault in the other parts is only a note, so they may not be in order.
+    let parts = match case.request.action.stops_guests() {
+        true => BOOT_PARTS,
+        false => &[NETWORK_FILES],
+    };
+    let is_unread = |(_, is_read): &&BootPart| !case.targets().all(|node| is_read(case, node));
+    let (unread, read): (Vec<_>, Vec<_>) = parts.iter().partition(is_unread);
+    let names = |parts: &[&BootPart]| enumerated(parts.iter().map(|(name, _)| name));
+    if unread.is_empty() {
+        return Claim::Checked(Some(format!("{} are in order", names(&read))));
+    }
+    let mut text = format!("too little is known about the {}", names(&unread));
+    if !read.is_empty() {
+        text += &format!("; nothing is wrong with the {}", names(&read));
+    }
+    Claim::Unchecked(text)
+}

@@ -1,0 +1,103 @@
+//! Checks whether a target hosts a shared service: the collector or the qdevice.
+
+use super::case::Case;
+use super::verdict::Reason;
+use crate::kind::ReasonKind;
+use crate::text::Text;
+use facts::name::NodeName;
+use facts::shell;
+use health::element::Element;
+use health::purpose::Purpose;
+use health::topology::{ServicePlace, SharedService, claims, place};
+
+pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
+    reasons.extend(collector(case));
+    look_alone(case, reasons);
+}
+
+/// The check for a node that judges itself without a collector: only whether it hosts the qdevice.
+pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) {
+    let (place, claims) = locate(case, SharedService::Qdevice);
+    if let Some(name) = target_of(case, &claims) {
+        let subject = Element::Qdevice;
+        let runs = if place.is_some() { "runs" } else { "may run" };
+        let text = Text::new(
+            format!("the qdevice {runs} on {name}"),
+            "its votes are lost too",
+        );
+        reasons.push(Reason::warning(ReasonKind::QdeviceHere, subject, text));
+    }
+    if place == Some(ServicePlace::External) && is_qnetd_only_inferred(case) {
+        let detail = "whether the router to qnetd leads back to a guest with an unknown address";
+        let text = Text::new("not checked", detail.to_owned());
+        reasons.push(Reason::note(ReasonKind::NotChecked, Element::Qdevice, text));
+    }
+}
+
+/// Whether qnetd is behind a router, and nobody has declared its place.
+fn is_qnetd_only_inferred(case: &Case<'_>) -> bool {
+    let scene = case.scene;
+    let graph = scene.cluster.graph(scene.now);
+    let needs = (graph.nodes.values()).filter_map(|it| it.need(&Purpose::Qdevice));
+    let mut paths = needs.flat_map(|need| &need.paths);
+    scene.site.place_of(SharedService::Qdevice).is_none()
+        && paths.any(|path| !path.is_backup && path.gateway.is_some())
+}
+
+fn collector(case: &Case<'_>) -> Option<Reason> {
+    let (place, claims) = locate(case, SharedService::Collector);
+    let declare = "To have this checked, add to collector.toml: `[[dependency]]`, `service = \"collector\"`, and \
+                   `on = \"external\"` (or `\"guest ID\"`, or a node's name).";
+    match (target_of(case, &claims), place) {
+        (Some(name), Some(_)) => {
+            let text = Text::new(
+                format!("this collector runs on {name}"),
+                "Quorate would go down with it",
+            );
+            let subject = Element::Node(name.clone());
+            Some(Reason::blocker(ReasonKind::CollectorHere, subject, text).remedy(format!(
+                "Move the collector or its guest off {name}, ideally to a machine outside the cluster. \
+                 If it has to stay, do without alerts and verdicts while {name} is down: `{}`.",
+                shell!("quorate accept collector-here {} --until 365d --reason TEXT", name)
+            )))
+        }
+        (Some(name), None) => {
+            let text = Text::new(
+                format!("this collector might run on {name}"),
+                "several nodes report it or its guest",
+            );
+            let subject = Element::Node(name.clone());
+            Some(Reason::missing(ReasonKind::CollectorHere, subject, text).remedy(declare))
+        }
+        (None, Some(_)) => None,
+        (None, None) => {
+            let detail = format!(
+                "whether quorate-collector {} {}",
+                if case.request.things.is_empty() {
+                    "runs on"
+                } else {
+                    "depends on"
+                },
+                case.request.names()
+            );
+            let text = Text::new("not checked", detail);
+            Some(
+                Reason::note(ReasonKind::CollectorPlaceUnknown, Element::Cluster, text)
+                    .remedy(declare),
+            )
+        }
+    }
+}
+
+/// The service's location, and every node that claims to run it.
+fn locate(case: &Case<'_>, service: SharedService) -> (Option<ServicePlace>, Vec<NodeName>) {
+    let scene = case.scene;
+    (
+        place(scene.cluster, scene.now, scene.site, service),
+        claims(scene.cluster, scene.now, scene.site, service),
+    )
+}
+
+fn target_of<'a>(case: &Case<'_>, claims: &'a [NodeName]) -> Option<&'a NodeName> {
+    claims.iter().find(|name| case.is_target(name))
+}

@@ -1,0 +1,301 @@
+//! Says what happens to the targets' guests, and whether one of them holds up the shutdown.
+
+use std::collections::BTreeMap;
+use std::mem::discriminant;
+
+use super::case::Case;
+use super::verdict::{Reason, Weight};
+use super::witnesses::worst;
+use crate::kind::ReasonKind;
+use crate::placement::{Cause, Fate, GuestOutcome, Impact, Obstacle, Placement, Transfer};
+use crate::request::Action;
+use crate::text::Text;
+use facts::guests::Guest;
+use facts::name::NodeName;
+use facts::report::{Facts as _, Family};
+use facts::shell;
+use health::cluster::{FreshNode, witness};
+use health::element::Element;
+
+/// The maximum number of guests that a headline names.
+const MAX_IN_HEADLINE: usize = 3;
+/// The maximum number of guests in one list.
+const MAX_LISTED: usize = 20;
+
+pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
+    let first_target = case.targets().next();
+    let Some(target) = first_target.filter(|_| case.request.action.stops_guests()) else {
+        return;
+    };
+    // Witnesses with the same report give the same result, so each report is simulated once.
+    let accounts = witness::accounts(witness::quorate(&case.fresh_nodes), |node| {
+        let storages = node.storage().map(|it| &it.configured);
+        let is_whole = [Family::Ha, Family::Storage].map(|it| case.is_whole(node, it));
+        Some((witness::ha_content(node.ha()?), storages, is_whole))
+    });
+    let mut groups = Vec::from_iter(accounts.into_iter().map(|it| it.witnesses));
+    if groups.is_empty() {
+        groups.push(vec![target]);
+    }
+    let mut results = Vec::new();
+    for (rank, group) in groups.iter().enumerate() {
+        let Some(witness) = group.first() else {
+            continue;
+        };
+        let mut placement = Placement::new(case.scene, &case.fresh_nodes, witness);
+        let outcomes = placement.evacuate(case.request, |node| case.is_out(node));
+        if rank == 0 {
+            reasons.extend(summary(case, &outcomes));
+            reasons.extend(tied(case, &placement));
+        }
+        let mut found = problems(case, &outcomes);
+        // The gaps in an incomplete report are no cause for a warning.
+        if witness.ha().is_some() && !case.is_whole(witness, Family::Ha) {
+            found.retain(|reason| reason.weight == Weight::Blocker);
+        }
+        results.extend(group.iter().map(|it| (it.name(), found.clone())));
+    }
+    reasons.extend(worst(results));
+}
+
+fn listed<'a>(ids: impl ExactSizeIterator<Item = &'a str>, max: usize) -> String {
+    let more = ids.len().saturating_sub(max);
+    let list = Vec::from_iter(ids.take(max)).join(", ");
+    match more {
+        0 => list,
+        more => format!("{list} and {more} more"),
+    }
+}
+
+fn subject(case: &Case<'_>) -> Element {
+    match Vec::from_iter(&case.request.nodes).as_slice() {
+        [node] => Element::Node((*node).clone()),
+        _ => Element::Cluster,
+    }
+}
+
+/// Returns the kind of a fate's note, its words for one guest and for several, and the destination.
+fn wording(fate: &Fate) -> Option<(ReasonKind, &'static str, &'static str, Option<&NodeName>)> {
+    use ReasonKind::{GuestsFrozen, GuestsMove, GuestsRelocate, GuestsRestart, GuestsStop};
+    Some(match fate {
+        Fate::Migrates(to) => (GuestsMove, "moves by HA", "move by HA", Some(to)),
+        Fate::RestartsOn(to) => (
+            GuestsRelocate,
+            "restarts on another node",
+            "restart on other nodes",
+            Some(to),
+        ),
+        Fate::Frozen => (
+            GuestsFrozen,
+            "stays down until its node is back",
+            "stay down until their node is back",
+            None,
+        ),
+        Fate::StartsAtBoot => (
+            GuestsRestart,
+            "stops and starts again at boot",
+            "stop and start again at boot",
+            None,
+        ),
+        Fate::StaysOff => (
+            GuestsStop,
+            "stops and will not start again by itself",
+            "stop and will not start again by themselves",
+            None,
+        ),
+        Fate::Unknown => (
+            GuestsStop,
+            "stops and might not start again",
+            "stop and might not start again",
+            None,
+        ),
+        Fate::Stuck | Fate::Fails(_) => return None,
+    })
+}
+
+/// Returns a note for each fate, which counts the guests that nothing stands in the way of.
+fn summary(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
+    use ReasonKind::{GuestsFrozen, GuestsMove, GuestsStop};
+    let mut groups: BTreeMap<_, BTreeMap<Option<&NodeName>, Vec<&str>>> = BTreeMap::new();
+    for outcome in outcomes.iter().filter(|it| it.obstacle.is_none()) {
+        let Some((kind, one, many, to)) = wording(&outcome.fate) else {
+            continue;
+        };
+        let group = groups.entry((kind, one, many)).or_default();
+        group.entry(to).or_default().push(&outcome.id);
+    }
+    let mut notes = Vec::new();
+    for ((kind, one, many), by_node) in groups {
+        let all = Vec::from_iter(by_node.values().flatten().copied());
+        let what = format!("{} {}", all.len(), if all.len() == 1 { one } else { many });
+        let lists = by_node.iter().map(|(to, ids)| {
+            let ids = listed(ids.iter().copied(), MAX_LISTED);
+            to.map_or_else(|| ids.clone(), |to| format!("{ids} to {to}"))
+        });
+        let lists = Vec::from_iter(lists).join("; ");
+        let text: Text = match kind {
+            GuestsMove => what.into(),
+            // Somebody has to start each of these.
+            GuestsStop if all.len() > MAX_IN_HEADLINE => Text::new(what, lists.as_str()),
+            _ => format!("{what} ({})", listed(all.into_iter(), MAX_IN_HEADLINE)).into(),
+        };
+        let remedy = (kind == GuestsFrozen).then(|| {
+            "HA does not move them. To keep them running, first run `ha-manager crm-command node-maintenance enable NODE`.".to_owned()
+        });
+        let seen = case
+            .targets()
+            .find_map(|it| case.evidence(it, Family::Guests, lists.as_str()));
+        notes.push(
+            Reason::note(kind, subject(case), text)
+                .seen(seen)
+                .remedy_in_steps(remedy),
+        );
+    }
+    notes
+}
+
+/// Before a node is switched off, names the guests without HA that no migration can move.
+fn tied<'a>(case: &'a Case<'_>, placement: &Placement<'a>) -> Option<Reason> {
+    let blocked = |(from, guest): (&FreshNode<'_>, &Guest)| {
+        let obstacles = case.others().map(|to| {
+            let obstacle = placement.obstacle(from, guest, to.name(), Transfer::of(guest));
+            obstacle.filter(|it| it.impact > Impact::Possible)
+        });
+        let obstacles: Vec<Obstacle> = obstacles.collect::<Option<_>>()?;
+        Some((guest.service_id(), obstacles.into_iter().next()?))
+    };
+    let targets = case
+        .targets()
+        .filter(|_| case.request.action == Action::Shutdown);
+    let guests = targets.flat_map(|node| placement.unmanaged(node).map(move |it| (node, it)));
+    let tied = Vec::from_iter(guests.filter_map(blocked));
+    let ((id, obstacle), others) = tied.split_first()?;
+    let text = Text::new(
+        format!("{} cannot migrate to any other node", tied.len()),
+        format!("{id}, because {obstacle}"),
+    );
+    let text = also(text, others.iter().map(|(id, _)| id.as_str()));
+    Some(Reason::note(ReasonKind::GuestsTied, subject(case), text))
+}
+
+fn also<'a>(text: Text, others: impl ExactSizeIterator<Item = &'a str>) -> Text {
+    match others.len() {
+        0 => text,
+        _ => text.and(&format!("likewise {}", listed(others, MAX_LISTED))),
+    }
+}
+
+/// Returns one reason for all guests with the same fate and the same kind of obstacle.
+fn problems(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
+    let mut groups: Vec<(_, Reason, Vec<&str>)> = Vec::new();
+    for outcome in outcomes {
+        let Some(obstacle) = &outcome.obstacle else {
+            continue;
+        };
+        let cause = &obstacle.cause;
+        let need = cause.purpose().map(|purpose| (&obstacle.node, purpose));
+        let key = (discriminant(&outcome.fate), discriminant(cause), need);
+        match groups.iter_mut().find(|(known, ..)| *known == key) {
+            Some((_, _, others)) => others.push(&outcome.id),
+            None => groups.push((key, problem(case, outcome, obstacle), Vec::new())),
+        }
+    }
+    let reasons = groups.into_iter().map(|(_, reason, others)| Reason {
+        text: also(reason.text.clone(), others.into_iter()),
+        ..reason
+    });
+    reasons.collect()
+}
+
+fn problem(case: &Case<'_>, outcome: &GuestOutcome, obstacle: &Obstacle) -> Reason {
+    let GuestOutcome { id, node, fate, .. } = outcome;
+    let (to, purpose) = (&obstacle.node, obstacle.cause.purpose());
+    let (weight, headline) = match fate {
+        Fate::Stuck => (
+            Weight::Blocker,
+            format!("the shutdown would hang, because {id} cannot leave {node}"),
+        ),
+        Fate::Fails(None) => (Weight::Blocker, format!("{id} would not start again")),
+        Fate::Fails(_) if purpose.is_some() => {
+            (Weight::Blocker, format!("HA would move {id} to {to}"))
+        }
+        // A node that reboots can be back before HA takes its services over.
+        Fate::Fails(Some(Transfer::Recovery)) if case.request.action != Action::Shutdown => {
+            (Weight::Warning, format!("{id} would not start on {to}"))
+        }
+        Fate::Fails(_) => (Weight::Blocker, format!("{id} would not start on {to}")),
+        Fate::Frozen if obstacle.impact == Impact::Refused => {
+            (Weight::Warning, format!("no other node can run {id}"))
+        }
+        Fate::Migrates(_) | Fate::RestartsOn(_) => {
+            (Weight::Warning, format!("{id} might not work on {to}"))
+        }
+        _ => (Weight::Warning, format!("{id} might not start again")),
+    };
+    let (kind, subject) = match (purpose, fate) {
+        (Some(purpose), _) => (
+            ReasonKind::GuestStranded,
+            Element::Need(to.clone(), purpose.clone()),
+        ),
+        (None, Fate::Stuck) => (ReasonKind::ServiceStuck, Element::Service(id.clone())),
+        (None, _) => (ReasonKind::FitsNowhere, Element::Service(id.clone())),
+    };
+    let seen = case
+        .node(node)
+        .and_then(|it| case.evidence(it, Family::Guests, id.as_str()));
+    let mut text = Text::new(headline, obstacle.to_string());
+    if matches!(fate, Fate::Migrates(_)) {
+        text = text.and("a failed migration holds up the shutdown");
+    }
+    let reason = Reason::new(weight, kind, subject, text).seen(seen);
+    if to == node && purpose.is_some() {
+        return reason.remedy("Enable or repair the storage, or remove the drive from the guest.");
+    }
+    if matches!(obstacle.cause, Cause::MissingFile { .. }) {
+        return reason.remedy(remedy(id, obstacle));
+    }
+    let stop = format!(
+        "Or stop the guest meanwhile: `{}`.",
+        shell!("ha-manager set {} --state stopped", id)
+    );
+    reason
+        .remedy_in_steps([remedy(id, obstacle), stop])
+        .undo(format!(
+            "`{}`",
+            shell!("ha-manager set {} --state started", id)
+        ))
+}
+
+fn remedy(id: &str, Obstacle { node, cause, .. }: &Obstacle) -> String {
+    let elsewhere = format!("keep {id} off {node} with an HA rule");
+    match cause {
+        Cause::HostDevice(slot) | Cause::HostPath(slot) => format!("Remove {slot} from the guest."),
+        Cause::LocalIso(slot) => format!("Eject the image from {slot}."),
+        Cause::MissingFile { slot, name } => format!("Restore {name}, or remove it from {slot}."),
+        Cause::LocalSnapshot(_) => "Delete the snapshot.".to_owned(),
+        Cause::LinkedClone(slot) => format!("Move {slot} to shared storage."),
+        Cause::LocalDisk(slot) => {
+            format!("Migrate the guest first, replicate {slot}, or {elsewhere}.")
+        }
+        Cause::Replication => {
+            "`pvesr status` shows the job; `pvesr schedule-now JOB` runs it.".to_owned()
+        }
+        Cause::Unmapped(_) | Cause::Absent(_) | Cause::Broken(_) | Cause::Mtu { .. } => {
+            format!("Repair that on {node}, or {elsewhere}.")
+        }
+        Cause::Threads { .. } | Cause::Processor => {
+            format!("Change the guest's processor, or {elsewhere}.")
+        }
+        Cause::Memory { .. } => format!(
+            "Free memory on {node}, or migrate the guest first: `{}`.",
+            shell!("ha-manager migrate {} NODE", id)
+        ),
+        Cause::NoNodeOnline => "`ha-manager status` shows the state of the other nodes.".to_owned(),
+        Cause::Pinned | Cause::KeptApart(_) => {
+            "Disable the rule, or allow another node.".to_owned()
+        }
+        Cause::Unknown(_) => {
+            format!("`quorate-agent snapshot` on {node} shows what its agent reads.")
+        }
+    }
+}

@@ -1,0 +1,325 @@
+//! Checks that the HA manager is able to handle the targets' services. The `guests` module says
+//! where they go.
+
+use super::case::Case;
+use super::verdict::{Reason, Weight};
+use super::witnesses::worst;
+use crate::finding::{Finding, Severity};
+use crate::kind::ReasonKind;
+use crate::placement::migrates_first;
+use crate::request::Action;
+use crate::rule::corosync::membership::is_quorate;
+use crate::rule::ha::ha_view::{lacks_master, witnesses};
+use crate::rule::ha::{ha_lrm_lost_lock, ha_lrm_silent};
+use crate::text::Text;
+use facts::ha::{Armed, Ha, HaNodeState, HaService, LrmState, ServiceState};
+use facts::name::NodeName;
+use facts::report::Family;
+use facts::shell;
+use health::cluster::FreshNode;
+use health::element::Element;
+
+/// Proof that HA's handling of every service on the targets is known, and that nothing holds up
+/// their shutdown.
+#[derive(Debug)]
+pub(super) struct NothingStuck(());
+
+/// The HA state as one witness reports it.
+#[derive(Clone, Copy)]
+struct HaReport<'a> {
+    witness: &'a FreshNode<'a>,
+    ha: &'a Ha,
+}
+
+pub(super) fn evaluate(
+    case: &Case<'_>,
+    found: &[Finding],
+    reasons: &mut Vec<Reason>,
+) -> Option<NothingStuck> {
+    let mut witnesses = witnesses(&case.fresh_nodes);
+    witnesses.sort_by_key(|(witness, _)| !case.is_target(witness.name()));
+    let mut results = worst(witnesses.iter().map(|&(witness, ha)| {
+        let report = HaReport { witness, ha };
+        (witness.name(), according_to(case, report, found))
+    }));
+    // For a node outside the membership, the report of a quorate member is enough.
+    let is_reported = |node: &FreshNode<'_>| {
+        let mut whole = witnesses
+            .iter()
+            .filter(|(it, _)| case.is_whole(it, Family::Ha));
+        whole.any(|(it, _)| it.name() == node.name() || case.is_out(node.name()))
+    };
+    let unread = case.targets();
+    let unread = unread.filter(|node| !is_reported(node) && !case.is_absent(node, Family::Ha));
+    results.extend(unread.map(|node| unknown(case, node)));
+    let is_clear = results.iter().all(|it| it.weight < Weight::Missing);
+    reasons.extend(results);
+    is_clear.then_some(NothingStuck(()))
+}
+
+fn unknown(case: &Case<'_>, node: &FreshNode<'_>) -> Reason {
+    let name = node.name();
+    let text = if !is_quorate(node) {
+        format!("{name} reports no quorum, so its HA state can be outdated").into()
+    } else if case.is_whole(node, Family::Ha) {
+        format!("no other node confirms the quorum and the HA state of {name}").into()
+    } else {
+        case.gap(node, Family::Ha)
+    };
+    Reason::missing(ReasonKind::HaUnknown, Element::Node(name.clone()), text).remedy(format!(
+        "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
+    ))
+}
+
+/// Runs all checks on one report. The gaps in an incomplete report are no cause for a warning.
+fn according_to(case: &Case<'_>, report: HaReport<'_>, found: &[Finding]) -> Vec<Reason> {
+    let mut reasons = Vec::new();
+    for node in case.targets() {
+        services(case, node.name(), report, &mut reasons);
+    }
+    reasons.extend(in_maintenance(case, report));
+    reasons.extend(stalled_elsewhere(case, report, found));
+    if !case.is_whole(report.witness, Family::Ha) {
+        reasons.retain(|reason| reason.weight == Weight::Blocker);
+    }
+    reasons
+}
+
+/// Blocks while another member's LRM has stopped or lost its lock. The rules find that only in the
+/// member's own report.
+fn stalled_elsewhere(case: &Case<'_>, report: HaReport<'_>, found: &[Finding]) -> Vec<Reason> {
+    let HaReport { witness, ha } = report;
+    let stalled = |name: &NodeName| {
+        let lrm = ha.lrm.get(name).filter(|_| !case.is_target(name))?;
+        let what = if lrm.state == Some(LrmState::LostAgentLock) {
+            "has lost its lock"
+        } else if lrm.is_old == Some(true) && ha.has_services() {
+            "has stopped, or its clock is wrong"
+        } else {
+            return None;
+        };
+        let subject = Element::Node(name.clone());
+        let is_found = found.iter().any(|it| {
+            let is_of_lrm = [ha_lrm_lost_lock::RULE, ha_lrm_silent::RULE].contains(&it.rule);
+            is_of_lrm && it.subject == subject && it.severity == Severity::Critical
+        });
+        let text = format!("the HA manager on {name} {what}");
+        let reason = Reason::blocker(ReasonKind::NodeGoing, subject, text)
+            .seen(case.evidence(witness, Family::Ha, format!("lrm_status of {name}")))
+            .remedy(format!(
+                "Run `ha-manager status`, and `systemctl status pve-ha-lrm` on {name}."
+            ));
+        (!is_found && !case.is_out(name)).then_some(reason)
+    };
+    case.names
+        .iter()
+        .filter_map(|(_, name)| stalled(name))
+        .collect()
+}
+
+/// Adds reasons about the node's services.
+fn services(case: &Case<'_>, name: &NodeName, report: HaReport<'_>, reasons: &mut Vec<Reason>) {
+    let HaReport { witness, ha } = report;
+    let here: Vec<(&String, &HaService)> = ha
+        .services()
+        // A service whose node is unknown counts as being on every node. A migrating one counts on
+        // its source and its destination.
+        .filter(|(_, service)| {
+            let comes = is_in_transit(service) && service.target.as_ref() == Some(name);
+            comes || service.node.as_ref().is_none_or(|on| on == name)
+        })
+        .collect();
+    if case.request.action == Action::Network {
+        reasons.extend(watchdog(case, name, report));
+        return;
+    }
+    reasons.extend(would_hang(case, name, report));
+    reasons.extend(not_taken_up(case, name, report, &here));
+    for (id, service) in &here {
+        let subject = Element::Service((*id).clone());
+        if is_in_transit(service) {
+            let way = match (&service.node, &service.target) {
+                (Some(from), Some(to)) => format!(" from {from} to {to}"),
+                _ => String::new(),
+            };
+            let text = Text::new(format!("HA is moving {id}{way}"), "wait about a minute");
+            reasons.push(
+                Reason::blocker(ReasonKind::ServiceStuck, subject, text)
+                    .seen(case.evidence(witness, Family::Ha, "manager_status"))
+                    .remedy("`ha-manager status` shows when it is done."),
+            );
+            continue;
+        }
+        reasons.extend(stays(case, name, report, id, service));
+    }
+}
+
+/// Returns a reason if HA does nothing for this service when its node goes down.
+fn stays(
+    case: &Case<'_>,
+    name: &NodeName,
+    HaReport { witness, ha }: HaReport<'_>,
+    id: &str,
+    service: &HaService,
+) -> Option<Reason> {
+    let subject = Element::Service(id.to_owned());
+    if ha.is_disarmed() || ha.is_disarming() {
+        let text = Text::new(
+            format!("{id} goes down with {name}"),
+            "HA is disarmed and does not move it",
+        );
+        return Some(
+            Reason::warning(ReasonKind::ServiceMoves, subject, text)
+                .seen(case.evidence(witness, Family::Ha, "manager_status: disarm"))
+                .remedy("`ha-manager crm-command arm-ha`")
+                .undo("`ha-manager crm-command disarm-ha freeze`"),
+        );
+    }
+    let text = Text::new(format!("{id} is in state error"), "HA does not move it");
+    (service.state == Some(ServiceState::Error))
+        .then(|| Reason::note(ReasonKind::ServiceMoves, subject, text))
+}
+
+/// Warns of other nodes in HA maintenance. Somebody could take them down at any moment.
+fn in_maintenance<'a>(
+    case: &'a Case<'_>,
+    report: HaReport<'a>,
+) -> impl Iterator<Item = Reason> + 'a {
+    let all = report
+        .ha
+        .manager
+        .iter()
+        .flat_map(|manager| &manager.node_status);
+    let others =
+        all.filter(|(node, state)| **state == HaNodeState::Maintenance && !case.is_target(node));
+    others.map(move |(node, _)| {
+        let text = Text::new(
+            format!("{node} is in HA maintenance"),
+            "somebody could take it down at any moment",
+        );
+        let seen = case.evidence(report.witness, Family::Ha, format!("{node}: maintenance"));
+        Reason::warning(ReasonKind::NodeGoing, Element::Node(node.clone()), text)
+            .seen(seen)
+            .remedy(format!(
+                "Ask who works on {node}. `{}` ends it.",
+                shell!("ha-manager crm-command node-maintenance disable {}", node)
+            ))
+    })
+}
+
+fn is_in_transit(service: &HaService) -> bool {
+    matches!(
+        service.state,
+        Some(
+            ServiceState::Migrate
+                | ServiceState::Relocate
+                | ServiceState::Fence
+                | ServiceState::Recovery
+        )
+    )
+}
+
+/// Blocks a shutdown that would hang. The node's LRM waits until a master has frozen or moved its
+/// services. If HA is disarmed with `freeze`, that has happened; with `ignore`, it never will.
+fn would_hang(
+    case: &Case<'_>,
+    name: &NodeName,
+    HaReport { witness, ha }: HaReport<'_>,
+) -> Option<Reason> {
+    if ha.manager.as_ref()?.active_services(name) == Some(0) {
+        return None;
+    }
+    let (why, seen, remedy) = if ha.is_disarmed() || ha.is_disarming() {
+        (
+            "HA is disarmed and ignores its services",
+            "manager_status: disarm",
+            "`ha-manager crm-command arm-ha`",
+        )
+    } else if lacks_master(&case.fresh_nodes, ha) {
+        (
+            "no HA manager leads the cluster",
+            "manager_status is no longer updated",
+            "After a crash or a power cut a new master takes over within 2 minutes: `ha-manager status` shows it. If \
+             not, run `systemctl restart pve-ha-crm` on one node after the other.",
+        )
+    } else {
+        return None;
+    };
+    let text = Text::new(why, format!("the shutdown of {name} would hang"));
+    Some(
+        Reason::blocker(ReasonKind::HaMaster, Element::Node(name.clone()), text)
+            .seen(case.evidence(witness, Family::Ha, seen))
+            .remedy(remedy),
+    )
+}
+
+/// Blocks while an HA command is queued that affects the node or its services.
+fn not_taken_up(
+    case: &Case<'_>,
+    name: &NodeName,
+    HaReport { witness, ha }: HaReport<'_>,
+    here: &[(&String, &HaService)],
+) -> Option<Reason> {
+    let concerns = |command: &&String| {
+        let mut words = command.split_whitespace();
+        let is_of_all = words.next().is_some_and(|word| word.ends_with("arm-ha"));
+        let names = |word: &str| word == name.as_str() || here.iter().any(|(id, _)| *id == word);
+        is_of_all && !here.is_empty() || words.any(names)
+    };
+    let command = ha.commands.iter().find(concerns)?;
+    let text = Text::new(
+        format!("HA was just asked to `{command}` and has not begun"),
+        "wait 10 s",
+    );
+    Some(
+        Reason::blocker(ReasonKind::ServiceStuck, Element::Node(name.clone()), text)
+            .seen(case.evidence(witness, Family::Ha, format!("crm_commands: {command}")))
+            .remedy("Watch `ha-manager status`."),
+    )
+}
+
+/// Warns of an armed watchdog. A network change moves no service, and can cut the node off.
+fn watchdog(
+    case: &Case<'_>,
+    name: &NodeName,
+    HaReport { witness, ha }: HaReport<'_>,
+) -> Option<Reason> {
+    if ha.armed(name) == Armed::No {
+        return None;
+    }
+    let text = Text::new(
+        format!("the watchdog of {name} could be armed"),
+        "if the change cuts it off for a minute, it resets itself",
+    );
+    Some(
+        Reason::warning(ReasonKind::WatchdogArmed, Element::Node(name.clone()), text)
+            .seen(case.evidence(witness, Family::Ha, "lrm_status"))
+            .remedy(format!(
+                "`{}` moves its services away first.",
+                shell!("ha-manager crm-command node-maintenance enable {}", name)
+            ))
+            .undo(format!(
+                "`{}`",
+                shell!("ha-manager crm-command node-maintenance disable {}", name)
+            )),
+    )
+}
+
+/// Whether HA migrates this running virtual machine before its node goes down. A container restarts
+/// when it moves.
+pub(super) fn is_migrated_first(case: &Case<'_>, guest: u32) -> bool {
+    moves_first(case, |id, _| id == format!("vm:{guest}"))
+}
+
+/// Whether HA moves one of the services that `counts` accepts before its node goes down.
+pub(super) fn moves_first(
+    case: &Case<'_>,
+    counts: impl Fn(&str, Option<&NodeName>) -> bool,
+) -> bool {
+    let witnesses = witnesses(&case.fresh_nodes);
+    let action = case.request.action;
+    !witnesses.is_empty()
+        && witnesses
+            .iter()
+            .all(|(_, ha)| migrates_first(ha, action, &counts))
+}

@@ -1,0 +1,176 @@
+//! Decides requests about an existing lease: end it, break it, add a note.
+
+use super::outcome::RequestOutcome;
+use super::verdict::Reason;
+use crate::kind::ReasonKind;
+use crate::lease::{Lease, LeaseState, Leases, MAX_NOTES};
+use crate::recovery::{Reboot, has_rebooted, missing};
+use crate::scene::Scene;
+use crate::text::Text;
+use facts::name::NodeName;
+use health::element::Element;
+use health::whatif::Part;
+
+/// A request to end a lease.
+#[derive(Debug, Clone, Copy)]
+pub struct LeaseEnding<'a> {
+    pub by: &'a str,
+    pub reboot: Reboot,
+    /// How long everything has been healthy again.
+    pub well_for_ms: Option<u64>,
+}
+
+/// Decides a request to end a maintenance lease. It is refused until the lease's nodes are back and
+/// healthy. Without a lease there is nothing to do.
+pub fn end(
+    scene: &Scene<'_>,
+    leases: &Leases,
+    part: &Part,
+    ending: LeaseEnding<'_>,
+) -> RequestOutcome {
+    let lease = match held_lease(scene, leases, part) {
+        Ok(Some(lease)) => lease,
+        Ok(None) => return RequestOutcome::done(not_in_maintenance(part)),
+        Err(refused) => return refused,
+    };
+    let mut reasons = against(scene, lease, ending.reboot, ending.well_for_ms);
+    reasons.splice(0..0, not_its_owner(lease, ending.by));
+    let names = lease.names();
+    if reasons.is_empty() {
+        return RequestOutcome::done(format!("the maintenance of {names} is over"));
+    }
+    RequestOutcome::refused(format!("cannot end the maintenance of {names} yet")).because(reasons)
+}
+
+/// Decides a request to end a lease by force, whatever state its nodes are in.
+pub fn break_lease(scene: &Scene<'_>, leases: &Leases, part: &Part) -> RequestOutcome {
+    match held_lease(scene, leases, part) {
+        Ok(Some(lease)) => RequestOutcome::done(format!(
+            "the maintenance of {} was ended by force; run `quorate check` before any reboot",
+            lease.names()
+        )),
+        Ok(None) => RequestOutcome::done(not_in_maintenance(part)),
+        Err(refused) => refused,
+    }
+}
+
+/// Decides a request to add a note to a lease. Only the lease's owner can add one.
+pub fn add_note(scene: &Scene<'_>, leases: &Leases, node: &NodeName, by: &str) -> RequestOutcome {
+    let part = Part::Node(node.clone());
+    match held_lease(scene, leases, &part) {
+        Ok(Some(lease)) if lease.notes >= MAX_NOTES => {
+            RequestOutcome::refused(format!("a maintenance can have {MAX_NOTES} notes at most"))
+        }
+        Ok(Some(lease)) => match not_its_owner(lease, by) {
+            None => RequestOutcome::done(format!("note added to maintenance {}", lease.number)),
+            Some(reason) => {
+                let summary = format!("cannot add a note to maintenance {}", lease.number);
+                RequestOutcome::refused(summary).because(vec![reason])
+            }
+        },
+        Ok(None) => RequestOutcome::refused(not_in_maintenance(&part)),
+        Err(refused) => refused,
+    }
+}
+
+fn not_in_maintenance(part: &Part) -> String {
+    match part {
+        Part::Node(node) => format!("{node} is not in maintenance"),
+        part => format!("{part} is not in maintenance"),
+    }
+}
+
+/// Returns the current lease if it covers `part`, or a refusal if the lease is for something else.
+fn held_lease<'a>(
+    scene: &Scene<'_>,
+    leases: &'a Leases,
+    part: &Part,
+) -> Result<Option<&'a Lease>, RequestOutcome> {
+    if let Part::Node(node) = part
+        && !scene.cluster.nodes.contains_key(node)
+        && leases.lease_of(node).is_none()
+    {
+        let summary = format!("the collector knows no node {node} in this cluster");
+        return Err(RequestOutcome::unknown(summary));
+    }
+    match leases.current() {
+        Some(lease) if !lease.is_of(part) => {
+            let text = lease.describe(format!("the open maintenance is for {}", lease.names()), "");
+            let reason = Reason::blocker(ReasonKind::LeaseHeld, lease.subject(), text);
+            Err(RequestOutcome::refused(not_in_maintenance(part)).because(vec![reason]))
+        }
+        held => Ok(held),
+    }
+}
+
+/// Returns a reason to refuse if `by` is not the lease's owner, who could still be working.
+fn not_its_owner(lease: &Lease, by: &str) -> Option<Reason> {
+    let owner = &lease.grant.owner;
+    if owner == by {
+        return None;
+    }
+    let sentence =
+        Text::from("it belongs to somebody else, who could still be working").by([lease.owner()]);
+    let remedy = format!(
+        "Ask its owner. An operator can end it by force: `{}`.",
+        lease.break_command()
+    );
+    Some(Reason::blocker(ReasonKind::LeaseHeld, lease.subject(), sentence).remedy(remedy))
+}
+
+fn against(
+    scene: &Scene<'_>,
+    lease: &Lease,
+    reboot: Reboot,
+    well_for_ms: Option<u64>,
+) -> Vec<Reason> {
+    // A withdrawn lease no longer permits the reboot, so it can end without one.
+    let reboot = match lease.state {
+        LeaseState::Withdrawn => Reboot::NotDone,
+        _ => reboot,
+    };
+    let not_back = |node: &NodeName, sentence: String| {
+        Reason::blocker(ReasonKind::NotBack, Element::Node(node.clone()), sentence)
+    };
+    let missing = missing(scene, lease, reboot).into_iter();
+    let mut reasons: Vec<Reason> = missing
+        .map(|one| not_back(&one.node, one.sentence))
+        .collect();
+    let nodes = lease.grant.nodes.iter();
+    match reboot {
+        Reboot::NotDone => {
+            let rebooted = nodes.filter(|node| has_rebooted(scene, lease, node));
+            reasons.extend(rebooted.map(|node| {
+                let sentence = format!("{node} has rebooted since the maintenance began");
+                not_back(node, sentence).remedy("Leave `--not-rebooted` out.")
+            }));
+        }
+        Reboot::AsPlanned if reasons.is_empty() => {
+            let well_ms = well_for_ms.unwrap_or_default();
+            if well_ms < lease.settles_ms() {
+                let sentence = format!(
+                    "healthy for {} s so far, {} s needed",
+                    well_ms / 1_000,
+                    lease.settles_ms() / 1_000
+                );
+                reasons.push(Reason::blocker(
+                    ReasonKind::NotBack,
+                    lease.subject(),
+                    sentence,
+                ));
+            }
+        }
+        Reboot::AsPlanned => {
+            let remedy = format!(
+                "Reboot first. Or end it without a reboot: `{}`.",
+                lease.end_command().words("--not-rebooted")
+            );
+            if lease.state == LeaseState::Granted
+                && let Some(first) = reasons.first_mut()
+            {
+                *first = first.clone().remedy(remedy);
+            }
+        }
+    }
+    reasons
+}

@@ -1,0 +1,332 @@
+//! Checks that all other nodes are members, and that none is shutting down or booting.
+
+use super::case::Case;
+use super::verdict::{Reason, ReasonEvidence, Weight};
+use super::witnesses::disputed;
+use crate::kind::ReasonKind;
+use crate::rule::corosync::membership;
+use crate::text::Text;
+use facts::name::NodeName;
+use facts::power::PowerState;
+use facts::report::{Facts as _, Family};
+use health::cluster::FreshNode;
+use health::cluster::witness::{self, Topic};
+use health::element::Element;
+use health::purpose::Purpose;
+use health::topology::{Need, StackPort, SwitchBasis, Topology};
+use health::whatif::Part;
+
+/// Proof that all reporting nodes agree on the membership of every other node.
+#[derive(Debug)]
+pub(super) struct AllThere(());
+
+/// Proof that the target itself lists every other node as a member. It does not show whether one is
+/// shutting down.
+#[derive(Debug)]
+pub(super) struct AllMembers(());
+
+pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<AllMembers> {
+    let names = &case.names;
+    let before = reasons.len();
+    for (id, name) in names.iter().filter(|(_, name)| !case.is_target(name)) {
+        match case.is_member(*id) {
+            Some(true) => {}
+            Some(false) => reasons.push(down(case, name)),
+            None => reasons.push(uncertain(name)),
+        }
+    }
+    let is_all = !names.is_empty() && reasons.len() == before;
+    is_all.then_some(AllMembers(()))
+}
+
+pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<AllThere> {
+    let names = &case.names;
+    if names.is_empty() {
+        // Add no reason here: the `votes` check already reports the missing nodelist.
+        return None;
+    }
+    reasons.extend(other_nodelist(case));
+    let mut is_known = true;
+    let mut silent = Vec::new();
+    for (id, name) in names.iter().filter(|(_, name)| !case.is_target(name)) {
+        match case.is_member(*id) {
+            // Corosync takes several seconds to remove an unreachable node.
+            Some(true) if is_cut_off(case, *id, name) => reasons.push(unreachable(case, name)),
+            Some(true) if case.node(name).is_none() && !has_gone(case, name) => silent.push(name),
+            Some(true) => {}
+            Some(false) => reasons.push(down(case, name)),
+            None => {
+                is_known = false;
+                reasons.push(uncertain(name));
+            }
+        }
+        // A node outside the membership is already reported as down.
+        if case.is_member(*id) != Some(false) && has_gone(case, name) {
+            reasons.push(gone(case, name));
+        }
+    }
+    for node in case.others() {
+        reasons.extend(power(case, node));
+    }
+    reasons.extend(silent_agents(case, &silent));
+    (is_known && silent.len() < 2).then_some(AllThere(()))
+}
+
+/// One silent agent on a member is a warning. Several leave too much unknown.
+fn silent_agents(case: &Case<'_>, silent: &[&NodeName]) -> Option<Reason> {
+    let port = silent.iter().find_map(|name| case.cause_of_silence(name));
+    let (reason, remedy) = match silent {
+        [] => return None,
+        [one] => {
+            let text = Text::new(
+                format!("the agent on {one} does not report"),
+                format!("{one} is up, but Quorate cannot check its health"),
+            );
+            (
+                Reason::warning(ReasonKind::AgentSilent, Element::Node((*one).clone()), text),
+                format!("Run `systemctl restart quorate-agent` on {one}, then check again."),
+            )
+        }
+        several => {
+            let names: Vec<&str> = several.iter().map(|name| name.as_str()).collect();
+            // This reason outweighs the warning about the port, so it names the port itself.
+            let cause = port
+                .as_ref()
+                .map(|it| format!("{} is unreachable, and ", it.subject));
+            let text = Text::new(
+                format!(
+                    "{}{} agents are silent",
+                    cause.unwrap_or_default(),
+                    several.len()
+                ),
+                names.join(", "),
+            );
+            (
+                Reason::missing(ReasonKind::AgentsSilent, Element::Cluster, text),
+                "Run `systemctl status quorate-agent` on each of them.".to_owned(),
+            )
+        }
+    };
+    Some(reason.remedy(port.map_or(remedy, |it| it.remedy.join(" "))))
+}
+
+/// A reason if no two witnesses agree on the nodelist, or if one of them lists an additional node.
+fn other_nodelist(case: &Case<'_>) -> Option<Reason> {
+    let dispute = Topic::Nodelist.dispute(&case.fresh_nodes)?;
+    let lists_more = |name: &NodeName| {
+        let conf = case.node(name).and_then(witness::local_conf);
+        let mut listed = conf.into_iter().flat_map(membership::names);
+        listed.any(|entry| !case.names.contains(&entry))
+    };
+    if dispute.dissenter().is_some_and(|node| !lists_more(node)) {
+        return None;
+    }
+    let text = "the nodes have different nodelists".to_owned();
+    let reason = Reason::missing(ReasonKind::VotesUnconfirmed, Element::Cluster, text)
+        .remedy("If corosync.conf was just changed, wait a few seconds and try again.");
+    Some(disputed(reason, &dispute))
+}
+
+/// Whether the witnesses report all links to and from the node as disconnected. `false` if corosync
+/// reports no links.
+fn is_cut_off(case: &Case<'_>, id: u32, name: &NodeName) -> bool {
+    let (mut reporting, mut isolated, mut denying) = (0, 0, 0);
+    for node in &case.fresh_nodes {
+        let peers = || {
+            let links = node.corosync().and_then(|it| it.links.as_ref());
+            let peers = links
+                .into_iter()
+                .flatten()
+                .flat_map(|link| link.peers.iter().flatten());
+            peers.filter(|peer| peer.local != Some(true))
+        };
+        let its_links = || peers().filter(|peer| peer.node_id == id || node.name() == name);
+        if its_links().any(|peer| peer.connected != Some(false)) {
+            denying += 1;
+        } else if its_links().next().is_none() {
+            continue;
+        } else if node.name() == name && !has_fellow_member(node) {
+            // The last member has nobody to reach.
+            continue;
+        } else if node.name() == name || peers().any(|peer| peer.connected == Some(true)) {
+            reporting += 1;
+        } else {
+            isolated += 1;
+        }
+    }
+    // A witness that reaches nobody may be cut off itself, so it counts only if nobody denies.
+    witness::is_fault(reporting, denying) || (isolated > 0 && denying == 0)
+}
+
+fn has_fellow_member(node: &FreshNode<'_>) -> bool {
+    witness::member_ids(node).is_none_or(|members| members.len() > 1)
+}
+
+fn unreachable(case: &Case<'_>, name: &NodeName) -> Reason {
+    let text = match case.node(name) {
+        Some(_) => Text::new(
+            format!("no node reaches {name} over corosync's links"),
+            "it is about to drop out of the cluster",
+        ),
+        None => Text::new(
+            format!("{name} is down"),
+            "no node reaches it, and its agent is silent",
+        ),
+    };
+    // Do not use `NodeDown` yet: that kind means that the node has left the membership, and an
+    // operator can accept it.
+    Reason::blocker(ReasonKind::NodeGoing, Element::Node(name.clone()), text).remedy(format!(
+        "Bring {name} back first: check its console, and `systemctl status corosync` there."
+    ))
+}
+
+/// Whether a silent node last reported that it was going down. In a shutdown the agent stops long
+/// before corosync, which waits for the guests.
+fn has_gone(case: &Case<'_>, name: &NodeName) -> bool {
+    let known = case.scene.cluster.nodes.get(name);
+    case.node(name).is_none() && known.is_some_and(|node| node.going_down().is_some())
+}
+
+fn gone(case: &Case<'_>, name: &NodeName) -> Reason {
+    let text = Text::new(
+        format!("{name} shut down and is not back yet"),
+        "this would be the second node down",
+    );
+    let power = case.scene.cluster.nodes.get(name);
+    let held = power.and_then(|node| node.held(Family::Power));
+    let seen = held.map(|held| ReasonEvidence {
+        node: name.clone(),
+        family: Family::Power,
+        words: PowerState::ShuttingDown.to_string(),
+        age_ms: held.age_ms(case.scene.now),
+    });
+    Reason::blocker(ReasonKind::NodeGoing, Element::Node(name.clone()), text)
+        .seen(seen)
+        .remedy(format!("Wait until {name} is back and healthy."))
+}
+
+fn uncertain(name: &NodeName) -> Reason {
+    let text = format!("the nodes do not confirm that {name} is in the cluster");
+    Reason::missing(ReasonKind::NodeDown, Element::Node(name.clone()), text)
+        .remedy("Wait a few seconds for corosync to settle, and try again.")
+}
+
+fn down(case: &Case<'_>, name: &NodeName) -> Reason {
+    let (weight, detail) = match (case.request.nodes.is_empty(), case.node(name)) {
+        (false, _) => (Weight::Blocker, "this would be the second node down"),
+        // The simulation covers its guests, and the switch can be what needs the repair.
+        (true, Some(_)) => (Weight::Warning, "this would be a second fault at once"),
+        (true, None) if is_spared(case, name) => (
+            Weight::Warning,
+            "this would be a second fault at once, but its guests last used other switches",
+        ),
+        (true, None) => (
+            Weight::Blocker,
+            "guests that still run there could lose their network",
+        ),
+    };
+    let text = Text::new(format!("{name} is already down or cut off"), detail);
+    let reported = case.fresh_nodes.iter().filter_map(|node| {
+        let words = format!("{name} is not among the members");
+        node.corosync()?;
+        case.evidence(node, Family::Corosync, words)
+    });
+    Reason::new(
+        weight,
+        ReasonKind::NodeDown,
+        Element::Node(name.clone()),
+        text,
+    )
+    .seen(reported.take(2))
+    .remedy(format!(
+        "Bring {name} back first: check its console, and `systemctl status corosync` there."
+    ))
+}
+
+/// Whether the request takes down only switches that a silent node last used for nothing but
+/// corosync. Its last known paths can show that nothing gets worse, but never that they work.
+fn is_spared(case: &Case<'_>, name: &NodeName) -> bool {
+    let scene = case.scene;
+    let topology = Topology::from_cluster(scene.cluster, scene.now, scene.site);
+    // An LACP system can stand for several switches.
+    let switches = || {
+        topology
+            .switches
+            .iter()
+            .filter(|(_, it)| it.basis != SwitchBasis::Lacp)
+    };
+    let mut taken = Vec::new();
+    for part in &case.request.things {
+        let Part::Switch(asked) = part else {
+            return false;
+        };
+        let before = taken.len();
+        let named = switches().filter(|(id, it)| id.0 == *asked || it.label == *asked);
+        taken.extend(named);
+        if taken.len() == before {
+            return false;
+        }
+    }
+    let is_elsewhere = |port: &StackPort| {
+        let own = scene.last_switch(name, &port.name);
+        // A declared switch and a chassis from LLDP can be the same device.
+        switches().any(|(id, it)| {
+            Some(&id.0) == own
+                && taken
+                    .iter()
+                    .all(|(other, of)| *other != id && of.basis == it.basis)
+        })
+    };
+    let is_kept = |need: &Need| {
+        let mut ports = need.stacks().flat_map(|stack| &stack.ports);
+        matches!(need.purpose, Purpose::Corosync(_))
+            || (need.is_traced() && ports.all(is_elsewhere))
+    };
+    let node = topology.graph.nodes.get(name);
+    node.is_some_and(|it| it.is_complete && it.needs.iter().all(is_kept))
+}
+
+fn power(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
+    let name = node.name();
+    let subject = Element::Node(name.clone());
+    let Some(power) = node.power() else {
+        let text = format!("{name} does not report if it is shutting down");
+        return Some(Reason::warning(ReasonKind::PowerUnknown, subject, text));
+    };
+    let seen = case.evidence(node, Family::Power, power.state.to_string());
+    let reason = match power.state {
+        PowerState::Running => return None,
+        PowerState::ShuttingDown => Reason::blocker(
+            ReasonKind::NodeGoing,
+            subject,
+            Text::new(
+                format!("{name} is shutting down"),
+                "this would be the second node down",
+            ),
+        )
+        .remedy(format!("Wait until {name} is back and healthy.")),
+        PowerState::ShutdownScheduled => Reason::blocker(
+            ReasonKind::NodeGoing,
+            subject,
+            Text::new(
+                format!("a shutdown of {name} is scheduled"),
+                "this would be the second node down",
+            ),
+        )
+        .remedy(format!("`shutdown -c` on {name} cancels it.")),
+        PowerState::Booting => Reason::blocker(
+            ReasonKind::NodeComing,
+            subject,
+            format!("{name} has not finished booting"),
+        )
+        .remedy(format!(
+            "`systemctl list-jobs` on {name} shows what it waits for."
+        )),
+        PowerState::Unknown => Reason::warning(
+            ReasonKind::PowerUnknown,
+            subject,
+            format!("{name} does not report if it is shutting down"),
+        ),
+    };
+    Some(reason.seen(seen))
+}

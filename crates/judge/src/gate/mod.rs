@@ -1,0 +1,161 @@
+//! The gate judges whether a request, such as rebooting a node, is safe now. Each check is an
+//! independent module, and the verdict lists the reasons from all of them.
+//!
+//! A GO requires complete, fresh evidence ([`verdict::GoProof`]). Each check returns its part of
+//! the proof once it has seen enough, and no other module can construct that part. If data is
+//! unknown, the check returns no proof: finding nothing wrong is not enough.
+
+mod accepting;
+mod backups;
+mod basis;
+mod canary;
+mod case;
+mod ceph;
+mod claims;
+mod dependencies;
+mod findings;
+mod guests;
+mod ha;
+mod inputs;
+mod lease_end;
+mod leases;
+mod local;
+mod members;
+mod next_boot;
+mod outcome;
+mod paths;
+mod promises;
+mod qdevice;
+mod tasks;
+#[cfg(test)]
+pub(crate) mod tests;
+mod verdict;
+mod votes;
+mod witnesses;
+
+use crate::finding::Finding;
+use crate::scene::Scene;
+use case::Case;
+use claims::{Claims, Proven};
+use facts::name::NodeName;
+use health::element::Element;
+use health::topology::Topology;
+use health::whatif::Part;
+use verdict::GoProof;
+
+pub use crate::answer::Answer;
+pub use crate::kind::ReasonKind;
+pub use crate::request::{Action, Request};
+pub use crate::scene::{CephAnswer, CephDaemons, CephQuestion};
+pub use accepting::{AcceptRequest, accept, revoke_acceptance};
+pub use basis::{Basis, BasisPiece};
+pub use ceph::{CephQuestions, MAX_DAEMONS, OLDEST_ANSWER_MS, ceph_asking};
+pub use lease_end::{LeaseEnding, add_note, break_lease, end};
+pub use local::check_local;
+pub use outcome::{OutcomeStatus, RequestOutcome};
+pub use promises::{Promise, PromiseLine, PromiseState, Visibility};
+pub use verdict::{Reason, ReasonEvidence, Unavailable, VALID_MS, Verdict, Weight};
+
+/// Judges a request, without side effects. The caller passes the rules' findings as `found`,
+/// because some rules need history that a snapshot of the cluster lacks.
+pub fn check(scene: &Scene<'_>, found: &[Finding], request: &Request) -> Verdict {
+    let request = with_switch_names(scene, request);
+    judge(&Case::new(scene, &request, false), found)
+}
+
+/// Like `check`, for the holder of the lease on these nodes. The holder's own lease does not block.
+pub fn check_as_holder(scene: &Scene<'_>, found: &[Finding], request: &Request) -> Verdict {
+    let request = with_switch_names(scene, request);
+    judge(&Case::new(scene, &request, true), found)
+}
+
+/// Replaces each switch's id by its name, if that means the same switch to the topology and to the
+/// lease. An id from LLDP is a hardware address, which nobody recognises.
+fn with_switch_names(scene: &Scene<'_>, request: &Request) -> Request {
+    if request.things.is_empty() {
+        return request.clone();
+    }
+    let switches = Topology::from_cluster(scene.cluster, scene.now, scene.site).switches;
+    let lease = scene.leases.and_then(|leases| leases.current());
+    let named = |part: &Part| -> Option<Part> {
+        let Part::Switch(asked) = part else {
+            return None;
+        };
+        let (_, switch) = switches.iter().find(|(id, _)| id.0 == *asked)?;
+        let name = &switch.label;
+        let namesakes = switches
+            .iter()
+            .filter(|(id, it)| id.0 == *name || it.label == *name);
+        let named = Part::Switch(name.clone());
+        let is_same_lease = lease.is_none_or(|it| it.is_of(part) == it.is_of(&named));
+        (namesakes.count() == 1 && is_same_lease).then_some(named)
+    };
+    let things = request.things.iter();
+    Request {
+        things: things
+            .map(|part| named(part).unwrap_or_else(|| part.clone()))
+            .collect(),
+        ..request.clone()
+    }
+}
+
+fn judge(case: &Case<'_>, found: &[Finding]) -> Verdict {
+    let (scene, request) = (case.scene, case.request);
+    let mut reasons = unknown_nodes(request, scene);
+    let leases = leases::evaluate(case, &mut reasons);
+    let votes = votes::evaluate(case, &mut reasons);
+    let members = members::evaluate(case, &mut reasons);
+    let returns = next_boot::evaluate(case, &mut reasons);
+    let tasks = tasks::evaluate(case, &mut reasons);
+    let ha = ha::evaluate(case, found, &mut reasons);
+    let ceph = ceph::evaluate(case, &mut reasons);
+    dependencies::evaluate(case, &mut reasons);
+    guests::evaluate(case, &mut reasons);
+    backups::evaluate(case, &mut reasons);
+    canary::evaluate(case, &mut reasons);
+    accepting::evaluate(case, &mut reasons);
+    inputs::evaluate(case, &mut reasons);
+    findings::evaluate(case, found, &mut reasons);
+    let proven = Proven {
+        quorum: votes.is_some() && members.is_some(),
+        ceph: ceph.is_some(),
+        guests: tasks.is_some() && ha.is_some(),
+        next_boot: returns.is_some(),
+    };
+    let claims = Claims::new(case, &proven, &reasons);
+    let evidence = || {
+        Some(GoProof::new(
+            votes?, members?, returns?, tasks?, ha?, ceph?, leases?,
+        ))
+    };
+    Verdict::new(request, evidence().as_ref(), &claims, reasons)
+}
+
+/// Returns a reason for each requested node name that is unknown. It is probably a typo, and must
+/// not pass as a harmless node.
+fn unknown_nodes(request: &Request, scene: &Scene<'_>) -> Vec<Reason> {
+    let unknown = request
+        .nodes
+        .iter()
+        .filter(|name| !scene.cluster.nodes.contains_key(*name));
+    let known: Vec<&str> = scene.cluster.nodes.keys().map(NodeName::as_str).collect();
+    let reason = |name: &NodeName| {
+        let sentence = format!("the collector knows no node {name} in this cluster");
+        Reason::missing(
+            ReasonKind::NoSuchNode,
+            Element::Node(name.clone()),
+            sentence,
+        )
+        .remedy(format!("Its nodes are {}.", known.join(", ")))
+    };
+    let mut reasons: Vec<Reason> = unknown.map(reason).collect();
+    if request.nodes.is_empty() && request.things.is_empty() {
+        let sentence = "no node is named".to_owned();
+        reasons.push(Reason::missing(
+            ReasonKind::NoSuchNode,
+            Element::Cluster,
+            sentence,
+        ));
+    }
+    reasons
+}

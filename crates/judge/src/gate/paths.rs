@@ -1,0 +1,346 @@
+//! Checks that the nodes that stay, and their guests, keep every network and storage that they use.
+//!
+//! For a switch or a corosync network it also checks the paths that would take over, and simulates a
+//! switch that keeps its links up but drops all traffic, as it does while it boots.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::case::Case;
+use super::ha::{is_migrated_first, moves_first};
+use super::verdict::{Reason, Weight};
+use crate::kind::ReasonKind;
+use crate::request::Action;
+use crate::text::Text;
+use facts::name::{IfaceName, NodeName, enumerated};
+use facts::name_list::listed;
+use facts::text::counted;
+use health::element::Element;
+use health::purpose::{self, Purpose};
+use health::topology::tested::End;
+use health::topology::{Failures, Graph, Host, PathState, Stack};
+use health::whatif::{
+    Certainty, Failure, Hypothesis, LossGroup, NeedLoss, NetworkLoss, Outcome, Part, WhatIf,
+};
+
+pub(super) fn evaluate(
+    case: &Case<'_>,
+    what_if: &mut WhatIf,
+    dark: &Outcome,
+    reasons: &mut Vec<Reason>,
+) {
+    let groups = LossGroup::of(&dark.needs, |loss| weight(case, loss));
+    reasons.extend(groups.iter().map(|group| lost(case, group, dark)));
+    let unread = unread(case, what_if);
+    reasons.extend(kept(case, &groups).filter(|_| unread.is_none()));
+    if !dark.not_checked.is_empty() {
+        let text = Text::new("not checked", dark.not_checked.join("; "));
+        reasons.push(Reason::note(ReasonKind::NotChecked, Element::Cluster, text));
+    }
+    if case.request.things.is_empty() {
+        let graph = &what_if.topology().graph;
+        let targets = case.request.nodes.iter();
+        reasons.extend(targets.filter_map(|name| blocked_migration(case, graph, name)));
+        return;
+    }
+    reasons.extend(unread);
+    reasons.extend(dark.networks.iter().map(corosync_link));
+    reasons.extend(untested_standbys(case, what_if, dark));
+    if dark.is_quorum_kept() == Certainty::Yes {
+        reasons.extend(mute(case, what_if));
+    }
+}
+
+/// Returns the note that the network promise rests on, unless a loss counts against the request.
+fn kept(case: &Case<'_>, losses: &[LossGroup<'_>]) -> Option<Reason> {
+    let is_harmless = |group: &LossGroup<'_>| weight(case, group.first) == Weight::Note;
+    let text = match losses {
+        [] if case.request.things.is_empty() => {
+            format!("no other node depends on {}", case.request.names())
+        }
+        [] => "every node keeps a path to its storages and networks".to_owned(),
+        _ if losses.iter().all(is_harmless) => "no running guest loses a path for long".to_owned(),
+        _ => return None,
+    };
+    Some(Reason::note(
+        ReasonKind::NetworkKept,
+        Element::Cluster,
+        text,
+    ))
+}
+
+/// Blocks if HA must migrate guests away from `target`, and cannot reach any other node. A migration
+/// logs in at the node's own address, and sends its data over the migration network.
+fn blocked_migration(case: &Case<'_>, graph: &Graph, target: &NodeName) -> Option<Reason> {
+    let broken = |name: &NodeName| {
+        [Purpose::Migration, Purpose::Management]
+            .into_iter()
+            .find(|purpose| {
+                let need = graph.need(name, purpose);
+                need.is_some_and(|need| graph.state(name, need) == PathState::Down)
+            })
+    };
+    let names = case.names.iter().map(|(_, name)| name);
+    let (others, silent): (Vec<&NodeName>, Vec<&NodeName>) = names
+        .filter(|name| !case.is_target(name) && !case.is_out(name))
+        .partition(|name| graph.nodes.get(*name).is_some_and(|it| it.is_current));
+    let (purpose, nodes, is_certain) = match broken(target) {
+        Some(purpose) => (purpose, vec![target], true),
+        None if others.iter().all(|it| broken(it).is_some()) => {
+            (broken(others.first()?)?, others, silent.is_empty())
+        }
+        None => return None,
+    };
+    let (weight, verb, outlook) = match is_certain {
+        true => (
+            Weight::Blocker,
+            "cannot",
+            "so the shutdown would wait forever".to_owned(),
+        ),
+        false => (
+            Weight::Missing,
+            "might fail to",
+            format!("and unknown on {}", listed(&silent)),
+        ),
+    };
+    let text = Text::new(
+        format!("HA {verb} migrate the guests of {target}"),
+        format!("{purpose} is down on {}, {outlook}", listed(&nodes)),
+    );
+    let subject = Element::Need(target.clone(), purpose);
+    let reason = Reason::new(weight, ReasonKind::GuestStranded, subject, text)
+        .remedy("Repair that network first, or stop the HA guests: `ha-manager set SERVICE --state stopped`.");
+    moves_first(case, |_, node| node == Some(target)).then_some(reason)
+}
+
+fn weight(case: &Case<'_>, loss: &NeedLoss) -> Weight {
+    let is_of_nodes = case.request.things.is_empty();
+    let guest = loss.host.as_ref().and_then(|host| host.guest.as_ref());
+    let is_of_ceph = matches!(loss.purpose, Purpose::CephPublic | Purpose::CephCluster);
+    match (loss.is_vital || loss.has_job, loss.is_certain) {
+        _ if guest.is_some_and(|(id, _)| is_migrated_first(case, *id)) => Weight::Note,
+        // A network change takes the node's traffic down only if it goes wrong.
+        (true, _) if is_of_nodes && case.request.action == Action::Network => Weight::Warning,
+        (true, true) => Weight::Blocker,
+        // No declaration helps with an overlay, or with a storage that was mounted by hand.
+        (true, false) if !is_of_ceph && !loss.is_traced => Weight::Warning,
+        (true, false) => Weight::Missing,
+        (false, true) if loss.host.is_none() => Weight::Warning,
+        (false, _) => Weight::Note,
+    }
+}
+
+fn lost(case: &Case<'_>, group: &LossGroup<'_>, outcome: &Outcome) -> Reason {
+    let (first, names) = (group.first, case.request.names());
+    let verb = if first.is_certain { "would" } else { "might" };
+    let what = match group.purposes.len() {
+        1 => first.purpose.to_string(),
+        _ => format!("{} and more", first.purpose),
+    };
+    let mut text = Text::from(format!("{} {verb} lose {what}", listed(&group.nodes)));
+    if let [_, others @ ..] = group.purposes.as_slice()
+        && !others.is_empty()
+    {
+        text = text.and(&format!("also {}", purpose::listed(others.iter().copied())));
+    }
+    if !group.guests.is_empty() {
+        text = text.and(&format!(
+            "{} affected",
+            counted(group.guests.len() as u64, "guest")
+        ));
+    }
+    if first.has_job {
+        text = text.and("a running job writes to it");
+    }
+    let (why, remedy) = match &first.host {
+        Some(Host { node, guest: Some((id, _)) }) if is_migrated_first(case, *id) => (
+            format!("only for a moment, while HA moves guest {id} away from {node}"),
+            None,
+        ),
+        Some(Host { node, guest: Some((id, _)) }) => (
+            format!("guest {id} on {node} provides it"),
+            Some(format!("Migrate guest {id} to another node first, or stop what depends on it.")),
+        ),
+        Some(Host { node, guest: None }) => (
+            format!("{node} provides it"),
+            Some("Stop or move what depends on it first.".to_owned()),
+        ),
+        None if !first.is_certain => (
+            "its path is not known well enough".to_owned(),
+            Some(outcome.unknown.join(" ")).filter(|it| !it.is_empty()),
+        ),
+        None if case.request.things.is_empty() => (
+            format!("the traffic passes through {names}"),
+            Some("Repair the direct connection first: `quorate status` shows the link that is down.".to_owned()),
+        ),
+        None => (
+            format!("there is no path without {names}"),
+            Some("Add a second path first, such as a bond with a port on another switch. Or stop what depends on it.".to_owned()),
+        ),
+    };
+    let kind = if first.is_certain {
+        ReasonKind::NetworkLost
+    } else {
+        ReasonKind::NetworkUnknown
+    };
+    let subject = match (&first.purpose, first.nodes.first()) {
+        (Purpose::Storage(id), _) => Element::Storage(id.clone()),
+        (purpose, Some(node)) => Element::Need(node.clone(), purpose.clone()),
+        (_, None) => Element::Cluster,
+    };
+    Reason::new(weight(case, first), kind, subject, text.and(&why)).remedy_in_steps(remedy)
+}
+
+/// Returns a reason if some member's needs are not all known. Any of them can use the switch.
+fn unread(case: &Case<'_>, what_if: &WhatIf) -> Option<Reason> {
+    let nodes = &what_if.topology().graph.nodes;
+    let names = case.names.iter().map(|(_, name)| name);
+    let staying = names.filter(|name| !case.is_target(name) && !case.is_out(name));
+    let is_known = |name: &NodeName| {
+        nodes
+            .get(name)
+            .is_some_and(|it| it.is_current && it.is_complete)
+    };
+    let unread = Vec::from_iter(staying.filter(|name| !is_known(name)));
+    let first = unread.first()?;
+    let text = format!(
+        "the guests, storages or routes of {} are not all known",
+        listed(&unread)
+    );
+    Some(
+        Reason::missing(ReasonKind::NetworkUnknown, Element::Cluster, text).remedy(format!(
+            "`quorate-agent snapshot` on {first} shows what the agent cannot read, and why."
+        )),
+    )
+}
+
+fn corosync_link(loss: &NetworkLoss) -> Reason {
+    let all: Vec<_> = loss.nodes.iter().chain(&loss.perhaps).collect();
+    let text = format!(
+        "corosync link {} is down meanwhile on {}",
+        loss.link,
+        listed(all)
+    );
+    Reason::note(ReasonKind::PathsGone, Element::Network(loss.link), text)
+}
+
+/// Warns of each standby port that would take over traffic that it was never seen carrying.
+fn untested_standbys(case: &Case<'_>, what_if: &mut WhatIf, dark: &Outcome) -> Vec<Reason> {
+    let Ok(failed) = what_if.failed(&Hypothesis::dark(case.request.parts())) else {
+        return Vec::new();
+    };
+    let graph = &what_if.topology().graph;
+    let failures = what_if.failures(&failed);
+    let takeovers = graph.takeovers(&failures);
+    // Corosync does not depend on a standby port while one of its links is left alone.
+    let keeps_a_link = |name: &NodeName| {
+        let needs = graph
+            .nodes
+            .get(name)
+            .into_iter()
+            .flat_map(|node| &node.needs);
+        needs.into_iter().any(|need| {
+            let Purpose::Corosync(link) = need.purpose else {
+                return false;
+            };
+            let moves = takeovers
+                .iter()
+                .any(|(it, ..)| it.node == name && it.need == need);
+            let is_lost = dark.networks.iter().any(|loss| loss.link == link);
+            !moves && !is_lost && graph.state(name, need) == PathState::Up
+        })
+    };
+    let mut untested: BTreeMap<(&NodeName, &IfaceName), Vec<_>> = BTreeMap::new();
+    for (effect, stack, port) in &takeovers {
+        let is_corosync = matches!(effect.need.purpose, Purpose::Corosync(_));
+        let is_proven = is_proven(case, graph, &failures, (effect.node, *port), stack);
+        if !is_proven && (effect.need.is_vital() || (is_corosync && !keeps_a_link(effect.node))) {
+            let entry = untested.entry((effect.node, *port)).or_default();
+            entry.push((&effect.need.purpose, *stack));
+        }
+    }
+    let reason = |((node, port), needs): ((&NodeName, &IfaceName), Vec<(&Purpose, &Stack)>)| {
+        let vlans: BTreeSet<_> = needs.iter().map(|(_, stack)| stack.vlans.first()).collect();
+        let tagged = Vec::from_iter(vlans.iter().flatten());
+        let vlans = match (tagged.as_slice(), vlans.contains(&None)) {
+            ([], _) => "untagged traffic".to_owned(),
+            (ids, false) => format!("VLAN {}", enumerated(ids)),
+            (ids, true) => format!("untagged traffic or VLAN {}", enumerated(ids)),
+        };
+        let text = Text::new(
+            format!("{node} would fail over to {port}, which is untested"),
+            format!(
+                "it was never seen carrying {vlans}, for {}",
+                purpose::listed(needs.iter().map(|(purpose, _)| *purpose))
+            ),
+        );
+        let subject = Element::Iface(node.clone(), port.clone());
+        Reason::warning(ReasonKind::StandbyUntested, subject, text)
+            .remedy(
+                "Run `quorate network test` with frame tests enabled. Or fail over by hand, one node at a time, and \
+                 check guests and storage: `ip link set BOND type bond active_slave PORT`, or `ovs-appctl \
+                 bond/set-active-member BOND PORT`.",
+            )
+            .undo("The same command with the former port.")
+    };
+    untested.into_iter().map(reason).collect()
+}
+
+/// Whether a port is known to carry the stack: from a frame test with ports that survive the failures,
+/// or else from its time as the active port. A test says nothing about a backup route.
+fn is_proven(
+    case: &Case<'_>,
+    graph: &Graph,
+    failures: &Failures,
+    (node, port): (&NodeName, &IfaceName),
+    stack: &Stack,
+) -> bool {
+    let stays = |end: &End| {
+        let failed = failures.interfaces.get(&end.node);
+        !failures.nodes.contains(&end.node) && failed.is_none_or(|it| !it.contains_key(&end.port))
+    };
+    let is_standby = stack
+        .ports
+        .iter()
+        .any(|it| it.name == *port && it.is_standby);
+    let tested = graph.tested.carries(node, port, stack, stays);
+    tested.filter(|_| is_standby).unwrap_or_else(|| {
+        let past = case.node(node).and_then(|it| it.node.past.ports.get(port));
+        past.and_then(|it| it.duty.as_ref())
+            .is_some_and(|it| it.has_carried(&stack.through, stack.vlans.first().copied()))
+    })
+}
+
+/// Warns if quorum or a node is at risk when the requested switches keep their links up but drop
+/// all traffic. Everything else in the request is simulated as down.
+fn mute(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
+    let mut switches = BTreeSet::new();
+    let failure = |part: Part| {
+        if let Part::Switch(_) = &part {
+            switches.insert(part.to_string());
+            Failure::mute(part)
+        } else {
+            Failure::dark(part)
+        }
+    };
+    let failures = case.request.parts().map(failure).collect();
+    if switches.is_empty() {
+        return None;
+    }
+    let outcome = what_if.play(&Hypothesis { failures }).ok()?;
+    let is_kept = outcome
+        .camps
+        .iter()
+        .all(|camp| camp.quorate == Certainty::Yes);
+    if is_kept && outcome.fencing.is_empty() {
+        return None;
+    }
+    let text = Text::new(
+        format!(
+            "{} can keep its links up and drop all traffic",
+            enumerated(switches)
+        ),
+        format!("for example while it boots; then: {}", outcome.sentence),
+    );
+    let remedy = "Pull its cables, or shut its ports down, before it starts again.";
+    Some(Reason::warning(ReasonKind::MayBeMute, Element::Cluster, text).remedy(remedy))
+}

@@ -1,0 +1,196 @@
+//! Sorts a verdict's reasons under the four promises of a GO, and writes a line for each promise.
+//!
+//! This is presentation only. The answer follows from the reasons and the proofs.
+
+use std::fmt;
+
+use super::claims::{Claim, Claims};
+use super::verdict::{Reason, Weight};
+use crate::kind::{NoteStyle, Scope};
+use health::element::Element;
+use health::purpose::Purpose;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Promise {
+    /// The nodes that stay keep quorum, and none is fenced.
+    Quorum,
+    /// They and their guests keep every network and storage that they use.
+    Network,
+    /// The targets' guests move or stop as the verdict says, and the shutdown does not hang.
+    Guests,
+    /// Nothing readable on the targets says that they will fail to come back.
+    Return,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PromiseState {
+    Ok,
+    /// No reason speaks against the promise, but its evidence is incomplete.
+    NotChecked,
+    Warning,
+    Unknown,
+    NoGo,
+}
+
+/// What a verdict says about one promise.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PromiseLine {
+    pub promise: Promise,
+    pub state: PromiseState,
+    /// What was checked, why it was not, or the headline of the promise's first reason.
+    pub text: String,
+}
+
+/// Formats the line for snapshots: `Quorum Ok: 7 of 8 votes remain, 5 needed`.
+impl fmt::Display for PromiseLine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?} {:?}", self.promise, self.state)?;
+        match self.text.as_str() {
+            "" => Ok(()),
+            text => write!(f, ": {text}"),
+        }
+    }
+}
+
+/// Whether to show a reason below the lines of the promises. Only notes are ever left out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Visibility {
+    Shown,
+    /// Background, shown on request.
+    Detail,
+    /// Another line of the verdict says the same.
+    Covered,
+}
+
+impl Reason {
+    /// The promise that this reason belongs to, if any.
+    pub fn promise(&self) -> Option<Promise> {
+        // A finding that is not critical can be listed as a plain fault. It keeps its promise.
+        let kind = self.rule.and_then(|rule| rule.gate.counts_as());
+        match kind.unwrap_or(self.kind).scope() {
+            Scope::Quorum => Some(Promise::Quorum),
+            Scope::Network => Some(Promise::Network),
+            Scope::Guests => Some(Promise::Guests),
+            Scope::Return => Some(Promise::Return),
+            Scope::NoPromise => None,
+            Scope::BySubject => of_subject(&self.subject),
+            Scope::BySubjectOrQuorum => of_subject(&self.subject).or(Some(Promise::Quorum)),
+        }
+    }
+
+    /// Whether this is a note that becomes a part of its promise's line. A line never names people.
+    pub(super) fn is_for_line(&self) -> bool {
+        self.is_note_of(NoteStyle::Line) && self.text.people.is_empty()
+    }
+
+    /// The visibility of a note whose text is in a line. A line has no room for advice.
+    fn beside_line(&self) -> Visibility {
+        match self.remedy.is_empty() {
+            true => Visibility::Covered,
+            false => Visibility::Detail,
+        }
+    }
+
+    fn is_note_of(&self, style: NoteStyle) -> bool {
+        self.weight == Weight::Note && self.kind.note_style() == style
+    }
+
+    /// Whether an earlier reason already says what this note says.
+    fn repeats(&self, earlier: &Self) -> bool {
+        let says_it = earlier.text == self.text
+            || (self.text.detail.is_empty()
+                && [&earlier.text.headline, &earlier.text.detail].contains(&&self.text.headline));
+        self.weight == Weight::Note && says_it
+    }
+}
+
+fn of_subject(subject: &Element) -> Option<Promise> {
+    match subject {
+        Element::Cluster | Element::Node(_) => None,
+        Element::Network(_)
+        | Element::Knet { .. }
+        | Element::Qdevice
+        | Element::Margin
+        | Element::Need(_, Purpose::Corosync(_) | Purpose::Qdevice) => Some(Promise::Quorum),
+        Element::Iface(..)
+        | Element::Vlan(..)
+        | Element::Switch(_)
+        | Element::Ceph(_)
+        | Element::Storage(_)
+        | Element::Gateway(_)
+        | Element::Need(..) => Some(Promise::Network),
+        Element::Service(_) | Element::Guest(_) => Some(Promise::Guests),
+    }
+}
+
+/// Returns the lines of the promises, and sets the visibility of each reason. The reasons must be
+/// sorted, the heaviest first.
+pub(super) fn summarize(claims: &Claims, reasons: &mut [Reason]) -> Vec<PromiseLine> {
+    let mut earlier: Vec<&Reason> = Vec::new();
+    for reason in &mut *reasons {
+        let is_left_out = reason.is_note_of(NoteStyle::Detail) && reason.text.people.is_empty();
+        reason.visibility = if earlier.iter().any(|it| reason.repeats(it)) {
+            Visibility::Covered
+        } else if reason.is_note_of(NoteStyle::NotChecked) {
+            reason.beside_line()
+        } else if is_left_out {
+            Visibility::Detail
+        } else {
+            Visibility::Shown
+        };
+        earlier.push(reason);
+    }
+    vec![
+        line(Promise::Quorum, &claims.quorum, reasons),
+        line(Promise::Network, &claims.network, reasons),
+        line(Promise::Guests, &claims.guests, reasons),
+        line(Promise::Return, &claims.next_boot, reasons),
+    ]
+}
+
+fn line(promise: Promise, claim: &Claim, reasons: &mut [Reason]) -> PromiseLine {
+    let is_own = |it: &Reason| it.promise() == Some(promise) && it.visibility == Visibility::Shown;
+    let first = reasons.iter().find(|it| is_own(it));
+    let first = first.map(|it| (it.weight, it.text.headline.clone()));
+    let notes = reasons
+        .iter_mut()
+        .filter(|it| is_own(it) && it.is_for_line());
+    let notes = Vec::from_iter(notes);
+    let (state, text) = match (first, claim) {
+        (Some((Weight::Blocker, text)), _) => (PromiseState::NoGo, text),
+        (Some((Weight::Missing, text)), _) => (PromiseState::Unknown, text),
+        (Some((Weight::Warning, text)), _) => (PromiseState::Warning, text),
+        (_, Claim::Unchecked(why)) => (PromiseState::NotChecked, why.clone()),
+        (_, Claim::Checked(more)) => {
+            let parts = notes.iter().map(|it| it.text.to_string());
+            let parts = Vec::from_iter(parts.chain(more.clone()));
+            (PromiseState::Ok, parts.join("; "))
+        }
+    };
+    for note in notes {
+        note.visibility = match (state, claim) {
+            (PromiseState::Ok, _) => note.beside_line(),
+            // Somebody who goes ahead still needs to know the votes, and what the guests do.
+            (PromiseState::Warning, Claim::Checked(_)) => Visibility::Shown,
+            // A reassuring note would contradict the line.
+            _ => Visibility::Detail,
+        };
+    }
+    PromiseLine {
+        promise,
+        state,
+        text,
+    }
+}
+
+/// Returns the text of the "not checked" line.
+pub(super) fn not_checked(claims: &Claims, reasons: &[Reason]) -> String {
+    let notes = reasons
+        .iter()
+        .filter(|it| it.is_note_of(NoteStyle::NotChecked));
+    let parts = claims
+        .unknowable
+        .iter()
+        .chain(notes.map(|it| &it.text.detail));
+    Vec::from_iter(parts.map(String::as_str)).join("; ")
+}

@@ -1,0 +1,69 @@
+//! Decides simulations whose result is open only because of the qdevice.
+
+use super::case::Case;
+use super::verdict::Reason;
+use crate::kind::ReasonKind;
+use crate::text::Text;
+use facts::report::Facts as _;
+use health::cluster::FreshNode;
+use health::element::Element;
+use health::topology::{SharedService, claims};
+use health::whatif::{Certainty, Hypothesis, Outcome, Part, WhatIf};
+
+/// Returns a certain outcome in place of an open one, if there is one that the verdict can rest on.
+pub(super) fn decide(
+    case: &Case<'_>,
+    what_if: &mut WhatIf,
+    outcome: Outcome,
+    reasons: &mut Vec<Reason>,
+) -> Outcome {
+    if outcome.is_quorum_kept() != Certainty::Unknown {
+        return outcome;
+    }
+    let play = |what_if: &mut WhatIf, also: Option<Part>, kept: Certainty| {
+        let outcome = what_if.play(&Hypothesis::dark(case.request.parts().chain(also)));
+        outcome.ok().filter(|it| it.is_quorum_kept() == kept)
+    };
+    // Each node counts the qdevice's vote only if it gets the vote itself.
+    let lacks_vote = |node: &FreshNode<'_>| {
+        let device = node.corosync().and_then(|it| it.qdevice.as_ref());
+        device.is_some_and(|it| it.votes == Some(0)) && !case.is_out(node.name())
+    };
+    if case.others().any(lacks_vote) {
+        return play(what_if, Some(Part::Qdevice), Certainty::No).unwrap_or(outcome);
+    }
+    if is_nowhere_to_be_found(case, what_if)
+        && let Some(hoped) = play(&mut what_if.with_qdevice_outside(), None, Certainty::Yes)
+    {
+        reasons.push(place_unknown(case));
+        return hoped;
+    }
+    outcome
+}
+
+/// Whether the nodes report all that could locate qnetd, and nothing points to one of them.
+fn is_nowhere_to_be_found(case: &Case<'_>, what_if: &WhatIf) -> bool {
+    let (scene, service) = (case.scene, SharedService::Qdevice);
+    let is_complete = |node: &FreshNode<'_>| {
+        let traced = what_if.topology().graph.nodes.get(node.name());
+        traced.is_some_and(|it| it.is_complete)
+    };
+    scene.site.place_of(service).is_none()
+        && claims(scene.cluster, scene.now, scene.site, service).is_empty()
+        && case.silent_targets().next().is_none()
+        && case.fresh_nodes.iter().all(is_complete)
+}
+
+fn place_unknown(case: &Case<'_>) -> Reason {
+    let text = Text::new(
+        "quorum depends on the qdevice, and its place is unknown",
+        format!(
+            "quorum is lost if qnetd goes down with {}",
+            case.request.names()
+        ),
+    );
+    Reason::warning(ReasonKind::QdevicePlaceUnknown, Element::Qdevice, text).remedy(
+        "Add to collector.toml: `[[dependency]]`, `service = \"qdevice\"`, and `on = \"external\"` (or `\"guest ID\"`, or a \
+         node's name). Then run `systemctl restart quorate-collector`.",
+    )
+}

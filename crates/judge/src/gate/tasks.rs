@@ -1,0 +1,147 @@
+//! Checks for work that a reboot would interrupt: migrations, backups and locked guests.
+
+use super::case::Case;
+use super::inputs;
+use super::verdict::{Reason, Weight};
+use crate::kind::ReasonKind;
+use crate::text::Text;
+use facts::guests::{Guest, GuestLock};
+use facts::name::NodeName;
+use facts::report::{Facts as _, Family};
+use facts::shell;
+use facts::tasks::RunningTask;
+use health::cluster::FreshNode;
+use health::element::Element;
+
+/// Proof that the tasks and guests of every target are known, and that no task or lock is in the
+/// way.
+#[derive(Debug)]
+pub(super) struct NothingRuns(());
+
+pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<NothingRuns> {
+    let before = reasons.len();
+    for node in case.targets() {
+        for family in [Family::Tasks, Family::Guests] {
+            // A node without Proxmox VE has neither tasks nor guests, so absent data is fine.
+            if !case.is_whole(node, family) && !case.is_absent(node, family) {
+                reasons.push(unknown(case, node, family));
+            }
+        }
+        if node.guests().is_some_and(|guests| guests.left_out > 0) {
+            reasons.push(unknown(case, node, Family::Guests));
+        }
+        running(case, node, reasons);
+        held(case, node, reasons);
+    }
+    let is_clear = reasons.len() == before;
+    elsewhere(case, reasons);
+    is_clear.then_some(NothingRuns(()))
+}
+
+fn unknown(case: &Case<'_>, node: &FreshNode<'_>, family: Family) -> Reason {
+    let text = case.gap(node, family);
+    inputs::unread(node, Weight::Missing, ReasonKind::TasksUnknown, text)
+}
+
+/// Whether a reboot would interrupt this task. A killed task stays listed as running, and only its
+/// process shows that it is dead. If the process cannot be checked, the task counts as running.
+fn minds(task: &&RunningTask) -> bool {
+    task.alive != Some(false) && task.task.kind.minds_a_reboot()
+}
+
+fn running(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
+    let name = node.name();
+    let tasks = node.tasks().into_iter().flat_map(|tasks| &tasks.running);
+    for task in tasks.filter(minds) {
+        let about = task.task.id.as_ref();
+        let about = about.map_or_else(String::new, |id| format!(" of {id}"));
+        let text = Text::new(
+            format!("a task runs on {name}"),
+            format!("{}{about}, since {}", task.task.kind, task.task.started),
+        );
+        let seen = case.evidence(
+            node,
+            Family::Tasks,
+            format!("{} (pid {})", task.task.kind, task.task.pid),
+        );
+        reasons.push(
+            Reason::blocker(ReasonKind::TaskRuns, Element::Node(name.clone()), text)
+                .seen(seen)
+                .remedy("Wait until it has ended: the task log of the web interface shows how far it is."),
+        );
+    }
+}
+
+fn held(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
+    let lock = |guest: &Guest| {
+        let lock = guest.config.as_ref()?.lock.clone()?;
+        // A shutdown skips a hibernated VM, and a start resumes it despite the lock.
+        let is_hibernated = lock == GuestLock::Suspended && guest.running == Some(false);
+        (!is_hibernated).then_some((guest.id, lock))
+    };
+    let name = node.name();
+    let guests = node.guests().into_iter().flat_map(|guests| &guests.here);
+    for (id, lock) in guests.filter_map(lock) {
+        let text = format!("guest {id} on {name} is locked ({lock})");
+        reasons.push(
+            Reason::blocker(ReasonKind::GuestHeld, Element::Guest(id), text)
+                .seen(case.evidence(node, Family::Guests, format!("lock: {lock}")))
+                .remedy(format!(
+                    "Wait until it is done. If nothing runs any more, `{}` (`{}`) unlocks it.",
+                    shell!("qm unlock {}", id),
+                    shell!("pct unlock {}", id)
+                )),
+        );
+    }
+}
+
+/// Finds migrations to a target. A migration is a task on the source node, and matters only if its
+/// destination is a target or unknown.
+fn elsewhere(case: &Case<'_>, reasons: &mut Vec<Reason>) {
+    for node in case.others() {
+        let tasks = node.tasks().into_iter().flat_map(|tasks| &tasks.running);
+        let mut migrations = tasks
+            .filter(minds)
+            .filter(|task| task.task.kind.is_migration());
+        reasons.extend(migrations.find_map(|task| moving(case, node, task)));
+    }
+}
+
+fn moving(case: &Case<'_>, node: &FreshNode<'_>, task: &RunningTask) -> Option<Reason> {
+    let name = node.name();
+    let about = match &task.task.id {
+        Some(id) => format!("guest {id}"),
+        None => "a guest".to_owned(),
+    };
+    let subject = Element::Node(name.clone());
+    let reason = match task.to.as_ref().or_else(|| ha_target(node, task)) {
+        Some(to) if !case.is_target(to) => return None,
+        Some(to) => {
+            let text = Text::new(
+                format!("{about} is moving from {name} to {to}"),
+                "wait about a minute",
+            );
+            Reason::blocker(ReasonKind::TaskElsewhere, subject, text)
+        }
+        None => {
+            let text = Text::new(
+                format!("{about} is moving away from {name}"),
+                "the task does not say where to",
+            );
+            Reason::warning(ReasonKind::TaskElsewhere, subject, text)
+        }
+    };
+    let seen = case.evidence(node, Family::Tasks, task.task.kind.to_string());
+    Some(reason.seen(seen).remedy("Wait until it has ended."))
+}
+
+/// The node to which HA moves this task's guest.
+fn ha_target<'a>(node: &'a FreshNode<'_>, task: &RunningTask) -> Option<&'a NodeName> {
+    let guest = task.task.guest()?;
+    let of_guest = |id: &str| {
+        id.split_once(':')
+            .is_some_and(|(_, id)| id.parse() == Ok(guest))
+    };
+    let (_, service) = node.ha()?.services().find(|(id, _)| of_guest(id))?;
+    service.target.as_ref()
+}

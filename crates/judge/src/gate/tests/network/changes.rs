@@ -1,0 +1,235 @@
+//! Changes to the network files of pve-02.
+
+use super::*;
+use crate::rule::boot::boot_problems::testing::healthy_kernels;
+use facts::kernel::{Loader, Naming};
+use facts::packages::Packages;
+
+/// Returns the answer for a pending change, and checks that a hand-edited file gets the same one.
+#[track_caller]
+fn judge(mut fixture: ClusterFixture, text: &str, edits: &[(&str, &str)]) -> (Answer, String) {
+    let edited = edits.iter().fold(text.to_owned(), |text, (old, new)| {
+        assert!(text.contains(old), "{old}");
+        text.replace(old, new)
+    });
+    fixture.edit("pve-02", |report| {
+        value(&mut report.interfaces).pending = Some(configuration(&edited, 2))
+    });
+    let verdict = judged(&fixture, &["pve-02"], Action::Network);
+    fixture.edit("pve-02", |report| {
+        let files = value(&mut report.interfaces);
+        files.current = files.pending.take();
+    });
+    let by_hand = reboot(&fixture, "pve-02");
+    assert_eq!(
+        by_hand.answer,
+        verdict.answer,
+        "{}\n{}",
+        by_hand.sentence(),
+        verdict.sentence()
+    );
+    (verdict.answer, verdict.summary)
+}
+
+#[track_caller]
+fn on_trunk(edits: &[(&str, &str)]) -> (Answer, String) {
+    judge(trunk(LACP), &TRUNK.replace("{mode}", LACP), edits)
+}
+
+#[test]
+fn harmless_changes_get_go() {
+    for edit in [
+        ("auto vmbr0", "# Guests.\nauto vmbr0"),
+        (
+            "auto bond0.40",
+            "auto bond0.50\niface bond0.50 inet manual\nauto bond0.40",
+        ),
+        ("20 30 31", "30 40-50"),
+        ("bond-lacp-rate 1", "bond-lacp-rate 0"),
+        (
+            "iface bond0.40 inet static",
+            "iface bond0.40 inet static\n address 10.41.0.2/24",
+        ),
+    ] {
+        let (answer, why) = on_trunk(&[edit]);
+        assert_eq!(answer, Answer::Go, "{edit:?}: {why}");
+    }
+}
+
+#[test]
+fn changes_that_break_a_need_are_refused() {
+    let edits = [
+        ("bond0.20", "bond0.120"),
+        ("10.20.0.{n}", "10.20.0.5{n}"),
+        ("20 30 31", "50"),
+        ("bond0.40", "bond0.41"),
+        ("mtu 9000", "mtu 1500"),
+        ("10.40.0.{n}", "10.40.0.{next}"),
+        ("802.3ad", "balance-rr"),
+        ("auto vmbr0\n", ""),
+        ("nic0 nic1", "nic8 nic9"),
+        (" gateway 10.10.0.254\n", ""),
+        ("auto bond0.40\n", ""),
+    ];
+    let summaries = edits.map(|edit| {
+        let (answer, why) = on_trunk(&[edit]);
+        assert_eq!(answer, Answer::NoGo, "{edit:?}: {why}");
+        why
+    });
+    expect![[r#"
+        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for corosync link 0, the traffic is in VLAN 120, unlike on the other nodes
+        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for corosync link 0, address 10.20.0.2 is missing
+        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for guest VLAN 30 on vmbr0, bond0 does not carry VLAN 30
+        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for storage nas, the traffic is in VLAN 41, unlike on the other nodes
+        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for storage nas, the MTU is 1500 instead of 9000, unlike on the other nodes
+        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: 10.40.0.3 is the address of pve-03
+        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for storage nas, guest VLAN 30 on vmbr0, corosync link 0 and 2 more, LACP is off, although the switch expects it
+        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for guest VLAN 30 on vmbr0, vmbr0 is missing; for the gateway, there is no route; for the management network, address 10.10.0.2 is missing
+        pve-02 would not come back from a reboot as it is: a pending network change names ports that do not exist (nic8, nic9)
+        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for the gateway, there is no route
+        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for storage nas, the traffic goes to router 10.10.0.254, unlike on the other nodes"#]].assert_eq(&summaries.join("\n"));
+}
+
+#[test]
+fn untried_paths_and_lost_redundancy_warn() {
+    for edit in [
+        ("nic0 nic1", "nic0"),
+        ("gateway 10.10.0.254", "gateway 10.10.0.99"),
+    ] {
+        let (answer, why) = on_trunk(&[edit]);
+        assert_eq!(answer, Answer::Warn, "{edit:?}: {why}");
+    }
+    let (answer, why) = judge(
+        separate(),
+        &format!("{STOCK}{SEPARATE}"),
+        &[("10.20.0.{n}", "10.20.0.5{n}")],
+    );
+    assert_eq!(answer, Answer::Warn, "{why}");
+}
+
+#[test]
+fn stopped_guest_needs_its_network_only_if_it_starts_at_boot() {
+    let change = |onboot, edit| {
+        let mut fixture = trunk(LACP);
+        fixture.edit("pve-02", |report| {
+            let guest = &mut value(&mut report.guests).here[0];
+            guest.running = Some(false);
+            guest.config.as_mut().unwrap().onboot = onboot;
+        });
+        assert_eq!(alarms(&fixture), "");
+        judge(fixture, &TRUNK.replace("{mode}", LACP), &[edit])
+    };
+    let (answer, why) = change(true, ("20 30 31", "20 31"));
+    expect!["WARN: this applies the pending network changes on pve-02: for guest VLAN 30 on vmbr0, bond0 does not carry VLAN 30"].assert_eq(&format!("{answer}: {why}"));
+    assert_eq!(change(false, ("20 30 31", "20 31")).0, Answer::Go);
+    assert_eq!(change(true, ("20 30 31", "20 30")).0, Answer::Go);
+}
+
+#[test]
+fn regrouped_ports_warn() {
+    let standby = TRUNK.replace("{mode}", ACTIVE_BACKUP);
+    let results = [
+        judge(stock(3), STOCK, &[("ports nic0", "ports nic0 nic1")]),
+        on_trunk(&[("nic0 nic1", "nic0 nic2")]),
+        judge(
+            trunk(ACTIVE_BACKUP),
+            &standby,
+            &[("active-backup", "balance-rr")],
+        ),
+    ];
+    let lines = results.map(|(answer, why)| format!("{answer}: {why}"));
+    expect![[r#"
+        WARN: this applies the pending network changes on pve-02: for storage nas, storage pbs, guest network vmbr0 and 4 more, a bridge without spanning tree joins nic0 and nic1, which can make a loop
+        WARN: this applies the pending network changes on pve-02: for storage nas, storage pbs, guest VLAN 30 on vmbr0 and 4 more, the traffic uses nic2 for the first time
+        WARN: this applies the pending network changes on pve-02: for storage nas, storage pbs, guest VLAN 30 on vmbr0 and 4 more, bond0 has another mode, which must suit the switches"#]].assert_eq(&lines.join("\n"));
+}
+
+#[test]
+fn uplink_must_keep_the_untagged_traffic_of_the_node() {
+    for option in ["bridge-pvid 31", "bridge-allow-untagged no"] {
+        let stanza = format!("bond-miimon 100\n {option}");
+        let (answer, why) = on_trunk(&[("bond-miimon 100", &stanza)]);
+        assert_eq!(answer, Answer::NoGo, "{option}: {why}");
+    }
+}
+
+#[test]
+fn storage_that_was_mounted_by_hand_might_use_any_address() {
+    let change = |edit| judge(with_manual_mount(), &format!("{STOCK}{SEPARATE}"), &[edit]);
+    let (answer, why) = change(("auto nic2\n", ""));
+    expect!["WARN: this applies the pending network changes on pve-02: for storage nas, nic2 changes, and the traffic might use it"].assert_eq(&format!("{answer}: {why}"));
+    assert_eq!(change(("auto nic2", "# Storage.\nauto nic2")).0, Answer::Go);
+}
+
+#[test]
+fn pinned_names_need_a_boot() {
+    let layouts = [
+        (separate(), format!("{STOCK}{SEPARATE}")),
+        (trunk(LACP), TRUNK.replace("{mode}", LACP)),
+    ];
+    for (mut fixture, text) in layouts {
+        let text = format!(
+            "iface nic0 inet manual\niface nic1 inet manual\niface nic3 inet manual\n{text}"
+        );
+        fixture.edit("pve-02", |report| {
+            let pinned = configuration(&text.replace("nic", "lan"), 2);
+            value(&mut report.interfaces).pending = Some(pinned);
+        });
+        assert_eq!(reboot(&fixture, "pve-02").answer, Answer::NoGo);
+        let mut kernels = healthy_kernels();
+        kernels.loader = Loader::default();
+        for (number, card) in kernels.cards.iter_mut().enumerate() {
+            card.name = iface(&format!("nic{number}"));
+            card.naming = Naming::LinkFile(format!("lan{number}"));
+        }
+        fixture.edit("pve-02", |report| {
+            value(&mut report.boot).kernels = Some(Box::new(kernels));
+        });
+        let verdict = reboot(&fixture, "pve-02");
+        assert_eq!(verdict.answer, Answer::Go, "{}", verdict.sentence());
+        expect(
+            &judged(&fixture, &["pve-02"], Action::Network),
+            Answer::NoGo,
+            ReasonKind::NetworkWaits,
+        );
+    }
+}
+
+/// Debian 12's ifupdown2 answers "bridge port old0 does not exist" for an alternative name.
+#[test]
+fn alternative_names_work_only_since_proxmox_9() {
+    let mut fixture = trunk(LACP);
+    let text = TRUNK.replace("{mode}", LACP);
+    for (version, expected) in [("9.0.3", Answer::Go), ("8.4.1", Answer::NoGo)] {
+        fixture.edit_all(|_, report| {
+            report.packages = known(Packages {
+                manager_version: Some(version.to_owned()),
+                unsettled: Some(Vec::new()),
+                ..Packages::default()
+            });
+            for link in value(&mut report.links) {
+                let number = link.name.as_str().strip_prefix("nic");
+                link.altnames = Vec::from_iter(number.map(|it| format!("lan{it}")));
+            }
+        });
+        let (answer, why) = judge(fixture.clone(), &text, &[("nic0 nic1", "lan0 lan1")]);
+        assert_eq!(answer, expected, "{version}: {why}");
+    }
+}
+
+#[test]
+fn swapped_cards_are_refused() {
+    let swap = [("nic2", "nic-"), ("nic3", "nic2"), ("nic-", "nic3")];
+    let (answer, why) = judge(separate(), &format!("{STOCK}{SEPARATE}"), &swap);
+    assert_eq!(answer, Answer::NoGo, "{why}");
+}
+
+#[test]
+fn change_that_follows_the_other_nodes_is_a_repair() {
+    let mut fixture = trunk(LACP);
+    fixture.edit("pve-02", |report| {
+        link(report, "bond0.40").mtu_bytes = Some(1_500)
+    });
+    let (answer, why) = judge(fixture, &TRUNK.replace("{mode}", LACP), &[]);
+    assert_eq!(answer, Answer::Go, "{why}");
+}

@@ -1,0 +1,73 @@
+//! Verdicts on switches after frame tests.
+
+use super::*;
+use facts::network_tests::Delivery;
+use health::cluster::tested_testing::{bad_port, test_frames};
+
+#[test]
+fn recent_frame_tests_prove_standby_ports() {
+    let mut fixture = trunk(ACTIVE_BACKUP);
+    test_frames(&mut fixture, None, |_, _, _| Delivery::Passed);
+    let is_untested = |fixture: &ClusterFixture| {
+        let reasons = take_down(fixture, "sw-a").reasons;
+        reasons
+            .iter()
+            .any(|it| it.kind == ReasonKind::StandbyUntested)
+    };
+    assert!(!is_untested(&fixture));
+    fixture.edit("pve-02", |report| {
+        let frames = value(&mut report.tests).frames.as_mut().unwrap();
+        for arrival in &mut frames.arrivals {
+            arrival.is_recent = false;
+        }
+    });
+    assert!(is_untested(&fixture));
+}
+
+#[test]
+fn failover_to_a_port_that_failed_its_test_is_refused() {
+    let faults = [
+        (20, Delivery::Lost),
+        (30, Delivery::Lost),
+        (40, Delivery::SmallOnly),
+    ];
+    for (vlan, failure) in faults {
+        let mut fixture = trunk(ACTIVE_BACKUP);
+        test_frames(&mut fixture, None, bad_port((2, 1), Some(vlan), failure));
+        assert_eq!(take_down(&fixture, "sw-a").answer, Answer::NoGo, "{vlan}");
+        assert_ne!(take_down(&fixture, "sw-b").answer, Answer::NoGo, "{vlan}");
+    }
+}
+
+/// A failed test can be out of date, so the need must not count as lost already.
+#[test]
+fn failed_test_does_not_make_the_last_port_dispensable() {
+    let mut fixture = trunk(ACTIVE_BACKUP);
+    test_frames(
+        &mut fixture,
+        None,
+        bad_port((2, 0), Some(30), Delivery::Lost),
+    );
+    let bond = what_if(&fixture, [port("pve-02", "nic0"), port("pve-02", "nic1")]);
+    assert!(bond.needs.iter().any(|loss| {
+        matches!(loss.purpose, health::purpose::Purpose::Guests { .. }) && loss.is_certain
+    }));
+}
+
+#[test]
+fn guest_does_not_move_to_a_port_that_failed_its_test() {
+    for (vlan, failure) in [(30, Delivery::Lost), (40, Delivery::SmallOnly)] {
+        let is_stranded = |card| {
+            let mut fixture = trunk(ACTIVE_BACKUP);
+            migrate_by_ha(&mut fixture);
+            test_frames(&mut fixture, None, bad_port(card, Some(vlan), failure));
+            let reasons = reboot(&fixture, "pve-01").reasons;
+            reasons
+                .iter()
+                .any(|it| it.kind == ReasonKind::GuestStranded)
+        };
+        assert!(is_stranded((2, 0)), "{vlan}");
+        assert!(!is_stranded((2, 1)), "{vlan}: a standby port");
+        assert!(!is_stranded((1, 0)), "{vlan}: the node that it leaves");
+    }
+}

@@ -1,0 +1,356 @@
+//! A verdict: the answer to whether an action is safe (GO, WARN, UNKNOWN or NO-GO), and all reasons
+//! for it.
+
+use std::fmt;
+
+use super::claims::Claims;
+use super::promises::{self, PromiseLine, Visibility};
+use super::{Request, ceph, ha, leases, members, next_boot, tasks, votes};
+use crate::answer::Answer;
+use crate::kind::ReasonKind;
+use crate::rule::RuleId;
+use crate::text::Text;
+use facts::name::NodeName;
+use facts::report::Family;
+use health::element::Element;
+
+/// The time for which a verdict is valid.
+pub const VALID_MS: u32 = 30_000;
+
+/// How strongly a reason affects the verdict's answer. The weakest variant comes first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Weight {
+    /// Information only: normal for this action on a healthy cluster.
+    Note,
+    /// The risk is higher than usual for this action.
+    Warning,
+    /// Required evidence is missing.
+    Missing,
+    Blocker,
+}
+
+/// A piece of data from one node that a reason is based on.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReasonEvidence {
+    pub node: NodeName,
+    pub family: Family,
+    pub words: String,
+    /// The reading's age, by the collector's clock.
+    pub age_ms: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Reason {
+    pub kind: ReasonKind,
+    pub weight: Weight,
+    pub subject: Element,
+    /// The rule that found the problem, if any. Its page is `docs/rules/RULE.md`.
+    pub rule: Option<RuleId>,
+    pub text: Text,
+    pub evidence: Vec<ReasonEvidence>,
+    /// The steps that fix the problem. Empty if nothing needs to be done.
+    pub remedy: Vec<String>,
+    /// Instructions to undo the remedy. Empty if it changes nothing.
+    pub undo: String,
+    /// Set when the verdict is built, because it depends on the other reasons.
+    pub visibility: Visibility,
+}
+
+impl Reason {
+    pub(super) fn new(
+        weight: Weight,
+        kind: ReasonKind,
+        subject: Element,
+        text: impl Into<Text>,
+    ) -> Self {
+        Self {
+            kind,
+            weight,
+            subject,
+            rule: None,
+            text: text.into(),
+            evidence: Vec::new(),
+            remedy: Vec::new(),
+            undo: String::new(),
+            visibility: Visibility::Shown,
+        }
+    }
+
+    pub(super) fn note(kind: ReasonKind, subject: Element, text: impl Into<Text>) -> Self {
+        Self::new(Weight::Note, kind, subject, text)
+    }
+
+    pub(super) fn warning(kind: ReasonKind, subject: Element, text: impl Into<Text>) -> Self {
+        Self::new(Weight::Warning, kind, subject, text)
+    }
+
+    pub(super) fn missing(kind: ReasonKind, subject: Element, text: impl Into<Text>) -> Self {
+        Self::new(Weight::Missing, kind, subject, text)
+    }
+
+    pub(super) fn blocker(kind: ReasonKind, subject: Element, text: impl Into<Text>) -> Self {
+        Self::new(Weight::Blocker, kind, subject, text)
+    }
+
+    /// The identity of the reason. It does not depend on the numbers in the text.
+    pub fn key(&self) -> (ReasonKind, Element) {
+        (self.kind, self.subject.clone())
+    }
+
+    /// Whether this reason blocks because of other nodes, whatever the target nodes do.
+    ///
+    /// A refusal by Ceph never counts as such. It applies only to the moment of the question, and
+    /// Ceph refuses anyway once the targets' daemons are stopping. The lease holder checks again
+    /// before starting (`guard` does), which also asks Ceph again.
+    pub fn is_about_others(&self, request: &Request) -> bool {
+        let is_theirs =
+            matches!(&self.subject, Element::Node(node) if request.nodes.contains(node));
+        let can_be = matches!(
+            self.kind,
+            ReasonKind::VotesShort
+                | ReasonKind::QuorumLostForSome
+                | ReasonKind::NodeDown
+                | ReasonKind::NodeGoing
+                | ReasonKind::NodeComing
+        );
+        self.weight == Weight::Blocker && can_be && !is_theirs
+    }
+
+    pub(super) fn remedy(mut self, what_to_do: impl Into<String>) -> Self {
+        self.remedy = vec![what_to_do.into()];
+        self
+    }
+
+    pub(super) fn remedy_in_steps(mut self, steps: impl IntoIterator<Item = String>) -> Self {
+        self.remedy = steps.into_iter().collect();
+        self
+    }
+
+    pub(super) fn undo(mut self, how: impl Into<String>) -> Self {
+        self.undo = how.into();
+        self
+    }
+
+    pub(super) fn found_by(mut self, rule: RuleId) -> Self {
+        self.rule = Some(rule);
+        self
+    }
+
+    pub(super) fn seen(mut self, seen: impl IntoIterator<Item = ReasonEvidence>) -> Self {
+        self.evidence.extend(seen);
+        self
+    }
+}
+
+/// The proof that a GO requires. Each field can be constructed only by the check that it belongs
+/// to, from fresh data.
+#[derive(Debug)]
+pub(super) struct GoProof {
+    votes: votes::EnoughVotes,
+}
+
+impl GoProof {
+    pub(super) fn new(
+        votes: votes::EnoughVotes,
+        _: members::AllThere,
+        _: next_boot::ComesBack,
+        _: tasks::NothingRuns,
+        _: ha::NothingStuck,
+        _: ceph::MayStop,
+        _: leases::NobodyElse,
+    ) -> Self {
+        Self { votes }
+    }
+}
+
+/// The proof that a WARN requires when a node is judged by its own report. It never allows a GO.
+#[derive(Debug)]
+pub(super) struct WarnProof {
+    votes: votes::EnoughVotes,
+}
+
+impl WarnProof {
+    pub(super) fn new(
+        votes: votes::EnoughVotes,
+        _: members::AllMembers,
+        _: next_boot::ComesBack,
+        _: tasks::NothingRuns,
+        _: ha::NothingStuck,
+        _: ceph::MayStop,
+    ) -> Self {
+        Self { votes }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Verdict {
+    /// The id for `quorate replay`. `None` if the verdict is not saved.
+    pub id: Option<String>,
+    pub answer: Answer,
+    pub request: Request,
+    /// The answer in words: `safe to reboot pve-03`.
+    pub headline: String,
+    /// The main reason: `7 of 8 votes remain, 5 needed`.
+    pub summary: String,
+    /// One line for each promise.
+    pub promises: Vec<PromiseLine>,
+    /// What the verdict does not cover. It can be empty.
+    pub not_checked: String,
+    /// The reasons, heaviest first. Among warnings, the most specific comes first.
+    pub reasons: Vec<Reason>,
+    pub valid_ms: u32,
+}
+
+/// The reason why a collector can neither judge nor decide a request now.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Unavailable {
+    kind: ReasonKind,
+    sentence: String,
+    remedy: String,
+}
+
+impl Unavailable {
+    /// Creates the value from an explanation and advice for the user. `remedy` can be empty.
+    pub fn new(kind: ReasonKind, sentence: String, remedy: String) -> Self {
+        Self {
+            kind,
+            sentence,
+            remedy,
+        }
+    }
+}
+
+impl fmt::Display for Unavailable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.remedy.as_str() {
+            "" => f.write_str(&self.sentence),
+            remedy => write!(f, "{}; {remedy}", self.sentence),
+        }
+    }
+}
+
+impl Verdict {
+    pub(super) fn new(
+        request: &Request,
+        evidence: Option<&GoProof>,
+        claims: &Claims,
+        reasons: Vec<Reason>,
+    ) -> Self {
+        Self::weighed(request, evidence.map(|it| &it.votes), claims, reasons)
+    }
+
+    /// Builds a verdict from one node's own report. `whose` is the reason that states this
+    /// limitation. It is added as a warning, so the answer is WARN at best.
+    pub(super) fn of_own_word(
+        request: &Request,
+        evidence: Option<&WarnProof>,
+        claims: &Claims,
+        whose: Reason,
+        mut reasons: Vec<Reason>,
+    ) -> Self {
+        reasons.push(Reason {
+            weight: Weight::Warning,
+            ..whose
+        });
+        Self::weighed(request, evidence.map(|it| &it.votes), claims, reasons)
+    }
+
+    /// Builds the verdict whose answer follows from the heaviest reason. `votes` is `Some` only if
+    /// the proof is complete; without it the answer is UNKNOWN at best.
+    fn weighed(
+        request: &Request,
+        votes: Option<&votes::EnoughVotes>,
+        claims: &Claims,
+        mut reasons: Vec<Reason>,
+    ) -> Self {
+        reasons.sort_by_key(|it| (std::cmp::Reverse(it.weight), breadth(it), it.kind));
+        let heaviest = reasons.iter().map(|reason| reason.weight).max();
+        let answer = match (heaviest, votes) {
+            (Some(Weight::Blocker), _) => Answer::NoGo,
+            (Some(Weight::Missing), _) | (_, None) => Answer::Unknown,
+            (Some(Weight::Warning), Some(_)) => Answer::Warn,
+            (Some(Weight::Note) | None, Some(_)) => Answer::Go,
+        };
+        Self {
+            id: None,
+            answer,
+            request: request.clone(),
+            headline: headline(request, answer),
+            summary: summary(answer, votes, &reasons),
+            promises: promises::summarize(claims, &mut reasons),
+            not_checked: promises::not_checked(claims, &reasons),
+            reasons,
+            valid_ms: VALID_MS,
+        }
+    }
+
+    /// The verdict of a collector that cannot judge.
+    pub fn unknown(request: &Request, why: Unavailable) -> Self {
+        let remedy = Some(why.remedy).filter(|remedy| !remedy.is_empty());
+        let reason =
+            Reason::missing(why.kind, Element::Cluster, why.sentence).remedy_in_steps(remedy);
+        Self {
+            valid_ms: 0,
+            ..Self::weighed(request, None, &Claims::default(), vec![reason])
+        }
+    }
+
+    /// Formats the verdict as one line:
+    /// `GO - safe to reboot pve-03: 7 of 8 votes remain, 5 needed`.
+    pub fn sentence(&self) -> String {
+        format!("{} - {}: {}", self.answer, self.headline, self.summary)
+    }
+
+    /// Adds a note, which does not change the answer.
+    pub fn note(&mut self, kind: ReasonKind, sentence: String) {
+        self.reasons
+            .push(Reason::note(kind, Element::Cluster, sentence));
+    }
+
+    pub fn of_weight(&self, weight: Weight) -> impl Iterator<Item = &Reason> {
+        self.reasons
+            .iter()
+            .filter(move |reason| reason.weight == weight)
+    }
+}
+
+/// Ranks warnings by how much their subject covers. A named port says what to look at, so it comes
+/// before its node, and that before the whole cluster.
+fn breadth(reason: &Reason) -> u8 {
+    match (reason.weight, &reason.subject) {
+        (Weight::Warning, Element::Cluster | Element::Margin) => 2,
+        (Weight::Warning, Element::Node(_)) => 1,
+        _ => 0,
+    }
+}
+
+fn headline(request: &Request, answer: Answer) -> String {
+    let command = request.command();
+    match answer {
+        Answer::Go => format!("safe to {command}"),
+        Answer::Warn => format!("risky to {command}"),
+        Answer::NoGo => format!("do not {command}"),
+        Answer::Unknown => format!("cannot tell if it is safe to {command}"),
+    }
+}
+
+/// Returns the verdict's summary: the remaining votes for a GO, else the first of the reasons that
+/// decide the answer.
+fn summary(answer: Answer, votes: Option<&votes::EnoughVotes>, reasons: &[Reason]) -> String {
+    let weight = match answer {
+        Answer::Go => return votes.map_or_else(String::new, ToString::to_string),
+        Answer::Warn => Weight::Warning,
+        Answer::NoGo => Weight::Blocker,
+        Answer::Unknown => Weight::Missing,
+    };
+    let mut deciding = reasons.iter().filter(|reason| reason.weight == weight);
+    let Some(first) = deciding.next() else {
+        return String::new();
+    };
+    let first = &first.text;
+    match deciding.count() {
+        0 => first.to_string(),
+        1 => format!("{first} (and 1 more reason)"),
+        more => format!("{first} (and {more} more reasons)"),
+    }
+}

@@ -1,0 +1,247 @@
+//! The votes that each partition reports: present, needed and spare.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use crate::rule::ha::ha_view::pmxcfs_hangs;
+use facts::name::NodeName;
+use facts::name_list::listed;
+use facts::report::Facts as _;
+use health::cluster::{Cluster, FreshNode, Now};
+
+/// The maximum number of nodes listed by name. More are only counted.
+const MAX_NAMED: usize = 4;
+
+/// The votes of one partition, as its nodes agree on them. Two halves of the same size are separate
+/// values, because their members differ.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PartitionVotes {
+    pub quorate: bool,
+    pub votes: Option<u32>,
+    pub needed: Option<u32>,
+    pub expected: Option<u32>,
+    members: Vec<u32>,
+    /// Whether some member has more than one vote.
+    has_heavy_member: bool,
+    /// Whether the cluster file system (pmxcfs) hangs. No node can then leave safely, whatever the
+    /// votes.
+    is_pmxcfs_hanging: bool,
+    /// The nodes that report these numbers.
+    pub nodes: Vec<NodeName>,
+}
+
+impl PartitionVotes {
+    fn from_node(node: &FreshNode<'_>) -> Option<Self> {
+        let corosync = node.corosync()?;
+        let mut members: Vec<u32> = corosync
+            .members
+            .iter()
+            .flatten()
+            .map(|member| member.node_id)
+            .collect();
+        members.sort_unstable();
+        Some(Self {
+            quorate: corosync.quorate?,
+            votes: corosync.total_votes,
+            needed: corosync.quorum,
+            expected: corosync.expected_votes,
+            members,
+            has_heavy_member: false,
+            is_pmxcfs_hanging: false,
+            nodes: Vec::new(),
+        })
+    }
+
+    /// Returns the number of spare votes, or `None` without quorum or if it is unknown.
+    pub fn may_be_lost(&self) -> Option<u32> {
+        let left = self.votes?.checked_sub(self.needed?)?;
+        self.quorate.then_some(left)
+    }
+
+    /// Describes which nodes report these votes: `all 8 nodes agree`, `reported by pve-07, pve-08`.
+    /// `of` is the total number of nodes.
+    pub fn whose(&self, of: usize) -> String {
+        match self.nodes.as_slice() {
+            nodes if of > 1 && nodes.len() >= of => format!("all {of} nodes agree"),
+            nodes if nodes.len() <= MAX_NAMED => format!("reported by {}", listed(nodes)),
+            nodes => format!("reported by {} of {of} nodes", nodes.len()),
+        }
+    }
+}
+
+/// Formats the votes as `OK, 8 of 8 votes, 5 needed, can lose 3 nodes`.
+impl fmt::Display for PartitionVotes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if self.quorate { "OK, " } else { "lost, " })?;
+        match (self.votes, self.expected) {
+            (Some(votes), Some(expected)) => write!(f, "{votes} of {expected} votes")?,
+            (Some(1), None) => f.write_str("1 vote")?,
+            (Some(votes), None) => write!(f, "{votes} votes")?,
+            (None, _) => f.write_str("unknown how many votes")?,
+        }
+        let Some(needed) = self.needed else {
+            return f.write_str(", unknown how many are needed");
+        };
+        write!(f, ", {needed} needed")?;
+        let Some(votes) = self.votes else {
+            return Ok(());
+        };
+        match (self.quorate, votes.checked_sub(needed)) {
+            (true, Some(0)) => f.write_str(", no vote to spare"),
+            (true, Some(_)) if self.is_pmxcfs_hanging => Ok(()),
+            (true, Some(left)) => {
+                let is_one_each =
+                    u32::try_from(self.members.len()) == Ok(votes) && !self.has_heavy_member;
+                let unit = if is_one_each { "node" } else { "vote" };
+                write!(f, ", can lose {}", facts::text::counted(left, unit))
+            }
+            (false, None) => write!(f, ", {} too few", needed - votes),
+            // Either corosync waits for all nodes, or the numbers are older than the quorate flag.
+            (false, Some(_)) => f.write_str(", but corosync still reports no quorum"),
+            (true, None) => f.write_str(", too few, but corosync reports quorum"),
+        }
+    }
+}
+
+pub(super) fn partitions(cluster: &Cluster, now: Now) -> Vec<PartitionVotes> {
+    let mut has_heavy_member = false;
+    let mut words: BTreeMap<PartitionVotes, Vec<NodeName>> = BTreeMap::new();
+    for node in cluster.fresh(now) {
+        let members = node
+            .corosync()
+            .and_then(|corosync| corosync.members.as_ref());
+        has_heavy_member |= members
+            .into_iter()
+            .flatten()
+            .any(|member| member.votes > Some(1));
+        if let Some(word) = PartitionVotes::from_node(&node) {
+            words.entry(word).or_default().push(node.name().clone());
+        }
+    }
+    let is_pmxcfs_hanging = cluster.fresh(now).any(|node| pmxcfs_hangs(&node));
+    let reported = words.into_iter().rev();
+    reported
+        .map(|(word, nodes)| PartitionVotes {
+            has_heavy_member,
+            is_pmxcfs_hanging,
+            nodes,
+            ..word
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::{Expect, expect};
+
+    use super::*;
+    use crate::testing::{ClusterFixture, value};
+    use health::fleet::Hearing;
+
+    #[track_caller]
+    fn check(fixture: &ClusterFixture, expect: &Expect) {
+        let of = fixture.cluster.nodes.len();
+        let partitions = partitions(&fixture.cluster, fixture.now);
+        let reported = partitions
+            .iter()
+            .map(|word| format!("{word} ({})\n", word.whose(of)));
+        expect.assert_eq(&reported.collect::<String>());
+    }
+
+    /// Makes the nodes in `ids` a partition of their own.
+    fn part(fixture: &mut ClusterFixture, ids: std::ops::RangeInclusive<u32>, quorate: bool) {
+        for id in ids.clone() {
+            fixture.edit(&format!("pve-{id:02}"), |report| {
+                let corosync = value(&mut report.corosync);
+                corosync.quorate = Some(quorate);
+                corosync.total_votes = Some(ids.clone().count().try_into().unwrap());
+                let members = corosync.members.as_mut().unwrap();
+                members.retain(|member| ids.contains(&member.node_id));
+            });
+        }
+    }
+
+    #[test]
+    fn healthy_cluster_shows_spare_nodes() {
+        let mut fixture = ClusterFixture::healthy();
+        check(
+            &fixture,
+            &expect![[r#"
+                OK, 8 of 8 votes, 5 needed, can lose 3 nodes (all 8 nodes agree)
+            "#]],
+        );
+        fixture.hearing("pve-03", Hearing::Silent);
+        check(
+            &fixture,
+            &expect![[r#"
+                OK, 8 of 8 votes, 5 needed, can lose 3 nodes (reported by 7 of 8 nodes)
+            "#]],
+        );
+    }
+
+    #[test]
+    fn quorate_partition_is_listed_first() {
+        let mut fixture = ClusterFixture::healthy();
+        part(&mut fixture, 1..=5, true);
+        part(&mut fixture, 6..=8, false);
+        check(
+            &fixture,
+            &expect![[r#"
+                OK, 5 of 8 votes, 5 needed, no vote to spare (reported by 5 of 8 nodes)
+                lost, 3 of 8 votes, 5 needed, 2 too few (reported by pve-06..08)
+            "#]],
+        );
+    }
+
+    #[test]
+    fn equal_halves_are_two_partitions() {
+        let mut fixture = ClusterFixture::healthy();
+        part(&mut fixture, 1..=4, false);
+        part(&mut fixture, 5..=8, false);
+        let reported = partitions(&fixture.cluster, fixture.now);
+        assert_eq!(reported.len(), 2);
+        assert!(reported.iter().all(|word| word.may_be_lost().is_none()));
+    }
+
+    #[test]
+    fn stale_or_missing_votes_are_unknown() {
+        let mut fixture = ClusterFixture::with_nodes(1);
+        fixture.edit("pve-01", |report| {
+            value(&mut report.corosync).total_votes = None;
+        });
+        check(
+            &fixture,
+            &expect![[r#"
+                OK, unknown how many votes, 1 needed (reported by pve-01)
+            "#]],
+        );
+        fixture.now.mono_ms += COROSYNC_AGE_MS;
+        check(&fixture, &expect![""]);
+    }
+
+    const COROSYNC_AGE_MS: u64 = health::cluster::limit_ms(facts::report::Family::Corosync) + 1;
+
+    #[test]
+    fn missing_quorum_despite_enough_votes_is_pointed_out() {
+        let mut fixture = ClusterFixture::healthy();
+        part(&mut fixture, 1..=8, false);
+        check(
+            &fixture,
+            &expect![[r#"
+                lost, 8 of 8 votes, 5 needed, but corosync still reports no quorum (all 8 nodes agree)
+            "#]],
+        );
+    }
+
+    #[test]
+    fn no_spare_nodes_while_pmxcfs_hangs() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.edit("pve-02", |report| {
+            let error = facts::read_error::ReadError::timeout("did not answer");
+            report.members = facts::reading::Reading::Failed(error);
+        });
+        let scene = fixture.scene();
+        expect!["OK, 3 of 3 votes, 2 needed"]
+            .assert_eq(&partitions(scene.cluster, scene.now)[0].to_string());
+    }
+}

@@ -1,0 +1,135 @@
+//! The health of nodes when a maintenance lease was taken. The leased nodes, or the ports on the
+//! leased switch, must return to this state.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use facts::bond::BondMode;
+use facts::hardware_address::HardwareAddress;
+use facts::name::{IfaceName, LinkNumber, NodeName, VlanId};
+use health::purpose::Purpose;
+use health::topology::PortId;
+
+/// The signs of health that a node had when its lease was taken.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HealthBefore {
+    /// The boot id of the running kernel. Empty if the node was not reporting.
+    pub boot_id: String,
+    pub signs: BTreeSet<Sign>,
+    /// `None` if the node did not report its interfaces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inventory: Option<Inventory>,
+}
+
+/// The versions and the cards of a node, which an update can change.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Inventory {
+    /// The running kernel.
+    pub kernel: Option<String>,
+    pub versions: BTreeMap<String, String>,
+    /// The packages that were installed after the boot.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unbooted: BTreeSet<String>,
+    pub cards: Vec<CardState>,
+    pub bond_modes: BTreeMap<IfaceName, BondMode>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CardState {
+    pub name: IfaceName,
+    /// The card's own address, not that of its bond.
+    pub mac: Option<HardwareAddress>,
+    pub driver: Option<String>,
+    pub speed_mbps: Option<u32>,
+    pub master: Option<IfaceName>,
+    pub is_up: bool,
+    /// Whether it is in a bond or a bridge, or serves a need.
+    pub is_used: bool,
+    /// Whether a link file or a udev rule fixes its name.
+    pub is_pinned: bool,
+    /// The receive and transmit errors since the boot.
+    pub errors: u64,
+}
+
+impl CardState {
+    pub(crate) fn is_in_service(&self) -> bool {
+        self.is_used && self.is_up
+    }
+}
+
+/// One difference between a node before and after its maintenance.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Difference {
+    pub node: NodeName,
+    pub sentence: String,
+    /// Whether something that worked before does not work now.
+    pub is_loss: bool,
+}
+
+/// A sign of health: one part of a node that is known to work, such as an interface with a carrier.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Sign {
+    /// The interface has a carrier.
+    Link(IfaceName),
+    BondPort {
+        bond: IfaceName,
+        port: IfaceName,
+    },
+    Vlans {
+        port: IfaceName,
+        first: VlanId,
+        last: VlanId,
+    },
+    /// The node is connected to the peer over this corosync link.
+    To {
+        link: LinkNumber,
+        peer: NodeName,
+    },
+    /// The peer is connected to the node over this corosync link.
+    From {
+        link: LinkNumber,
+        peer: NodeName,
+    },
+    /// The node had a working path for this purpose.
+    Need(Purpose),
+    /// The node had the qdevice's vote.
+    QdeviceVote,
+    LrmActive,
+    ClockSynchronised,
+    /// HA managed this service on the node, and the service was not in the error state.
+    Service(String),
+    /// The guest ran on the node, and starts at boot or is kept running by HA.
+    Guest(u32),
+    /// The storage was active on the node, and its guests or HA guests use it.
+    Storage(String),
+    /// A Ceph monitor on this node was in quorum.
+    CephMonitor(String),
+    /// The number of running OSDs in the cluster.
+    CephOsds(u64),
+    /// The number of Ceph placement groups that were not clean.
+    CephUnclean(u64),
+}
+
+/// A switch as it was when the lease was taken. It is stored because the switch behind a port
+/// cannot be detected while the port is down.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeasedSwitch {
+    /// The display name.
+    pub name: String,
+    /// The unique id. For a declared switch, this is its name.
+    pub id: String,
+    pub ports: BTreeSet<PortId>,
+}
+
+impl LeasedSwitch {
+    pub fn is_called(&self, name: &str) -> bool {
+        self.name == name || self.id == name
+    }
+
+    /// The nodes that are plugged into the switch.
+    pub fn nodes(&self) -> BTreeSet<&NodeName> {
+        self.ports.iter().map(|(node, _)| node).collect()
+    }
+}

@@ -1,0 +1,600 @@
+//! A cluster's single maintenance lease: the exclusive right to take down some nodes or a switch.
+//!
+//! The state is event-sourced: applying a list of [`LeaseTransition`]s builds [`Leases`].
+//! `crate::maintenance` derives transitions from observations, and `crate::gate` judges requests.
+
+pub mod accepted;
+mod before;
+pub mod canary;
+pub mod rollout;
+#[cfg(test)]
+pub(crate) mod testing;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::kind::ReasonKind;
+use crate::request::{Action, Request};
+use crate::text::{Attribution, PersonAction, Text};
+use accepted::{Acceptance, Acceptances};
+use canary::{MAX_REGRESSIONS, Regression};
+use facts::identity::short_name;
+use facts::name::{NodeName, enumerated};
+use facts::power::ShutdownKind;
+use facts::shell;
+use facts::shell_command::ShellCommand;
+use health::element::Element;
+use health::whatif::Part;
+use rollout::{Rollout, RolloutStep};
+
+pub use crate::answer::OverriddenVerdict;
+pub use before::{CardState, Difference, HealthBefore, Inventory, LeasedSwitch, Sign};
+
+/// A lease's sequence number within its cluster.
+pub type Number = u64;
+
+/// The number of finished leases kept in memory for display. The database has them all.
+const MAX_OVER: usize = 50;
+/// The default planned duration of a maintenance.
+pub const PLANNED_S: u32 = 3_600;
+/// The longest planned duration: one week.
+pub const MAX_PLANNED_S: u32 = 604_800;
+/// The maximum number of notes on one lease. Each takes a row in the database.
+pub const MAX_NOTES: u32 = 8;
+/// The maximum length, in characters, of the reason that an operator gives.
+pub const MAX_REASON: usize = 500;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LeaseState {
+    /// The nodes are cleared to go down.
+    Granted,
+    /// The conditions of the grant no longer hold. The nodes must stay up.
+    Withdrawn,
+    /// The peers saw one of the nodes leave, or it has rebooted.
+    Departed,
+    /// All nodes report and are in the membership again.
+    Back,
+    /// Everything has been as healthy as before the lease for [`Lease::settles_ms`].
+    Settled,
+    Ended,
+    Broken,
+}
+
+impl fmt::Display for LeaseState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Granted => "granted",
+            Self::Withdrawn => "withdrawn",
+            Self::Departed => "departed",
+            Self::Back => "back",
+            Self::Settled => "settled",
+            Self::Ended => "ended",
+            Self::Broken => "broken",
+        })
+    }
+}
+
+impl LeaseState {
+    /// Whether the lease is no longer held.
+    pub fn is_over(self) -> bool {
+        matches!(self, Self::Ended | Self::Broken)
+    }
+}
+
+/// The request that a lease was granted for, and the state of its nodes at that time.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Grant {
+    /// The nodes that can be taken down. Empty if the lease covers a switch.
+    pub nodes: BTreeSet<NodeName>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub switch: Option<LeasedSwitch>,
+    pub action: Action,
+    /// The holder of the lease: an operator, or root on a node.
+    pub owner: String,
+    pub reason: String,
+    pub planned_s: u32,
+    /// The NO-GO or UNKNOWN verdict that the owner overrode to get the lease.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overrode: Option<OverriddenVerdict>,
+    /// The objections about other nodes that were already known when the lease was granted. They do
+    /// not cause it to be withdrawn later.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub stood_against: BTreeSet<(ReasonKind, Element)>,
+    /// Whether the lease must be ended explicitly, even when all is healthy again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub waits_for_end: bool,
+    /// The client's id for its request, so that it can recognise its lease if the reply was lost.
+    /// Can be empty.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub request_id: String,
+    /// The health of the leased nodes, or of the nodes plugged into the leased switch.
+    pub before: BTreeMap<NodeName, HealthBefore>,
+}
+
+/// One timestamped change to one lease. Times are the collector's wall clock.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeaseTransition {
+    pub number: Number,
+    pub at_unix_ms: i64,
+    pub step: LeaseStep,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LeaseStep {
+    Granted(Box<Grant>),
+    Withdrawn {
+        why: String,
+    },
+    Departed,
+    Back,
+    Settled,
+    /// The planned time is over. The lease still blocks others.
+    Overdue,
+    /// The lease has ended. `by` is `None` if it ended by itself: all was healthy again, or the
+    /// nodes were removed from the cluster.
+    Ended {
+        by: Option<String>,
+        words: String,
+    },
+    Broken {
+        by: String,
+        reason: String,
+    },
+    /// A note from the owner, for example that the script behind the lease was interrupted.
+    NoteAdded {
+        text: String,
+    },
+    /// An operator accepted a known problem. This belongs to no lease, so the transition's number
+    /// is 0.
+    Accepted(Box<Acceptance>),
+    /// An acceptance was revoked. `by` is `None` if that happened because the problem ended. This
+    /// belongs to no lease, so the transition's number is 0.
+    AcceptanceRevoked {
+        kind: ReasonKind,
+        subject: Element,
+        by: Option<String>,
+    },
+    /// The comparison before and after a lease that is over.
+    Compared(Vec<Difference>),
+    /// An update has damaged a node of the lease. Replaces an earlier record of the same.
+    Regressed(Box<Regression>),
+    /// This belongs to no lease, so the transition's number is 0.
+    Rollout(RolloutStep),
+}
+
+/// The state machine, as (state, step, next state). Other steps do not change the state.
+const TABLE: &[(LeaseState, &str, LeaseState)] = &[
+    (LeaseState::Granted, "withdrawn", LeaseState::Withdrawn),
+    (LeaseState::Granted, "departed", LeaseState::Departed),
+    (LeaseState::Granted, "ended", LeaseState::Ended),
+    (LeaseState::Granted, "broken", LeaseState::Broken),
+    (LeaseState::Withdrawn, "departed", LeaseState::Departed),
+    (LeaseState::Withdrawn, "ended", LeaseState::Ended),
+    (LeaseState::Withdrawn, "broken", LeaseState::Broken),
+    (LeaseState::Departed, "back", LeaseState::Back),
+    (LeaseState::Departed, "ended", LeaseState::Ended),
+    (LeaseState::Departed, "broken", LeaseState::Broken),
+    (LeaseState::Back, "withdrawn", LeaseState::Withdrawn),
+    (LeaseState::Back, "departed", LeaseState::Departed),
+    (LeaseState::Back, "settled", LeaseState::Settled),
+    (LeaseState::Back, "ended", LeaseState::Ended),
+    (LeaseState::Back, "broken", LeaseState::Broken),
+    (LeaseState::Settled, "withdrawn", LeaseState::Withdrawn),
+    (LeaseState::Settled, "departed", LeaseState::Departed),
+    (LeaseState::Settled, "back", LeaseState::Back),
+    (LeaseState::Settled, "ended", LeaseState::Ended),
+    (LeaseState::Settled, "broken", LeaseState::Broken),
+];
+
+impl LeaseStep {
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Granted(_) => "granted",
+            Self::Withdrawn { .. } => "withdrawn",
+            Self::Departed => "departed",
+            Self::Back => "back",
+            Self::Settled => "settled",
+            Self::Overdue => "overdue",
+            Self::Ended { .. } => "ended",
+            Self::Broken { .. } => "broken",
+            Self::NoteAdded { .. } => "note added",
+            Self::Accepted(_) => "accepted",
+            Self::AcceptanceRevoked { .. } => "acceptance revoked",
+            Self::Compared(_) => "compared",
+            Self::Regressed(_) => "regressed",
+            Self::Rollout(_) => "rollout",
+        }
+    }
+}
+
+/// The state after `step`, or `None` if the step does not apply to `from`.
+fn next(from: LeaseState, step: &LeaseStep) -> Option<LeaseState> {
+    let row = TABLE
+        .iter()
+        .find(|(state, name, _)| *state == from && *name == step.name());
+    row.map(|(_, _, to)| *to)
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lease {
+    pub number: Number,
+    pub grant: Grant,
+    pub began_unix_ms: i64,
+    pub state: LeaseState,
+    /// The time at which the lease entered `state`.
+    pub since_unix_ms: i64,
+    pub is_overdue: bool,
+    /// The latest remark, for the list of leases: the owner's note, or why the lease was withdrawn,
+    /// ended or ended by force. It can name people, so it must not become part of a [`Text`].
+    pub words: String,
+    /// Why the lease was withdrawn. Empty if it never was.
+    pub withdrawn_because: String,
+    pub broken_by: Option<Attribution>,
+    /// The number of notes that its owner added.
+    #[serde(default)]
+    pub notes: u32,
+    /// What the maintenance has changed. Filled in when the lease is over.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub differences: Vec<Difference>,
+}
+
+impl Lease {
+    pub fn until_unix_ms(&self) -> i64 {
+        let planned_ms = i64::from(self.grant.planned_s).saturating_mul(1_000);
+        self.began_unix_ms.saturating_add(planned_ms)
+    }
+
+    pub fn holds(&self, node: &NodeName) -> bool {
+        self.grant.nodes.contains(node)
+    }
+
+    /// Whether the lease allows this kind of shutdown of `node`. A reboot lease does not allow a
+    /// power-off.
+    pub fn covers(&self, node: &NodeName, kind: ShutdownKind) -> bool {
+        let may = match self.grant.action {
+            Action::Shutdown => true,
+            Action::Reboot | Action::Upgrade => kind != ShutdownKind::Shutdown,
+            Action::Network => false,
+        };
+        may && self.holds(node)
+    }
+
+    /// Whether the lease covers this node, or this switch by any of its names.
+    pub fn is_of(&self, part: &Part) -> bool {
+        match part {
+            Part::Node(node) => self.holds(node),
+            Part::Switch(name) => {
+                let switch = self.grant.switch.as_ref();
+                switch.is_some_and(|switch| switch.is_called(name))
+            }
+            _ => false,
+        }
+    }
+
+    /// Whether the lease covers every target of `request`.
+    pub fn is_of_all(&self, request: &Request) -> bool {
+        let mut parts = request.parts().peekable();
+        parts.peek().is_some() && parts.all(|part| self.is_of(&part))
+    }
+
+    /// Whether this lease was granted for the same owner and request and is still unused. A
+    /// repeated request can then get the same answer.
+    pub fn awaits(&self, owner: &str, request: &Request) -> bool {
+        let Grant {
+            owner: own,
+            nodes,
+            action,
+            ..
+        } = &self.grant;
+        let is_same = *nodes == request.nodes && self.is_of_all(request);
+        self.state == LeaseState::Granted && own == owner && is_same && *action == request.action
+    }
+
+    /// The request that this lease allows.
+    pub fn request(&self) -> Request {
+        let nodes = self.grant.nodes.iter().cloned();
+        let mut request = Request::of_nodes(nodes, self.grant.action);
+        let switch = self.grant.switch.iter();
+        request
+            .things
+            .extend(switch.map(|switch| Part::Switch(switch.id.clone())));
+        request
+    }
+
+    /// Whether the nodes are expected to be down or degraded. This ends when the lease is overdue
+    /// or has settled.
+    pub fn excuses(&self) -> bool {
+        let may_be = matches!(
+            self.state,
+            LeaseState::Granted | LeaseState::Departed | LeaseState::Back
+        );
+        may_be && !self.is_overdue
+    }
+
+    /// Applies a step. A step that is invalid in the current state changes nothing.
+    fn take(&mut self, step: &LeaseStep, at_unix_ms: i64) {
+        match step {
+            LeaseStep::Overdue => self.is_overdue = true,
+            LeaseStep::NoteAdded { text } => {
+                self.words = format!("{text}, {}", clock(at_unix_ms));
+                self.notes = self.notes.saturating_add(1);
+            }
+            _ => {}
+        }
+        let Some(state) = next(self.state, step) else {
+            return;
+        };
+        (self.state, self.since_unix_ms) = (state, at_unix_ms);
+        match step {
+            LeaseStep::Withdrawn { why } => {
+                self.words.clone_from(why);
+                self.withdrawn_because.clone_from(why);
+            }
+            LeaseStep::Ended { words, .. } => self.words.clone_from(words),
+            LeaseStep::Broken { by, reason } => {
+                self.words = format!("ended by force by {}: {reason}", short_name(by));
+                self.broken_by = Some(Attribution {
+                    action: PersonAction::Broke,
+                    name: by.clone(),
+                    reason: reason.clone(),
+                });
+            }
+            _ => {}
+        }
+    }
+
+    pub fn end_command(&self) -> ShellCommand {
+        self.with_target(shell!("quorate maintenance end"))
+    }
+
+    pub fn break_command(&self) -> ShellCommand {
+        self.with_target(shell!("quorate maintenance break"))
+            .words("--reason TEXT")
+    }
+
+    /// Appends `pve-02` or `--switch sw-b`.
+    fn with_target(&self, command: ShellCommand) -> ShellCommand {
+        match &self.grant.switch {
+            Some(switch) => command.words("--switch").arg(&switch.name),
+            None => command.args(self.grant.nodes.first()),
+        }
+    }
+
+    /// The advice for a lease whose node was revoked.
+    pub fn break_advice(&self) -> String {
+        format!(
+            "If nobody works on {}, run `{}`.",
+            self.names(),
+            self.break_command()
+        )
+    }
+
+    /// `pve-02 and pve-03`, `switch sw-b`
+    pub fn names(&self) -> String {
+        match &self.grant.switch {
+            Some(switch) => Element::Switch(switch.name.clone()).to_string(),
+            None => enumerated(&self.grant.nodes),
+        }
+    }
+
+    /// Returns the leased node or switch as the subject of a finding. For several nodes, the
+    /// subject is the cluster.
+    pub fn subject(&self) -> Element {
+        let mut nodes = self.grant.nodes.iter();
+        match (&self.grant.switch, nodes.next(), nodes.next()) {
+            (Some(switch), _, _) => Element::Switch(switch.name.clone()),
+            (None, Some(node), None) => Element::Node(node.clone()),
+            _ => Element::Cluster,
+        }
+    }
+
+    /// The time for which everything must stay healthy before the lease ends. A switch gets longer,
+    /// because it can restart several times in one maintenance.
+    pub fn settles_ms(&self) -> u64 {
+        if self.grant.switch.is_some() {
+            60_000
+        } else {
+            30_000
+        }
+    }
+
+    /// Describes the lease: `pve-02: reserved for a reboot, planned 2026-11-21 14:02 to 15:02 UTC;
+    /// begun by anna (new kernel)`.
+    pub fn sentence(&self) -> String {
+        self.describe(self.names(), "").attributed()
+    }
+
+    /// Builds a text about this lease. Its detail is `cause`, which can be empty, followed by the
+    /// planned action and period.
+    pub(crate) fn describe(&self, headline: String, cause: &str) -> Text {
+        let text = Text::new(headline, cause).and(&self.plan());
+        text.by([self.owner()]).by(self.broken_by.clone())
+    }
+
+    pub(crate) fn owner(&self) -> Attribution {
+        Attribution {
+            action: PersonAction::Began,
+            name: self.grant.owner.clone(),
+            reason: self.grant.reason.clone(),
+        }
+    }
+
+    /// Describes the planned action and period:
+    /// `reserved for a reboot, planned 2026-11-21 14:02 to 15:02 UTC`.
+    fn plan(&self) -> String {
+        let answer = self.grant.overrode.as_ref().map(|verdict| verdict.answer);
+        let despite = answer.map_or_else(String::new, |answer| format!(" despite {answer}"));
+        let work = match self.grant.action {
+            _ if self.grant.switch.is_some() => "",
+            Action::Reboot => " for a reboot",
+            Action::Shutdown => " for a shutdown",
+            Action::Upgrade => " for an upgrade",
+            Action::Network => " for a network change",
+        };
+        format!(
+            "reserved{work}{despite}, planned {}",
+            period(self.began_unix_ms, self.until_unix_ms()),
+        )
+    }
+}
+
+/// Formats a period as `2026-11-21 14:02 to 15:02 UTC`. The second date appears only if it differs.
+fn period(from_unix_ms: i64, to_unix_ms: i64) -> String {
+    let [Ok(from), Ok(to)] = [from_unix_ms, to_unix_ms].map(Timestamp::from_millisecond) else {
+        return "for an unknown time".to_owned();
+    };
+    let day = |at: Timestamp| at.as_second().div_euclid(86_400);
+    let end = if day(from) == day(to) { "%R" } else { "%F %R" };
+    format!("{} to {} UTC", from.strftime("%F %R"), to.strftime(end))
+}
+
+/// Formats a Unix time in milliseconds as `2026-11-21 14:02 UTC`.
+pub fn clock(unix_ms: i64) -> String {
+    let at = Timestamp::from_millisecond(unix_ms).ok();
+    at.map_or_else(
+        || "an unknown time".to_owned(),
+        |at| at.strftime("%Y-%m-%d %H:%M UTC").to_string(),
+    )
+}
+
+/// All maintenance leases, accepted problems and rollouts of a cluster, built by applying
+/// [`LeaseTransition`]s in order. At most one lease is held at a time.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Leases {
+    last: Number,
+    current: Option<Lease>,
+    over: VecDeque<Lease>,
+    accepted: Acceptances,
+    #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
+    regressions: VecDeque<Regression>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    rollout: Option<Rollout>,
+}
+
+impl Leases {
+    /// The lease that is held now.
+    pub fn current(&self) -> Option<&Lease> {
+        self.current.as_ref()
+    }
+
+    /// The current lease, if it covers this node or switch.
+    pub fn of_part(&self, part: &Part) -> Option<&Lease> {
+        self.current().filter(|lease| lease.is_of(part))
+    }
+
+    /// The current lease, if it covers this node.
+    pub fn lease_of(&self, node: &NodeName) -> Option<&Lease> {
+        self.current().filter(|lease| lease.holds(node))
+    }
+
+    /// The finished leases, newest last.
+    pub fn over(&self) -> impl DoubleEndedIterator<Item = &Lease> {
+        self.over.iter()
+    }
+
+    pub fn accepted(&self) -> &Acceptances {
+        &self.accepted
+    }
+
+    pub fn numbered(&self, number: Number) -> Option<&Lease> {
+        let mut all = self.current.iter().chain(self.over.iter().rev());
+        all.find(|lease| lease.number == number)
+    }
+
+    /// The updates that have damaged a node, newest last.
+    pub fn regressions(&self) -> impl Iterator<Item = &Regression> {
+        self.regressions.iter()
+    }
+
+    /// The latest rollout, open or not.
+    pub fn rollout(&self) -> Option<&Rollout> {
+        self.rollout.as_ref()
+    }
+
+    /// The node's leases since the latest rollout began, newest first.
+    pub fn in_rollout(&self, node: &NodeName) -> impl Iterator<Item = &Lease> {
+        let first = self.rollout.as_ref().map(|it| it.first_lease);
+        let all = self.current.iter().chain(self.over.iter().rev());
+        all.filter(move |it| first.is_some_and(|first| it.number >= first) && it.holds(node))
+    }
+
+    pub fn next_number(&self) -> Number {
+        self.last.saturating_add(1)
+    }
+
+    /// Applies one transition. An invalid one, such as a second lease while one is held, changes
+    /// nothing.
+    pub fn fold(&mut self, transition: &LeaseTransition) {
+        let (number, at) = (transition.number, transition.at_unix_ms);
+        if let LeaseStep::Granted(grant) = &transition.step {
+            if self.current.is_none() && number > self.last {
+                self.last = number;
+                self.current = Some(Lease {
+                    number,
+                    grant: Grant::clone(grant),
+                    began_unix_ms: at,
+                    state: LeaseState::Granted,
+                    since_unix_ms: at,
+                    is_overdue: false,
+                    words: String::new(),
+                    withdrawn_because: String::new(),
+                    broken_by: None,
+                    notes: 0,
+                    differences: Vec::new(),
+                });
+            }
+            return;
+        }
+        match &transition.step {
+            LeaseStep::Accepted(acceptance) => self.accepted.take(acceptance, at),
+            LeaseStep::AcceptanceRevoked { kind, subject, .. } => {
+                self.accepted.revoke(*kind, subject)
+            }
+            LeaseStep::Compared(differences) => {
+                if let Some(lease) = self.over.iter_mut().find(|it| it.number == number) {
+                    lease.differences.clone_from(differences);
+                }
+            }
+            LeaseStep::Regressed(regression) => self.regress(regression),
+            LeaseStep::Rollout(step) => Rollout::fold(&mut self.rollout, step, at),
+            _ => self.go_on(transition),
+        }
+    }
+
+    fn regress(&mut self, new: &Regression) {
+        let is_other = |old: &Regression| old.lease != new.lease || old.node != new.node;
+        self.regressions.retain(is_other);
+        self.regressions.push_back(new.clone());
+        if self.regressions.len() > MAX_REGRESSIONS {
+            self.regressions.pop_front();
+        }
+        // An operator has accepted only the damage that was known then.
+        let subject = Element::Node(new.node.clone());
+        self.accepted.revoke(ReasonKind::CanaryFailed, &subject);
+        if let Some(rollout) = self.rollout.as_mut().filter(|it| it.is_open()) {
+            rollout.news = None;
+        }
+    }
+
+    fn go_on(&mut self, transition: &LeaseTransition) {
+        let is_meant = |lease: &&mut Lease| lease.number == transition.number;
+        let Some(lease) = self.current.as_mut().filter(is_meant) else {
+            return;
+        };
+        lease.take(&transition.step, transition.at_unix_ms);
+        if lease.state.is_over() {
+            self.over.extend(self.current.take());
+            while self.over.len() > MAX_OVER {
+                self.over.pop_front();
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,80 @@
+//! Lease helpers for tests.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Grant, Lease, LeaseStep, LeaseTransition, LeasedSwitch, Leases, Number};
+use crate::recovery::before;
+use crate::request::Action;
+use crate::testing::{ClusterFixture, name};
+
+/// The transition that grants a reboot lease for `node` now.
+pub(crate) fn granted(fixture: &ClusterFixture, number: Number, node: &str) -> LeaseTransition {
+    let node = name(node);
+    let grant = Grant {
+        nodes: BTreeSet::from([node.clone()]),
+        switch: None,
+        action: Action::Reboot,
+        owner: "root@pve-02".to_owned(),
+        reason: "new kernel".to_owned(),
+        planned_s: 600,
+        overrode: None,
+        stood_against: BTreeSet::new(),
+        waits_for_end: false,
+        request_id: String::new(),
+        before: BTreeMap::from([(node.clone(), before(&fixture.scene(), &node))]),
+    };
+    LeaseTransition {
+        number,
+        at_unix_ms: fixture.now.unix_ms,
+        step: LeaseStep::Granted(Box::new(grant)),
+    }
+}
+
+pub(crate) fn held(fixture: &ClusterFixture, node: &str) -> Lease {
+    let mut leases = Leases::default();
+    leases.fold(&granted(fixture, 1, node));
+    leases.current().unwrap().clone()
+}
+
+pub(crate) fn take(fixture: &mut ClusterFixture, node: &str) {
+    let number = fixture.leases.as_ref().unwrap().next_number();
+    let step = granted(fixture, number, node);
+    fixture.leases.as_mut().unwrap().fold(&step);
+}
+
+/// Grants a lease for `switch` now.
+pub(crate) fn take_switch(fixture: &mut ClusterFixture, switch: &str) {
+    let number = fixture.leases.as_ref().unwrap().next_number();
+    let mut step = granted(fixture, number, "pve-01");
+    let scene = fixture.scene();
+    let switch = LeasedSwitch::find(&scene, switch).unwrap();
+    if let LeaseStep::Granted(grant) = &mut step.step {
+        let nodes = switch.nodes().into_iter().cloned();
+        grant.before = nodes
+            .map(|node| (node.clone(), before(&scene, &node)))
+            .collect();
+        grant.nodes.clear();
+        grant.owner = "operator anna".to_owned();
+        grant.reason = "new firmware".to_owned();
+        grant.switch = Some(switch);
+    }
+    fixture.leases.as_mut().unwrap().fold(&step);
+}
+
+/// Applies a step to the current lease.
+pub(crate) fn step(fixture: &mut ClusterFixture, step: LeaseStep) {
+    let leases = fixture.leases.as_mut().unwrap();
+    let transition = LeaseTransition {
+        number: leases.current().unwrap().number,
+        at_unix_ms: fixture.base.now.unix_ms,
+        step,
+    };
+    leases.fold(&transition);
+}
+
+pub(crate) fn no_go(sentence: &str) -> Option<super::OverriddenVerdict> {
+    Some(super::OverriddenVerdict {
+        answer: crate::answer::Answer::NoGo,
+        sentence: sentence.to_owned(),
+    })
+}

@@ -1,0 +1,111 @@
+use super::accepted::Acceptance;
+use super::testing::granted;
+use super::*;
+use crate::gate;
+use crate::testing::{ClusterFixture, name};
+
+/// A marker in every name, reason and note in these tests, to detect where personal data ends up.
+const PRIVATE: &str = "private";
+
+fn steps() -> Vec<LeaseStep> {
+    let private = |what: &str| format!("{PRIVATE}-{what}");
+    vec![
+        LeaseStep::Withdrawn {
+            why: "pve-03 is down".to_owned(),
+        },
+        LeaseStep::Departed,
+        LeaseStep::Back,
+        LeaseStep::Settled,
+        LeaseStep::Overdue,
+        LeaseStep::NoteAdded {
+            text: private("note"),
+        },
+        LeaseStep::Ended {
+            by: Some(private("ender")),
+            words: private("ender"),
+        },
+        LeaseStep::Broken {
+            by: private("breaker"),
+            reason: private("excuse"),
+        },
+        LeaseStep::Accepted(Box::new(Acceptance {
+            kind: ReasonKind::NoBackupSeen,
+            subject: Element::Guest(100),
+            findings: Vec::new(),
+            by: private("acceptor"),
+            reason: private("scratch"),
+            until_unix_ms: i64::MAX,
+        })),
+    ]
+}
+
+/// Applies `steps` to a lease and returns the resulting findings and verdict texts, split into
+/// (mentions of people, everything else).
+fn people_and_rest(steps: &[&LeaseStep], is_forced: bool) -> (String, String) {
+    let mut fixture = ClusterFixture::with_nodes(3);
+    fixture.edit_all(|_, report| report.guests = crate::testing::known(one_guest()));
+    let mut first = granted(&fixture, 1, "pve-02");
+    let LeaseStep::Granted(grant) = &mut first.step else {
+        panic!("it is a grant");
+    };
+    grant.owner = format!("quorate://all/operator/{PRIVATE}-owner");
+    grant.reason = format!("{PRIVATE}-reason");
+    grant.overrode = super::testing::no_go("NO-GO").filter(|_| is_forced);
+    let mut leases = Leases::default();
+    leases.fold(&first);
+    for step in steps {
+        let step = (*step).clone();
+        leases.fold(&LeaseTransition { step, ..first });
+    }
+    fixture.leases = Some(leases);
+
+    let scene = fixture.scene();
+    let mut found = crate::rule::findings(&scene);
+    let request = |node| Request::of_nodes([name(node)], Action::Upgrade);
+    let mut verdicts = [
+        gate::check(&scene, &found, &request("pve-01")),
+        gate::check_as_holder(&scene, &found, &request("pve-02")),
+    ];
+    let reasons = verdicts.iter_mut().flat_map(|verdict| &mut verdict.reasons);
+    let texts = reasons.map(|reason| &mut reason.text);
+    let texts = texts.chain(found.iter_mut().map(|finding| &mut finding.text));
+    let people: Vec<_> = texts
+        .flat_map(|text| std::mem::take(&mut text.people))
+        .collect();
+    (format!("{people:?}"), format!("{found:?} {verdicts:?}"))
+}
+
+fn one_guest() -> facts::guests::Guests {
+    let guest = facts::guests::Guest {
+        id: 100,
+        kind: facts::guests::GuestKind::Machine,
+        running: Some(true),
+        config: None,
+    };
+    facts::guests::Guests {
+        here: vec![guest],
+        ..Default::default()
+    }
+}
+
+#[test]
+fn personal_data_appears_only_in_attribution_fields() {
+    let steps = steps();
+    let mut named = String::new();
+    for is_forced in [false, true] {
+        for first in &steps {
+            for second in &steps {
+                for third in &steps {
+                    let (people, rest) = people_and_rest(&[first, second, third], is_forced);
+                    assert!(!rest.contains(PRIVATE), "{rest}");
+                    named.push_str(&people);
+                }
+            }
+        }
+    }
+    for part in [
+        "owner", "reason", "breaker", "excuse", "acceptor", "scratch",
+    ] {
+        assert!(named.contains(&format!("{PRIVATE}-{part}")), "{part}");
+    }
+}

@@ -1,0 +1,45 @@
+//! Quorate's decision logic: it interprets the facts of all nodes and judges requests.
+//!
+//! This crate has no I/O, clock, async, randomness or globals. Facts come in, judgements go out.
+//! Unknown is a value, and never counts as good news. `docs/architecture.md` lists the invariants,
+//! and `cargo xtask test` rejects code that breaks them.
+
+// Monitoring: modules that turn the nodes' facts into findings.
+
+pub mod scene;
+
+pub mod cause;
+pub mod finding;
+pub mod rule;
+mod rule_spec;
+pub mod text;
+
+// Maintenance: modules that judge requests and track the resulting leases.
+pub mod answer;
+pub mod kind;
+pub mod lookup;
+pub mod request;
+
+pub mod placement;
+
+pub mod gate;
+pub mod lease;
+
+pub mod maintenance;
+pub mod recovery;
+pub mod rollout;
+
+// Active tests of the network.
+pub mod network_test;
+
+// Views for display.
+pub mod diagnosis;
+pub mod glance;
+pub mod network;
+pub mod why;
+
+// Fixtures for tests.
+#[cfg(any(test, feature = "testing"))]
+pub mod network_testing;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;

@@ -1,0 +1,169 @@
+//! Checks the names in a request against the cluster, before anything is judged.
+//!
+//! A mistyped name is an error with a suggestion. It is never judged as if it were a node that does
+//! not report.
+
+use std::collections::BTreeSet;
+
+use facts::name::NodeName;
+
+use crate::rule::corosync::membership::{names, nodelist};
+use crate::scene::Scene;
+use health::element::Element;
+use health::topology::Topology;
+use health::unknown_name::UnknownName;
+use health::whatif::{Hypothesis, Part, WhatIf};
+
+/// The prefixes of the names of Ceph's daemons.
+const CEPH_DAEMONS: [&str; 4] = ["osd.", "mon.", "mgr.", "mds."];
+
+/// Checks that the named node, switch or corosync network exists. Other kinds of `Part` are not checked.
+pub fn check_part(scene: &Scene<'_>, part: &Part) -> Result<(), UnknownName> {
+    let lease = scene.leases.and_then(|leases| leases.current());
+    match part {
+        // A maintenance can be ended even if its node or switch is gone.
+        _ if lease.is_some_and(|lease| lease.is_of(part)) => Ok(()),
+        Part::Node(node) => check_node(scene, node),
+        Part::Switch(name) => check_switch(scene, name),
+        Part::Network(_) => check_simulated(scene, part),
+        _ => Ok(()),
+    }
+}
+
+/// Checks that the node or switch exists that a person typed as a subject: `pve-03`,
+/// `pve-03/bond0`, `switch sw-a`.
+///
+/// Glob patterns and other kinds of subjects are not checked.
+pub fn check_subject(scene: &Scene<'_>, typed: &str) -> Result<(), UnknownName> {
+    if typed.contains(['*', '?', '[']) {
+        return Ok(());
+    }
+    if let Some(switch) = typed.strip_prefix("switch ") {
+        return check_part(scene, &Part::Switch(switch.to_owned()));
+    }
+    let is_guest = typed.parse::<u32>().is_ok();
+    let is_ceph = CEPH_DAEMONS.iter().any(|kind| typed.starts_with(kind)) || typed.contains('_');
+    let is_other = is_guest || is_ceph || typed == Element::Qdevice.to_string();
+    let node = match typed.split_once('/') {
+        Some((node, _)) => node,
+        None if is_other => return Ok(()),
+        None => typed,
+    };
+    NodeName::new(node).map_or(Ok(()), |node| check_part(scene, &Part::Node(node)))
+}
+
+/// Checks that the node exists. A node in corosync's nodelist exists even without an agent. While
+/// no node is known, every name is accepted.
+fn check_node(scene: &Scene<'_>, node: &NodeName) -> Result<(), UnknownName> {
+    if scene.cluster.nodes.contains_key(node) {
+        return Ok(());
+    }
+    let mut known: BTreeSet<NodeName> = scene.cluster.nodes.keys().cloned().collect();
+    let reporting: Vec<_> = scene.nodes().collect();
+    if let Some((_, conf)) = nodelist(&reporting) {
+        known.extend(names(conf).map(|(_, name)| name));
+    }
+    if known.is_empty() || known.contains(node) {
+        return Ok(());
+    }
+    if check_switch(scene, node.as_str()).is_ok() {
+        return Err(UnknownName::unfit(
+            "node",
+            node.as_str(),
+            "that is a switch",
+        ));
+    }
+    Err(UnknownName::new("node", node.as_str(), known))
+}
+
+fn check_switch(scene: &Scene<'_>, name: &str) -> Result<(), UnknownName> {
+    let switches = Topology::from_cluster(scene.cluster, scene.now, scene.site).switches;
+    let mut all = switches.iter();
+    if all.any(|(id, switch)| id.0 == name || switch.label == name) {
+        return Ok(());
+    }
+    let labels = switches.values().map(|switch| &switch.label);
+    Err(UnknownName::new("switch", name, labels))
+}
+
+/// Checks that the simulator knows the part. While nothing can be simulated, every part is accepted,
+/// and the verdict says what is missing.
+fn check_simulated(scene: &Scene<'_>, part: &Part) -> Result<(), UnknownName> {
+    let reforming_ms = scene.thresholds.reforming_warning_ms;
+    match WhatIf::new(scene.cluster, scene.now, scene.site, reforming_ms) {
+        Ok(mut what_if) => what_if.failed(&Hypothesis::dark([part.clone()])).map(drop),
+        Err(_) => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::expect;
+
+    use super::*;
+    use crate::lease::testing::take;
+    use crate::testing::{ClusterFixture, name};
+
+    #[test]
+    fn mistyped_subjects_get_a_suggestion() {
+        let fixture = ClusterFixture::healthy();
+        let error = |typed| {
+            check_subject(&fixture.scene(), typed)
+                .unwrap_err()
+                .to_string()
+        };
+        expect![[r#"
+            cannot find node pve-3; did you mean pve-03?
+            cannot find node pve-3; did you mean pve-03?
+            cannot find switch swa; did you mean sw-a?
+            cannot find node sw-a; that is a switch"#]]
+        .assert_eq(
+            &["pve-3", "pve-3/bond0", "switch swa", "sw-a"]
+                .map(error)
+                .join("\n"),
+        );
+    }
+
+    #[test]
+    fn unknown_network_lists_the_known_ones() {
+        let mut fixture = ClusterFixture::healthy();
+        assert_eq!(check_part(&fixture.scene(), &Part::Network(1)), Ok(()));
+        let error = check_part(&fixture.scene(), &Part::Network(7)).unwrap_err();
+        expect!["cannot find corosync network 7; choose from 0, 1"].assert_eq(&error.to_string());
+        // The nodes stop reporting, and the networks are unknown.
+        fixture.now.mono_ms += 86_400_000;
+        assert_eq!(check_part(&fixture.scene(), &Part::Network(7)), Ok(()));
+    }
+
+    #[test]
+    fn known_names_patterns_and_other_subjects_are_accepted() {
+        let fixture = ClusterFixture::healthy();
+        let names = ["pve-03", "pve-03/bond0", "switch sw-a", "pve-3*"];
+        let others = [
+            "104",
+            "vm:104",
+            "qdevice",
+            "the cluster",
+            "osd.3",
+            "OSD_DOWN",
+        ];
+        for typed in names.into_iter().chain(others) {
+            assert_eq!(check_subject(&fixture.scene(), typed), Ok(()), "{typed}");
+        }
+    }
+
+    #[test]
+    fn node_known_only_from_nodelist_or_lease_is_accepted() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        let part = Part::Node(name("pve-02"));
+        take(&mut fixture, "pve-02");
+        let leases = fixture.leases.take();
+        fixture.cluster.nodes.remove(&name("pve-02"));
+        assert_eq!(check_part(&fixture.scene(), &part), Ok(()));
+        // The other nodes stop reporting, and the nodelist is unknown.
+        fixture.now.mono_ms += 86_400_000;
+        assert!(check_part(&fixture.scene(), &part).is_err());
+        fixture.leases = leases;
+        assert_eq!(check_part(&fixture.scene(), &part), Ok(()));
+    }
+}

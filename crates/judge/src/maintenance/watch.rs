@@ -1,0 +1,264 @@
+//! Decides the next state changes of the maintenance lease from the observed cluster. A collector
+//! restart resets the timers here, which can end a lease later but never sooner.
+
+use std::collections::BTreeMap;
+
+use super::canary::CanaryWatch;
+use crate::finding::Finding;
+use crate::gate::{self, ReasonKind};
+use crate::lease::accepted::Acceptance;
+use crate::lease::{Lease, LeaseState, LeaseStep, LeaseTransition, Leases, Number};
+use crate::recovery::{Reboot, has_rebooted, is_member, is_removed, is_unused, missing};
+use crate::rollout::RolloutWatch;
+use crate::scene::Scene;
+use health::element::Element;
+
+/// The time for which a blocking reason must last before the lease is withdrawn. Nodes report one
+/// event at different moments.
+const RECHECK_MS: u64 = 6_000;
+/// The time for which an accepted finding must be absent before its acceptance ends. A flapping
+/// fault comes back, and a short gap in reports is not a fix.
+const ABSENT_MS: u64 = 600_000;
+/// The interval between checks whether the lease must be withdrawn. Judging the request again on
+/// every report would cost too much.
+const RECHECK_EVERY_MS: u64 = 1_000;
+
+#[derive(Debug, Clone, Default)]
+pub struct LeaseWatch {
+    /// The lease that the timers below belong to.
+    lease: Number,
+    /// The time since which everything has been as healthy as before the lease.
+    well_ms: Option<u64>,
+    /// The time since which a reason has blocked the lease, while its nodes are still up.
+    against_ms: Option<u64>,
+    /// The time of the last check for blocking reasons.
+    judged_ms: Option<u64>,
+    /// The time since which each accepted finding has been absent.
+    absent_since_ms: BTreeMap<(ReasonKind, Element), u64>,
+    canary: CanaryWatch,
+    rollout: RolloutWatch,
+}
+
+impl LeaseWatch {
+    /// Returns the next lease transitions, in order. The caller stores them and then applies them.
+    pub fn update(
+        &mut self,
+        leases: &Leases,
+        found: &[Finding],
+        scene: &Scene<'_>,
+    ) -> Vec<LeaseTransition> {
+        let mut others = self.over(leases, found, scene);
+        let rollout = self.rollout.update(leases, found, scene);
+        others.extend(rollout.map(|step| LeaseTransition {
+            number: 0,
+            at_unix_ms: scene.now.unix_ms,
+            step: LeaseStep::Rollout(step),
+        }));
+        // A regression comes last, because it outdates the rollout's news.
+        others.extend(self.canary.update(leases, scene));
+        let Some(lease) = leases.current() else {
+            self.forget();
+            return others;
+        };
+        if self.lease != lease.number {
+            self.forget();
+            self.lease = lease.number;
+        }
+        let mut steps = Vec::new();
+        if scene.now.unix_ms >= lease.until_unix_ms() && !lease.is_overdue {
+            steps.push(LeaseStep::Overdue);
+        }
+        steps.extend(self.next(lease, found, scene));
+        let at_unix_ms = scene.now.unix_ms;
+        let transition = |step| LeaseTransition {
+            number: lease.number,
+            at_unix_ms,
+            step,
+        };
+        steps.into_iter().map(transition).chain(others).collect()
+    }
+
+    /// Resets the timers of the current lease.
+    fn forget(&mut self) {
+        self.lease = 0;
+        (self.well_ms, self.against_ms, self.judged_ms) = (None, None, None);
+    }
+
+    /// Revokes the acceptances whose problem has ended, so that a recurrence warns again.
+    fn over(
+        &mut self,
+        leases: &Leases,
+        found: &[Finding],
+        scene: &Scene<'_>,
+    ) -> Vec<LeaseTransition> {
+        let (at_unix_ms, now_ms) = (scene.now.unix_ms, scene.now.mono_ms);
+        let mut before = std::mem::take(&mut self.absent_since_ms);
+        let mut over = Vec::new();
+        for one in leases.accepted().at(at_unix_ms) {
+            let key = (one.kind, one.subject.clone());
+            let is_over = match is_there(one, found, scene) {
+                Some(false) if !one.findings.is_empty() => {
+                    let since = before.remove(&key).unwrap_or(now_ms);
+                    self.absent_since_ms.insert(key.clone(), since);
+                    now_ms.saturating_sub(since) >= ABSENT_MS
+                }
+                Some(is_there) => !is_there,
+                None => false,
+            };
+            if is_over {
+                let (kind, subject) = key;
+                let by = None;
+                over.push(LeaseTransition {
+                    number: 0,
+                    at_unix_ms,
+                    step: LeaseStep::AcceptanceRevoked { kind, subject, by },
+                });
+            }
+        }
+        over
+    }
+
+    /// Returns how long everything has been as healthy as before the lease.
+    pub fn well_for_ms(&self, now_ms: u64) -> Option<u64> {
+        self.well_ms.map(|since| now_ms.saturating_sub(since))
+    }
+
+    fn next(&mut self, lease: &Lease, found: &[Finding], scene: &Scene<'_>) -> Vec<LeaseStep> {
+        let nodes = &lease.grant.nodes;
+        if !nodes.is_empty() && nodes.iter().all(|node| is_removed(scene, node)) {
+            let words = format!("{} is not part of the cluster any more", lease.names());
+            return vec![LeaseStep::Ended { by: None, words }];
+        }
+        let is_well = missing(scene, lease, Reboot::AsPlanned).is_empty();
+        let now_ms = scene.now.mono_ms;
+        self.well_ms = is_well.then(|| self.well_ms.unwrap_or(now_ms));
+        let has_settled = self
+            .well_for_ms(now_ms)
+            .is_some_and(|ms| ms >= lease.settles_ms());
+        let LeasedPlace {
+            is_away,
+            has_left,
+            is_back,
+            is_done,
+        } = LeasedPlace::from_lease(lease, scene);
+        if has_left || !is_unused(scene, lease) {
+            self.against_ms = None;
+        } else if let Some(withdrawn) = self.recheck(lease, found, scene) {
+            return vec![withdrawn];
+        }
+        match lease.state {
+            LeaseState::Granted | LeaseState::Withdrawn if has_left => vec![LeaseStep::Departed],
+            LeaseState::Departed if is_back => vec![LeaseStep::Back],
+            LeaseState::Back | LeaseState::Settled if is_away => vec![LeaseStep::Departed],
+            LeaseState::Back if has_settled => settled(lease, is_done),
+            LeaseState::Settled if !is_well => vec![LeaseStep::Back],
+            LeaseState::Granted
+            | LeaseState::Withdrawn
+            | LeaseState::Departed
+            | LeaseState::Back
+            | LeaseState::Settled
+            | LeaseState::Ended
+            | LeaseState::Broken => Vec::new(),
+        }
+    }
+
+    /// Withdraws the lease once a new objection about other nodes has lasted `RECHECK_MS`. Ignores
+    /// objections about the leased nodes and their guests, and those already known at the grant.
+    fn recheck(
+        &mut self,
+        lease: &Lease,
+        found: &[Finding],
+        scene: &Scene<'_>,
+    ) -> Option<LeaseStep> {
+        let request = lease.request();
+        let now_ms = scene.now.mono_ms;
+        let is_soon = |at_ms: u64| now_ms < at_ms.saturating_add(RECHECK_EVERY_MS);
+        if self.judged_ms.is_some_and(is_soon) {
+            return None;
+        }
+        self.judged_ms = Some(now_ms);
+        let verdict = gate::check_as_holder(scene, found, &request);
+        let mut reasons = verdict.reasons.iter();
+        let other = reasons.find(|reason| {
+            reason.is_about_others(&request) && !lease.grant.stood_against.contains(&reason.key())
+        });
+        let Some(why) = other.map(|reason| reason.text.to_string()) else {
+            self.against_ms = None;
+            return None;
+        };
+        let since = *self.against_ms.get_or_insert(now_ms);
+        let has_lasted = now_ms.saturating_sub(since) >= RECHECK_MS;
+        has_lasted.then_some(LeaseStep::Withdrawn { why })
+    }
+}
+
+/// The observed state of the leased nodes or switch.
+struct LeasedPlace {
+    is_away: bool,
+    /// Whether a leased node or the leased switch is down, or a node has rebooted.
+    has_left: bool,
+    is_back: bool,
+    /// Whether all leased nodes have rebooted; always `true` for a switch. A reboot cannot be
+    /// detected for a node that was silent when the lease was taken.
+    is_done: bool,
+}
+
+impl LeasedPlace {
+    fn from_lease(lease: &Lease, scene: &Scene<'_>) -> Self {
+        if let Some(switch) = &lease.grant.switch {
+            let (up, dark) = switch.links(scene);
+            let is_away = up == 0 && dark > 0;
+            return Self {
+                is_away,
+                has_left: is_away,
+                is_back: up > 0 && dark == 0,
+                is_done: true,
+            };
+        }
+        let nodes = &lease.grant.nodes;
+        let is_away = nodes
+            .iter()
+            .any(|node| is_member(scene, node) == Some(false));
+        let has_rebooted = |node| has_rebooted(scene, lease, node);
+        let is_back = |node| scene.node(node).is_some() && is_member(scene, node) == Some(true);
+        Self {
+            is_away,
+            has_left: is_away || nodes.iter().any(has_rebooted),
+            is_back: nodes
+                .iter()
+                .all(|node| is_back(node) || is_removed(scene, node)),
+            is_done: nodes.iter().all(has_rebooted),
+        }
+    }
+}
+
+/// Returns the step that marks the lease as healthy again. Adds a step that ends it if the work is
+/// done and no explicit end is required.
+fn settled(lease: &Lease, is_done: bool) -> Vec<LeaseStep> {
+    let mut steps = vec![LeaseStep::Settled];
+    if is_done && !lease.grant.waits_for_end {
+        let words = format!("{} is back and healthy", lease.names());
+        steps.push(LeaseStep::Ended { by: None, words });
+    }
+    steps
+}
+
+/// Whether the accepted problem still exists. `None` if that is unknown, or if the acceptance ends
+/// only by expiry.
+fn is_there(one: &Acceptance, found: &[Finding], scene: &Scene<'_>) -> Option<bool> {
+    match (one.kind, &one.subject) {
+        (ReasonKind::NodeDown, Element::Node(node)) => {
+            is_member(scene, node).map(|is_member| !is_member)
+        }
+        (_, subject) if !one.findings.is_empty() => {
+            let is_seen = subject
+                .nodes()
+                .into_iter()
+                .all(|node| scene.node(node).is_some());
+            let mut own = found.iter().filter(|found| found.subject == *subject);
+            let is_found = own.any(|found| one.findings.iter().any(|it| it.covers(found)));
+            (is_seen || is_found).then_some(is_found)
+        }
+        _ => None,
+    }
+}

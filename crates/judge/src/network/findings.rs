@@ -1,0 +1,81 @@
+//! Selects the findings that concern one way out of a node.
+
+use super::Attachment;
+use crate::finding::{Finding, Severity};
+use crate::rule::Urgency;
+use crate::rule::network::{path_test_failed, vlan_missing_on_switch, vlan_not_seen};
+use facts::name::{IfaceName, NodeName};
+use health::element::Element;
+use health::purpose::Purpose;
+
+/// Whether the finding is a present fault, rather than a weak point, a plan or a passing state.
+pub(super) fn is_fault(found: &Finding) -> bool {
+    found.severity > Severity::Info
+        && found.rule.urgency > Urgency::WeakPoint
+        && !found.is_plan()
+        && !found.is_settling
+}
+
+/// Whether the finding is about this attachment, and says more than the states of its ports do.
+pub(super) fn concerns(
+    found: &Finding,
+    name: &NodeName,
+    purpose: &Purpose,
+    attachment: &Attachment,
+) -> bool {
+    if !found.nodes.contains(name) || is_shown_by_ports(found, name, attachment) {
+        return false;
+    }
+    // A failed test says nothing about the port's other networks.
+    if found.rule == path_test_failed::RULE {
+        let need = Element::Need(name.clone(), purpose.clone());
+        return found.takes.contains(&need);
+    }
+    let uses = |node: &NodeName, interface: &IfaceName| node == name && attachment.uses(interface);
+    // The VLANs that LLDP misses are matched below, where untagged traffic counts too.
+    let is_certain = found.rule != vlan_missing_on_switch::RULE;
+    let symptoms = found.symptoms.iter().filter(|_| is_certain);
+    let things = std::iter::once(&found.subject).chain(symptoms);
+    let named = things.chain(&found.takes).filter_map(|thing| match thing {
+        Element::Need(node, lost) if node == name => Some(lost == purpose),
+        Element::Vlan(node, interface, id) if node == name => {
+            Some(uses(node, interface) && attachment.vlans.contains(id))
+        }
+        _ => None,
+    });
+    match named.max() {
+        Some(true) => return true,
+        // A fault in one VLAN of a bond does not concern the bond's other networks.
+        Some(false) if !found.takes.contains(&found.subject) => return false,
+        Some(false) | None => {}
+    }
+    match (&found.subject, purpose) {
+        (Element::Iface(node, interface), _) => {
+            uses(node, interface) && !is_about_other_vlans(found, &attachment.vlans)
+        }
+        (Element::Network(link) | Element::Knet { link, .. }, Purpose::Corosync(own)) => {
+            link == own
+        }
+        _ => false,
+    }
+}
+
+fn is_shown_by_ports(found: &Finding, name: &NodeName, attachment: &Attachment) -> bool {
+    let is_shown = |thing: &Element| {
+        let mut ports = attachment.ports.iter();
+        matches!(thing, Element::Iface(node, port)
+            if node == name && ports.any(|it| it.name == *port && it.problem().is_some()))
+    };
+    !found.symptoms.is_empty() && found.symptoms.iter().all(is_shown)
+}
+
+/// Two rules only suspect that VLANs are lost. They do not take them, and have the first and the
+/// last id of each range as their values.
+fn is_about_other_vlans(found: &Finding, vlans: &[u16]) -> bool {
+    let is_suspicion = [vlan_not_seen::RULE, vlan_missing_on_switch::RULE].contains(&found.rule);
+    let (ranges, _) = found.values.as_chunks::<2>();
+    // Untagged frames are in VLAN 1, unless the uplink says otherwise.
+    let own = vlans.last().map_or(1, |id| u32::from(*id));
+    let has_own = |[first, last]: &[u32; 2]| (*first..=*last).contains(&own);
+    is_suspicion && !ranges.is_empty() && !ranges.iter().any(has_own)
+}

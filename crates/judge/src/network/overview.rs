@@ -1,0 +1,304 @@
+//! All networks of a cluster, and where each guest VLAN works.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::attachment::Survey;
+use super::{Attachment, NeedState, Port};
+use crate::finding::Finding;
+use crate::scene::Scene;
+use facts::name::{IfaceName, NodeName, enumerated};
+use facts::report::{Facts as _, Family};
+use health::purpose::Purpose;
+use health::topology::{Need, Reporter, network_of};
+use health::unknown_name::UnknownName;
+
+/// The maximum number of guest networks that are shown. Each is traced on every node.
+const MAX_GUEST_VLANS: usize = 512;
+/// The maximum number of bridges whose ports are shown.
+const MAX_BRIDGES: usize = 64;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Overview {
+    pub nodes: Vec<OverviewNode>,
+    pub networks: Vec<Network>,
+    pub guest_vlans: Vec<GuestVlan>,
+    pub guest_vlans_omitted: usize,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OverviewNode {
+    pub name: NodeName,
+    pub is_current: bool,
+    /// When the interfaces were read, if they are known but not current.
+    pub last_read_unix_ms: Option<i64>,
+    pub unused_ports: Vec<Port>,
+}
+
+/// The purposes that take the same way out of each node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Network {
+    pub purposes: Vec<Purpose>,
+    /// The worst state among the nodes that report.
+    pub state: NeedState,
+    pub attachments: BTreeMap<NodeName, Attachment>,
+}
+
+/// The network of all guest cards with one bridge and VLAN tag.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GuestVlan {
+    pub bridge: IfaceName,
+    pub tag: Option<u16>,
+    /// The worst state among the nodes that report.
+    pub state: NeedState,
+    /// The way that a guest has or would have on each node, and the number of guests that use it.
+    pub nodes: BTreeMap<NodeName, (Attachment, usize)>,
+}
+
+impl Overview {
+    /// Describes all nodes. `found` are the current findings.
+    pub fn new(scene: &Scene<'_>, found: &[Finding]) -> Self {
+        let survey = Survey::new(scene, found);
+        Self::build(scene, &survey, &survey.nodes)
+    }
+
+    /// Describes one node, with the guest networks of the whole cluster.
+    pub fn of_node(scene: &Scene<'_>, found: &[Finding], name: &str) -> Result<Self, UnknownName> {
+        let survey = Survey::new(scene, found);
+        let names = survey.nodes.iter().map(Reporter::name);
+        let node = survey.node(name);
+        let node = node.ok_or_else(|| UnknownName::new("node", name, names))?;
+        Ok(Self::build(scene, &survey, &[*node]))
+    }
+
+    fn build(scene: &Scene<'_>, survey: &Survey<'_>, nodes: &[Reporter<'_>]) -> Self {
+        let wanted = guest_purposes(survey);
+        let guest_vlans_omitted = wanted.len().saturating_sub(MAX_GUEST_VLANS);
+        let wanted = Vec::from_iter(wanted.into_iter().take(MAX_GUEST_VLANS));
+        let mut networks = node_networks(survey, nodes);
+        for bridge in guest_vlans(survey, nodes, &bridges(survey, &wanted)) {
+            // An SDN vnet gets no table if it only repeats the ports of another network.
+            let is_new = bridge.nodes.iter().any(|(node, (attachment, _))| {
+                let mut ports = attachment.ports.iter();
+                ports.any(|port| !shows_port(&networks, node, &port.name))
+            });
+            if is_new || is_numbered_bridge(&bridge.bridge) {
+                networks.push(bridge.into_network());
+            }
+        }
+        let node = |node: &Reporter<'_>| overview_node(scene, survey, node, &networks);
+        Self {
+            nodes: nodes.iter().map(node).collect(),
+            guest_vlans: guest_vlans(survey, nodes, &wanted),
+            guest_vlans_omitted,
+            networks,
+        }
+    }
+}
+
+impl Network {
+    pub fn name(&self) -> String {
+        name(&self.purposes)
+    }
+
+    /// Whether these attachments are the same as this network's, on all nodes that have both.
+    fn has_same_ways(&self, attachments: &BTreeMap<NodeName, Attachment>) -> bool {
+        let pairs = attachments.iter();
+        let same = pairs.filter_map(|(node, it)| Some(self.attachments.get(node)? == it));
+        same.min() == Some(true)
+    }
+}
+
+impl GuestVlan {
+    /// Returns the tag on the cable. An SDN vnet has one although its guests have none.
+    pub fn cable_vlan(&self) -> Option<u16> {
+        let mut nodes = self.nodes.values();
+        nodes.find_map(|(attachment, _)| attachment.vlans.last().copied())
+    }
+
+    fn into_network(self) -> Network {
+        let (bridge, vlan) = (self.bridge, self.tag);
+        let nodes = self.nodes.into_iter();
+        Network {
+            purposes: vec![Purpose::Guests { bridge, vlan }],
+            state: self.state,
+            attachments: nodes.map(|(node, (it, _))| (node, it)).collect(),
+        }
+    }
+}
+
+/// Names all purposes: `corosync link 0, the gateway and storages nas, pbs`.
+pub(super) fn name(purposes: &[Purpose]) -> String {
+    let (mut names, mut storages) = (Vec::new(), Vec::new());
+    for purpose in purposes {
+        match purpose {
+            Purpose::Storage(id) => storages.push(id.as_str()),
+            other => names.push(other.to_string()),
+        }
+    }
+    match storages.as_slice() {
+        [] => {}
+        [one] => names.push(format!("storage {one}")),
+        several => names.push(format!("storages {}", several.join(", "))),
+    }
+    enumerated(names)
+}
+
+/// The place of a purpose in a list of networks.
+pub(super) fn rank(purpose: &Purpose) -> u8 {
+    match purpose {
+        Purpose::Corosync(_) => 0,
+        Purpose::Management | Purpose::Migration => 1,
+        Purpose::CephPublic | Purpose::CephCluster => 2,
+        Purpose::Qdevice | Purpose::Gateway | Purpose::Collector => 3,
+        Purpose::Storage(_) => 4,
+        Purpose::Guests { .. } | Purpose::ZoneExit(_) => 5,
+    }
+}
+
+/// Returns the networks that the nodes themselves need.
+fn node_networks(survey: &Survey<'_>, nodes: &[Reporter<'_>]) -> Vec<Network> {
+    // Ceph can have several networks for one purpose, so the key also counts them.
+    let mut all: BTreeMap<_, BTreeMap<NodeName, Attachment>> = BTreeMap::new();
+    for node in nodes {
+        let needs = survey.needs(node.name());
+        let runs = needs.chunk_by(|one, next| one.purpose == next.purpose);
+        for (number, need) in runs.flat_map(|run| run.iter().enumerate()) {
+            if !matches!(need.purpose, Purpose::Guests { .. }) {
+                let key = (rank(&need.purpose), &need.purpose, number);
+                let attachment = survey.attachment(node, need, None);
+                let attachments = all.entry(key).or_default();
+                attachments.insert(node.name().clone(), attachment);
+            }
+        }
+    }
+    let mut networks: Vec<Network> = Vec::new();
+    for ((_, purpose, _), attachments) in all {
+        let mut known = networks.iter_mut();
+        match known.find(|it| it.has_same_ways(&attachments)) {
+            Some(network) => {
+                network.purposes.push(purpose.clone());
+                network.attachments.extend(attachments);
+            }
+            None => networks.push(Network {
+                purposes: vec![purpose.clone()],
+                state: NeedState::Unknown,
+                attachments,
+            }),
+        }
+    }
+    for network in &mut networks {
+        network.state = worst(survey, network.attachments.iter());
+    }
+    networks
+}
+
+fn worst<'a>(
+    survey: &Survey<'_>,
+    attachments: impl Iterator<Item = (&'a NodeName, &'a Attachment)>,
+) -> NeedState {
+    let current = attachments.filter(|(node, _)| survey.is_current(node));
+    current.map(|(_, it)| it.state).max().unwrap_or_default()
+}
+
+/// Returns the networks of all guests, also of stopped ones.
+fn guest_purposes(survey: &Survey<'_>) -> BTreeSet<Purpose> {
+    let reports = survey.nodes.iter().filter_map(|node| node.guests());
+    let guests = reports.flat_map(|it| &it.here);
+    let configs = guests.filter_map(|guest| guest.config.as_ref());
+    let cards = configs.filter(|it| !it.template).flat_map(|it| &it.nets);
+    cards.filter_map(network_of).collect()
+}
+
+/// Returns the untagged network of each bridge that guests use or can be expected to use.
+fn bridges(survey: &Survey<'_>, used: &[Purpose]) -> Vec<Purpose> {
+    let links = survey.nodes.iter().filter_map(|node| node.links());
+    let names = links.flatten().map(|link| &link.name);
+    let mut names: BTreeSet<&IfaceName> = names.filter(|it| is_numbered_bridge(it)).collect();
+    for purpose in used {
+        if let Purpose::Guests { bridge, .. } = purpose {
+            names.insert(bridge);
+        }
+    }
+    let mut names = Vec::from_iter(names);
+    names.sort_by_key(|name| !is_numbered_bridge(name));
+    let untagged = |bridge: &IfaceName| Purpose::Guests {
+        bridge: bridge.clone(),
+        vlan: None,
+    };
+    names.into_iter().take(MAX_BRIDGES).map(untagged).collect()
+}
+
+/// Whether the name is like `vmbr0`, and not that of a VLAN or of an on-demand bridge.
+fn is_numbered_bridge(name: &IfaceName) -> bool {
+    let number = name.as_str().strip_prefix("vmbr");
+    number.is_some_and(|number| number.parse::<u16>().is_ok())
+}
+
+/// Traces these guest networks on each node, whether or not a guest uses them there.
+fn guest_vlans(survey: &Survey<'_>, nodes: &[Reporter<'_>], wanted: &[Purpose]) -> Vec<GuestVlan> {
+    let traced: Vec<Vec<Need>> = nodes.iter().map(|it| it.guest_needs(wanted)).collect();
+    // A silent node's last report still lists the guests that HA has since moved away.
+    let current = survey
+        .nodes
+        .iter()
+        .filter(|it| survey.is_current(it.name()));
+    let guests = current
+        .filter_map(|node| node.guests())
+        .flat_map(|it| &it.here);
+    let reported: BTreeSet<u32> = guests.map(|guest| guest.id).collect();
+    let row = |(index, purpose): (usize, &Purpose)| {
+        let Purpose::Guests { bridge, vlan } = purpose else {
+            return None;
+        };
+        let mut cells: BTreeMap<NodeName, (Attachment, usize)> = BTreeMap::new();
+        for (node, needs) in nodes.iter().zip(&traced) {
+            // Only the graph's need lists the guests.
+            let known = survey.topology.graph.need(node.name(), purpose);
+            let need = known.or(needs.get(index));
+            let is_current = survey.is_current(node.name());
+            let guests = need.into_iter().flat_map(|it| &it.guests);
+            let guests = guests
+                .filter(|id| is_current || !reported.contains(*id))
+                .count();
+            let cell = need.map(|it| (survey.attachment(node, it, None), guests));
+            cells.insert(node.name().clone(), cell.unwrap_or_default());
+        }
+        Some(GuestVlan {
+            bridge: bridge.clone(),
+            tag: *vlan,
+            state: worst(survey, cells.iter().map(|(node, (it, _))| (node, it))),
+            nodes: cells,
+        })
+    };
+    wanted.iter().enumerate().filter_map(row).collect()
+}
+
+fn shows_port(networks: &[Network], node: &NodeName, port: &IfaceName) -> bool {
+    let mut attachments = networks.iter().filter_map(|it| it.attachments.get(node));
+    attachments.any(|it| it.has_port(port))
+}
+
+fn overview_node(
+    scene: &Scene<'_>,
+    survey: &Survey<'_>,
+    node: &Reporter<'_>,
+    networks: &[Network],
+) -> OverviewNode {
+    let (name, topology) = (node.name(), &survey.topology);
+    let is_current = survey.is_current(name);
+    let held = scene.cluster.nodes.get(name);
+    let held = held.and_then(|it| it.held(Family::Links));
+    let held = held.filter(|_| !is_current && node.links().is_some());
+    let age_ms = held.map(|it| it.age_ms(scene.now).cast_signed());
+    let ports = topology.graph.nodes.get(name).into_iter();
+    let ports = ports.flat_map(|it| &it.ports);
+    let unused = ports.filter(|(port, _)| !shows_port(networks, name, port));
+    let unused = unused.map(|(port, it)| Port::new(topology, node, port, it.state, false));
+    OverviewNode {
+        name: name.clone(),
+        is_current,
+        // Whole seconds, because the two clocks drift and the page would be sent again each time.
+        last_read_unix_ms: age_ms.map(|it| scene.now.unix_ms.saturating_sub(it) / 1_000 * 1_000),
+        unused_ports: unused.collect(),
+    }
+}

@@ -1,0 +1,468 @@
+use super::*;
+use crate::finding::{Finding, Severity};
+use crate::network_testing::*;
+use crate::rule;
+use crate::testing::{add_guest, name};
+use facts::ceph::{Ceph, CephNetworks};
+use facts::network_tests::Delivery::{Lost, Passed, SmallOnly};
+use facts::reading::Reading;
+use facts::storage::StorageKind;
+use health::cluster::tested_testing::{bad_port, test_frames};
+use health::element::Element;
+use health::fleet::Hearing;
+use health::purpose::Purpose;
+
+use NeedState::{Absent, Broken, Degraded, Unknown, Working};
+
+const RING: &str = "
+auto vmbr1
+iface vmbr1 inet static
+ address 10.15.0.{n}/24
+ bridge-ports nic1 nic2
+ bridge-stp on
+";
+const ROUTED: &str = "
+auto nic1
+iface nic1 inet static
+ address 10.15.0.{n}/24
+ up ip route add 10.15.0.{next}/32 dev nic1
+auto nic2
+iface nic2 inet static
+ address 10.15.0.{n}/24
+ up ip route add 10.15.0.{previous}/32 dev nic2
+";
+
+fn overview(fixture: &ClusterFixture) -> Overview {
+    Overview::new(&fixture.scene(), &rule::findings(&fixture.scene()))
+}
+
+fn trace(fixture: &ClusterFixture, from: &str, to: Option<&str>) -> Trace {
+    let found = rule::findings(&fixture.scene());
+    Trace::new(&fixture.scene(), &found, from, to).unwrap()
+}
+
+fn nas() -> Purpose {
+    Purpose::Storage("nas".to_owned())
+}
+
+fn network<'a>(overview: &'a Overview, purpose: &Purpose) -> &'a Network {
+    let mut networks = overview.networks.iter();
+    networks.find(|it| it.purposes.contains(purpose)).unwrap()
+}
+
+fn attachment(fixture: &ClusterFixture, purpose: &Purpose, node: &str) -> Attachment {
+    network(&overview(fixture), purpose).attachments[&name(node)].clone()
+}
+
+/// Returns the state of a guest VLAN on each node.
+fn grid_row(overview: &Overview, bridge: &str, tag: Option<u16>) -> Vec<NeedState> {
+    let mut rows = overview.guest_vlans.iter();
+    let row = rows.find(|it| it.bridge.as_str() == bridge && it.tag == tag);
+    let cells = row.unwrap().nodes.values();
+    cells.map(|(it, _)| it.state).collect()
+}
+
+fn link_0(fixture: &ClusterFixture, from: &str, to: &str) -> Route {
+    let mut routes = trace(fixture, from, Some(to)).routes.into_iter();
+    let is_link_0 = |it: &Route| it.purposes.contains(&Purpose::Corosync(0));
+    routes.find(is_link_0).unwrap()
+}
+
+fn labels(things: &[Element]) -> String {
+    Vec::from_iter(things.iter().map(Element::to_string)).join(", ")
+}
+
+#[test]
+fn healthy_layouts_work_everywhere() {
+    for fixture in [stock(2), separate(), trunk(LACP), trunk(ACTIVE_BACKUP)] {
+        let overview = overview(&fixture);
+        assert!(!overview.networks.is_empty() && !overview.guest_vlans.is_empty());
+        for network in &overview.networks {
+            assert_eq!(network.state, Working, "{network:#?}");
+        }
+        for vlan in &overview.guest_vlans {
+            assert_eq!(vlan.state, Working, "{vlan:#?}");
+        }
+    }
+}
+
+#[test]
+fn purposes_with_the_same_way_are_one_network() {
+    let overview = overview(&separate());
+    let names = Vec::from_iter(overview.networks.iter().map(Network::name));
+    let expected = [
+        "corosync link 0",
+        "corosync link 1, the management network, the gateway, the collector and storage pbs",
+        "storage nas",
+        "guest network vmbr0",
+        "guest network vmbr1",
+    ];
+    assert_eq!(names, expected);
+}
+
+#[test]
+fn attachment_has_bond_speed_mtu_vlan_and_switch_port() {
+    let mut fixture = trunk(LACP);
+    fixture.edit("pve-02", |report| {
+        value(&mut report.lldp)[0].port = Some("Ethernet2".to_owned());
+    });
+    let it = attachment(&fixture, &nas(), "pve-02");
+    assert_eq!(it.address, Some(ip("10.40.0.2")));
+    assert_eq!(it.vlans, [40]);
+    assert_eq!(it.narrowest, Some((iface("bond0.40"), 9_000)));
+    let bond = it.bond.unwrap();
+    assert_eq!(bond.mode.as_deref(), Some("802.3ad"));
+    assert_eq!(bond.has_lacp_partner, Some(true));
+    let port = &it.ports[0];
+    assert_eq!(port.speed_mbps, Some(10_000));
+    assert_eq!(port.switch.as_deref(), Some("sw-a"));
+    assert_eq!(port.switch_port.as_deref(), Some("Ethernet2"));
+}
+
+#[test]
+fn standby_and_unused_ports_are_no_faults() {
+    let fixture = trunk(ACTIVE_BACKUP);
+    let ports = attachment(&fixture, &nas(), "pve-01").ports;
+    let states = Vec::from_iter(ports.iter().map(|port| port.state));
+    assert_eq!(states, [PortState::Up, PortState::Standby]);
+    let overview = overview(&fixture);
+    let unused = overview.nodes[0].unused_ports.iter();
+    let unused = Vec::from_iter(unused.map(|port| port.name.as_str()));
+    assert_eq!(unused, ["nic2", "nic3"]);
+}
+
+#[test]
+fn pulled_cable_degrades_a_bond_and_breaks_a_single_port() {
+    let mut fixture = trunk(LACP);
+    pull(&mut fixture, "pve-03", "nic1");
+    let it = attachment(&fixture, &nas(), "pve-03");
+    assert_eq!((it.state, it.ports[1].speed_mbps), (Degraded, None));
+    assert_eq!(it.problems, ["nic1 is down"]);
+    assert_eq!(attachment(&fixture, &nas(), "pve-02").state, Working);
+
+    let mut fixture = separate();
+    pull(&mut fixture, "pve-03", "nic2");
+    assert_eq!(network(&overview(&fixture), &nas()).state, Broken);
+}
+
+#[test]
+fn port_outside_the_aggregator_is_named() {
+    let mut fixture = ClusterFixture::healthy();
+    fixture.edit("pve-01", |report| {
+        value(&mut report.bonds)[0].slaves[1].aggregator_id = Some(2);
+    });
+    let it = attachment(&fixture, &Purpose::Corosync(0), "pve-01");
+    assert_eq!(it.state, Degraded);
+    assert_eq!(it.ports[1].state, PortState::NotAggregated);
+}
+
+#[test]
+fn failure_beyond_the_node_is_not_shown_as_working() {
+    let mut fixture = separate();
+    set_inactive(&mut fixture, "pve-01", "nas");
+    fixture.edit("pve-02", |report| {
+        let mut entries = value(&mut report.routes).neighbours.iter_mut();
+        let gateway = entries.find(|entry| entry.address == ip(GATEWAY));
+        gateway.unwrap().has_failed = true;
+    });
+    disconnect(&mut fixture, 0, |one, other| one == 3 || other == 3);
+    let cases = [
+        (nas(), "pve-01"),
+        (Purpose::Gateway, "pve-02"),
+        (Purpose::Corosync(0), "pve-03"),
+    ];
+    for (purpose, node) in cases {
+        let it = attachment(&fixture, &purpose, node);
+        assert_eq!((it.state, it.problems.len()), (Broken, 1), "{it:#?}");
+    }
+}
+
+#[test]
+fn silent_node_keeps_its_ports_but_not_its_state() {
+    let mut fixture = trunk(LACP);
+    let read_unix_ms = fixture.now.unix_ms;
+    fixture.hearing("pve-02", Hearing::Silent).advance_s(600);
+    let it = attachment(&fixture, &nas(), "pve-02");
+    assert_eq!((it.state, it.ports.len()), (Unknown, 2));
+    assert_eq!(it.ports[0].switch.as_deref(), Some("sw-a"));
+    let overview = overview(&fixture);
+    let times = Vec::from_iter(overview.nodes.iter().map(|it| it.last_read_unix_ms));
+    assert_eq!(times, [None, Some(read_unix_ms), None]);
+    assert_eq!(grid_row(&overview, "vmbr0", Some(30))[1], Unknown);
+}
+
+#[test]
+fn grid_shows_where_a_stopped_guest_could_run() {
+    let mut fixture = trunk(LACP);
+    fixture.edit("pve-01", |report| {
+        add_guest(report, "vmbr0", Some(31), false);
+        add_guest(report, "dmz", None, false);
+    });
+    fixture.edit("pve-02", |report| {
+        let vlans = value(&mut report.bridges)[0].ports[0].vlans.as_mut();
+        vlans.unwrap().last_mut().unwrap().last = vlan(30);
+    });
+    let overview = overview(&fixture);
+    let row = |bridge, tag| grid_row(&overview, bridge, tag);
+    assert_eq!(row("vmbr0", Some(30)), [Working; 3]);
+    assert_eq!(row("vmbr0", Some(31)), [Working, Broken, Working]);
+    assert_eq!(row("dmz", None), [Absent; 3]);
+}
+
+#[test]
+fn unread_vlan_table_is_unknown() {
+    let mut fixture = trunk(LACP);
+    fixture.edit("pve-02", |report| report.bridges = Reading::NeverHeard);
+    let row = grid_row(&overview(&fixture), "vmbr0", Some(30));
+    assert_eq!(row, [Working, Unknown, Working]);
+}
+
+#[test]
+fn finding_about_one_vlan_leaves_the_others_alone() {
+    let mut fixture = trunk(LACP);
+    fixture.edit("pve-01", |report| card(report).vlan = Some(vlan(31)));
+    let node = name("pve-02");
+    let mut found = Finding::new(
+        Severity::Warning,
+        Element::Iface(node.clone(), iface("bond0")),
+        "VLAN 31 is lost",
+    );
+    found = found.affects([&node]);
+    let mut suspected = found.clone().identified_by([31, 31]);
+    suspected.rule = rule::network::vlan_not_seen::RULE;
+    let mut certain = found.takes([Element::Vlan(node, iface("bond0"), 31)]);
+    certain.rule = rule::network::path_broken::RULE;
+    for found in [suspected, certain] {
+        let overview = Overview::new(&fixture.scene(), &[found]);
+        let row = |tag| grid_row(&overview, "vmbr0", Some(tag));
+        assert_eq!(row(31), [Working, Degraded, Working]);
+        assert_eq!(row(30), [Working; 3]);
+        assert_eq!(network(&overview, &nas()).state, Working);
+    }
+}
+
+#[test]
+fn failed_test_breaks_a_vlan_only_at_the_active_port() {
+    // The guests of VLAN 31 are stopped, so it has no finding.
+    for (tag, other) in [(30, 31), (31, 30)] {
+        for (card, state) in [(0, Broken), (1, Degraded)] {
+            let mut fixture = trunk(ACTIVE_BACKUP);
+            fixture.edit("pve-01", |it| add_guest(it, "vmbr0", Some(31), false));
+            let fault = bad_port((2, card), Some(u64::from(tag)), Lost);
+            test_frames(&mut fixture, None, fault);
+            let overview = overview(&fixture);
+            let row = |tag: u16| grid_row(&overview, "vmbr0", Some(tag));
+            assert_eq!(row(tag), [Working, state, Working], "{tag} {card}");
+            assert_eq!(row(other), [Working; 3]);
+            assert_eq!(network(&overview, &nas()).state, Working);
+        }
+    }
+}
+
+#[test]
+fn jumbo_frames_lost_at_standby_ports_degrade_only_the_storage() {
+    let mut fixture = trunk(ACTIVE_BACKUP);
+    test_frames(&mut fixture, None, |from, to, tag| {
+        match tag == 40 && from.1 + to.1 > 0 {
+            true => SmallOnly,
+            false => Passed,
+        }
+    });
+    let it = attachment(&fixture, &nas(), "pve-02");
+    assert_eq!(it.state, Degraded);
+    assert_eq!(
+        it.problems,
+        ["test packets of 9000 bytes in VLAN 40 are lost at nic1"]
+    );
+    assert_eq!(
+        grid_row(&overview(&fixture), "vmbr0", Some(30)),
+        [Working; 3]
+    );
+}
+
+#[test]
+fn vlan_lost_at_a_bond_or_between_switches_is_shown() {
+    let row = |fixture: &ClusterFixture| grid_row(&overview(fixture), "vmbr0", Some(30));
+    let delivery = |is_lost: bool| if is_lost { Lost } else { Passed };
+    let mut fixture = trunk(LACP);
+    test_frames(&mut fixture, Some("bond0"), |from, to, tag| {
+        delivery(tag == 30 && [from.0, to.0].contains(&2))
+    });
+    assert_eq!(row(&fixture), [Working, Broken, Working]);
+
+    let mut fixture = trunk(ACTIVE_BACKUP);
+    test_frames(&mut fixture, None, |from, to, tag| {
+        delivery(tag == 30 && from.1 != to.1)
+    });
+    assert_eq!(row(&fixture), [Degraded; 3]);
+}
+
+#[test]
+fn one_node_is_shown_with_the_vlans_of_all_guests() {
+    let mut fixture = trunk(LACP);
+    fixture.edit("pve-01", |report| card(report).vlan = Some(vlan(31)));
+    let of_node = |name| Overview::of_node(&fixture.scene(), &[], name);
+    let overview = of_node("pve-03").unwrap();
+    assert_eq!(grid_row(&overview, "vmbr0", Some(31)), [Working]);
+    assert_eq!(
+        of_node("pve-3").unwrap_err().to_string(),
+        "cannot find node pve-3; did you mean pve-03?"
+    );
+}
+
+#[test]
+fn bond_over_two_switches_is_redundant_until_a_cable_is_pulled() {
+    let mut fixture = trunk(LACP);
+    let route = link_0(&fixture, "pve-01", "pve-03");
+    assert_eq!((route.state, route.single_points.len()), (Working, 0));
+    assert_eq!(labels(&route.via), "switch sw-a, switch sw-b");
+    assert_eq!(route.redundant.len(), 6);
+
+    pull(&mut fixture, "pve-03", "nic1");
+    let route = link_0(&fixture, "pve-01", "pve-03");
+    assert_eq!(route.state, Degraded);
+    assert_eq!(labels(&route.single_points), "pve-03/nic0, switch sw-a");
+
+    pull(&mut fixture, "pve-03", "nic0");
+    let route = link_0(&fixture, "pve-01", "pve-03");
+    assert_eq!((route.state, route.redundant.len()), (Broken, 0));
+}
+
+#[test]
+fn unidentified_switches_are_not_called_redundant() {
+    let mut fixture = ClusterFixture::with_nodes(3);
+    fixture.edit_all(|_, report| value(&mut report.lldp).clear());
+    let route = link_0(&fixture, "pve-01", "pve-02");
+    assert_eq!(route.redundant, route.unknown_switches);
+    assert_eq!((route.redundant.len(), route.single_points.len()), (4, 0));
+}
+
+#[test]
+fn smallest_mtu_can_be_at_the_far_end() {
+    let mut fixture = separate();
+    fixture.edit("pve-03", |report| {
+        link(report, "nic1").mtu_bytes = Some(1_400);
+    });
+    let narrowest = link_0(&fixture, "pve-01", "pve-03").narrowest;
+    let port = Element::Iface(name("pve-03"), iface("nic1"));
+    assert_eq!(narrowest, Some((port, 1_400)));
+}
+
+#[test]
+fn corosync_overrules_a_path_that_looks_whole() {
+    let mut fixture = separate();
+    disconnect(&mut fixture, 0, |one, other| (one, other) == (3, 1));
+    let route = link_0(&fixture, "pve-01", "pve-03");
+    assert_eq!(route.state, Broken);
+    assert_eq!(route.problems, ["corosync on pve-03 does not reach pve-01"]);
+    assert_ne!(link_0(&fixture, "pve-01", "pve-02").state, Broken);
+}
+
+#[test]
+fn cut_ring_leads_through_the_third_node() {
+    let mut fixture = layout(3, &format!("{STOCK}{RING}"), &["10.15.0"], &["sw-m"]);
+    let route = link_0(&fixture, "pve-01", "pve-02");
+    assert!(route.via.is_empty() && route.single_points.is_empty());
+    pull(&mut fixture, "pve-01", "nic1");
+    pull(&mut fixture, "pve-02", "nic2");
+    let route = link_0(&fixture, "pve-01", "pve-02");
+    assert_eq!(labels(&route.via), "pve-03");
+    assert_eq!(
+        labels(&route.single_points),
+        "pve-01/nic2, pve-02/nic1, pve-03"
+    );
+}
+
+#[test]
+fn guest_is_traced_to_its_storage() {
+    let fixture = separate();
+    let traced = trace(&fixture, "vm:102", None);
+    assert_eq!(traced.title, "vm:102 on pve-02 to its storages");
+    assert_eq!(traced.routes, trace(&fixture, "102", Some("nas")).routes);
+    let route = &traced.routes[0];
+    assert_eq!((route.state, &route.servers), (Working, &vec![ip(NAS)]));
+    assert_eq!(labels(&route.single_points), "pve-02/nic2, switch sw-s");
+}
+
+#[test]
+fn path_from_a_silent_node_is_unknown() {
+    let mut fixture = separate();
+    fixture.hearing("pve-02", Hearing::Silent);
+    let to_storage = trace(&fixture, "102", None).routes.remove(0);
+    for route in [to_storage, link_0(&fixture, "pve-01", "pve-02")] {
+        assert_eq!((route.state, route.redundant.len()), (Unknown, 0));
+    }
+}
+
+#[test]
+fn unknown_ends_are_errors() {
+    let fixture = separate();
+    let error = |from, to| {
+        let traced = Trace::new(&fixture.scene(), &[], from, Some(to));
+        traced.unwrap_err().to_string()
+    };
+    assert_eq!(
+        error("pve-1", "nas"),
+        "cannot find node pve-1; did you mean pve-01?"
+    );
+    assert_eq!(error("vm:999", "nas"), "cannot find guest vm:999");
+    assert_eq!(
+        error("102", "nsa"),
+        "cannot find destination nsa; did you mean nas?"
+    );
+}
+
+#[test]
+fn cut_cable_of_a_routed_mesh_breaks_one_pair() {
+    let mut fixture = layout(3, &format!("{STOCK}{ROUTED}"), &["10.15.0"], &["sw-m"]);
+    pull(&mut fixture, "pve-01", "nic1");
+    pull(&mut fixture, "pve-02", "nic2");
+    assert_eq!(link_0(&fixture, "pve-01", "pve-02").state, Broken);
+    let whole = link_0(&fixture, "pve-01", "pve-03");
+    assert_eq!(labels(&whole.single_points), "pve-01/nic2, pve-03/nic1");
+}
+
+#[test]
+fn open_vswitch_is_traced_to_its_ports() {
+    let it = attachment(&open_vswitch(), &Purpose::Corosync(0), "pve-01");
+    assert_eq!(it.vlans, [20]);
+    assert!(it.uses(&iface("bond0")) && it.ports.len() == 2, "{it:#?}");
+}
+
+/// Turns the storage `nas` into one without a server.
+fn without_server(kind: &StorageKind) -> ClusterFixture {
+    let mut fixture = separate();
+    fixture.edit_all(|_, report| {
+        let storage = storage_config(report, "nas");
+        (storage.kind, storage.server) = (kind.clone(), None);
+    });
+    fixture
+}
+
+#[test]
+fn local_storage_needs_no_path() {
+    let traced = trace(&without_server(&StorageKind::Zfs), "102", None);
+    let route = &traced.routes[0];
+    assert_eq!((route.state, route.ends.len()), (Working, 0));
+}
+
+#[test]
+fn path_to_ceph_has_the_smallest_mtu_of_all_nodes() {
+    let mut fixture = without_server(&StorageKind::Rbd);
+    fixture.edit_all(|_, report| {
+        report.ceph = known(Ceph {
+            networks: Some(CephNetworks {
+                public: vec!["10.40.0.0/24".parse().unwrap()],
+                cluster: Vec::new(),
+            }),
+            ..Ceph::default()
+        });
+    });
+    fixture.edit("pve-03", |report| {
+        link(report, "nic2").mtu_bytes = Some(1_500);
+    });
+    let route = trace(&fixture, "102", None).routes.remove(0);
+    assert_eq!(labels(&route.single_points), "pve-02/nic2, switch sw-s");
+    let port = Element::Iface(name("pve-03"), iface("nic2"));
+    assert_eq!(route.narrowest, Some((port, 1_500)));
+}

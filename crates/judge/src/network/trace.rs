@@ -1,0 +1,391 @@
+//! The ways between two nodes, or from a node or a guest to its storage.
+
+use core::net::IpAddr;
+use std::collections::BTreeSet;
+
+use super::attachment::{Survey, add_once, is_disconnected};
+use super::overview::{name, rank};
+use super::{Attachment, NeedState, Port, PortState};
+use crate::finding::Finding;
+use crate::scene::Scene;
+use facts::guests::Guest;
+use facts::name::{IfaceName, NodeName};
+use facts::report::Facts as _;
+use facts::storage::{StorageConfig, StorageKind};
+use health::element::Element;
+use health::purpose::Purpose;
+use health::topology::{
+    Failures, Need, PathState, PortFailure, Reporter, SwitchId, SwitchOf, storages,
+};
+use health::unknown_name::UnknownName;
+
+/// The maximum number of storages that are traced at once.
+const MAX_STORAGES: usize = 64;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Trace {
+    /// Names both ends: `vm:102 on pve-03 to storage nas`.
+    pub title: String,
+    /// One for each network that joins the nodes, or for each storage.
+    pub routes: Vec<Route>,
+}
+
+/// One way from a node to another node or to a storage.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Route {
+    pub purposes: Vec<Purpose>,
+    pub state: NeedState,
+    /// The source, and the destination if that is a node. Empty for a local storage.
+    pub ends: Vec<(NodeName, Attachment)>,
+    /// The known switches, routers, nodes and guests between the ends.
+    pub via: Vec<Element>,
+    pub servers: Vec<IpAddr>,
+    /// The interface with the smallest MTU, and that MTU.
+    pub narrowest: Option<(Element, u32)>,
+    pub redundant: Vec<Element>,
+    pub single_points: Vec<Element>,
+    /// The ports whose switch is not identified.
+    pub unknown_switches: Vec<Element>,
+    /// The problems that belong to neither end.
+    pub problems: Vec<String>,
+}
+
+impl Trace {
+    /// Traces from a node or a guest to a node or a storage, as a person typed them. Without `to`,
+    /// it traces to all storages of the source. The name of a node wins over any other.
+    pub fn new(
+        scene: &Scene<'_>,
+        found: &[Finding],
+        from: &str,
+        to: Option<&str>,
+    ) -> Result<Self, UnknownName> {
+        let survey = Survey::new(scene, found);
+        let (node, guest) = source(&survey, from)?;
+        let peer = to.filter(|it| guest.is_none() && *it != from);
+        if let Some(peer) = peer.and_then(|it| survey.node(it)) {
+            return Ok(Self {
+                title: format!("{} to {}", node.name(), peer.name()),
+                routes: between_nodes(&survey, node, peer),
+            });
+        }
+        let configured = node.storage().and_then(|it| it.configured.as_deref());
+        let configured = configured.unwrap_or_default();
+        let ids: BTreeSet<&str> = match (to, guest) {
+            (Some(id), _) if configured.iter().any(|it| it.id == id) => BTreeSet::from([id]),
+            (Some(typed), None) if typed == from => {
+                let reason = "the path starts there, so name another node or a storage";
+                return Err(UnknownName::unfit("destination", typed, reason));
+            }
+            (Some(typed), _) => {
+                let ids = configured.iter().map(|it| it.id.as_str());
+                let nodes = survey.nodes.iter().map(|it| it.name().as_str());
+                let others = nodes.filter(|it| guest.is_none() && *it != from);
+                return Err(UnknownName::new("destination", typed, others.chain(ids)));
+            }
+            (None, Some(guest)) => storages(guest).collect(),
+            (None, None) => {
+                let own = configured.iter().filter(|it| it.is_for(node.name()));
+                own.map(|it| it.id.as_str()).collect()
+            }
+        };
+        let route = |id: &str| {
+            let storage = configured.iter().find(|it| it.id == id);
+            Route {
+                purposes: vec![Purpose::Storage(id.to_owned())],
+                ..to_storage(&survey, node, id, storage)
+            }
+        };
+        let source = guest.map_or_else(String::new, |it| format!("{} on ", it.service_id()));
+        let target = to.map_or_else(|| "its storages".to_owned(), |id| format!("storage {id}"));
+        Ok(Self {
+            title: format!("{source}{} to {target}", node.name()),
+            routes: ids.into_iter().take(MAX_STORAGES).map(route).collect(),
+        })
+    }
+}
+
+impl Route {
+    pub fn name(&self) -> String {
+        name(&self.purposes)
+    }
+
+    fn without_path(state: NeedState, problem: Option<&str>) -> Self {
+        Self {
+            state,
+            problems: problem.into_iter().map(str::to_owned).collect(),
+            ..Self::default()
+        }
+    }
+
+    fn narrow(&mut self, node: &NodeName, narrowest: Option<&(IfaceName, u32)>) {
+        if let Some((interface, mtu)) = narrowest
+            && self.narrowest.as_ref().is_none_or(|(_, it)| mtu < it)
+        {
+            self.narrowest = Some((Element::Iface(node.clone(), interface.clone()), *mtu));
+        }
+    }
+}
+
+/// Finds the node with this name, or else the guest and its node.
+fn source<'s, 'a>(
+    survey: &'s Survey<'a>,
+    typed: &str,
+) -> Result<(&'s Reporter<'a>, Option<&'s Guest>), UnknownName> {
+    if let Some(node) = survey.node(typed) {
+        return Ok((node, None));
+    }
+    let number = typed.strip_prefix("vm:").or(typed.strip_prefix("ct:"));
+    let Ok(id) = number.unwrap_or(typed).parse::<u32>() else {
+        let names = survey.nodes.iter().map(Reporter::name);
+        return Err(UnknownName::new("node", typed, names));
+    };
+    let mut found = None;
+    for node in &survey.nodes {
+        let mut guests = node.guests().into_iter().flat_map(|it| &it.here);
+        // A silent node's guests may run elsewhere by now.
+        if let Some(guest) = guests.find(|guest| guest.id == id)
+            && (found.is_none() || survey.is_current(node.name()))
+        {
+            found = Some((node, Some(guest)));
+        }
+    }
+    found.ok_or_else(|| UnknownName::new("guest", typed, std::iter::empty::<&str>()))
+}
+
+fn between_nodes(survey: &Survey<'_>, one: &Reporter<'_>, other: &Reporter<'_>) -> Vec<Route> {
+    let needs = survey.needs(one.name()).iter();
+    let mut needs = Vec::from_iter(needs.filter(|it| it.purpose.is_between_nodes()));
+    needs.sort_by_key(|need| rank(&need.purpose));
+    let mut routes: Vec<(Route, Vec<Purpose>)> = Vec::new();
+    for need in needs {
+        let theirs = survey.needs(other.name()).iter();
+        let mut theirs = theirs.filter(|it| it.purpose == need.purpose);
+        let route = theirs.find_map(|theirs| {
+            let way = Way {
+                survey,
+                source: (one, need),
+                peer: Some((other, theirs)),
+            };
+            way.route()
+        });
+        let Some(route) = route else {
+            continue;
+        };
+        match routes.iter_mut().find(|(known, _)| *known == route) {
+            Some((_, purposes)) => add_once(purposes, need.purpose.clone()),
+            None => routes.push((route, vec![need.purpose.clone()])),
+        }
+    }
+    let named = |(route, purposes): (Route, Vec<Purpose>)| Route { purposes, ..route };
+    routes.into_iter().map(named).collect()
+}
+
+fn to_storage(
+    survey: &Survey<'_>,
+    node: &Reporter<'_>,
+    id: &str,
+    storage: Option<&StorageConfig>,
+) -> Route {
+    let Some(storage) = storage else {
+        return Route::without_path(NeedState::Unknown, Some("its configuration is unknown"));
+    };
+    if !storage.is_for(node.name()) {
+        return Route::without_path(NeedState::Broken, Some("it is not enabled on this node"));
+    }
+    let graph = &survey.topology.graph;
+    let is_ceph = matches!(storage.kind, StorageKind::Rbd | StorageKind::Cephfs);
+    let ceph = graph.need(node.name(), &Purpose::CephPublic);
+    let need = graph.need(node.name(), &Purpose::Storage(id.to_owned()));
+    let way = need.or(ceph.filter(|_| is_ceph)).map(|need| Way {
+        survey,
+        source: (node, need),
+        peer: None,
+    });
+    let mut route = match way.and_then(|way| way.route()) {
+        Some(route) => route,
+        None if storage.is_shared() == Some(false) && survey.is_current(node.name()) => {
+            Route::without_path(NeedState::Working, None)
+        }
+        None => Route::without_path(NeedState::Unknown, Some("the path cannot be traced")),
+    };
+    if need.is_some() {
+        return route;
+    }
+    // Ceph's clients talk to all OSDs.
+    for name in graph.nodes.keys().filter(|_| is_ceph) {
+        let need = graph.need(name, &Purpose::CephPublic);
+        for stack in need.into_iter().flat_map(Need::stacks) {
+            route.narrow(name, stack.narrowest.as_ref());
+        }
+    }
+    let inactive = node.storage().and_then(|it| it.inactive.as_ref());
+    if survey.is_current(node.name()) && inactive.is_some_and(|all| all.contains(&storage.id)) {
+        route.state = NeedState::Broken;
+        route.problems.push(format!("storage {id} is inactive"));
+    }
+    route
+}
+
+/// The needs at the ends of a route. A server has none.
+struct Way<'a> {
+    survey: &'a Survey<'a>,
+    source: (&'a Reporter<'a>, &'a Need),
+    peer: Option<(&'a Reporter<'a>, &'a Need)>,
+}
+
+impl Way<'_> {
+    /// Returns the state after these failures. `None` if the ends are in different networks.
+    fn state(&self, failures: &Failures) -> Option<PathState> {
+        let (graph, (node, need)) = (&self.survey.topology.graph, self.source);
+        match self.peer {
+            Some((_, theirs)) => graph.state_between([need, theirs], failures),
+            None => Some(graph.state_after(node.name(), need, failures)),
+        }
+    }
+
+    fn route(&self) -> Option<Route> {
+        let state = self.state(&Failures::default())?;
+        let (survey, (node, need)) = (self.survey, self.source);
+        let own = survey.attachment(node, need, self.peer.map(|(peer, _)| peer.name()));
+        let mut ends = vec![(node.name().clone(), own)];
+        if let Some((peer, theirs)) = self.peer {
+            let theirs = survey.attachment(peer, theirs, Some(node.name()));
+            ends.push((peer.name().clone(), theirs));
+        }
+        let worst = ends.iter().map(|(_, it)| it.state).max();
+        let mut route = Route {
+            state: worst.unwrap_or_default(),
+            ..Route::default()
+        };
+        for (name, attachment) in &ends {
+            route.narrow(name, attachment.narrowest.as_ref());
+            if !survey.is_current(name) {
+                let problem = format!("{name} does not report, so its hops may be out of date");
+                route.problems.push(problem);
+            }
+        }
+        if let Some(problem) = self.disconnection(state)
+            && route.state != NeedState::Broken
+        {
+            route.state = NeedState::Broken;
+            route.problems.push(problem);
+        } else if state == PathState::Unknown {
+            route.state = route.state.max(NeedState::Unknown);
+        }
+        self.add_hops(&mut route, &ends, state);
+        if state == PathState::Up && route.state != NeedState::Broken {
+            self.add_redundancy(&mut route, &ends);
+        }
+        Some(Route { ends, ..route })
+    }
+
+    /// Returns why the two nodes do not reach each other, though each may reach others.
+    fn disconnection(&self, state: PathState) -> Option<String> {
+        let ((node, need), (peer, _)) = (self.source, self.peer?);
+        let misses = |one: &Reporter<'_>, other: &Reporter<'_>| {
+            let Purpose::Corosync(link) = need.purpose else {
+                return None;
+            };
+            let id = other.corosync()?.node_id?;
+            let (name, other) = (one.name(), other.name());
+            let is_lost = self.survey.is_current(name) && is_disconnected(one, link, Some(id));
+            is_lost.then(|| format!("corosync on {name} does not reach {other}"))
+        };
+        match state {
+            PathState::Down => Some("no working path joins the two nodes".to_owned()),
+            PathState::Unknown | PathState::Up => misses(node, peer).or_else(|| misses(peer, node)),
+        }
+    }
+
+    /// Adds what lies between the ends, and the servers.
+    fn add_hops(&self, route: &mut Route, ends: &[(NodeName, Attachment)], state: PathState) {
+        let switches = |end: usize| {
+            let ports = ends.get(end).into_iter().flat_map(|(_, it)| usable(it));
+            ports.filter_map(|port| port.switch.clone().map(Element::Switch))
+        };
+        let (node, need) = self.source;
+        let mut via = Vec::from_iter(switches(0));
+        let peer = self.peer.map(|(peer, _)| peer.name());
+        let paths = need.paths.iter().filter(|it| !it.is_backup);
+        for path in paths.filter(|it| peer.is_none_or(|peer| it.next_nodes.contains(peer))) {
+            via.extend(path.gateway.map(|it| Element::Gateway(it.to_string())));
+            for host in &path.hosts {
+                if host.node != *node.name() {
+                    via.push(Element::Node(host.node.clone()));
+                }
+                via.extend(host.guest.as_ref().map(|(id, _)| Element::Guest(*id)));
+            }
+            if let Some(server) = path.destination {
+                add_once(&mut route.servers, server);
+            }
+        }
+        // In a mesh, a third node is on the way if the route fails without it.
+        for (name, third) in &self.survey.topology.graph.nodes {
+            let forwards = third.need(&need.purpose).is_some_and(|it| it.forwards);
+            if forwards
+                && state == PathState::Up
+                && ends.iter().all(|(end, _)| end != name)
+                && self.state(&node_down(name)) == Some(PathState::Down)
+            {
+                via.push(Element::Node(name.clone()));
+            }
+        }
+        for hop in via.into_iter().chain(switches(1)) {
+            add_once(&mut route.via, hop);
+        }
+    }
+
+    /// Lets each port, switch and node on the way fail. An uncertain outcome goes into neither list.
+    fn add_redundancy(&self, route: &mut Route, ends: &[(NodeName, Attachment)]) {
+        let topology = &self.survey.topology;
+        let mut cases: Vec<(Element, Failures)> = Vec::new();
+        let mut switches: BTreeSet<&SwitchId> = BTreeSet::new();
+        let mut unplaced = Failures::default();
+        for (node, attachment) in ends {
+            for port in usable(attachment) {
+                let thing = Element::Iface(node.clone(), port.name.clone());
+                cases.push((thing.clone(), Failures::dark(node, [&port.name])));
+                match topology.switch_of(node, &port.name) {
+                    SwitchOf::Known(id) => switches.extend([id]),
+                    _ if port.peer.is_some() => {}
+                    // An LACP system can be one switch or a pair.
+                    _ => {
+                        unplaced.fail(node, &port.name, PortFailure::Possible);
+                        route.unknown_switches.push(thing);
+                    }
+                }
+            }
+        }
+        for switch in switches.iter().filter_map(|id| topology.switches.get(*id)) {
+            let mut failures = unplaced.clone();
+            for (node, port) in &switch.ports {
+                failures.fail(node, port, PortFailure::Dark);
+            }
+            cases.push((Element::Switch(switch.label.clone()), failures));
+        }
+        for hop in &route.via {
+            if let Element::Node(name) = hop {
+                cases.push((hop.clone(), node_down(name)));
+            }
+        }
+        for (thing, failures) in cases {
+            match self.state(&failures) {
+                Some(PathState::Up) => route.redundant.push(thing),
+                Some(PathState::Down) => route.single_points.push(thing),
+                Some(PathState::Unknown) | None => {}
+            }
+        }
+    }
+}
+
+fn usable(attachment: &Attachment) -> impl Iterator<Item = &Port> {
+    let ports = attachment.ports.iter();
+    ports.filter(|port| port.state != PortState::Down)
+}
+
+fn node_down(name: &NodeName) -> Failures {
+    Failures {
+        nodes: BTreeSet::from([name.clone()]),
+        ..Failures::default()
+    }
+}

@@ -1,0 +1,316 @@
+//! Decides which ports may send test frames, and sums up the results of all active tests.
+
+use std::sync::Arc;
+
+use crate::finding::Finding;
+use crate::rule;
+use crate::rule::network::{frame_tests_stopped, path_test_failed};
+use crate::scene::Scene;
+use facts::hardware_address::HardwareAddress;
+use facts::name::NodeName;
+use facts::name_list::listed;
+use facts::network_tests::{Delivery, FrameTests};
+use facts::report::{Facts as _, Family};
+use health::cluster::{Cache, Cluster};
+use health::purpose::Purpose;
+use health::topology::PortId;
+use health::whatif::{Certainty, Hypothesis, Outcome, Part, WhatIf};
+
+/// The time that spanning tree on a switch can take to forward on a new link.
+const LINK_SETTLES_MS: u64 = 60_000;
+/// The maximum number of ports that are tested per node.
+const MAX_PORTS: usize = 32;
+
+/// Whether a port takes part in frame tests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PortState {
+    Ready,
+    /// The port waits for its first test, which a person must start.
+    Untried,
+    /// Its loss would cost quorum, a storage or a vital network, and root has not named it.
+    Indispensable,
+    /// Its link has just come up.
+    Settling,
+    /// Some node has stopped all tests.
+    Stopped,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PlannedPort {
+    pub id: PortId,
+    pub mac: HardwareAddress,
+    pub state: PortState,
+}
+
+/// The present results of all tests in a cluster.
+#[derive(Debug, Default)]
+pub struct Summary {
+    /// The numbers of paths that passed at full size. A path of frames is one VLAN between two ports.
+    pub echoes_passed: usize,
+    pub frames_passed: usize,
+    /// The faults that harm a need.
+    pub faults: Vec<Finding>,
+    /// The faults in VLANs that the node does not need now.
+    pub unneeded: Vec<Finding>,
+    pub stops: Vec<Finding>,
+    pub ports: Vec<PlannedPort>,
+    /// The gaps in the tests and their reasons, as sentences.
+    pub not_tested: Vec<String>,
+}
+
+fn frame_tests(scene: &Scene<'_>) -> Vec<(NodeName, FrameTests)> {
+    let nodes = scene.nodes();
+    let enabled = nodes.filter_map(|node| {
+        let frames = node.tests()?.frames.as_ref()?;
+        // The arrivals are the bulk, and no caller needs them.
+        let settings = FrameTests {
+            every_s: frames.every_s,
+            ports: frames.ports.iter().take(MAX_PORTS).cloned().collect(),
+            stopped: frames.stopped.clone(),
+            arrivals: Vec::new(),
+        };
+        Some((node.name().clone(), settings))
+    });
+    enabled.collect()
+}
+
+/// Returns the interval of periodic frame tests: the longest one, if every node that has frame tests
+/// allows them.
+pub fn period_s(scene: &Scene<'_>) -> Option<u32> {
+    let periods = frame_tests(scene).into_iter().map(|(_, it)| it.every_s);
+    periods.collect::<Option<Vec<u32>>>()?.into_iter().max()
+}
+
+/// Lists the ports of the nodes that have frame tests. Standby ports come first, so that they are the
+/// ones that meet port security.
+pub fn plan(scene: &Scene<'_>) -> Vec<PlannedPort> {
+    let nodes = frame_tests(scene);
+    if nodes.is_empty() {
+        return Vec::new();
+    }
+    let is_stopped = nodes.iter().any(|(_, it)| it.stopped.is_some());
+    let graph = scene.cluster.graph(scene.now);
+    let mut informed = Simulator::new(scene, scene.cluster);
+    // A port that was tried is tested on although its partner has failed. Otherwise no working port
+    // would be left to compare that partner with.
+    let mut uninformed = (!graph.tested.drops.is_empty())
+        .then(|| Simulator::new(scene, &without_tests(scene.cluster)));
+    let mut planned = Vec::new();
+    for (name, port) in nodes
+        .iter()
+        .flat_map(|(name, it)| it.ports.iter().map(move |port| (name, port)))
+    {
+        let id = (name.clone(), port.name.clone());
+        let past = scene.cluster.nodes.get(name).map(|node| &node.past.ports);
+        let up_ms = past.and_then(|ports| ports.get(&port.name)?.got_carrier_ms);
+        let simulator = match &mut uninformed {
+            Some(uninformed) if port.is_tried => uninformed,
+            _ => &mut informed,
+        };
+        let state = if is_stopped {
+            PortState::Stopped
+        } else if up_ms.is_some_and(|ms| scene.now.mono_ms < ms.saturating_add(LINK_SETTLES_MS)) {
+            PortState::Settling
+        } else if !port.is_named && !simulator.can_spare(&id) {
+            PortState::Indispensable
+        } else if port.is_tried {
+            PortState::Ready
+        } else {
+            PortState::Untried
+        };
+        let mac = port.mac.clone();
+        planned.push(PlannedPort { id, mac, state });
+    }
+    planned.sort_by_cached_key(|port| !graph.is_standby_port(&port.id));
+    planned
+}
+
+fn without_tests(cluster: &Cluster) -> Cluster {
+    let mut cluster = cluster.clone();
+    for node in cluster.nodes.values_mut() {
+        Arc::make_mut(&mut Arc::make_mut(node).seen.facts).remove(&Family::Tests);
+    }
+    cluster.cache = Cache::default();
+    cluster
+}
+
+/// Simulates that a switch shuts a port down. `None` if too little is known for that.
+struct Simulator(Option<WhatIf>);
+
+impl Simulator {
+    fn new(scene: &Scene<'_>, cluster: &Cluster) -> Self {
+        let warning_ms = scene.thresholds.reforming_warning_ms;
+        Self(WhatIf::new(cluster, scene.now, scene.site, warning_ms).ok())
+    }
+
+    fn can_spare(&mut self, (node, port): &PortId) -> bool {
+        let mut play = |hypothesis: Hypothesis| self.0.as_mut()?.play(&hypothesis).ok();
+        let before = play(Hypothesis::default());
+        let after = play(Hypothesis::dark([Part::Iface(node.clone(), port.clone())]));
+        let quorate = |outcome: &Outcome| -> usize {
+            let camps = outcome.camps.iter();
+            let camps = camps.filter(|camp| camp.quorate == Certainty::Yes);
+            camps.map(|camp| camp.nodes.len()).sum()
+        };
+        before.zip(after).is_some_and(|(before, after)| {
+            let mut losses = after.needs.iter();
+            let is_harmless =
+                !losses.any(|it| it.is_vital || matches!(it.purpose, Purpose::Storage(_)));
+            is_harmless && after.fencing.is_empty() && quorate(&after) >= quorate(&before).max(1)
+        })
+    }
+}
+
+pub fn summary(scene: &Scene<'_>) -> Summary {
+    let mut summary = Summary {
+        faults: rule::findings_of(path_test_failed::RULE, scene),
+        unneeded: path_test_failed::faults(scene, false),
+        stops: rule::findings_of(frame_tests_stopped::RULE, scene),
+        ports: plan(scene),
+        ..Summary::default()
+    };
+    let (mut no_echoes, mut unanswered, mut no_frames) = (Vec::new(), Vec::new(), Vec::new());
+    let mut deaf = Vec::new();
+    for node in scene.nodes() {
+        let echoes = node
+            .tests()
+            .map_or(&[][..], |tests| tests.echoes.as_slice());
+        let passed = echoes.iter().map(|it| it.delivery);
+        summary.echoes_passed += passed.filter(|it| *it == Some(Delivery::Passed)).count();
+        no_echoes.extend(echoes.is_empty().then(|| node.name().clone()));
+        // A firewall that is switched on later loses packets without any fault to explain it.
+        let silent = echoes.iter().filter(|it| match it.delivery {
+            Some(delivery) => delivery == Delivery::Lost && summary.faults.is_empty(),
+            None => true,
+        });
+        unanswered.extend(silent.map(|it| it.peer.clone()));
+        let frames = node.tests().and_then(|tests| tests.frames.as_ref());
+        no_frames.extend(frames.is_none().then(|| node.name().clone()));
+        if summary.faults.is_empty() && frames.is_some_and(has_deaf_port) {
+            deaf.push(node.name().clone());
+        }
+        let arrivals = frames.into_iter().flat_map(|frames| &frames.arrivals);
+        let passed = arrivals.filter(|it| it.is_recent && it.delivery == Delivery::Passed);
+        summary.frames_passed += passed.map(|it| it.flow.vlans.len()).sum::<usize>();
+    }
+    unanswered.sort();
+    unanswered.dedup();
+    let all = scene.cluster.nodes.keys();
+    let silent = Vec::from_iter(all.filter(|it| scene.node(it).is_none()).cloned());
+    let gaps = [
+        (silent, "no report from the agent"),
+        (
+            no_echoes,
+            "no echo tests; they are off, or no other agent has shared its addresses yet",
+        ),
+        (
+            unanswered,
+            "some addresses do not answer; a firewall may drop UDP port 9",
+        ),
+        (
+            no_frames,
+            "frame tests are off; `quorate-agent frame-tests enable` turns them on",
+        ),
+        (
+            deaf,
+            "a port receives no test frame at all; its switch may filter MAC addresses",
+        ),
+    ];
+    let gaps = gaps.iter().filter(|(nodes, _)| !nodes.is_empty());
+    summary.not_tested = gaps
+        .map(|(nodes, why)| format!("{}: {why}", listed(nodes)))
+        .collect();
+    summary
+}
+
+/// Whether frames were sent to one of the ports, and none has arrived.
+fn has_deaf_port(frames: &FrameTests) -> bool {
+    frames.ports.iter().any(|port| {
+        let own = frames
+            .arrivals
+            .iter()
+            .filter(|it| it.flow.to.1 == port.name);
+        own.map(|it| it.delivery).max() == Some(Delivery::Lost)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::network_testing::{ACTIVE_BACKUP, ClusterFixture, iface, pull, trunk, value};
+    use facts::network_tests::Stop;
+    use health::cluster::tested_testing::{bad_port, test_echoes, test_frames};
+
+    fn edit(fixture: &mut ClusterFixture, change: impl FnOnce(&mut FrameTests)) {
+        fixture.edit("pve-01", |report| {
+            change(value(&mut report.tests).frames.as_mut().unwrap())
+        });
+    }
+
+    fn state(fixture: &ClusterFixture, node: &str, port: &str) -> PortState {
+        let mut ports = plan(&fixture.scene()).into_iter();
+        let is_it = |it: &PlannedPort| (it.id.0.as_str(), it.id.1.as_str()) == (node, port);
+        ports.find(is_it).unwrap().state
+    }
+
+    fn tested() -> ClusterFixture {
+        let mut fixture = trunk(ACTIVE_BACKUP);
+        test_frames(&mut fixture, None, |_, _, _| Delivery::Passed);
+        fixture
+    }
+
+    #[test]
+    fn last_port_of_a_node_is_skipped_unless_root_names_it() {
+        let mut fixture = tested();
+        assert_eq!(plan(&fixture.scene())[0].id.1, iface("nic1"));
+        assert_eq!(state(&fixture, "pve-01", "nic0"), PortState::Ready);
+        pull(&mut fixture, "pve-01", "nic1");
+        assert_eq!(state(&fixture, "pve-01", "nic0"), PortState::Indispensable);
+        edit(&mut fixture, |frames| frames.ports[0].is_named = true);
+        assert_eq!(state(&fixture, "pve-01", "nic0"), PortState::Ready);
+    }
+
+    #[test]
+    fn broken_standby_prevents_only_the_first_test_of_its_partner() {
+        let mut fixture = trunk(ACTIVE_BACKUP);
+        test_frames(
+            &mut fixture,
+            None,
+            bad_port((1, 1), Some(40), Delivery::Lost),
+        );
+        assert_eq!(state(&fixture, "pve-01", "nic0"), PortState::Ready);
+        edit(&mut fixture, |frames| frames.ports[0].is_tried = false);
+        assert_eq!(state(&fixture, "pve-01", "nic0"), PortState::Indispensable);
+    }
+
+    #[test]
+    fn firewall_that_is_switched_on_later_is_listed_as_a_gap() {
+        let mut fixture = tested();
+        test_echoes(&mut fixture, |_, _| Some(Delivery::Lost));
+        let summary = summary(&fixture.scene());
+        assert!(summary.faults.is_empty());
+        assert!(summary.not_tested.iter().any(|it| it.contains("firewall")));
+    }
+
+    #[test]
+    fn stop_on_one_node_stops_all() {
+        let mut fixture = tested();
+        edit(&mut fixture, |frames| {
+            frames.stopped = Some(Stop::Corosync(0))
+        });
+        assert_eq!(state(&fixture, "pve-03", "nic1"), PortState::Stopped);
+        assert_eq!(summary(&fixture.scene()).stops.len(), 1);
+    }
+
+    #[test]
+    fn periodic_runs_need_the_consent_of_every_node() {
+        let mut fixture = tested();
+        edit(&mut fixture, |frames| frames.every_s = Some(600));
+        assert_eq!(period_s(&fixture.scene()), None);
+        fixture.edit_all(|_, report| {
+            let frames = value(&mut report.tests).frames.as_mut().unwrap();
+            frames.every_s = frames.every_s.or(Some(60));
+        });
+        assert_eq!(period_s(&fixture.scene()), Some(600));
+    }
+}

@@ -1,0 +1,41 @@
+//! The sites of [`health::cluster::network_testing`], as fixtures for rules and verdicts.
+
+use crate::cause::Causes;
+use crate::finding::Severity;
+use crate::rule;
+pub use crate::testing::ClusterFixture;
+use health::cluster::network_testing as base;
+pub use health::cluster::network_testing::*;
+
+pub fn stock(nodes: u32) -> ClusterFixture {
+    base::stock(nodes).into()
+}
+
+pub fn separate() -> ClusterFixture {
+    base::separate().into()
+}
+
+pub fn trunk(mode: &str) -> ClusterFixture {
+    base::trunk(mode).into()
+}
+
+pub fn open_vswitch() -> ClusterFixture {
+    base::open_vswitch().into()
+}
+
+pub fn layout(nodes: u32, text: &str, rings: &[&str], switches: &[&str]) -> ClusterFixture {
+    base::layout(nodes, text, rings, switches).into()
+}
+
+/// Returns the warnings and critical findings that no other finding explains.
+pub fn alarms(fixture: &ClusterFixture) -> String {
+    let mut all = rule::findings(&fixture.scene());
+    all.retain(|it| it.severity > Severity::Info && it.rule.urgency > rule::Urgency::WeakPoint);
+    let causes = Causes::among(&all);
+    let roots = all.iter().filter(|it| causes.cause_of(it).is_none());
+    let lines = roots.map(|it| {
+        crate::testing::assert_short(&it.text);
+        format!("{} {}: {}", it.severity, it.subject, it.text)
+    });
+    Vec::from_iter(lines).join("\n")
+}

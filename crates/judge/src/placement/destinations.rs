@@ -1,0 +1,129 @@
+//! Finds the nodes that can take each running guest of a node, for a person who empties it.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::affinity::Rules;
+use super::evacuation::DEFAULT_MEMORY_MIB;
+use super::{Cause, Impact, Obstacle, Placement, Transfer};
+use facts::guests::Guest;
+use facts::name::NodeName;
+use facts::power::PowerState;
+use facts::report::{Facts as _, Family};
+use health::cluster::FreshNode;
+
+/// The nodes that can take one guest.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Destinations {
+    /// The best comes first.
+    pub nodes: Vec<NodeName>,
+    /// Why there is no node, or why the first one is uncertain.
+    pub obstacle: Option<Obstacle>,
+}
+
+impl<'a> Placement<'a> {
+    /// Returns the destinations of each running guest of `from`, by its id in HA's form. Each guest
+    /// takes memory from its best node. Nodes in `preferred` come first, then idle and roomy ones.
+    pub fn destinations(
+        &self,
+        from: &FreshNode<'_>,
+        preferred: &BTreeSet<NodeName>,
+    ) -> BTreeMap<String, Destinations> {
+        let is_running = |node: &FreshNode<'_>| {
+            node.power()
+                .is_some_and(|it| it.state == PowerState::Running)
+        };
+        let others = self.nodes.iter().filter(|it| it.name() != from.name());
+        let mut others = Vec::from_iter(others.filter(|it| is_running(it)));
+        let mut free_mib = BTreeMap::from_iter(others.iter().filter_map(|node| {
+            let memory = node.host()?.memory.as_ref()?;
+            Some((node.name(), memory.available_bytes >> 20))
+        }));
+        let guests = from.guests().into_iter().flat_map(|it| &it.here);
+        let mut all = BTreeMap::new();
+        for guest in guests.filter(|it| it.running != Some(false)) {
+            others.sort_by_key(|node| {
+                let (name, is_busy) = (node.name(), is_busy(node));
+                let free = free_mib.get(name).copied();
+                (is_busy, !preferred.contains(name), Reverse(free), name)
+            });
+            let names = Vec::from_iter(others.iter().map(|node| node.name()));
+            let found = self.destinations_of(from, guest, names, &free_mib);
+            if let Some(free) = found.nodes.first().and_then(|it| free_mib.get_mut(it)) {
+                *free = free.saturating_sub(memory_mib(guest));
+            }
+            all.insert(guest.service_id(), found);
+        }
+        all
+    }
+
+    fn destinations_of(
+        &self,
+        from: &FreshNode<'_>,
+        guest: &Guest,
+        others: Vec<&'a NodeName>,
+        free_mib: &BTreeMap<&NodeName, u64>,
+    ) -> Destinations {
+        let allowed = match self.allowed_by_ha(from.name(), guest, others) {
+            Ok(allowed) => allowed,
+            Err(cause) => {
+                let obstacle = Some(cause.on(from.name(), Impact::Refused));
+                let nodes = Vec::new();
+                return Destinations { nodes, obstacle };
+            }
+        };
+        let obstacle = |to: &NodeName| {
+            let wanted_mib = memory_mib(guest);
+            let memory = match free_mib.get(to).copied() {
+                None => Some(Cause::Unknown(Family::Host)),
+                Some(free_mib) => (free_mib < wanted_mib).then_some(Cause::Memory {
+                    wanted_mib,
+                    free_mib,
+                }),
+            };
+            // Memory can be overcommitted, so a lack of it is never a certain failure.
+            let other = self.obstacle(from, guest, to, Transfer::of(guest));
+            other.or(memory.map(|cause| cause.on(to, Impact::Possible)))
+        };
+        let impact = |it: &Option<Obstacle>| it.as_ref().map(|it| it.impact);
+        let mut all = Vec::from_iter(allowed.into_iter().map(|to| (to, obstacle(to))));
+        all.sort_by_key(|(_, it)| impact(it));
+        let obstacle = all.first().and_then(|(_, it)| it.clone());
+        let limit = impact(&obstacle).min(Some(Impact::Possible));
+        let fitting = all.iter().filter(|(_, it)| impact(it) <= limit);
+        let nodes = fitting.map(|(to, _)| NodeName::clone(to)).collect();
+        Destinations { nodes, obstacle }
+    }
+
+    /// Returns those of `nodes` that HA's rules allow. They do not bind a guest without HA.
+    fn allowed_by_ha(
+        &self,
+        from: &NodeName,
+        guest: &Guest,
+        nodes: Vec<&'a NodeName>,
+    ) -> Result<Vec<&'a NodeName>, Cause> {
+        let (Some(ha), wanted) = (self.ha, guest.service_id()) else {
+            return Ok(nodes);
+        };
+        let Some((id, _)) = ha.services().find(|(id, _)| **id == wanted) else {
+            return Ok(nodes);
+        };
+        let services = ha.services();
+        let placed = services.filter_map(|(id, it)| Some((id.as_str(), it.node.as_ref()?)));
+        let placed = placed.filter(|(_, node)| *node != from).collect();
+        Rules::new(ha).candidates(id, &nodes, &placed)
+    }
+}
+
+fn memory_mib(guest: &Guest) -> u64 {
+    let configured = guest.config.as_ref().and_then(|it| it.memory_mib);
+    configured.unwrap_or(DEFAULT_MEMORY_MIB)
+}
+
+/// Whether more processes want to run than the node has threads.
+fn is_busy(node: &FreshNode<'_>) -> bool {
+    node.host().is_some_and(|host| {
+        let threads = host.cpu_threads;
+        threads.is_some_and(|it| host.load.over_5_min > f64::from(it))
+    })
+}

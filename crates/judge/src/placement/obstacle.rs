@@ -1,0 +1,162 @@
+//! The reasons why a guest cannot get to a node, or cannot run there.
+
+use std::fmt;
+
+use facts::name::NodeName;
+use facts::report::Family;
+use health::purpose::Purpose;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Obstacle {
+    /// The destination, or the guest's own node if there is none.
+    pub node: NodeName,
+    pub cause: Cause,
+    pub impact: Impact,
+}
+
+/// The consequence of an obstacle, from the latest stage of a move to the earliest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Impact {
+    /// The facts do not decide whether the move works.
+    Possible,
+    /// The guest runs, but without a network or a storage.
+    CutOff,
+    NoStart,
+    /// The guest cannot be moved.
+    Refused,
+}
+
+/// The cause of an obstacle. Devices and disks are named by their key in the configuration.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Cause {
+    HostDevice(String),
+    /// The resource mapping with this name has no entry for the node.
+    Unmapped(String),
+    HostPath(String),
+    LocalIso(String),
+    MissingFile {
+        slot: String,
+        name: String,
+    },
+    LocalSnapshot(String),
+    LinkedClone(String),
+    LocalDisk(String),
+    /// The last replication to the node did not succeed.
+    Replication,
+    /// The node does not have this bridge, VLAN or storage.
+    Absent(Purpose),
+    Broken(Purpose),
+    Mtu {
+        purpose: Purpose,
+        wanted: u32,
+        available: u32,
+    },
+    Threads {
+        wanted: u32,
+        available: u32,
+    },
+    /// The VM uses all features of a processor that the node does not have.
+    Processor,
+    Memory {
+        wanted_mib: u64,
+        free_mib: u64,
+    },
+    NoNodeOnline,
+    /// A strict node affinity rule or a restricted group allows no node that is online.
+    Pinned,
+    /// The negative affinity rule with this id excludes the remaining nodes.
+    KeptApart(String),
+    /// These facts do not contain what is needed to tell.
+    Unknown(Family),
+}
+
+impl Cause {
+    pub(super) fn on(self, node: &NodeName, impact: Impact) -> Obstacle {
+        Obstacle {
+            node: node.clone(),
+            cause: self,
+            impact,
+        }
+    }
+
+    /// The network or storage that is at fault.
+    pub fn purpose(&self) -> Option<&Purpose> {
+        match self {
+            Self::Absent(purpose) | Self::Broken(purpose) | Self::Mtu { purpose, .. } => {
+                Some(purpose)
+            }
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let node = &self.node;
+        let gib = |mib: u64| format!("{}.{} GiB", mib >> 10, mib % 1024 * 10 / 1024);
+        match &self.cause {
+            Cause::HostDevice(slot) => write!(f, "it uses {slot} of the host"),
+            Cause::Unmapped(id) => write!(f, "mapping {id} has no entry for {node}"),
+            Cause::HostPath(slot) => write!(f, "its {slot} is a device or directory of the host"),
+            Cause::LocalIso(slot) => {
+                write!(f, "its drive {slot} holds an image from local storage")
+            }
+            Cause::MissingFile { slot, name } => {
+                write!(f, "its {slot} needs {name}, which is missing")
+            }
+            Cause::LocalSnapshot(slot) => write!(f, "a snapshot has its {slot} on local storage"),
+            Cause::LinkedClone(slot) => {
+                write!(f, "its disk {slot} is a linked clone on local storage")
+            }
+            Cause::LocalDisk(slot) => {
+                write!(f, "its disk {slot} is local, and not replicated to {node}")
+            }
+            Cause::Replication => write!(
+                f,
+                "its replication to {node} fails, is disabled or has not run"
+            ),
+            Cause::Absent(purpose) => write!(f, "{node} does not have {purpose}"),
+            Cause::Broken(purpose) => write!(f, "{purpose} would not work on {node}"),
+            Cause::Mtu {
+                purpose,
+                wanted,
+                available,
+            } => {
+                write!(
+                    f,
+                    "{purpose} has an MTU of {available} on {node}, not {wanted}"
+                )
+            }
+            Cause::Threads { wanted, available } => {
+                write!(
+                    f,
+                    "it has {wanted} cores, and {node} has {available} threads"
+                )
+            }
+            Cause::Processor => write!(f, "its CPU type is host, and {node} has another processor"),
+            Cause::Memory {
+                wanted_mib,
+                free_mib,
+            } => {
+                write!(
+                    f,
+                    "it needs {}, and {node} would have {} free",
+                    gib(*wanted_mib),
+                    gib(*free_mib)
+                )
+            }
+            Cause::NoNodeOnline => f.write_str("no other node is available to HA"),
+            Cause::Pinned => f.write_str("its HA rule or group allows no other available node"),
+            Cause::KeptApart(id) => write!(f, "the HA rule {id} excludes the remaining nodes"),
+            Cause::Unknown(Family::Guests) => f.write_str("its configuration is unknown"),
+            Cause::Unknown(Family::Ha) => f.write_str("its device mapping is unknown"),
+            Cause::Unknown(Family::Storage) => {
+                write!(f, "the state of its storage on {node} is unknown")
+            }
+            Cause::Unknown(Family::Host) => {
+                write!(f, "{node} does not report its memory or processor")
+            }
+            Cause::Unknown(family) => write!(f, "{node} does not report its {}", family.key()),
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! The guests that must run again after a maintenance, and the storages that they need.
+
+use std::collections::BTreeSet;
+
+use crate::lease::Sign;
+use crate::scene::Scene;
+use facts::guests::Guest;
+use facts::ha::{HaService, ServiceState};
+use facts::name::NodeName;
+use facts::report::Facts as _;
+use health::cluster::FreshNode;
+use health::topology::storages;
+
+fn guests<'a>(node: &'a FreshNode<'_>) -> impl Iterator<Item = &'a Guest> {
+    node.guests().into_iter().flat_map(|guests| &guests.here)
+}
+
+fn service<'a>(node: &'a FreshNode<'_>, id: &str) -> Option<&'a HaService> {
+    node.ha()?
+        .manager
+        .as_ref()?
+        .service_status
+        .as_ref()?
+        .get(id)
+}
+
+/// Whether HA keeps the service running. One that it has given up on has its own sign.
+fn is_kept_running(service: &HaService) -> bool {
+    use ServiceState::{Error, RequestStop, Stopped};
+    !matches!(service.state, Some(Stopped | RequestStop | Error))
+}
+
+/// Whether the guest starts by itself.
+fn is_meant_to_run(node: &FreshNode<'_>, guest: &Guest) -> bool {
+    match service(node, &guest.service_id()) {
+        Some(service) => is_kept_running(service),
+        None => guest.config.as_ref().is_some_and(|config| config.onboot),
+    }
+}
+
+pub(super) fn signs(scene: &Scene<'_>, node: &FreshNode<'_>) -> Vec<Sign> {
+    let running = || guests(node).filter(|guest| guest.running == Some(true));
+    let expected = running().filter(|guest| is_meant_to_run(node, guest));
+    let mut signs = Vec::from_iter(expected.map(|guest| Sign::Guest(guest.id)));
+    let in_use = BTreeSet::from_iter(running().flat_map(storages));
+    let Some(storage) = node.storage() else {
+        return signs;
+    };
+    // `inactive` is unknown for the first minutes of a boot. Other evidence comes earlier.
+    let booted_at = node.power().and_then(|power| power.booted_at);
+    let is_active = |id: &str| match &storage.inactive {
+        Some(inactive) => inactive.iter().all(|it| it != id),
+        None => {
+            let mut rows = storage.seen.iter().flatten();
+            in_use.contains(id)
+                || rows.any(|it| it.node == *node.name() && it.storage == id && it.at >= booted_at)
+        }
+    };
+    let wanted = wanted_storages(scene, node);
+    signs.extend(
+        wanted
+            .into_iter()
+            .filter(|id| is_active(id))
+            .map(Sign::Storage),
+    );
+    signs
+}
+
+/// Returns the node's storages that a guest on any node uses. Guests move here during a rollout, and
+/// an update that breaks a storage here would break it on their nodes too.
+fn wanted_storages(scene: &Scene<'_>, node: &FreshNode<'_>) -> BTreeSet<String> {
+    let configured = node.storage().and_then(|it| it.configured.as_ref());
+    let mut wanted = BTreeSet::new();
+    for other in scene.nodes() {
+        let counts = |it: &&Guest| it.running == Some(true) || is_meant_to_run(&other, it);
+        let used = BTreeSet::from_iter(guests(&other).filter(counts).flat_map(storages));
+        wanted.extend(used.into_iter().map(str::to_owned));
+    }
+    wanted.retain(|id| {
+        configured.is_none_or(|all| all.iter().any(|it| it.id == *id && it.is_for(node.name())))
+    });
+    wanted
+}
+
+/// Whether a storage that the node had is still needed there. It is if that cannot be told.
+pub(super) fn is_storage_wanted(scene: &Scene<'_>, name: &NodeName, id: &str) -> bool {
+    let node = scene.node(name).filter(|node| node.guests().is_some());
+    node.is_none_or(|node| wanted_storages(scene, &node).contains(id))
+}
+
+/// Whether a guest that ran on the node should run now, and is not known to run on any node.
+pub(super) fn is_missing(scene: &Scene<'_>, name: &NodeName, id: u32) -> bool {
+    let Some(home) = scene.node(name).filter(|node| node.guests().is_some()) else {
+        return true;
+    };
+    let runs =
+        |node: FreshNode<'_>| guests(&node).any(|it| it.id == id && it.running == Some(true));
+    if scene.nodes().any(runs) {
+        return false;
+    }
+    let mut services = ["vm", "ct"].into_iter();
+    match services.find_map(|kind| service(&home, &format!("{kind}:{id}"))) {
+        Some(service) => {
+            // Only HA can tell about a guest on a node whose agent is silent.
+            let is_unseen = service
+                .node
+                .as_ref()
+                .is_some_and(|it| scene.node(it).is_none());
+            is_kept_running(service) && !(is_unseen && service.running == Some(true))
+        }
+        // A guest that was removed or moved away by hand is no longer expected.
+        None => {
+            guests(&home).any(|it| it.id == id && it.config.as_ref().is_none_or(|it| it.onboot))
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! Reads a node's versions and cards, and recognises a card under a new name.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::lease::{CardState, Inventory};
+use facts::kernel::{Kernels, Naming};
+use facts::last_working::own_mac;
+use facts::link::Link;
+use facts::name::IfaceName;
+use facts::report::Facts as _;
+use health::cluster::{FreshNode, Node};
+use health::topology::PathState;
+
+pub(crate) fn kernels<'a>(node: &'a FreshNode<'_>) -> Option<&'a Kernels> {
+    node.boot()?.kernels.as_deref()
+}
+
+/// Returns the interface that has this alternative name.
+pub(crate) fn altname_of<'a>(node: &'a FreshNode<'_>, name: &IfaceName) -> Option<&'a IfaceName> {
+    let mut links = node.links()?.iter();
+    let link = links.find(|link| link.altnames.iter().any(|it| it == name.as_str()))?;
+    Some(&link.name)
+}
+
+/// Whether the package was installed after the boot. `None` if unknown.
+pub(crate) fn is_unbooted(node: &FreshNode<'_>, package: &str) -> Option<bool> {
+    Some(*node.packages()?.installed_at.get(package)? > node.power()?.booted_at?)
+}
+
+/// Returns `None` unless the node reports its interfaces.
+pub(super) fn inventory(node: &FreshNode<'_>) -> Option<Inventory> {
+    let bonds = node.bonds().into_iter().flatten();
+    let modes = bonds.filter_map(|bond| Some((bond.name.clone(), bond.mode.clone()?)));
+    let versions = node.packages().map(|it| it.versions.clone());
+    let names = versions.iter().flat_map(BTreeMap::keys);
+    let unbooted = names.filter(|name| is_unbooted(node, name) == Some(true));
+    Some(Inventory {
+        unbooted: unbooted.cloned().collect(),
+        kernel: kernels(node).map(|it| it.running.clone()),
+        versions: versions.unwrap_or_default(),
+        cards: cards(node)?,
+        bond_modes: modes.collect(),
+    })
+}
+
+/// Returns the versions that a silent node was about to boot. Its cards are unknown.
+pub(super) fn last_versions(node: &Node, old: &Inventory) -> Inventory {
+    let facts = &node.seen;
+    let kernels = facts.boot().and_then(|it| it.kernels.as_deref());
+    let kernel = kernels.map(|it| match &it.next {
+        Some(next) if old.kernel.as_ref() == Some(&it.running) => next.version.clone(),
+        _ => it.running.clone(),
+    });
+    let versions = facts.packages().map(|it| it.versions.clone());
+    Inventory {
+        kernel,
+        versions: versions.unwrap_or_default(),
+        ..Inventory::default()
+    }
+}
+
+pub(crate) fn cards(node: &FreshNode<'_>) -> Option<Vec<CardState>> {
+    let graph = node.cluster.graph(node.now);
+    let own = graph.nodes.get(node.name())?;
+    let links = node.links()?;
+    let card = |link: &Link| {
+        let port = own.ports.get(&link.name)?;
+        let mut devices = kernels(node).into_iter().flat_map(|it| &it.cards);
+        let device = devices.find(|it| it.name == link.name);
+        let counters = link.statistics.iter();
+        let errors = counters.flat_map(|it| [it.rx_errors, it.tx_errors]);
+        Some(CardState {
+            name: link.name.clone(),
+            mac: own_mac(link, links, node.boot()).cloned(),
+            driver: link.driver.clone(),
+            speed_mbps: link.speed_mbps,
+            master: link.master.clone(),
+            is_up: port.state == PathState::Up,
+            is_used: link.master.is_some() || own.needs_on(&link.name).next().is_some(),
+            is_pinned: device.is_some_and(|it| it.naming != Naming::Automatic),
+            errors: errors.flatten().fold(0, u64::saturating_add),
+        })
+    };
+    Some(links.iter().filter_map(card).collect())
+}
+
+/// Finds each card of `before` among those of `now`, by the old name. A card that is gone has no entry.
+pub(super) fn matched<'a>(
+    before: &'a [CardState],
+    now: &'a [CardState],
+) -> BTreeMap<&'a IfaceName, &'a CardState> {
+    let tests: [fn(&CardState, &CardState) -> bool; 4] = [
+        |old, new| old.name == new.name && old.mac == new.mac,
+        |old, new| old.mac.is_some() && old.mac == new.mac,
+        |old, new| old.name == new.name,
+        // Without addresses, a new name with the same driver stands for one that has vanished.
+        |old, new| old.driver == new.driver && (old.mac.is_none() || new.mac.is_none()),
+    ];
+    let (mut found, mut taken) = (BTreeMap::new(), BTreeSet::new());
+    for is_same in tests {
+        for old in before {
+            let mut free = now.iter().filter(|new| !taken.contains(&new.name));
+            let new = free.find(|new| is_same(old, new));
+            if let Some(new) = new.filter(|_| !found.contains_key(&old.name)) {
+                taken.insert(new.name.clone());
+                found.insert(&old.name, new);
+            }
+        }
+    }
+    found
+}

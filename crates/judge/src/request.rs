@@ -1,0 +1,100 @@
+//! A maintenance request: an action, such as a reboot, and the nodes or switches that it applies
+//! to.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use facts::name::{NodeName, enumerated};
+use health::whatif::Part;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Action {
+    Reboot,
+    Shutdown,
+    /// A package upgrade. It is judged like a reboot, because it restarts corosync and pve-cluster
+    /// and usually ends in one.
+    Upgrade,
+    /// A change of the node's network, which may cut it off.
+    Network,
+}
+
+impl Action {
+    fn verb(self) -> &'static str {
+        match self {
+            Self::Reboot => "reboot",
+            Self::Shutdown => "shut down",
+            Self::Upgrade => "upgrade",
+            Self::Network => "change the network of",
+        }
+    }
+
+    /// Whether the node's guests stop.
+    pub(crate) fn stops_guests(self) -> bool {
+        !matches!(self, Self::Network)
+    }
+}
+
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Reboot => "reboot",
+            Self::Shutdown => "shutdown",
+            Self::Upgrade => "upgrade",
+            Self::Network => "network",
+        })
+    }
+}
+
+/// An action and its targets. Several targets are judged as going down at the same time.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Request {
+    pub nodes: BTreeSet<NodeName>,
+    /// The action on the nodes.
+    pub action: Action,
+    /// The targets that are not nodes, such as a switch or a corosync network.
+    #[serde(default)]
+    pub things: BTreeSet<Part>,
+}
+
+impl Request {
+    pub fn of_nodes(nodes: impl IntoIterator<Item = NodeName>, action: Action) -> Self {
+        Self {
+            nodes: nodes.into_iter().collect(),
+            action,
+            things: BTreeSet::new(),
+        }
+    }
+
+    pub(crate) fn names(&self) -> String {
+        let nodes = self.nodes.iter().map(ToString::to_string);
+        enumerated(nodes.chain(self.things.iter().map(ToString::to_string)))
+    }
+
+    /// The request as an imperative phrase: `reboot pve-03`, `take down switch sw-a`.
+    pub(crate) fn command(&self) -> String {
+        let verb = if self.things.is_empty() {
+            self.action.verb()
+        } else {
+            "take down"
+        };
+        format!("{verb} {}", self.names())
+    }
+
+    /// The request as a noun phrase: `reboot of pve-03`, `loss of switch sw-a`.
+    pub(crate) fn deed(&self) -> String {
+        if self.things.is_empty() {
+            format!("{} of {}", self.action, self.names())
+        } else {
+            format!("loss of {}", self.names())
+        }
+    }
+
+    /// All parts that go down.
+    pub fn parts(&self) -> impl Iterator<Item = Part> {
+        let nodes = self.nodes.iter().cloned().map(Part::Node);
+        nodes.chain(self.things.iter().cloned())
+    }
+}

@@ -1,0 +1,214 @@
+//! Where a node's guests can go, and the commands with which a person updates the node.
+
+use std::collections::BTreeSet;
+
+use super::progress::{NodeProgress, Progress, Status};
+use crate::kind::ReasonKind;
+use crate::placement::{Destinations, Fate, GuestOutcome, Placement};
+use crate::recovery::{is_member, kernels};
+use crate::request::{Action, Request};
+use crate::scene::Scene;
+use facts::ceph::DaemonKind;
+use facts::name::NodeName;
+use facts::name_list::listed;
+use facts::report::Facts as _;
+use facts::shell;
+use facts::shell_command::ShellCommand;
+use health::cluster::FreshNode;
+use health::element::Element;
+
+/// A running guest of a node that is about to be updated.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PlannedGuest {
+    /// What a reboot does to it if nobody moves it.
+    pub outcome: GuestOutcome,
+    pub destinations: Destinations,
+    has_ha: bool,
+}
+
+impl PlannedGuest {
+    /// `stops and starts again at boot; fits on pve-02..08`
+    pub fn sentence(&self) -> String {
+        let mut fate = match &self.outcome.fate {
+            Fate::Migrates(to) => format!("moves by HA to {to}"),
+            Fate::RestartsOn(to) => format!("restarts on {to}"),
+            Fate::Frozen => "stays down until its node is back".to_owned(),
+            Fate::StartsAtBoot => "stops and starts again at boot".to_owned(),
+            Fate::StaysOff => "stops and will not start again by itself".to_owned(),
+            Fate::Unknown => "stops and might not start again".to_owned(),
+            Fate::Stuck => "holds up the shutdown".to_owned(),
+            Fate::Fails(_) => "would not work again".to_owned(),
+        };
+        fate.extend(self.outcome.obstacle.iter().map(|it| format!(" ({it})")));
+        let nodes = listed(BTreeSet::from_iter(&self.destinations.nodes));
+        match (nodes.is_empty(), &self.destinations.obstacle) {
+            // No other node runs, or HA has yet to start the guest.
+            (true, None) => fate,
+            (true, Some(why)) => format!("{fate}; fits nowhere else: {why}"),
+            (false, Some(why)) => format!("{fate}; might fit on {nodes}: {why}"),
+            (false, None) => format!("{fate}; fits on {nodes}"),
+        }
+    }
+}
+
+/// Returns the running guests of a node. Empty if it does not report.
+pub fn guests(scene: &Scene<'_>, progress: &Progress<'_>, name: &NodeName) -> Vec<PlannedGuest> {
+    let nodes = Vec::from_iter(scene.nodes());
+    let Some(node) = nodes.iter().find(|node| node.name() == name) else {
+        return Vec::new();
+    };
+    let mut placement = Placement::new(scene, &nodes, node);
+    let request = Request::of_nodes([name.clone()], Action::Upgrade);
+    let outcomes = placement.evacuate(&request, |it| is_member(scene, it) == Some(false));
+    let mut destinations = placement.destinations(node, &progress.updated());
+    let unmanaged = BTreeSet::from_iter(placement.unmanaged(node).map(|it| it.service_id()));
+    let planned = outcomes.into_iter().map(|outcome| PlannedGuest {
+        destinations: destinations.remove(&outcome.id).unwrap_or_default(),
+        has_ha: !unmanaged.contains(&outcome.id),
+        outcome,
+    });
+    planned.collect()
+}
+
+/// A command for a person to copy.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Command {
+    pub purpose: String,
+    /// The node on which it runs. `None` for the operator's own machine.
+    pub node: Option<NodeName>,
+    pub command: ShellCommand,
+    /// The command that reverts it, on the same machine. Can be empty.
+    pub undo: ShellCommand,
+}
+
+impl Command {
+    fn new(purpose: &str, command: ShellCommand, undo: ShellCommand) -> Self {
+        Self {
+            purpose: purpose.to_owned(),
+            node: None,
+            command,
+            undo,
+        }
+    }
+
+    fn on(self, node: &NodeName) -> Self {
+        let node = Some(node.clone());
+        Self { node, ..self }
+    }
+}
+
+/// Returns the commands that update the next node, in order.
+pub fn commands(scene: &Scene<'_>, progress: &Progress<'_>) -> Vec<Command> {
+    let next = progress.next().filter(|it| it.status != Status::Recovering);
+    let Some((next, node)) = next.and_then(|it| Some((it, scene.node(&it.name)?))) else {
+        return Vec::new();
+    };
+    let name = &next.name;
+    let mut all = Vec::new();
+    if progress.rollout.is_none() {
+        let undo = shell!("quorate rollout cancel --reason TEXT");
+        all.push(Command::new(
+            "Track the progress",
+            shell!("quorate rollout start"),
+            undo,
+        ));
+    }
+    if next.status == Status::Waiting {
+        all.extend(accept_collector(scene, next));
+        all.push(Command::new(
+            "Reserve the node",
+            shell!(
+                "quorate maintenance begin {} --action upgrade --reason updates",
+                name
+            ),
+            shell!("quorate maintenance end {} --not-rebooted", name),
+        ));
+    }
+    // These stay in the list after the guests have left, so that their ends are not forgotten.
+    let mut settings = Vec::new();
+    if node.ha().is_some_and(|ha| ha.has_services()) {
+        let ha = |verb: &str| shell!("ha-manager crm-command node-maintenance {} {}", verb, name);
+        let command = Command::new("Move the HA guests away", ha("enable"), ha("disable"));
+        settings.push((command.on(name), "Let the HA guests return"));
+    }
+    let mut daemons = node
+        .ceph()
+        .into_iter()
+        .flat_map(|it| it.daemons.iter().flatten());
+    if daemons.any(|it| it.kind == DaemonKind::Osd && it.is_on(name)) {
+        let (set, unset) = (shell!("ceph osd set noout"), shell!("ceph osd unset noout"));
+        let command = Command::new("Keep Ceph from moving data", set, unset);
+        settings.push((
+            command.on(name),
+            "When the OSDs are up, let Ceph repair again",
+        ));
+    }
+    all.extend(settings.iter().map(|(command, _)| command.clone()));
+    all.extend(guests(scene, progress, name).iter().filter_map(migration));
+    all.extend(upgrade(next, &node));
+    let ends = settings.into_iter().rev();
+    all.extend(ends.map(|(it, purpose)| Command::new(purpose, it.undo, it.command).on(name)));
+    all
+}
+
+/// Returns the command without which the collector's node gets NO-GO, unless it was already run.
+fn accept_collector(scene: &Scene<'_>, next: &NodeProgress) -> Option<Command> {
+    let (kind, name) = (ReasonKind::CollectorHere, &next.name);
+    let is_accepted = scene.is_accepted(kind, Element::Node(name.clone()));
+    let accept = shell!("quorate accept {} {}", kind.name(), name);
+    (next.hosts_collector && !is_accepted).then(|| {
+        Command::new(
+            "Unless you move the collector, do without alerts during the reboot",
+            accept.clone().words("--until 1d --reason updates"),
+            accept.words("--revoke"),
+        )
+    })
+}
+
+/// Returns the command that moves a guest without HA to a node where it certainly fits.
+fn migration(guest: &PlannedGuest) -> Option<Command> {
+    let Destinations { nodes, obstacle } = &guest.destinations;
+    let to = nodes
+        .first()
+        .filter(|_| !guest.has_ha && obstacle.is_none())?;
+    let GuestOutcome { id, node: from, .. } = &guest.outcome;
+    let (kind, number) = id.split_once(':')?;
+    // The undo passes through two shells, so one level of quotes would not be enough.
+    let number: u32 = number.parse().ok()?;
+    let (purpose, program, options) = match kind {
+        "ct" => ("Restart", shell!("pct migrate {}", number), "--restart"),
+        _ => (
+            "Move",
+            shell!("qm migrate {}", number),
+            "--online --with-local-disks",
+        ),
+    };
+    let command = Command::new(
+        &format!("{purpose} {id}, so that it runs on {to}"),
+        program.clone().arg(to).words(options),
+        shell!("ssh {}", to)
+            .append(&program)
+            .arg(from)
+            .words(options),
+    );
+    Some(command.on(from))
+}
+
+fn upgrade(next: &NodeProgress, node: &FreshNode<'_>) -> Vec<Command> {
+    let name = &next.name;
+    let mut all = Vec::new();
+    if next.work.updates != Some(0) {
+        let command = Command::new(
+            "Install the updates",
+            shell!("apt update && apt dist-upgrade"),
+            ShellCommand::default(),
+        );
+        all.push(command.on(name));
+    }
+    let undo = kernels(node)
+        .map(|kernels| shell!("proxmox-boot-tool kernel pin {} && reboot", kernels.running));
+    let check = shell!("quorate check {} --action upgrade", name);
+    all.push(Command::new("Check again", check, ShellCommand::default()));
+    all.push(Command::new("Reboot", shell!("reboot"), undo.unwrap_or_default()).on(name));
+    all
+}

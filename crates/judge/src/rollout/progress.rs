@@ -1,0 +1,279 @@
+//! The state and the order of the nodes, in an open rollout or in the plan for a new one.
+
+use std::collections::BTreeSet;
+
+use super::work::Work;
+use crate::finding::{Finding, Severity};
+use crate::gate::{Answer, ReasonKind, Verdict, Weight};
+use crate::lease::rollout::{Decision, Finish, Rollout, RolloutNode};
+use crate::lease::{Lease, LeaseState, Leases};
+use crate::recovery::{Reboot, is_member, missing};
+use crate::rule_spec::GateEffect;
+use crate::scene::Scene;
+use facts::identity::short_name;
+use facts::name::NodeName;
+use facts::name_list::listed;
+use facts::power::PowerState;
+use facts::report::Facts as _;
+use facts::text::counted;
+use health::cluster::FreshNode;
+use health::topology::{SharedService, claims};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Status {
+    /// The node is not part of the rollout.
+    UpToDate,
+    Waiting,
+    InMaintenance,
+    /// It does not report, or no work is left but it has not been healthy for long enough.
+    Recovering,
+    Done,
+    Skipped,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeProgress {
+    pub name: NodeName,
+    pub status: Status,
+    /// What the node needs or waits for. For a skipped node it names a person.
+    pub detail: String,
+    pub work: Work,
+    pub hosts_collector: bool,
+}
+
+/// All nodes of a cluster. Those that take part come first, in the order of work.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Progress<'a> {
+    /// `None` if this is the plan for a new rollout.
+    pub rollout: Option<&'a Rollout>,
+    pub nodes: Vec<NodeProgress>,
+}
+
+impl<'a> Progress<'a> {
+    pub fn new(scene: &Scene<'_>, found: &[Finding], leases: &'a Leases) -> Self {
+        let rollout = leases.rollout().filter(|it| it.is_open());
+        let members = rollout.into_iter().flat_map(|it| &it.nodes);
+        let mut names = Vec::from_iter(members.map(|it| it.name.clone()));
+        let others = order(scene).into_iter().filter(|it| !names.contains(it));
+        let others = Vec::from_iter(others);
+        names.extend(others);
+        let collector = hosts(scene, SharedService::Collector);
+        let progress = |name: NodeName| {
+            let node = scene.node(&name);
+            let work = node.as_ref().map(Work::of).unwrap_or_default();
+            let member = rollout.and_then(|it| it.nodes.iter().find(|it| it.name == name));
+            let (status, detail) = match member {
+                Some(member) => status(scene, found, leases, member),
+                None if work.is_known() && !work.is_left() => (Status::UpToDate, String::new()),
+                None if rollout.is_some() => (Status::UpToDate, "not in this rollout".to_owned()),
+                None if node.is_none() => (Status::Waiting, SILENT.to_owned()),
+                None if leases.lease_of(&name).is_some() => {
+                    (Status::InMaintenance, work.sentence.clone())
+                }
+                None => (Status::Waiting, work.sentence.clone()),
+            };
+            NodeProgress {
+                hosts_collector: collector.contains(&name),
+                name,
+                status,
+                detail,
+                work,
+            }
+        };
+        let mut nodes = Vec::from_iter(names.into_iter().map(progress));
+        nodes.sort_by_key(|node| node.status == Status::UpToDate);
+        Self { rollout, nodes }
+    }
+
+    /// The node to look at now. One that was begun comes before those that wait.
+    pub fn next(&self) -> Option<&NodeProgress> {
+        let first = |status: Status| self.nodes.iter().find(|node| node.status == status);
+        let statuses = [Status::InMaintenance, Status::Recovering, Status::Waiting];
+        statuses.into_iter().find_map(first)
+    }
+
+    /// The nodes that are finished or need nothing. A guest can always migrate to newer versions, but
+    /// not always back.
+    pub fn updated(&self) -> BTreeSet<NodeName> {
+        let is_updated = |it: &&NodeProgress| matches!(it.status, Status::Done | Status::UpToDate);
+        let updated = self.nodes.iter().filter(is_updated);
+        updated.map(|it| it.name.clone()).collect()
+    }
+
+    /// Describes the progress: `3 of 8 done, next pve-04: GO`. `verdict` is about the next node.
+    pub fn summary(&self, verdict: Option<&Verdict>) -> String {
+        let taking_part = self.nodes.iter().filter(|it| it.status != Status::UpToDate);
+        let count = match self.rollout {
+            Some(rollout) => count(rollout),
+            None => format!("{} to update", counted(taking_part.count(), "node")),
+        };
+        let Some(NodeProgress { name, status, .. }) = self.next() else {
+            return "all nodes are up to date".to_owned();
+        };
+        match (status, verdict) {
+            (Status::InMaintenance, _) => format!("{count}, {name} is in maintenance"),
+            (Status::Recovering, _) => format!("{count}, waiting for {name}"),
+            (_, Some(it)) if lacks_only_ceph(it) => {
+                format!("{count}, next {name}: Ceph not asked yet")
+            }
+            (_, Some(it)) => format!("{count}, next {name}: {}", it.answer),
+            (_, None) => format!("{count}, next {name}"),
+        }
+    }
+}
+
+const SILENT: &str = "its agent does not report";
+
+/// Whether the answer is UNKNOWN only because nobody has asked Ceph.
+pub(super) fn lacks_only_ceph(verdict: &Verdict) -> bool {
+    let mut missing = verdict.of_weight(Weight::Missing).peekable();
+    verdict.answer == Answer::Unknown
+        && missing.peek().is_some()
+        && missing.all(|reason| reason.kind == ReasonKind::CephNotAsked)
+}
+
+/// `3 of 8 done, pve-02 skipped`
+fn count(rollout: &Rollout) -> String {
+    let nodes = || rollout.nodes.iter();
+    let done = nodes().filter(|it| it.finish == Some(Finish::Done)).count();
+    let skipped = nodes().filter(|it| matches!(it.finish, Some(Finish::Skipped(_))));
+    let skipped = BTreeSet::from_iter(skipped.map(|it| &it.name));
+    let count = format!("{done} of {} done", rollout.nodes.len());
+    match skipped.is_empty() {
+        true => count,
+        false => format!("{count}, {} skipped", listed(skipped)),
+    }
+}
+
+/// Describes a rollout that is no longer open: `finished, 8 of 8 done`.
+pub fn ending(rollout: &Rollout) -> String {
+    let how = rollout
+        .cancelled
+        .as_ref()
+        .map_or("finished", |_| "cancelled");
+    format!("{how}, {}", count(rollout))
+}
+
+fn hosts(scene: &Scene<'_>, service: SharedService) -> Vec<NodeName> {
+    claims(scene.cluster, scene.now, scene.site, service)
+}
+
+/// Orders all nodes for a new rollout. The first is the canary, so it has the fewest guests. The HA
+/// master comes late, so that its role moves only once, and the hosts of shared services come last.
+fn order(scene: &Scene<'_>) -> Vec<NodeName> {
+    let shared = [SharedService::Collector, SharedService::Qdevice].map(|it| hosts(scene, it));
+    let mut names = Vec::from_iter(scene.cluster.nodes.keys().cloned());
+    names.sort_by_cached_key(|name| {
+        let load = scene.node(name).map(|node| {
+            let manager = node.ha().and_then(|ha| ha.manager.as_ref());
+            let is_master = manager.is_some_and(|it| it.master_node.as_ref() == Some(name));
+            let guests = node.guests().into_iter().flat_map(|it| &it.here);
+            (
+                is_master,
+                guests.filter(|it| it.running != Some(false)).count(),
+            )
+        });
+        let hosts = shared.each_ref().map(|hosts| hosts.contains(name));
+        (hosts, load.is_none(), load)
+    });
+    names
+}
+
+fn status(
+    scene: &Scene<'_>,
+    found: &[Finding],
+    leases: &Leases,
+    member: &RolloutNode,
+) -> (Status, String) {
+    match &member.finish {
+        Some(Finish::Done) => return (Status::Done, String::new()),
+        Some(Finish::Skipped(Decision { by, reason })) => {
+            return (Status::Skipped, format!("by {}: {reason}", short_name(by)));
+        }
+        None => {}
+    }
+    let unfinished = unfinished(scene, found, leases, member);
+    if leases.lease_of(&member.name).is_some() {
+        let detail = unfinished.map(|(_, detail)| detail);
+        return (Status::InMaintenance, detail.unwrap_or_default());
+    }
+    let settling = "it must stay healthy for a moment";
+    unfinished.unwrap_or_else(|| (Status::Recovering, settling.to_owned()))
+}
+
+/// Returns why a node is not healthy on the new versions, or `None` if it is.
+pub(super) fn unfinished(
+    scene: &Scene<'_>,
+    found: &[Finding],
+    leases: &Leases,
+    member: &RolloutNode,
+) -> Option<(Status, String)> {
+    let recovering = |detail: &str| Some((Status::Recovering, detail.to_owned()));
+    let Some(node) = scene.node(&member.name) else {
+        return recovering(SILENT);
+    };
+    let work = Work::of(&node);
+    if work.is_left() {
+        return Some((Status::Waiting, work.sentence));
+    }
+    // Where the facts cannot show the work, a reboot has to.
+    let has_rebooted = node.node.seen.boot_id != member.boot_id;
+    if (member.must_reboot || !work.is_known()) && !has_rebooted {
+        let detail = "has not rebooted since the rollout began";
+        return Some((Status::Waiting, detail.to_owned()));
+    }
+    // The next node would get the upgrade that did this.
+    let mut own = found
+        .iter()
+        .filter(|it| it.subject.nodes() == [&member.name]);
+    let endangers_boot = |finding: &&Finding| match finding.rule.gate {
+        GateEffect::Counts {
+            kind: ReasonKind::WouldNotReturn,
+            ..
+        } => true,
+        GateEffect::Counts {
+            kind: ReasonKind::BootRisk,
+            ..
+        } => {
+            let accepted = leases
+                .accepted()
+                .covering_finding(finding, scene.now.unix_ms);
+            !has_rebooted && accepted.is_none()
+        }
+        _ => false,
+    };
+    if let Some(finding) = own.find(endangers_boot) {
+        return Some((Status::Waiting, finding.text.to_string()));
+    }
+    let lacks_updates = member.lists_updates && work.updates.is_none();
+    if node.packages().is_none() || node.boot().is_none() || lacks_updates {
+        return recovering("it does not report its versions");
+    }
+    recovering(&trouble(scene, found, leases, &node)?)
+}
+
+fn trouble(
+    scene: &Scene<'_>,
+    found: &[Finding],
+    leases: &Leases,
+    node: &FreshNode<'_>,
+) -> Option<String> {
+    let name = node.name();
+    if node
+        .power()
+        .is_none_or(|it| it.state != PowerState::Running)
+    {
+        return Some("it is booting or shutting down".to_owned());
+    }
+    if is_member(scene, name) != Some(true) {
+        return Some("it has not rejoined the cluster".to_owned());
+    }
+    // A lease ends in the normal way only when its nodes are healthy. An end by force proves nothing.
+    let is_broken = |lease: &&Lease| lease.state == LeaseState::Broken;
+    let mut broken = leases.in_rollout(name).filter(is_broken);
+    let lacking = broken.find_map(|it| missing(scene, it, Reboot::NotDone).into_iter().next());
+    let mut critical = found.iter().filter(|it| it.severity == Severity::Critical);
+    let own = critical.find(|it| it.subject.nodes() == [name]);
+    let lacking = lacking.map(|it| it.sentence);
+    lacking.or_else(|| Some(own?.text.headline.clone()))
+}

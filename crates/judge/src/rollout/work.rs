@@ -1,0 +1,72 @@
+//! The work that a node's facts show: waiting updates, and a kernel that it has not booted.
+
+use crate::recovery::kernels;
+use facts::report::Facts as _;
+use facts::text::counted;
+use health::cluster::FreshNode;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Work {
+    /// The number of waiting updates. `None` if unknown.
+    pub updates: Option<usize>,
+    /// Whether the next boot starts another kernel. `None` if unknown.
+    pub needs_reboot: Option<bool>,
+    /// Whether dpkg has left a package unfinished.
+    is_interrupted: bool,
+    /// All of this in words.
+    pub(super) sentence: String,
+}
+
+impl Work {
+    pub(super) fn of(node: &FreshNode<'_>) -> Self {
+        let updates = node.packages().and_then(|it| it.updates.as_ref());
+        let unsettled = node.packages().and_then(|it| it.unsettled.as_ref());
+        let is_interrupted = unsettled.is_some_and(|all| !all.is_empty());
+        let boots = kernels(node).and_then(|it| Some((&it.running, &it.next.as_ref()?.version)));
+        let of_updates = match updates {
+            None => Some("does not list its updates".to_owned()),
+            Some(all) if all.is_empty() => None,
+            Some(all) => {
+                let notable = all.iter().filter(|(name, _)| is_notable(name)).take(3);
+                let notable = Vec::from_iter(notable.map(|(name, new)| format!("{name} {new}")));
+                let count = counted(all.len(), "update");
+                Some(match notable.is_empty() {
+                    true => count,
+                    false => format!("{count} ({})", notable.join(", ")),
+                })
+            }
+        };
+        let of_kernel = match boots {
+            None => Some("its next kernel is unknown".to_owned()),
+            Some((running, next)) if running == next => None,
+            Some((running, next)) => {
+                Some(format!("needs a reboot from kernel {running} to {next}"))
+            }
+        };
+        let of_dpkg = is_interrupted.then(|| "dpkg has not finished".to_owned());
+        let parts = [of_updates, of_dpkg, of_kernel].into_iter().flatten();
+        Self {
+            updates: updates.map(|all| all.len()),
+            needs_reboot: boots.map(|(running, next)| running != next),
+            is_interrupted,
+            sentence: Vec::from_iter(parts).join("; "),
+        }
+    }
+
+    pub(super) fn is_left(&self) -> bool {
+        self.updates.is_some_and(|count| count > 0)
+            || self.needs_reboot == Some(true)
+            || self.is_interrupted
+    }
+
+    pub(super) fn is_known(&self) -> bool {
+        self.updates.is_some() && self.needs_reboot.is_some()
+    }
+}
+
+/// Whether the package is worth naming in the plan: a series of kernels, or a main component.
+fn is_notable(package: &str) -> bool {
+    let series = package.strip_prefix("proxmox-kernel-");
+    series.is_some_and(|it| it.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.'))
+        || ["pve-manager", "corosync", "ceph-osd"].contains(&package)
+}

@@ -1,0 +1,234 @@
+//! Finds ports or whole bonds whose LACP frames get no answer. The switch port is not in a link
+//! aggregation group, the group is static, or the port has stopped passing frames.
+
+use crate::finding::{Finding, Severity};
+use crate::rule::NodeThresholds;
+use crate::rule::bond::lacp;
+use crate::rule::outage::is_within;
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::bond::{Bond, BondPort};
+use facts::report::{Facts as _, Family};
+use facts::shell;
+use health::cluster::FreshNode;
+use health::element::Element;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "bond-no-lacp-partner",
+    page: include_str!("../../../../../docs/rules/bond-no-lacp-partner.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "LACP is answered again",
+});
+
+/// How long the problem must last before it is reported. A restarted switch answers one bond after
+/// another, and at the slow LACP rate only every 30 s.
+const SETTLES_MS: u64 = 35_000;
+/// Replaces `SETTLES_MS` if the port states are known. They show a timeout from the moment that a
+/// link comes up, so this includes LACP's minute to find a partner.
+const NEW_LINK_SETTLES_MS: u64 = 60_000 + SETTLES_MS;
+/// Replaces both for a port that had a partner and kept its link. LACP has already waited for three
+/// frames.
+const LOST_PARTNER_SETTLES_MS: u64 = 10_000;
+
+pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
+    let bonds = node.bonds().into_iter().flatten();
+    bonds
+        .filter(|bond| lacp::is_lacp(bond))
+        .flat_map(|bond| unanswered(node, bond))
+        .collect()
+}
+
+fn unanswered(node: &FreshNode<'_>, bond: &Bond) -> Vec<Finding> {
+    let up: Vec<&BondPort> = lacp::up(bond).collect();
+    let alone: Vec<&BondPort> = up
+        .iter()
+        .copied()
+        .filter(|port| lacp::is_unanswered(port))
+        .collect();
+    // Without CAP_NET_ADMIN, a reader sees the bond's partner but not the partners of its ports.
+    let are_port_partners_known = up.iter().any(|port| port.partner_mac.is_some());
+    let is_bond_alone =
+        !are_port_partners_known && bond.partner_mac.as_ref().is_some_and(|mac| mac.is_zero());
+    if up.is_empty() {
+        Vec::new()
+    } else if is_bond_alone || alone.len() == up.len() {
+        let settles_ms = up.iter().map(|port| settles_ms(node, port)).max();
+        vec![bond_alone(node, bond, &up).settles_in(settles_ms.unwrap_or(SETTLES_MS))]
+    } else {
+        alone
+            .into_iter()
+            .map(|port| port_alone(node, bond, port).settles_in(settles_ms(node, port)))
+            .collect()
+    }
+}
+
+fn settles_ms(node: &FreshNode<'_>, port: &BondPort) -> u64 {
+    let past = node.node.past.ports.get(&port.name);
+    let has_lost_partner = past.is_some_and(|past| {
+        past.lacp_partner.is_some() && !is_within(past.got_carrier_ms, NEW_LINK_SETTLES_MS, node)
+    });
+    let has_booted = node.node.past.boots.within(NEW_LINK_SETTLES_MS, node.now) > 0;
+    match port.actor_port_state {
+        None => SETTLES_MS,
+        Some(_) if has_lost_partner && !has_booted => LOST_PARTNER_SETTLES_MS,
+        Some(_) => NEW_LINK_SETTLES_MS,
+    }
+}
+
+fn bond_alone(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Finding {
+    let name = node.name();
+    let text = match up {
+        [_] => Text::new(
+            format!("the switch does not answer LACP on {} of {name}", bond.name),
+            "its one working port is not aggregated",
+        ),
+        _ => Text::new(
+            format!("the switch does not answer LACP on {} of {name}", bond.name),
+            format!(
+                "of its {} ports that are up only one carries traffic",
+                up.len()
+            ),
+        ),
+    };
+    let ports = lacp::things(name, up);
+    let found = Finding::new(
+        Severity::Warning,
+        Element::Iface(name.clone(), bond.name.clone()),
+        text,
+    )
+    .is_loss_of(ports.clone())
+    .takes(ports)
+    .remedy(format!(
+        "On the switch, put the ports of {} into one LACP group; a static group does not answer. `{}` \
+         shows the partner as soon as the switch answers.",
+        lacp::names(up),
+        shell!("cat /proc/net/bonding/{}", bond.name)
+    ))
+    .undo("Take the switch ports out of the group again.");
+    found.seen_in(
+        name,
+        Family::Bonds,
+        format!("{}: no LACP partner answers", bond.name),
+    )
+}
+
+fn port_alone(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Finding {
+    let (name, port) = (node.name(), &port.name);
+    let text = Text::new(
+        format!("the switch does not answer LACP on {port} of {name}"),
+        format!(
+            "its link is up, and other ports of {} are answered, so {port} carries nothing",
+            bond.name
+        ),
+    );
+    let thing = Element::Iface(name.clone(), port.clone());
+    Finding::new(Severity::Warning, thing.clone(), text)
+        .takes([thing])
+        .seen_in(name, Family::Bonds, format!("{port}: no LACP partner answers"))
+        .remedy(format!(
+            "Check the switch port of {port}: it must pass frames and be in the same LACP group as the other ports of {}, and the cable must be in the right port.",
+            bond.name
+        ))
+        .undo("Take the switch port out of the group again.")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::testing::{ClusterFixture, mac, value};
+    use expect_test::expect;
+    use facts::bond::{BondMode, Churn, MiiStatus};
+
+    const NOBODY: &str = "00:00:00:00:00:00";
+
+    #[test]
+    fn reports_single_port_without_lacp_partner() {
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
+            value(&mut report.bonds)[0].slaves[1].partner_mac = Some(mac(NOBODY));
+        });
+        expect!["warning pve-03/eno2: the switch does not answer LACP on eno2 of pve-03: its link is up, and other ports of bond0 are answered, so eno2 carries nothing"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn bond_without_any_lacp_partner_is_one_finding() {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| {
+            for port in &mut value(&mut report.bonds)[0].slaves {
+                port.partner_mac = Some(mac(NOBODY));
+            }
+        });
+        expect!["warning pve-03/bond0: the switch does not answer LACP on bond0 of pve-03: of its 2 ports that are up only one carries traffic"].assert_eq(&fixture.sentences(RULE));
+        fixture.edit("pve-03", |report| {
+            let bond = &mut value(&mut report.bonds)[0];
+            bond.partner_mac = Some(mac(NOBODY));
+            for port in &mut bond.slaves {
+                port.partner_mac = None;
+            }
+        });
+        assert_eq!(fixture.found(RULE), ["warning pve-03/bond0"]);
+    }
+
+    #[test]
+    fn ignores_down_settling_and_non_lacp_ports() {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| {
+            let port = &mut value(&mut report.bonds)[0].slaves[1];
+            port.partner_mac = Some(mac(NOBODY));
+            port.actor_churn = Some(Churn::Monitoring);
+        });
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
+            let port = &mut value(&mut report.bonds)[0].slaves[1];
+            port.actor_churn = Some(Churn::Churned);
+            port.mii_status = Some(MiiStatus::Down);
+        });
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
+            let bond = &mut value(&mut report.bonds)[0];
+            bond.mode = Some(BondMode::ActiveBackup);
+            bond.slaves[1].mii_status = Some(MiiStatus::Up);
+        });
+        assert!(fixture.found(RULE).is_empty());
+    }
+
+    fn settles_ms(fixture: &ClusterFixture) -> u64 {
+        crate::rule::findings_of(RULE, &fixture.scene())[0].settles_ms
+    }
+
+    #[test]
+    fn reports_mute_port_as_soon_as_its_state_shows_it() {
+        // Expired and defaulted as the kernel shows them, and a switch that does not hear the port.
+        for (actor, partner) in [(143, 55), (71, 0), (15, 135)] {
+            let mut fixture = ClusterFixture::healthy();
+            fixture.edit("pve-03", |report| {
+                let port = &mut value(&mut report.bonds)[0].slaves[1];
+                port.actor_churn = Some(Churn::Monitoring);
+                (port.actor_port_state, port.partner_port_state) = (Some(actor), Some(partner));
+            });
+            assert_eq!(fixture.found(RULE), ["warning pve-03/eno2"]);
+            assert_eq!(settles_ms(&fixture), super::LOST_PARTNER_SETTLES_MS);
+        }
+    }
+
+    #[test]
+    fn new_link_gets_time_to_find_its_partner() {
+        let mut fixture = ClusterFixture::healthy();
+        for carrier in [false, true] {
+            fixture.edit("pve-03", |report| {
+                value(&mut report.links)[1].carrier = Some(carrier);
+                value(&mut report.bonds)[0].slaves[1].actor_port_state = Some(199);
+            });
+        }
+        assert_eq!(settles_ms(&fixture), super::NEW_LINK_SETTLES_MS);
+    }
+}

@@ -1,0 +1,131 @@
+//! Finds LACP ports that cannot agree with their partner: the port is churned, and its state shows
+//! that no frames pass.
+//!
+//! The churned state alone proves nothing, because the kernel keeps it after both sides have
+//! agreed.
+
+use crate::finding::{Finding, Severity};
+use crate::rule::NodeThresholds;
+use crate::rule::bond::lacp;
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::bond::{Bond, BondPort, Churn, is_passing};
+use facts::report::{Facts as _, Family};
+use facts::shell;
+use health::cluster::FreshNode;
+use health::element::Element;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "bond-port-churned",
+    page: include_str!("../../../../../docs/rules/bond-port-churned.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "LACP is in sync again",
+});
+
+pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
+    let bonds = node.bonds().into_iter().flatten();
+    let churned = |bond| lacp::up(bond).filter_map(move |port| churned(node, bond, port));
+    bonds
+        .filter(|bond| lacp::is_lacp(bond))
+        .flat_map(churned)
+        .collect()
+}
+
+fn churned(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding> {
+    let is_churned = [&port.actor_churn, &port.partner_churn].contains(&&Some(Churn::Churned));
+    let is_reported_elsewhere = port.partner_mac.as_ref().is_some_and(|mac| mac.is_zero())
+        || lacp::is_unanswered(port)
+        || lacp::outside(bond)
+            .iter()
+            .any(|other| other.name == port.name);
+    if !is_churned || is_reported_elsewhere {
+        return None;
+    }
+    let (whose, state) = bad_state(node, port)?;
+    let (name, port) = (node.name(), &port.name);
+    let text = Text::new(
+        format!(
+            "{port} of {} of {name} cannot agree with its LACP partner",
+            bond.name
+        ),
+        format!("it is churned, and {whose} port state is {state} (63 or 61 is good)"),
+    );
+    let found = Finding::new(
+        Severity::Warning,
+        Element::Iface(name.clone(), port.clone()),
+        text,
+    )
+    .seen_in(
+        name,
+        Family::Bonds,
+        format!("{port}: churned, {whose} port state {state}"),
+    )
+    .remedy(format!(
+        "Check the switch port of {port} and its group: another key, a group that is full, or a \
+             port that is suspended there. `{}` shows what both sides say.",
+        shell!("cat /proc/net/bonding/{}", bond.name)
+    ));
+    Some(found)
+}
+
+/// Returns the side (this node or its LACP partner) whose port state is bad, and that state.
+fn bad_state(node: &FreshNode<'_>, port: &BondPort) -> Option<(&'static str, u32)> {
+    let links = node.links().into_iter().flatten();
+    let details = links
+        .filter(|link| link.name == port.name)
+        .find_map(|link| link.bond_port.as_ref());
+    let actor = port.actor_port_state;
+    let actor = actor.or_else(|| details?.actor_port_state);
+    let partner = port.partner_port_state;
+    let partner = partner.or_else(|| details?.partner_port_state);
+    let states = [("its own", actor), ("its partner's", partner)];
+    let bad = |(whose, state): (&'static str, Option<u32>)| {
+        Some((whose, state.filter(|is| !is_passing(*is))?))
+    };
+    states.into_iter().find_map(bad)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::testing::{ClusterFixture, value};
+    use expect_test::expect;
+    use facts::bond::Churn;
+
+    fn with_state(churn: Churn, state: Option<u32>) -> String {
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
+            let port = &mut value(&mut report.bonds)[0].slaves[1];
+            port.partner_churn = Some(churn);
+            port.partner_port_state = state;
+        });
+        fixture.sentences(RULE)
+    }
+
+    #[test]
+    fn reports_churned_port_with_bad_partner_state() {
+        expect!["warning pve-03/eno2: eno2 of bond0 of pve-03 cannot agree with its LACP partner: it is churned, and its partner's port state is 7 (63 or 61 is good)"].assert_eq(&with_state(Churn::Churned, Some(7)));
+    }
+
+    #[test]
+    fn churn_or_bad_state_alone_is_not_reported() {
+        for (churn, state) in [
+            (Churn::Churned, Some(63)),
+            (Churn::Churned, Some(61)),
+            (Churn::Churned, None),
+            (Churn::Monitoring, Some(7)),
+            (Churn::None, Some(7)),
+        ] {
+            assert!(with_state(churn, state).is_empty(), "{state:?}");
+        }
+    }
+}

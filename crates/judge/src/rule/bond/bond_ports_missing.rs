@@ -1,0 +1,231 @@
+//! Finds bonds with fewer ports than configured, or than they had before. A port that never
+//! appeared is not down, so no other rule reports it.
+
+use crate::finding::{Finding, Severity};
+use crate::rule::NodeThresholds;
+use crate::rule::bond::lacp;
+use crate::rule::network::{configured, stack};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::bond::Bond;
+use facts::interfaces::ConfBond;
+use facts::link::Link;
+use facts::name::IfaceName;
+use facts::report::{Facts as _, Family};
+use health::cluster::{FreshNode, RememberedValue};
+use health::element::Element;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "bond-ports-missing",
+    page: include_str!("../../../../../docs/rules/bond-ports-missing.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "the bond has all its ports again",
+});
+
+pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
+    let bonds = node.bonds().into_iter().flatten();
+    bonds.filter_map(|bond| fewer(node, bond)).collect()
+}
+
+fn fewer(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
+    match ports_named(node, bond) {
+        Some(names) => missing(node, bond, names),
+        None => lost(node, bond),
+    }
+}
+
+/// Returns the bond's ports in the current configuration, if it lists them by name.
+fn ports_named<'a>(node: &'a FreshNode<'_>, bond: &Bond) -> Option<Vec<&'a str>> {
+    let conf = node.interfaces()?.current.as_ref()?;
+    let interface = conf.interface(bond.name.as_str())?;
+    let own: Option<&ConfBond> = interface.bond.as_ref();
+    if own.is_some_and(|bond| bond.has_patterns) {
+        return None;
+    }
+    let named = own
+        .into_iter()
+        .flat_map(|bond| &bond.slaves)
+        .map(String::as_str);
+    let naming = conf.interfaces.iter();
+    let naming = naming.filter(|port| port.bond_master.as_deref() == Some(bond.name.as_str()));
+    let mut names: Vec<&str> = named.chain(naming.map(|port| port.name.as_str())).collect();
+    names.sort_unstable();
+    names.dedup();
+    (!names.is_empty()).then_some(names)
+}
+
+fn missing(node: &FreshNode<'_>, bond: &Bond, named: Vec<&str>) -> Option<Finding> {
+    let links = node.links()?;
+    let count = named.len();
+    let missing: Vec<(&str, Option<&Link>)> = named
+        .into_iter()
+        .map(|named| (named, configured::called(links, named)))
+        .filter(|(named, link)| {
+            let is_it = |port: &IfaceName| {
+                port.as_str() == *named || link.is_some_and(|link| link.name == *port)
+            };
+            !bond.slaves.iter().any(|port| is_it(&port.name))
+        })
+        .collect();
+    let (first, link) = *missing.first()?;
+    let name = node.name();
+    let names: Vec<&str> = missing.iter().map(|(named, _)| *named).collect();
+    let why = match (&link, missing.len()) {
+        (None, 1) => format!("; no interface is called {first}"),
+        (None, _) | (Some(_), _) => String::new(),
+    };
+    let text = Text::new(
+        format!(
+            "{} of {name} has {} of the {count} configured ports",
+            bond.name,
+            count - missing.len()
+        ),
+        format!(
+            "{} {} missing{why}",
+            names.join(", "),
+            if missing.len() == 1 { "is" } else { "are" }
+        ),
+    );
+    let things = missing.iter().filter_map(|(named, link)| {
+        let iface = link.map_or_else(
+            || IfaceName::new(*named).ok(),
+            |link| Some(link.name.clone()),
+        );
+        Some(Element::Iface(name.clone(), iface?))
+    });
+    let found = finding(node, bond, text)
+        .seen_in(
+            name,
+            Family::Interfaces,
+            format!("{}: ports {}", bond.name, names.join(" ")),
+        )
+        .seen_in(
+            name,
+            Family::Links,
+            format!(
+                "{first}: {}",
+                if link.is_some() { "there" } else { "not there" }
+            ),
+        );
+    let things: Vec<Element> = things.collect();
+    Some(if things.is_empty() {
+        found
+    } else {
+        found.is_loss_of(things)
+    })
+}
+
+/// Finds a bond with fewer ports than it once had. Used if the configuration lists no ports. A bond
+/// with no ports left has its own rule.
+fn lost(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
+    let had = node.node.past.bonds.get(&bond.name)?.most_ports;
+    let has = bond.slaves.len();
+    if has >= had || has == 0 {
+        return None;
+    }
+    let name = node.name();
+    let text = Text::new(
+        format!(
+            "{} of {name} has {has} {}",
+            bond.name,
+            if has == 1 { "port" } else { "ports" }
+        ),
+        format!("it had {had} before"),
+    );
+    let recall = RememberedValue::Ports {
+        bond: bond.name.clone(),
+        most: had,
+    };
+    Some(finding(node, bond, text).recalls(name, recall))
+}
+
+fn finding(node: &FreshNode<'_>, bond: &Bond, text: Text) -> Finding {
+    let name = node.name();
+    let ports: Vec<_> = bond.slaves.iter().collect();
+    let found = Finding::new(Severity::Warning, Element::Iface(name.clone(), bond.name.clone()), text)
+        .seen_in(name, Family::Bonds, format!("{}: ports {}", bond.name, lacp::names(&ports)))
+        .remedy(format!(
+            "Run `ip -br link` on {name}: was the port renamed? `journalctl -b -k` shows cards that did not start. \
+             `ifquery -a -c` compares the running network with the configuration.",
+        ));
+    // If the bond has no port at all, this finding also explains the loss of everything on top of
+    // the bond.
+    if ports.is_empty() {
+        found.takes(stack::taken_with(node, &bond.name))
+    } else {
+        found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::testing::{ClusterFixture, known, value};
+    use expect_test::expect;
+    use facts::interfaces::{ConfBond, Configuration, Interface, Interfaces};
+    use facts::report::NodeReport;
+
+    fn configure(report: &mut NodeReport, slaves: &[&str]) {
+        let bond = Interface {
+            name: "bond0".to_owned(),
+            auto: true,
+            bond: Some(ConfBond {
+                slaves: slaves.iter().map(|name| (*name).to_owned()).collect(),
+                ..ConfBond::default()
+            }),
+            ..Interface::default()
+        };
+        report.interfaces = known(Interfaces {
+            current: Some(Configuration {
+                interfaces: vec![bond],
+                ..Configuration::default()
+            }),
+            pending: None,
+        });
+    }
+
+    #[test]
+    fn reports_missing_configured_port() {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| configure(report, &["eno1", "eno2"]));
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", |report| {
+            value(&mut report.bonds)[0].slaves.pop();
+            value(&mut report.links).remove(1);
+        });
+        expect!["warning pve-03/bond0: bond0 of pve-03 has 1 of the 2 configured ports: eno2 is missing; no interface is called eno2"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn ignores_intended_single_port_and_altnames() {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| {
+            configure(report, &["eno1"]);
+            value(&mut report.bonds)[0].slaves.pop();
+        });
+        fixture.edit("pve-04", |report| {
+            configure(report, &["eno1", "enx001122334455"]);
+            value(&mut report.links)[1].altnames = vec!["enx001122334455".to_owned()];
+        });
+        assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn falls_back_to_history_without_configuration() {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| {
+            report.interfaces = facts::reading::Reading::NeverHeard;
+            value(&mut report.bonds)[0].slaves.pop();
+        });
+        expect!["warning pve-03/bond0: bond0 of pve-03 has 1 port: it had 2 before"]
+            .assert_eq(&fixture.sentences(RULE));
+    }
+}

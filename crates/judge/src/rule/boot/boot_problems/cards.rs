@@ -1,0 +1,204 @@
+//! Checks that each card in use keeps its driver and its name.
+
+use super::Outlook::{self, MightFail};
+use super::{Problem, next_network};
+use facts::interfaces::Configuration;
+use facts::kernel::{Card, Kernels, Naming, NextDriver, is_same_series};
+use facts::name::IfaceName;
+use facts::name_list::listed;
+use facts::report::Facts as _;
+use facts::shell;
+use health::cluster::FreshNode;
+use health::purpose::Purpose;
+use health::topology::{GraphNode, Need};
+
+pub(super) fn problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Problem> {
+    let graph = node.cluster.graph(node.now);
+    let own = graph.nodes.get(node.name());
+    let cards = kernels.cards.iter();
+    let cards = Vec::from_iter(cards.filter(|card| is_in_use(node, own, &card.name)));
+    let lost = cards
+        .iter()
+        .filter(|card| is_driverless(card) || new_name(node, card).is_some());
+    let lost = Vec::from_iter(lost.map(|card| &card.name));
+    // A bond that keeps a port, or a second corosync link, brings the node back all the same.
+    let if_lost = Outlook::fails_if(own.is_some_and(|own| is_cut_off(own, &lost)));
+    let mut problems = Vec::new();
+    for card in &cards {
+        problems.extend(driver(kernels, card, if_lost));
+        problems.extend(new_name(node, card).map(|new| {
+            if_lost.because(
+                format!("a link file renames {} to {new}, but the network configuration uses the old name", card.name),
+                "Use the new name in /etc/network/interfaces.new, or remove the link file.",
+            )
+        }));
+    }
+    problems.extend(unstable_names(kernels, &cards));
+    problems
+}
+
+fn is_in_use(node: &FreshNode<'_>, own: Option<&GraphNode>, name: &IfaceName) -> bool {
+    let Some(links) = node.links() else {
+        return true;
+    };
+    let is_used = links.iter().any(|link| {
+        let mut addresses = link.addresses.iter().flatten();
+        let is_connected =
+            link.master.is_some() || addresses.any(|it| it.scope.as_deref() != Some("link"));
+        is_connected && (link.name == *name || link.link.as_ref() == Some(name))
+    });
+    is_used || own.is_some_and(|own| own.needs_on(name).next().is_some())
+}
+
+/// Whether the node loses corosync, its management network or a vital need with these ports.
+fn is_cut_off(node: &GraphNode, lost: &[&IfaceName]) -> bool {
+    let is_lost = |need: &Need| {
+        let mut ports = need.stacks().flat_map(|stack| &stack.ports).peekable();
+        ports.peek().is_some() && ports.all(|port| lost.contains(&&port.name))
+    };
+    let is_ring = |need: &&Need| matches!(need.purpose, Purpose::Corosync(_));
+    let is_vital = |need: &&Need| need.is_vital() || need.purpose == Purpose::Management;
+    let mut rings = node.needs.iter().filter(is_ring).peekable();
+    (rings.peek().is_some() && rings.all(is_lost))
+        || node.needs.iter().filter(is_vital).any(is_lost)
+}
+
+fn is_driverless(card: &Card) -> bool {
+    match card.next_driver {
+        Some(NextDriver::Missing | NextDriver::Refused | NextDriver::Unsigned) => true,
+        // Only the out-of-tree version knows this card.
+        Some(NextDriver::Unlisted) => card.is_out_of_tree,
+        _ => false,
+    }
+}
+
+fn driver(kernels: &Kernels, card: &Card, if_lost: Outlook) -> Option<Problem> {
+    let (name, module) = (&card.name, &card.module);
+    let version = &kernels.next.as_ref()?.version;
+    let undo = |what: &str| {
+        format!(
+            "Remove {what} from /etc/modprobe.d and the kernel's command line. Then run `update-initramfs -u -k all` and `update-grub`."
+        )
+    };
+    let (outlook, text) = match card.next_driver.as_ref()? {
+        blocked @ (NextDriver::Blacklisted | NextDriver::Refused) => {
+            // Something other than udev can still load a module that is only blacklisted.
+            let outlook = if *blocked == NextDriver::Refused {
+                if_lost
+            } else {
+                MightFail
+            };
+            let text = format!("{module}, the driver of {name}, is blacklisted");
+            return Some(outlook.because(text, undo(module)));
+        }
+        // The driver that loads first gets the card.
+        NextDriver::Claimed => {
+            let text = format!("vfio-pci or pci-stub is set to take {name} from {module}");
+            return Some(MightFail.because(text, undo("the card's id")));
+        }
+        NextDriver::Unsigned => {
+            return Some(if_lost.because(
+                format!(
+                    "Secure Boot refuses the unsigned {module} of {version}, the driver of {name}"
+                ),
+                "Let DKMS sign the module with a key that `mokutil --list-enrolled` shows.",
+            ));
+        }
+        _ if is_driverless(card) => (if_lost, format!("has no driver for {name} ({module})")),
+        NextDriver::InTree => (
+            MightFail,
+            format!("has its own {module} for {name}, not the separately built one"),
+        ),
+        NextDriver::Other(other) => (
+            MightFail,
+            format!("drives {name} with {other} instead of {module}"),
+        ),
+        NextDriver::Unlisted if *version != kernels.running => (
+            MightFail,
+            format!("does not list {name} among the cards of {module}"),
+        ),
+        NextDriver::Same | NextDriver::Unlisted | NextDriver::Missing => return None,
+    };
+    let remedy = match card.is_out_of_tree {
+        true => {
+            format!(
+                "Install the headers of {version}, and run `{}`.",
+                shell!("dkms autoinstall -k {}", version)
+            )
+        }
+        false => format!(
+            "`{}` keeps the running kernel.",
+            shell!("proxmox-boot-tool kernel pin {}", kernels.running)
+        ),
+    };
+    Some(outlook.because(format!("the next kernel, {version}, {text}"), remedy))
+}
+
+/// Returns the name that the card gets at the next boot, if the configuration has only the old one.
+fn new_name<'a>(node: &FreshNode<'_>, card: &'a Card) -> Option<&'a str> {
+    let (Naming::LinkFile(new), Some(network)) = (&card.naming, next_network(node)) else {
+        return None;
+    };
+    let is_ignored = mentions(network, card.name.as_str()) && !mentions(network, new);
+    is_ignored.then_some(new.as_str())
+}
+
+/// Whether the network configuration of the next boot uses a card of this name.
+pub(crate) fn is_configured(node: &FreshNode<'_>, card: &str) -> bool {
+    next_network(node).is_some_and(|network| mentions(network, card))
+}
+
+/// Whether the files use this card. A port or the parent of a VLAN needs no stanza of its own.
+fn mentions(network: &Configuration, card: &str) -> bool {
+    network.interfaces.iter().any(|interface| {
+        let slaves = interface.bond.iter().flat_map(|it| &it.slaves);
+        let ports = interface.bridge.iter().flat_map(|it| &it.ports);
+        let details = interface.details.iter();
+        let others = details.flat_map(|it| it.ovs.members.iter().chain(&it.vlan_raw_device));
+        let mut names = slaves.chain(ports).chain(others).chain([&interface.name]);
+        names.any(|name| name == card || name.split('.').next() == Some(card))
+    })
+}
+
+fn unstable_names(kernels: &Kernels, cards: &[&Card]) -> Vec<Problem> {
+    let remedy = "Have a console ready, or pin the names with link files: see `quorate explain boot-at-risk`.";
+    let names = |is_meant: &dyn Fn(&str, &Naming) -> bool| {
+        let meant = cards
+            .iter()
+            .filter(|it| is_meant(it.name.as_str(), &it.naming));
+        Some(listed(meant.map(|card| &card.name))).filter(|it| !it.is_empty())
+    };
+    let is_from_udev = |name: &str| {
+        let starts = ["en", "eth", "ib", "idrac", "thunderbolt", "usb", "wl", "ww"];
+        starts.iter().any(|start| name.starts_with(start))
+    };
+    // Proxmox VE names a virtual function after its card: nic0v1.
+    let is_function = |name: &str| {
+        let parent = name.rsplit_once('v').map(|(parent, _)| parent);
+        (kernels.cards.iter()).any(|card| Some(card.name.as_str()) == parent)
+    };
+    let orphans = names(&|name, naming| {
+        *naming == Naming::Automatic && !is_from_udev(name) && !is_function(name)
+    });
+    let text = |names| format!("no link file or udev rule gives {names} this name any more");
+    let mut problems = Vec::from_iter(orphans.map(|it| MightFail.because(text(it), remedy)));
+    let next = kernels.next.as_ref().map(|next| &next.version);
+    let Some(next) = next.filter(|next| !is_same_series(next, &kernels.running)) else {
+        return problems;
+    };
+    let unpinned = names(&|name, naming| match naming {
+        Naming::LinkFile(_) => false,
+        // Newer versions of udev cannot swap the kernel's names, as 70-persistent-net.rules does.
+        Naming::UdevRule => name.starts_with("eth"),
+        Naming::Automatic => {
+            let is_fixed = name.starts_with("enx")
+                || name == "idrac"
+                || (name == "eth0" && kernels.cards.len() == 1);
+            is_from_udev(name) && !is_fixed
+        }
+    });
+    let text =
+        |names| format!("the next kernel, {next}, is of another series and can rename {names}");
+    problems.extend(unpinned.map(|it| MightFail.because(text(it), remedy)));
+    problems
+}

@@ -1,0 +1,53 @@
+//! Checks that the Ceph daemons that run on this node would start again.
+
+use super::Outlook::MightFail;
+use super::{Problem, next_network};
+use facts::ceph::DaemonKind;
+use facts::name::enumerated;
+use facts::report::Facts as _;
+use health::cluster::FreshNode;
+
+pub(super) fn problems(node: &FreshNode<'_>) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    let Some(local) = node.storage().and_then(|it| it.local_ceph.as_ref()) else {
+        return problems;
+    };
+    let has_osds = local.runs(&DaemonKind::Osd);
+    if local.lacks_conf && (has_osds || local.runs(&DaemonKind::Mon)) {
+        problems.push(MightFail.because(
+            "/etc/ceph/ceph.conf is missing, and Ceph's daemons need it to start",
+            "Run `ln -s /etc/pve/ceph.conf /etc/ceph/ceph.conf`.",
+        ));
+    }
+    // A monitor takes its address from the monitor map.
+    let Some(links) = node.links().filter(|_| has_osds) else {
+        return problems;
+    };
+    // The check of the network files finds an address that the boot removes.
+    let running = links
+        .iter()
+        .flat_map(|link| link.addresses.iter().flatten());
+    let mut addresses = Vec::from_iter(running.map(|it| it.address));
+    let configured = next_network(node).into_iter().flat_map(|it| &it.interfaces);
+    for interface in configured.filter(|it| it.auto) {
+        addresses.extend(&interface.addresses);
+    }
+    for (key, networks) in [
+        ("public_network", &local.networks.public),
+        ("cluster_network", &local.networks.cluster),
+    ] {
+        let mut all = networks.iter();
+        if !networks.is_empty() && !all.any(|net| addresses.iter().any(|it| net.contains(it))) {
+            problems.push(MightFail.because(
+                format!(
+                    "its OSDs need an address in Ceph's {key}, {}",
+                    enumerated(networks)
+                ),
+                format!(
+                    "Correct `{key}` in /etc/pve/ceph.conf, or give the node an address there."
+                ),
+            ));
+        }
+    }
+    problems
+}

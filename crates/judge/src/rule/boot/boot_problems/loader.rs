@@ -1,0 +1,76 @@
+//! Checks the boot loader, for the problems that `pve8to9` and `proxmox-boot-tool status` know.
+
+use super::Outlook::{Fails, MightFail, WeakPoint};
+use super::Problem;
+use facts::kernel::{Kernels, Loader, LoaderKind, version_numbers};
+use facts::name::enumerated;
+use facts::report::Facts as _;
+use health::cluster::FreshNode;
+
+/// From this version on, in Proxmox VE 9, the package systemd-boot installs itself as the loader.
+const SELF_INSTALLING: u64 = 257;
+
+pub(super) fn problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Problem> {
+    let loader = &kernels.loader;
+    let mut problems = Vec::from_iter(missing_esps(loader));
+    if !loader.is_uefi || loader.kind == LoaderKind::Other {
+        return problems;
+    }
+    if loader.starts_empty_systemd_boot {
+        problems.push(Fails.because(
+            "the firmware starts systemd-boot, which has no kernel",
+            "Run `bootctl remove` and `apt install --reinstall grub-efi-amd64`. Check that `efibootmgr` lists GRUB first.",
+        ));
+    }
+    // The node has booted with this GRUB, unless it was upgraded since.
+    let booted_at = node.power().and_then(|power| power.booted_at);
+    let grub = match loader.grub_installed_at.zip(booted_at) {
+        Some((installed_at, booted_at)) if installed_at < booted_at => WeakPoint,
+        _ => MightFail,
+    };
+    if loader.has_stale_fallback {
+        problems.push(grub.because(
+            "upgrades of GRUB do not replace /boot/efi/EFI/BOOT/BOOTX64.EFI",
+            "Run `echo 'grub-efi-amd64 grub2/force_efi_extra_removable boolean true' | debconf-set-selections` \
+             and `apt install --reinstall grub-efi-amd64`.",
+        ));
+    }
+    let Some(packages) = node.packages() else {
+        problems.push(MightFail.because(
+            "the boot loader's packages are unknown",
+            "`quorate-agent snapshot` shows what the agent cannot read, and why.",
+        ));
+        return problems;
+    };
+    let has = |name: &str| packages.versions.contains_key(name);
+    if loader.kind == LoaderKind::Grub && !has("grub-efi-amd64") && !has("grub-efi-arm64") {
+        problems.push(grub.because(
+            "it boots by UEFI without grub-efi-amd64, so upgrades of GRUB do not reach the EFI partition",
+            "Run `apt install grub-efi-amd64`.",
+        ));
+    }
+    if let Some(version) = packages.versions.get("systemd-boot") {
+        let remedy = "See https://pve.proxmox.com/wiki/Upgrade_from_8_to_9#sd-boot-warning, then run `apt remove systemd-boot`.";
+        if version_numbers(version).next() >= Some(SELF_INSTALLING) {
+            let text = "the package systemd-boot is installed, and can replace the boot loader";
+            problems.push(MightFail.because(text, remedy));
+        } else if loader.booted_by_grub {
+            let text =
+                "the unused package systemd-boot can replace GRUB in the upgrade to Proxmox VE 9";
+            problems.push(WeakPoint.because(text, remedy));
+        }
+    }
+    problems
+}
+
+fn missing_esps(loader: &Loader) -> Option<Problem> {
+    let missing = loader.esps.iter().filter(|esp| esp.exists == Some(false));
+    let missing = Vec::from_iter(missing.map(|esp| &esp.uuid));
+    let remedy = "Run `proxmox-boot-tool status`. Set up new disks with its `format` and `init`, then run its `clean`.";
+    if loader.kind == LoaderKind::BootTool && missing.len() == loader.esps.len() {
+        let text = "none of the boot partitions of proxmox-boot-tool exists";
+        return Some(MightFail.because(text, remedy));
+    }
+    let text = format!("proxmox-boot-tool cannot find {}", enumerated(&missing));
+    (!missing.is_empty()).then(|| WeakPoint.because(text, remedy))
+}

@@ -1,0 +1,131 @@
+//! Checks that the next boot starts the units that this node needs.
+
+use super::Outlook::{self, Fails, MightFail, WeakPoint};
+use super::{Problem, next_network};
+use facts::ceph::DaemonKind;
+use facts::kernel::version_numbers;
+use facts::name::enumerated;
+use facts::report::Facts as _;
+use facts::routes::RouteOrigin;
+use facts::shell;
+use facts::units::{UnitStart, Units, is_essential};
+use health::cluster::FreshNode;
+
+/// This version skips a unit that requires a masked or missing one. Version 252 still queues it.
+const STRICT_SYSTEMD: u64 = 257;
+
+pub(super) fn problems(node: &FreshNode<'_>, units: &Units) -> Vec<Problem> {
+    let all = units.at_boot.iter();
+    let mut problems = Vec::from_iter(all.filter_map(|(name, it)| skipped(node, units, name, it)));
+    // The other cycles usually have the same cause, and show once this one is gone.
+    let is_harmful = |cycle: &&Vec<String>| cycle.iter().any(|unit| is_essential(unit));
+    let harmful = units.cycles.iter().find(is_harmful);
+    if let Some(cycle) = harmful.or(units.cycles.first()) {
+        let outlook = harmful.map_or(WeakPoint, |_| MightFail);
+        problems.push(outlook.because(
+            format!("{} wait for each other, so systemd skips one of them", enumerated(cycle)),
+            "Remove one `After=` or `Before=` of the ordering cycle. `systemd-analyze verify --generators=yes --man=no default.target` checks the result.",
+        ));
+    }
+    problems.extend(units.unread.iter().map(|unit| {
+        WeakPoint.because(
+            format!("the agent cannot read {unit}, so it was not checked"),
+            "Move the unit's files to /etc/systemd/system, and let everyone read them.",
+        )
+    }));
+    problems
+}
+
+fn skipped(node: &FreshNode<'_>, units: &Units, name: &str, start: &UnitStart) -> Option<Problem> {
+    let is_basic = matches!(name, "networking.service" | "corosync.service");
+    let (state, remedy) = match start {
+        UnitStart::Starts => return None,
+        UnitStart::NotInstalled if !is_basic => return None,
+        UnitStart::NotInstalled => (
+            "is not installed".to_owned(),
+            format!("Install the package of {name} again."),
+        ),
+        UnitStart::NotEnabled => (
+            "is not enabled".to_owned(),
+            format!(
+                "Run `{}`, and check `systemctl get-default`.",
+                shell!("systemctl enable {}", name)
+            ),
+        ),
+        UnitStart::Masked => (
+            "is masked".to_owned(),
+            format!("Run `{}`.", shell!("systemctl unmask {}", name)),
+        ),
+        UnitStart::Invalid => (
+            "has no or several start commands".to_owned(),
+            format!(
+                "Check `{}`. An override needs an empty `ExecStart=` first.",
+                shell!("systemctl cat {}", name)
+            ),
+        ),
+        UnitStart::Blocked(by) => (
+            format!("requires {by}, which cannot start"),
+            format!(
+                "Check `{}` and `{}`.",
+                shell!("systemctl status {}", by),
+                shell!("systemctl cat {}", name)
+            ),
+        ),
+    };
+    let is_certain = match start {
+        // A unit that could not be read might want this one.
+        UnitStart::NotEnabled => units.unread.is_empty(),
+        UnitStart::Blocked(_) => {
+            let version = node.packages().and_then(|it| it.versions.get("systemd"));
+            version.and_then(|it| version_numbers(it).next()) >= Some(STRICT_SYSTEMD)
+        }
+        _ => true,
+    };
+    let outlook = Outlook::fails_if(without(node, units, name)? == Fails && is_certain);
+    Some(outlook.because(format!("{name} {state}"), remedy))
+}
+
+/// Returns the outlook of a boot without this unit, or `None` if the node does not need it.
+fn without(node: &FreshNode<'_>, units: &Units, name: &str) -> Option<Outlook> {
+    let all = next_network(node).into_iter().flat_map(|it| &it.interfaces);
+    let mut interfaces = all.filter(|it| it.auto && it.name != "lo");
+    let corosync = node.corosync_conf();
+    let corosync = corosync.and_then(|it| it.local.as_ref().or(it.cluster.as_ref()));
+    let starts = |name: &str| units.at_boot.get(name) == Some(&UnitStart::Starts);
+    let ha = node.ha().filter(|ha| ha.has_services());
+    let is_needed = match name.trim_end_matches(".service") {
+        "networking" => {
+            let has_other = starts("systemd-networkd.service") || starts("NetworkManager.service");
+            return interfaces.next().map(|_| Outlook::fails_if(!has_other));
+        }
+        "corosync" => return corosync.map(|_| Fails),
+        "pve-cluster" => return Some(Fails),
+        "pve-ha-lrm" => {
+            let mut services = ha?.services();
+            let has_own = services.any(|(_, it)| it.node.as_ref() == Some(node.name()));
+            return Some(Outlook::fails_if(has_own));
+        }
+        "pve-ha-crm" | "watchdog-mux" => ha.is_some(),
+        "corosync-qdevice" => corosync?.quorum.device.is_some(),
+        "openvswitch-switch" => interfaces.any(|it| it.is_ovs),
+        // Proxmox VE 9 comes with a disabled FRR.
+        "frr" if starts("bird.service") => false,
+        "frr" => (node.routes()?.table.iter()).any(|it| it.origin == RouteOrigin::Daemon),
+        "pve-guests" => (node.guests()?.here.iter()).any(|it| it.running != Some(false)),
+        "pvedaemon" | "pveproxy" | "pvestatd" | "quorate-agent" => true,
+        other if other.starts_with("ceph") && !other.starts_with("ceph-mon@") => {
+            // OSDs are enabled at run time, so only a mask counts. `ceph-osd@` masks all of them.
+            let id = other.strip_prefix("ceph-osd@").filter(|id| !id.is_empty());
+            let daemons = node.ceph()?.daemons.iter().flatten();
+            let mut own = daemons.filter(|it| it.kind == DaemonKind::Osd && it.is_on(node.name()));
+            units.at_boot.get(name) == Some(&UnitStart::Masked)
+                && own.any(|it| id.is_none_or(|id| it.id == id))
+        }
+        other => {
+            let id = other.strip_prefix("ceph-mon@")?;
+            let mut daemons = node.ceph()?.daemons.iter().flatten();
+            daemons.any(|it| it.kind == DaemonKind::Mon && it.id == id)
+        }
+    };
+    is_needed.then_some(MightFail)
+}

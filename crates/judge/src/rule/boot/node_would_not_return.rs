@@ -1,0 +1,235 @@
+//! Finds problems that would break or change a node at its next boot: a pending network change, a
+//! configured port that does not exist, half-installed packages, or a full or read-only disk.
+
+use crate::finding::{Finding, Severity};
+use crate::rule::NodeThresholds;
+use crate::rule::corosync::membership::listed;
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::name::IfaceName;
+use facts::report::{Facts as _, Family};
+use health::cluster::FreshNode;
+use health::element::Element;
+use health::topology::{Change, Defect, GraphNode, HarmKind, Need};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "node-would-not-return",
+    page: include_str!("../../../../../docs/rules/node-would-not-return.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::WouldNotReturn,
+        on_target: GatePolicy::Block(When::Always),
+        elsewhere: GatePolicy::Note,
+    },
+    acceptable: false,
+    recovery: "the boot problem is fixed",
+});
+
+const FULL_PERCENT: u8 = 98;
+/// Half-installed packages are normal during an upgrade, so wait this long before reporting them.
+pub(crate) const UPGRADE_MS: u64 = 1_800_000;
+
+type Reason = (Family, String);
+
+pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
+    let graph = node.cluster.graph(node.now);
+    let part = graph.nodes.get(node.name());
+    let change = part.and_then(|it| it.change.as_ref());
+    let missing = part.map(missing_ports).unwrap_or_default();
+    let mut reasons = Vec::from_iter(network(node, change, missing));
+    reasons.extend(packages(node));
+    reasons.extend(file_systems(node));
+    if reasons.is_empty() {
+        return Vec::new();
+    }
+    let name = node.name();
+    let is_pending = node.interfaces().is_some_and(|it| it.pending.is_some());
+    let is_ports_alone = reasons.len() == 1 && !missing.is_empty() && !is_pending;
+    let description: Vec<&str> = reasons
+        .iter()
+        .map(|(_, description)| description.as_str())
+        .collect();
+    let text = Text::new(
+        format!("{name} would not come back from a reboot as it is"),
+        description.join("; "),
+    );
+    let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text).remedy(format!(
+        "Fix this before you reboot {name}: `ifquery -a -c` and `ifreload -a -s` check the network configuration, \
+         `dpkg --configure -a` finishes an upgrade, `df -h` shows full disks."
+    ));
+    let found = found.undo(
+        "`rm /etc/network/interfaces.new` discards pending network changes; keep a copy of /etc/network/interfaces.",
+    );
+    let words = |found: Finding, (family, description): &Reason| {
+        found.seen_in(name, *family, description.clone())
+    };
+    let found = reasons.iter().fold(found, words);
+    let is_upgrade = reasons
+        .iter()
+        .all(|(family, _)| *family == Family::Packages);
+    let found = if is_upgrade {
+        found.settles_in(UPGRADE_MS)
+    } else {
+        found
+    };
+    // If missing ports are the only reason, a finding about their bond or bridge explains this one.
+    let owners = missing
+        .iter()
+        .filter_map(|(owner, _)| IfaceName::new(owner.clone()).ok());
+    let owners = owners.map(|owner| Element::Iface(name.clone(), owner));
+    vec![if is_ports_alone {
+        found.is_loss_of(owners)
+    } else {
+        found
+    }]
+}
+
+/// Returns the missing ports, if the node's network is broken now or would be. A leftover bridge on a
+/// removed card does no harm.
+fn missing_ports(node: &GraphNode) -> &[(String, String)] {
+    let Some(change) = &node.change else {
+        return &[];
+    };
+    let needs = node.needs.iter();
+    let is_essential = |need: &&Need| need.is_vital() || need.purpose.is_between_nodes();
+    let is_broken = needs
+        .filter(is_essential)
+        .flat_map(Need::stacks)
+        .any(|it| matches!(it.defect, Some(Defect::NoUplink(_))));
+    let mut harms = change.harms.iter();
+    let matters =
+        is_broken || harms.any(|it| matches!(it.kind, HarmKind::Defect(_) | HarmKind::NoLink(_)));
+    if matters { &change.missing_ports } else { &[] }
+}
+
+/// Returns what the node's network files would break, or a pending change that cannot be read.
+fn network(
+    node: &FreshNode<'_>,
+    change: Option<&Change>,
+    missing: &[(String, String)],
+) -> Option<Reason> {
+    let is_read = node.interfaces().is_some_and(|it| it.pending.is_some());
+    // The boot fact is read more slowly, and can still list a file that was just applied.
+    let is_whole = node.fact(Family::Interfaces).is_some_and(|fact| {
+        let standing = fact.standing();
+        standing.known && standing.problems.is_empty()
+    });
+    if !is_read && !is_whole && node.boot().and_then(|boot| boot.network_pending) == Some(true) {
+        let description = "a pending network change cannot be read (interfaces.new)";
+        return Some((Family::Boot, description.to_owned()));
+    }
+    let change = change?;
+    let file = match is_read {
+        true => "a pending network change",
+        false => "/etc/network/interfaces",
+    };
+    let ports = Vec::from_iter(missing.iter().map(|(_, port)| port));
+    let harms = change.describe(true);
+    let description = match (ports.as_slice(), harms.as_slice()) {
+        ([], []) => return None,
+        ([], _) => format!("{file} breaks its network: {}", harms.join("; ")),
+        _ => format!("{file} names ports that do not exist ({})", listed(ports)),
+    };
+    Some((Family::Interfaces, description))
+}
+
+fn packages(node: &FreshNode<'_>) -> Option<Reason> {
+    let unsettled = node
+        .packages()?
+        .unsettled
+        .as_ref()
+        .filter(|all| !all.is_empty())?;
+    let names = listed(unsettled.iter().take(3).map(|one| &one.package));
+    Some((
+        Family::Packages,
+        format!(
+            "{} packages are not fully installed ({names})",
+            unsettled.len()
+        ),
+    ))
+}
+
+fn file_systems(node: &FreshNode<'_>) -> Vec<Reason> {
+    let all = node
+        .boot()
+        .and_then(|boot| boot.file_systems.as_ref())
+        .into_iter()
+        .flatten();
+    let reason = |file_system: &facts::boot::FileSystem| {
+        let at = &file_system.mount_point;
+        let description = if file_system.read_only && at == "/" {
+            "/ is read-only".to_owned()
+        } else {
+            let used = file_system
+                .used_percent
+                .filter(|used| *used >= FULL_PERCENT)?;
+            format!("{at} is {used} % full")
+        };
+        Some((Family::Boot, description))
+    };
+    all.filter_map(reason).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::testing::{ClusterFixture, known, value};
+    use expect_test::expect;
+    use facts::boot::{Boot, FileSystem};
+    use facts::interfaces::Interfaces;
+    use facts::reading::{Problem, Reading};
+
+    fn bridge_on(port: &str) -> Interfaces {
+        let text = format!(
+            "auto bond0\niface bond0\n bond-slaves eno1 eno2\n bond-mode 802.3ad\n\
+             auto vmbr0\niface vmbr0\n address 10.0.0.2/24\n bridge-ports {port}\n\
+             auto eno3\niface eno3\n address 10.1.0.2/24\n"
+        );
+        let current = facts::parse::interfaces::parse("interfaces", &text)
+            .unwrap()
+            .value;
+        Interfaces {
+            current: Some(current),
+            pending: None,
+        }
+    }
+
+    #[test]
+    fn reports_renamed_port_and_full_disk() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.edit("pve-02", |report| {
+            report.interfaces = known(bridge_on("bond0"))
+        });
+        assert!(fixture.found(RULE).is_empty());
+        let root = FileSystem {
+            mount_point: "/".to_owned(),
+            used_percent: Some(99),
+            ..FileSystem::default()
+        };
+        fixture.edit("pve-02", |report| {
+            report.interfaces = known(bridge_on("enp3s0"));
+            report.boot = known(Boot {
+                file_systems: Some(vec![root]),
+                ..Boot::default()
+            });
+        });
+        expect!["warning pve-02: pve-02 would not come back from a reboot as it is: /etc/network/interfaces names ports that do not exist (enp3s0); / is 99 % full"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn reports_unreadable_pending_network_change() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.edit("pve-02", |report| {
+            value(&mut report.boot).network_pending = Some(true);
+            if let Reading::Known { problems, .. } = &mut report.interfaces {
+                problems.push(Problem::whole(
+                    "etc/network/interfaces.new",
+                    "it could not be read",
+                ));
+            }
+        });
+        expect!["warning pve-02: pve-02 would not come back from a reboot as it is: a pending network change cannot be read (interfaces.new)"].assert_eq(&fixture.sentences(RULE));
+    }
+}

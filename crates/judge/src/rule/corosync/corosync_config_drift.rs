@@ -1,0 +1,169 @@
+//! Finds nodes whose corosync.conf differs from the others. At its next restart, corosync on such a
+//! node splits off or exits.
+
+use std::collections::BTreeMap;
+
+use crate::finding::{Finding, Severity};
+use crate::rule::Scene;
+use crate::rule::corosync::membership::listed;
+use crate::rule::corosync::rejoin;
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::corosync_conf::CorosyncConf;
+use facts::report::{Facts as _, Family};
+use health::cluster::{FreshNode, witness};
+use health::element::Element;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-config-drift",
+    page: include_str!("../../../../../docs/rules/corosync-config-drift.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    // Warn before a restart: corosync then reads the file, while its peers keep their running
+    // configuration.
+    gate: GateEffect::Counts {
+        kind: ReasonKind::ConfigDiffers,
+        on_target: GatePolicy::Warn(When::NodeRestarts),
+        elsewhere: GatePolicy::Warn(When::NodeRestarts),
+    },
+    acceptable: false,
+    recovery: "corosync.conf is the same as on the others again",
+});
+
+/// How long the copies must differ before that is reported. A changed file reaches the nodes one
+/// after another, and corosync reloads it only then.
+const SETTLES_MS: u64 = 30_000;
+
+pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let search = || {
+        let differs = !witness::are_unanimous(&nodes, Family::CorosyncConf);
+        let shared = if differs { shared(&nodes) } else { None };
+        Vec::from_iter(nodes.iter().filter_map(|node| drift(node, shared)))
+    };
+    let (cache, inputs) = (
+        &scene.cluster.cache,
+        [Family::Corosync, Family::CorosyncConf],
+    );
+    let mut found = cache.search(RULE.name, &nodes, &inputs, (), search);
+    if !found.is_empty() {
+        // A bad file is the reason why corosync did not reload it, and has its own finding.
+        for outlook in rejoin::outlooks(scene).iter().filter(|it| it.is_certain) {
+            found.retain(|it| it.subject != Element::Node(outlook.node.clone()));
+        }
+    }
+    found
+}
+
+/// Returns the corosync.conf that more than half of the nodes, and at least three, have.
+fn shared<'a>(nodes: &'a [FreshNode<'_>]) -> Option<&'a CorosyncConf> {
+    let copies: Vec<&CorosyncConf> = nodes
+        .iter()
+        .filter_map(|node| node.corosync_conf()?.local.as_ref())
+        .collect();
+    let mut alike: Vec<(&CorosyncConf, usize)> = Vec::new();
+    for copy in &copies {
+        match alike.iter_mut().find(|(known, _)| known == copy) {
+            Some((_, count)) => *count += 1,
+            None => alike.push((copy, 1)),
+        }
+    }
+    let (commonest, count) = alike.into_iter().max_by_key(|(_, count)| *count)?;
+    (count >= 3 && count * 2 > copies.len()).then_some(commonest)
+}
+
+fn drift(node: &FreshNode<'_>, shared: Option<&CorosyncConf>) -> Option<Finding> {
+    let name = node.name();
+    let files = node.corosync_conf()?;
+    let local = files.local.as_ref()?;
+    let mut reasons = Vec::new();
+    if let Some(cluster) = files.cluster.as_ref().filter(|cluster| *cluster != local) {
+        reasons.push(format!(
+            "the local copy differs from the cluster's ({})",
+            differences(local, cluster)
+        ));
+    }
+    if let Some(shared) = shared.filter(|shared| *shared != local) {
+        reasons.push(format!(
+            "the local copy differs from most nodes' ({})",
+            differences(local, shared)
+        ));
+    }
+    let runs = node.corosync().and_then(|corosync| corosync.config_version);
+    if let Some((runs, file)) = runs
+        .zip(local.totem.config_version)
+        .filter(|(runs, file)| runs != file)
+    {
+        reasons.push(format!(
+            "corosync runs with version {runs}, and the file has {file}"
+        ));
+    }
+    if reasons.is_empty() {
+        return None;
+    }
+    let text = Text::new(
+        format!("corosync.conf of {name} has drifted"),
+        reasons.join("; "),
+    );
+    let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
+        .settles_in(SETTLES_MS)
+        .seen_in(name, Family::CorosyncConf, version(local))
+        .remedy(format!(
+            "On {name}, run `diff /etc/pve/corosync.conf /etc/corosync/corosync.conf`; `journalctl -u corosync` says why a \
+             reload failed. Write the right content to a copy, with a config_version above both. Test it with \
+             `corosync -t -c COPY`, and copy it to /etc/pve/corosync.conf. Do not restart corosync."
+        ))
+        .undo("Keep a copy of both files before (`cp -a FILE FILE.before`), and put it back.");
+    Some(found)
+}
+
+fn version(conf: &CorosyncConf) -> String {
+    conf.totem.config_version.map_or_else(
+        || "no version".to_owned(),
+        |version| format!("version {version}"),
+    )
+}
+
+fn differences(own: &CorosyncConf, other: &CorosyncConf) -> String {
+    if own.totem.config_version != other.totem.config_version {
+        return format!("{} instead of {}", version(own), version(other));
+    }
+    let mut parts = BTreeMap::new();
+    parts.insert("totem", own.totem != other.totem);
+    parts.insert("nodelist", own.nodes != other.nodes);
+    parts.insert("quorum", own.quorum != other.quorum);
+    parts.insert("other sections", own.other != other.other);
+    let differ = parts
+        .into_iter()
+        .filter(|(_, differ)| *differ)
+        .map(|(part, _)| part);
+    format!("same version, different content: {}", listed(differ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::testing::{ClusterFixture, value};
+    use expect_test::expect;
+
+    #[test]
+    fn reports_differing_copy_with_its_differences() {
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-06", |report| {
+            let local = value(&mut report.corosync_conf).local.as_mut().unwrap();
+            local.nodes[2].addresses.insert(0, "10.0.0.99".to_owned());
+        });
+        expect!["warning pve-06: corosync.conf of pve-06 has drifted: the local copy differs from the cluster's (same version, different content: nodelist); the local copy differs from most nodes' (same version, different content: nodelist)"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn reports_outdated_running_version() {
+        let mut fixture = ClusterFixture::with_nodes(2);
+        fixture.edit("pve-02", |report| {
+            value(&mut report.corosync).config_version = Some(7)
+        });
+        expect!["warning pve-02: corosync.conf of pve-02 has drifted: corosync runs with version 7, and the file has 8"].assert_eq(&fixture.sentences(RULE));
+    }
+}

@@ -1,0 +1,161 @@
+//! Finds expected votes that are lower than the nodelist's total. Somebody ran `pvecm expected`, so
+//! a part of the cluster counts as the whole.
+
+use std::collections::BTreeSet;
+
+use crate::finding::{Finding, SETTLES_MS, Severity};
+use crate::rule::Scene;
+use crate::rule::corosync::lowered_votes::{forced_quorum, is_just_forced, listed_votes};
+use crate::rule::corosync::membership::{between, has_member, names, nodelist};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::corosync_conf::CorosyncConf;
+use facts::report::{Facts as _, Family};
+use facts::shell;
+use health::cluster::FreshNode;
+use health::element::Element;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-expected-lowered",
+    page: include_str!("../../../../../docs/rules/corosync-expected-lowered.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::AtOnce,
+    maintenance: InMaintenance::NeverExpected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: GatePolicy::Warn(When::Always),
+        elsewhere: GatePolicy::Warn(When::Always),
+    },
+    acceptable: false,
+    recovery: "expected votes match corosync.conf again",
+});
+
+/// A node that is being added is in corosync.conf before corosync expects it.
+const RELOADS_WITHIN_MS: u64 = 18_000;
+
+pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let Some((_, conf)) = nodelist(&nodes) else {
+        return Vec::new();
+    };
+    let reported = nodes
+        .iter()
+        .filter_map(|node| Some((node.corosync()?.expected_votes?, node)));
+    let lowest = reported.min_by_key(|(expected, _)| *expected);
+    let Some(((expected, lowered), listed)) = lowest.zip(listed_votes(conf)) else {
+        return Vec::new();
+    };
+    let node = lowered.name();
+    if expected >= listed {
+        return Vec::new();
+    }
+    let text = Text::new(
+        "expected votes were lowered by hand",
+        format!(
+            "{node} expects {expected} of {listed}, so two parts of the cluster could \
+             both be quorate"
+        ),
+    );
+    let found = Finding::new(Severity::Critical, Element::Cluster, text)
+        .affects(scene.cluster.nodes.keys())
+        .seen_in(
+            node,
+            Family::Corosync,
+            format!("Expected votes: {expected}"),
+        )
+        .remedy(format!(
+            "Run `{}` on a node once the others are back. Earlier, it can cost quorum.",
+            shell!("pvecm expected {}", listed)
+        ))
+        .undo(format!("`{}`", shell!("pvecm expected {}", expected)))
+        .settles_in(match forced_quorum(lowered, conf) {
+            Some(_) => SETTLES_MS,
+            None => RELOADS_WITHIN_MS,
+        })
+        .is_loss_of([Element::Margin])
+        .takes(given_up(scene, lowered, conf));
+    vec![found]
+}
+
+/// Returns the nodes and links that the lowered votes do without. Returns nothing once the
+/// partition has lost another vote, so that a new failure is not hidden.
+fn given_up(scene: &Scene<'_>, lowered: &FreshNode<'_>, conf: &CorosyncConf) -> BTreeSet<Element> {
+    let is_complete = lowered
+        .corosync()
+        .is_some_and(|corosync| corosync.total_votes >= corosync.expected_votes);
+    let mut things = BTreeSet::new();
+    if !is_complete && !is_just_forced(lowered, conf) {
+        return things;
+    }
+    // A quorate node that expects more votes has not given up anything. Otherwise one false report
+    // could hide every dead node and link.
+    let expected = lowered.corosync().and_then(|it| it.expected_votes);
+    let expects_more = |node: &FreshNode<'_>| {
+        node.corosync()
+            .is_some_and(|it| it.quorate == Some(true) && it.expected_votes > expected)
+    };
+    let others: Vec<FreshNode<'_>> = scene.nodes().filter(expects_more).collect();
+    if !others.is_empty() {
+        // In a real split, they confirm which nodes are cut off from them.
+        let is_cut_off = |(id, _): &(u32, _)| {
+            has_member(lowered, *id) == Some(true)
+                && others.iter().all(|it| has_member(it, *id) == Some(false))
+        };
+        let cut_off: BTreeSet<_> = names(conf).filter(is_cut_off).map(|it| it.1).collect();
+        if cut_off.contains(lowered.name()) {
+            things = between(conf, &cut_off);
+        }
+        return things;
+    }
+    for (_, name) in names(conf).filter(|(id, _)| has_member(lowered, *id) == Some(false)) {
+        things.extend(between(conf, &BTreeSet::from([name.clone()])));
+        if scene.node(&name).is_none() {
+            things.insert(Element::Node(name));
+        }
+    }
+    things
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::testing::{ClusterFixture, name, value};
+    use expect_test::expect;
+    use health::element::Element;
+    use health::fleet::Hearing;
+
+    #[test]
+    fn detects_manually_lowered_expected_votes() {
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-02", |report| {
+            value(&mut report.corosync).expected_votes = Some(4)
+        });
+        expect!["critical the cluster: expected votes were lowered by hand: pve-02 expects 4 of 8, so two parts of the cluster could both be quorate"].assert_eq(&fixture.sentences(RULE));
+        fixture.edit_all(|_, report| {
+            value(&mut report.corosync_conf)
+                .local
+                .as_mut()
+                .unwrap()
+                .quorum
+                .last_man_standing = Some(true);
+        });
+        assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn one_report_of_lowered_votes_does_not_hide_a_dead_node() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.leave(3).hearing("pve-03", Hearing::Silent);
+        let dead = Element::Node(name("pve-03"));
+        for (node, is_explained) in [("pve-01", false), ("pve-02", true)] {
+            fixture.edit(node, |report| {
+                value(&mut report.corosync).expected_votes = Some(2);
+            });
+            let found = crate::rule::findings_of(RULE, &fixture.scene());
+            assert_eq!(found[0].takes.contains(&dead), is_explained);
+            let is_link = |thing: &Element| matches!(thing, Element::Knet { .. });
+            assert_eq!(found[0].takes.iter().any(is_link), is_explained);
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! Finds corosync links that repeatedly go down and come back. One finding covers the whole period.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::finding::{Finding, Severity};
+use crate::rule::Scene;
+use crate::rule::corosync::membership::{FaultGroup, NodePair, groups, listed, name_of, nodelist};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::report::{Facts as _, Family};
+use health::cluster::FreshNode;
+use health::element::Element;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-link-flapping",
+    page: include_str!("../../../../../docs/rules/corosync-link-flapping.md"),
+    input: RuleInput::Rates,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
+    },
+    acceptable: false,
+    recovery: "the corosync link is stable again",
+});
+
+pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    if nodes.iter().all(|node| node.node.past.knet.is_empty()) {
+        return Vec::new();
+    }
+    let (flapping, known) = flapping(scene, &nodes);
+    let bad: BTreeSet<NodePair> = flapping.keys().cloned().collect();
+    let found = groups(&bad, &known).into_iter().map(|group| {
+        let about: BTreeSet<&NodePair> = match &group {
+            FaultGroup::Network(link) => bad.iter().filter(|pair| pair.link == *link).collect(),
+            FaultGroup::Part(_, pairs) => bad.iter().filter(|pair| pairs.contains(pair)).collect(),
+            FaultGroup::Node(node, links) => {
+                let of = |pair: &&NodePair| (pair.one == *node || pair.other == *node) && links.contains_key(&pair.link);
+                bad.iter().filter(of).collect()
+            }
+            FaultGroup::Pair(own) => bad.iter().filter(|pair| *pair == own).collect(),
+        };
+        let (subject, what) = match group {
+            FaultGroup::Network(link) | FaultGroup::Part(link, _) => (
+                Element::Network(link),
+                format!("corosync network {link} flaps between {} pairs of nodes", about.len()),
+            ),
+            FaultGroup::Node(node, links) => {
+                let what = format!("link {} of {node} flaps to all its peers", listed(links.keys()));
+                (crate::rule::network::stack::culprit(scene, &node, links.keys()), what)
+            }
+            FaultGroup::Pair(pair) => {
+                let what = format!("corosync link {} between {} and {} flaps", pair.link, pair.one, pair.other);
+                (pair.thing(), what)
+            }
+        };
+        let max_changes = about.iter().filter_map(|pair| flapping.get(*pair)).max().copied().unwrap_or_default();
+        let window = scene.thresholds.flap_window_s / 60;
+        let text = Text::new(what, format!("it changed {max_changes} times within {window} min"));
+        let found = Finding::new(Severity::Warning, subject, text)
+            .is_loss_of(about.iter().map(|pair| pair.thing()))
+            .remedy(
+                "Check the ports under it (`ethtool -S`, carrier changes), at the switch's log, and for two machines with \
+                 one address. Do not restart corosync for it.",
+            );
+        let is_part = |node: &&FreshNode<'_>| {
+            node.cmap().is_some() && about.iter().any(|pair| pair.one == *node.name() || pair.other == *node.name())
+        };
+        let words = |found: Finding, node: &FreshNode<'_>| found.seen_in(node.name(), Family::Cmap, "the state of its links");
+        nodes.iter().filter(is_part).fold(found, words)
+    });
+    found.collect()
+}
+
+/// Returns the node pairs whose link flaps, each with its number of state changes, and the set of
+/// all reported pairs.
+fn flapping(
+    scene: &Scene<'_>,
+    nodes: &[FreshNode<'_>],
+) -> (BTreeMap<NodePair, usize>, BTreeSet<NodePair>) {
+    let (mut flapping, mut known) = (BTreeMap::new(), BTreeSet::new());
+    let Some((_, conf)) = nodelist(nodes) else {
+        return (flapping, known);
+    };
+    for node in nodes {
+        let Some(cmap) = node.cmap() else {
+            continue;
+        };
+        let tuned = scene.tuned(node.name());
+        let window_ms = u64::from(tuned.flap_window_s()) * 1_000;
+        for (key, _) in cmap.below("stats.knet.node") {
+            let Some(link) = key.strip_suffix(".connected") else {
+                continue;
+            };
+            let ids = link.split_once(".link").and_then(|(id, link)| {
+                Some((name_of(conf, id.parse().ok()?)?, link.parse().ok()?))
+            });
+            let Some((name, number)) = ids.filter(|(name, _)| name != node.name()) else {
+                continue;
+            };
+            // A reboot takes a node's links down and up again. Those changes are not flapping.
+            let peer = scene.cluster.nodes.get(&name).map(|peer| &peer.past);
+            let boots = [Some(&node.node.past), peer].into_iter().flatten();
+            let boots: usize = boots
+                .map(|past| past.boots.within(window_ms, scene.now))
+                .sum();
+            let pair = NodePair::new(number, node.name().clone(), name);
+            let past = node.node.past.knet.get(&format!("stats.knet.node{link}"));
+            let changes = past.map_or(0, |past| past.within(window_ms, scene.now));
+            let changes = changes.saturating_sub(2 * boots);
+            if changes >= usize::try_from(tuned.flaps()).unwrap_or(usize::MAX) {
+                let max_changes = flapping.entry(pair.clone()).or_insert(changes);
+                *max_changes = changes.max(*max_changes);
+            }
+            known.insert(pair);
+        }
+    }
+    (flapping, known)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::testing::{ClusterFixture, known};
+    use expect_test::expect;
+    use facts::cmap::{Cmap, CmapValue};
+
+    fn connected(fixture: &mut ClusterFixture, to: u32, bit: u8) {
+        let keys = [1, 2, 3, 4].map(|id| {
+            let bit = if id == to { bit } else { 1 };
+            (
+                format!("stats.knet.node{id}.link1.connected"),
+                CmapValue::U8(bit),
+            )
+        });
+        fixture.edit("pve-01", |report| {
+            report.cmap = known(Cmap::from_iter(keys))
+        });
+        fixture.advance_s(10);
+    }
+
+    #[test]
+    fn reports_flapping_link_until_it_is_stable() {
+        let mut fixture = ClusterFixture::with_nodes(4);
+        for _ in 0..3 {
+            assert!(fixture.found(RULE).is_empty());
+            connected(&mut fixture, 2, 1);
+            connected(&mut fixture, 2, 0);
+        }
+        connected(&mut fixture, 2, 1);
+        expect!["warning pve-01 to pve-02 over link 1: corosync link 1 between pve-01 and pve-02 flaps: it changed 6 times within 10 min"].assert_eq(&fixture.sentences(RULE));
+        fixture.advance_s(700);
+        assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn repeated_reboots_are_not_flapping() {
+        let mut fixture = ClusterFixture::with_nodes(4);
+        connected(&mut fixture, 2, 1);
+        for _ in 0..4 {
+            connected(&mut fixture, 2, 0);
+            fixture.reboot("pve-02");
+            connected(&mut fixture, 2, 1);
+        }
+        assert!(fixture.found(RULE).is_empty());
+    }
+}

@@ -1,0 +1,168 @@
+//! Finds nodes whose corosync links all use the same ports or the same switch, and so give no
+//! redundancy.
+
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::finding::{Finding, Severity};
+use crate::rule::Scene;
+use crate::rule::corosync::membership::listed;
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::name::{IfaceName, NodeName};
+use facts::report::Family;
+use health::element::Element;
+use health::purpose::Purpose;
+use health::topology::{FarEnd, GraphNode, Need, SwitchOf, Topology};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-links-together",
+    page: include_str!("../../../../../docs/rules/corosync-links-together.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::WeakPoint,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Note(ReasonKind::WeakPoint),
+    acceptable: false,
+    recovery: "corosync's links take separate paths",
+});
+
+/// The hardware that all corosync links of a node share: a single point of failure.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Common {
+    Ports,
+    Switch(String),
+}
+
+pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let mut of: BTreeMap<Common, Vec<NodeName>> = BTreeMap::new();
+    let graph = scene.cluster.graph(scene.now);
+    // Naming all switches is expensive, and most clusters never need it here.
+    let topology = LazyCell::new(|| Topology::from_cluster(scene.cluster, scene.now, scene.site));
+    for (name, node) in graph.current() {
+        let switch = |port: &IfaceName| match topology.switch_of(name, port) {
+            SwitchOf::Known(id) => Some(topology.switches.get(id)?.label.clone()),
+            _ => None,
+        };
+        if let Some(common) = common(scene, (name, node), switch) {
+            of.entry(common).or_default().push(name.clone());
+        }
+    }
+    of.into_iter()
+        .map(|(common, nodes)| finding(&common, &nodes))
+        .collect()
+}
+
+/// Returns the hardware that all corosync links of the node share. `None` if they share nothing, or
+/// if the path of one link is unknown.
+/// `label` returns the name of the switch behind a port.
+fn common(
+    scene: &Scene<'_>,
+    (name, node): (&NodeName, &GraphNode),
+    label: impl Fn(&IfaceName) -> Option<String>,
+) -> Option<Common> {
+    let needs = node.needs.iter();
+    let links = Vec::from_iter(needs.filter(|need| matches!(need.purpose, Purpose::Corosync(_))));
+    let ports = |need: &Need| -> BTreeSet<_> {
+        let ports = need.stacks().flat_map(|stack| &stack.ports);
+        ports.map(|port| port.name.clone()).collect()
+    };
+    let ports = Vec::from_iter(links.into_iter().map(ports));
+    let [first, _, ..] = ports.as_slice() else {
+        return None;
+    };
+    if ports.iter().any(BTreeSet::is_empty) {
+        return None;
+    }
+    if ports.iter().all(|other| other == first) {
+        return Some(Common::Ports);
+    }
+    let mut switches = ports.iter().flatten().map(|port| {
+        match (
+            scene.site.switch_of(name, port),
+            &node.ports.get(port)?.far_end,
+        ) {
+            (Some(declared), _) => Some(&declared.name),
+            (None, FarEnd::Switch(id)) => Some(id),
+            (None, _) => None,
+        }
+    });
+    let id = switches.next()??;
+    let port = first
+        .first()
+        .filter(|_| switches.all(|it| it == Some(id)))?;
+    label(port).map(Common::Switch)
+}
+
+fn finding(common: &Common, nodes: &[NodeName]) -> Finding {
+    let (what, subject) = match common {
+        Common::Ports => ("the same ports".to_owned(), Element::Cluster),
+        Common::Switch(name) => (format!("switch {name}"), Element::Switch(name.clone())),
+    };
+    let text = Text::new(
+        format!("all corosync links of {} go over {what}", listed(nodes)),
+        "one failure there cuts them all",
+    );
+    let found = Finding::new(Severity::Warning, subject, text).remedy(
+        "Give one corosync link a network of its own: a port that is not part of the others' bond, in another \
+         switch. Add it to /etc/pve/corosync.conf as a new link, and remove the old one once it works; raise \
+         config_version each time. Corosync cannot change the address of a running link.",
+    );
+    let seen = |found: Finding, node: &NodeName| {
+        found.seen_in(
+            node,
+            Family::Corosync,
+            format!("every link goes over {what}"),
+        )
+    };
+    nodes
+        .iter()
+        .fold(found, seen)
+        .undo("Add the former link again, remove the new one, and raise config_version each time.")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::network_testing::{hop, set_lookup};
+    use crate::testing::{ClusterFixture, iface, value};
+    use expect_test::expect;
+
+    #[test]
+    fn ignores_links_on_two_switches() {
+        assert!(ClusterFixture::healthy().found(RULE).is_empty());
+    }
+
+    #[test]
+    fn links_on_one_switch_are_one_finding() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.edit_all(|_, report| {
+            let seen = value(&mut report.lldp);
+            let chassis = seen[0].chassis.clone();
+            seen.iter_mut()
+                .for_each(|seen| seen.chassis = chassis.clone());
+        });
+        expect!["warning switch sw-a: all corosync links of pve-01..03 go over switch sw-a: one failure there cuts them all"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn reports_shared_bond_but_not_unknown_switches() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.edit("pve-02", |report| {
+            let links = value(&mut report.links);
+            let address = links[2].addresses.as_mut().unwrap().pop().unwrap();
+            links[4].addresses.as_mut().unwrap().push(address);
+            for peer in ["10.1.0.1", "10.1.0.3"] {
+                set_lookup(report, peer, hop("vmbr0", None));
+            }
+            for route in &mut value(&mut report.routes).table {
+                route.next_hops = vec![hop("vmbr0", None)];
+            }
+        });
+        expect!["warning the cluster: all corosync links of pve-02 go over the same ports: one failure there cuts them all"].assert_eq(&fixture.sentences(RULE));
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.edit_all(|_, report| {
+            value(&mut report.lldp).retain(|seen| seen.interface == Some(iface("eno3")));
+        });
+        assert!(fixture.found(RULE).is_empty());
+    }
+}

@@ -1,0 +1,91 @@
+//! Finds clusters that by design need every vote for quorum. If a failure has used up the spare
+//! votes, the finding for that failure reports it instead.
+
+use crate::finding::{Finding, Severity};
+use crate::rule::Scene;
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::report::{Facts as _, Family};
+use health::cluster::FreshNode;
+use health::element::Element;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-margin",
+    page: include_str!("../../../../../docs/rules/corosync-margin.md"),
+    input: RuleInput::Quorate,
+    urgency: Urgency::WeakPoint,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Note(ReasonKind::WeakPoint),
+    acceptable: false,
+    recovery: "the cluster has a spare vote",
+});
+
+/// How long the condition must last before it is reported. While nodes join, they update their vote
+/// counts one after another.
+const SETTLES_MS: u64 = 10_000;
+
+/// The vote counts that one quorate node reports, including the number of spare votes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct VoteMargin {
+    /// The number of votes that can be lost without losing quorum.
+    pub(crate) margin: u32,
+    pub(crate) total: u32,
+    needed: u32,
+    pub(crate) expected: u32,
+}
+
+impl VoteMargin {
+    pub(crate) fn from_node(node: &FreshNode<'_>) -> Option<Self> {
+        let corosync = node
+            .corosync()
+            .filter(|corosync| corosync.quorate == Some(true))?;
+        let (total, needed) = (corosync.total_votes?, corosync.quorum?);
+        Some(Self {
+            margin: total.saturating_sub(needed),
+            total,
+            needed,
+            expected: corosync.expected_votes?,
+        })
+    }
+}
+
+pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let margins: Vec<(VoteMargin, &FreshNode<'_>)> = nodes
+        .iter()
+        .filter_map(|node| Some((VoteMargin::from_node(node)?, node)))
+        .collect();
+    let Some(votes) = margins.iter().map(|(votes, _)| *votes).min() else {
+        return Vec::new();
+    };
+    if votes.margin > 0 || votes.total < votes.expected || votes.expected <= 1 {
+        return Vec::new();
+    }
+    let text = Text::new(
+        "no node can fail without an outage",
+        format!("all {} votes are needed", votes.total),
+    );
+    let found = Finding::new(Severity::Info, Element::Cluster, text).affects(scene.cluster.nodes.keys())
+        .settles_in(SETTLES_MS)
+        .remedy("Add a qdevice: `pvecm qdevice setup ADDRESS`, with a small machine outside the cluster.");
+    let words = |found: Finding, (of, node): &(VoteMargin, &FreshNode<'_>)| {
+        let words = format!("Total votes: {}, Quorum: {}", of.total, of.needed);
+        found.seen_in(node.name(), Family::Corosync, words)
+    };
+    vec![margins.iter().fold(found, words)]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::testing::ClusterFixture;
+    use expect_test::expect;
+
+    #[test]
+    fn reports_complete_cluster_without_a_spare_vote() {
+        assert!(ClusterFixture::with_nodes(1).found(RULE).is_empty());
+        assert!(ClusterFixture::with_nodes(3).found(RULE).is_empty());
+        expect!["info the cluster: no node can fail without an outage: all 2 votes are needed"]
+            .assert_eq(&ClusterFixture::with_nodes(2).sentences(RULE));
+    }
+}

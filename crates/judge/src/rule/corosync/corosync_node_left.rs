@@ -1,0 +1,263 @@
+//! Finds nodes of the nodelist that are missing from their peers' membership. The rule relies on
+//! the peers, because a node that is off reports nothing.
+
+use std::collections::BTreeSet;
+
+use crate::finding::{Finding, Severity};
+use crate::rule::Scene;
+use crate::rule::corosync::membership::{between, has_member, names, nodelist};
+use crate::rule::outage::{
+    corosync_failure, exit_quote, guests_of, guests_without_room, lacks_corosync, resets,
+    votes_left,
+};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::journal::Daemon;
+use facts::name::NodeName;
+use facts::read_error::ReadErrorKind;
+use facts::report::{Facts as _, Family};
+use health::cluster::{FreshNode, witness};
+use health::element::Element;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-node-left",
+    page: include_str!("../../../../../docs/rules/corosync-node-left.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::ExpectedOnTarget,
+    // The pre-maintenance safety check (the gate) looks at every node's membership itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "back in the cluster",
+});
+
+/// A single peer that has the node may only be the last to miss it, or the first to see it return.
+const DISPUTED_SETTLES_MS: u64 = 6_000;
+
+pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let Some((_, conf)) = nodelist(&nodes) else {
+        return Vec::new();
+    };
+    let quorate = witness::quorate(&nodes);
+    let mut found = Vec::new();
+    for (id, name) in names(conf) {
+        let Some(peers) = peers_that_miss(&nodes, &quorate, id, &name) else {
+            continue;
+        };
+        let mut left = left(scene, &name, &peers, &nodes);
+        let has_it =
+            |peer: &FreshNode<'_>| *peer.name() != name && has_member(peer, id) == Some(true);
+        if quorate.iter().any(|peer| has_it(peer)) {
+            left = left.settles_in(DISPUTED_SETTLES_MS);
+        }
+        let Some(itself) = nodes.iter().find(|node| *node.name() == name) else {
+            found.push(left.takes([Element::Node(name)]));
+            continue;
+        };
+        // The node still runs, so its other findings may be the cause and must stay visible. This
+        // finding explains only its links to the peers that miss it, because it may share a
+        // partition with other nodes.
+        let is_missed = |link: &Element| matches!(link, Element::Knet { from, to, .. } if peers.contains(&from) || peers.contains(&to));
+        let mut links = between(conf, &BTreeSet::from([name.clone()]));
+        links.retain(is_missed);
+        let symptoms = if links.is_empty() {
+            BTreeSet::from([Element::Node(name)])
+        } else {
+            links.clone()
+        };
+        // If the node itself reports no quorum, the quorum finding explains its links instead.
+        let reports_itself = itself
+            .corosync()
+            .is_some_and(|corosync| corosync.quorate == Some(false));
+        let left = left.is_loss_of(symptoms);
+        found.push(if reports_itself {
+            left
+        } else {
+            left.takes(links)
+        });
+    }
+    found
+}
+
+/// Returns the peers that miss the node, unless two witnesses have it as a member. If any peer is
+/// quorate, only quorate nodes are witnesses.
+fn peers_that_miss<'a>(
+    nodes: &'a [FreshNode<'_>],
+    quorate: &[&FreshNode<'_>],
+    id: u32,
+    name: &NodeName,
+) -> Option<Vec<&'a NodeName>> {
+    if nodes.iter().all(|node| has_member(node, id) != Some(false)) {
+        return None;
+    }
+    let is_peer = |node: &&FreshNode<'_>| node.name() != name && has_member(node, id).is_some();
+    let is_any_quorate = quorate.iter().any(is_peer);
+    let (mut missing, mut having) = (Vec::new(), 0);
+    for node in nodes {
+        match has_member(node, id) {
+            _ if is_any_quorate && !witness::is_among(node, quorate) => {}
+            Some(true) => having += 1,
+            Some(false) if node.name() != name => missing.push(node.name()),
+            _ => {}
+        }
+    }
+    // Of two nodes that miss each other, the one without quorum has left.
+    let has_stayed =
+        !is_any_quorate && missing.len() == 1 && quorate.iter().any(|it| it.name() == name);
+    (!has_stayed && witness::is_fault(missing.len(), having)).then_some(missing)
+}
+
+fn left(
+    scene: &Scene<'_>,
+    name: &NodeName,
+    peers: &[&NodeName],
+    nodes: &[FreshNode<'_>],
+) -> Finding {
+    let itself = nodes.iter().find(|node| node.name() == name);
+    let (what, remedy) = state_and_remedy(name, itself);
+    let (no_room, make_room) = guests_without_room(scene, nodes, name).unzip();
+    let more = match no_room {
+        Some(_) => [resets(scene, itself), no_room, votes_left(nodes)],
+        None => [
+            resets(scene, itself),
+            votes_left(nodes),
+            guests_of(nodes, name),
+        ],
+    };
+    let more: Vec<String> = more.into_iter().flatten().collect();
+    let text = Text::new(format!("{name} {what}"), more.join("; "));
+    let stopped = itself.filter(|node| lacks_corosync(node));
+    let text = text.and(
+        &stopped
+            .map(|it| exit_quote(it, Daemon::Corosync))
+            .unwrap_or_default(),
+    );
+    let found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
+        .recovers_as(format!("{name} is back in the cluster"))
+        .remedy(Vec::from_iter(make_room.into_iter().chain([remedy])).join(" "));
+    let words = |found: Finding, peer: &&NodeName| {
+        found.seen_in(
+            peer,
+            Family::Corosync,
+            format!("{name} is not among the members"),
+        )
+    };
+    peers.iter().fold(found, words)
+}
+
+fn state_and_remedy(name: &NodeName, itself: Option<&FreshNode<'_>>) -> (&'static str, String) {
+    match itself {
+        None => (
+            "is down or cut off",
+            format!(
+                "Check the console and the power of {name}. Do not reboot another node before {name} is back."
+            ),
+        ),
+        Some(node) if node.corosync().is_some() => (
+            "runs, but is cut off from the others",
+            format!(
+                "Check the cables and switch ports of {name}'s corosync networks; `corosync-cfgtool -s` there shows which are down."
+            ),
+        ),
+        Some(node)
+            if matches!(
+                corosync_failure(node),
+                Some(ReadErrorKind::Stopped | ReadErrorKind::Crashed)
+            ) =>
+        {
+            (
+                "runs without corosync, and has no vote",
+                format!("On {name}: `systemctl status corosync`, then `systemctl start corosync`."),
+            )
+        }
+        // Corosync refuses requests while it forms a membership, and a network fault on any node
+        // can keep it from finishing.
+        Some(_) => (
+            "has no vote, and its corosync does not answer",
+            format!(
+                "Read `journalctl -u corosync` on {name}. If corosync keeps forming a membership, a network drops \
+                 packets, possibly at another node: check the links and bonds of all nodes."
+            ),
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::testing::{ClusterFixture, value};
+    use expect_test::expect;
+    use facts::read_error::{ReadError, ReadErrorKind};
+    use facts::reading::Reading;
+    use health::fleet::Hearing;
+
+    fn leaves(fixture: &mut ClusterFixture, id: u32) {
+        let gone = format!("pve-{id:02}");
+        fixture.edit_all(|name, report| {
+            if name.as_str() != gone {
+                value(&mut report.corosync)
+                    .members
+                    .as_mut()
+                    .unwrap()
+                    .retain(|member| member.node_id != id);
+            }
+        });
+    }
+
+    #[test]
+    fn reports_node_missing_from_all_peers() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        leaves(&mut fixture, 3);
+        fixture.hearing("pve-03", Hearing::Silent);
+        expect!["critical pve-03: pve-03 is down or cut off: 3 of 3 votes left, can lose 1 more"]
+            .assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn blames_the_one_of_two_nodes_that_lost_quorum() {
+        let mut fixture = ClusterFixture::with_nodes(2);
+        for (name, id) in [("pve-01", 1), ("pve-02", 2)] {
+            fixture.edit(name, |report| {
+                let corosync = value(&mut report.corosync);
+                corosync.quorate = Some(id == 2);
+                corosync
+                    .members
+                    .as_mut()
+                    .unwrap()
+                    .retain(|it| it.node_id == id);
+            });
+        }
+        expect!["critical pve-01: pve-01 runs, but is cut off from the others: 2 of 2 votes left, cannot lose another one"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn ignores_node_that_is_still_a_member() {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.hearing("pve-03", Hearing::Silent);
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-01", |report| {
+            value(&mut report.corosync)
+                .members
+                .as_mut()
+                .unwrap()
+                .retain(|member| member.node_id != 3);
+        });
+        assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn advises_a_start_only_if_corosync_is_known_to_be_gone() {
+        use ReadErrorKind::{Crashed, Denied, Other, Stopped, Timeout};
+        let mut fixture = ClusterFixture::with_nodes(3);
+        leaves(&mut fixture, 3);
+        for kind in [Stopped, Crashed, Denied, Timeout, Other] {
+            let error = ReadError::new(kind, "no answer");
+            fixture.edit("pve-03", |report| report.corosync = Reading::Failed(error));
+            let found = crate::rule::findings_of(RULE, &fixture.scene());
+            let advises_start = found[0].remedy.concat().contains("systemctl start");
+            assert_eq!(advises_start, matches!(kind, Stopped | Crashed), "{kind:?}");
+        }
+        expect!["critical pve-03: pve-03 has no vote, and its corosync does not answer: 3 of 3 votes left, can lose 1 more"].assert_eq(&fixture.sentences(RULE));
+    }
+}

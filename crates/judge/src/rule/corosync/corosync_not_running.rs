@@ -1,0 +1,241 @@
+//! Finds nodes that have lost their corosync while their HA watchdog is armed. The node knows this a
+//! minute before it resets, and one command still saves its guests.
+
+use std::collections::BTreeSet;
+
+use crate::finding::{Finding, Severity};
+use crate::rule::Scene;
+use crate::rule::corosync::membership::{all_have, between, id_of, nodelist};
+use crate::rule::ha::ha_view::best;
+use crate::rule::outage::{
+    RESETS_AFTER_MS, RESTARTS_WITHIN_MS, armed, corosync_failure, exit_quote, lacks_corosync,
+    may_be_restarting, time_of_day,
+};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::ha::{Armed, Ha};
+use facts::journal::Daemon;
+use facts::read_error::ReadErrorKind;
+use facts::report::{Facts as _, Family};
+use health::cluster::FreshNode;
+use health::element::Element;
+use health::fleet::Hearing;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-not-running",
+    page: include_str!("../../../../../docs/rules/corosync-not-running.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::AtOnce,
+    maintenance: InMaintenance::NeverExpected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::NodeGoing,
+        // A shutdown needs quorum to stop or move the guests.
+        on_target: GatePolicy::Warn(When::Always),
+        elsewhere: GatePolicy::BlockIfCritical(When::Always),
+    },
+    acceptable: false,
+    recovery: "corosync runs again",
+});
+
+/// systemd restarts a crashed corosync within this time, if the unit asks for that.
+const SETTLES_MS: u64 = 2_000;
+/// A node that still runs this long after its reset was due will not reset.
+const OVERDUE_MS: i64 = 30_000;
+
+pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
+    // The reset silences the node, so its last report counts too.
+    let enrolled = scene.cluster.nodes.values();
+    let enrolled = enrolled.filter(|node| node.seen.hearing != Hearing::Revoked);
+    let all = enrolled.map(|node| FreshNode {
+        cluster: scene.cluster,
+        node,
+        now: scene.now,
+    });
+    all.filter_map(|node| finding(&node, &reporting)).collect()
+}
+
+fn finding(node: &FreshNode<'_>, reporting: &[FreshNode<'_>]) -> Option<Finding> {
+    let (name, failure) = (node.name(), corosync_failure(node)?);
+    let conf = nodelist(reporting).map(|(_, conf)| conf);
+    let is_member = conf.and_then(|conf| all_have(reporting, id_of(conf, name)?));
+    let start = "systemctl start corosync";
+    let (what, command) = match failure {
+        // On a busy node, only the agent's request may be slow.
+        ReadErrorKind::Timeout if is_member == Some(false) => (
+            "corosync hangs",
+            "systemctl kill -s KILL corosync; sleep 1; systemctl start corosync",
+        ),
+        _ if !lacks_corosync(node) => return None,
+        ReadErrorKind::Crashed => ("corosync crashed", start),
+        _ => ("corosync is stopped", start),
+    };
+    // Other nodes still have the status from before a boot, so use it only after a loss in this one.
+    let of_others = || {
+        node.node.past.lost_quorum_ms?;
+        Some(best(reporting)?.1)
+    };
+    let ha = node.ha().or_else(of_others)?;
+    let is_speaking = node.node.is_speaking(node.now);
+    if armed(ha, node) != Armed::Yes || (!is_speaking && is_member == Some(true)) {
+        return None;
+    }
+    let due_ms = reset_unix_ms(node, ha)?;
+    let due = time_of_day(due_ms);
+    let run = format!("{what}; run `{command}` there now");
+    let mut first_step = format!("On {name}, run `{command}` now.");
+    let text = if !is_speaking {
+        first_step = format!("Check the console of {name} if it is not back within minutes.");
+        let detail = format!("{what}, and the reset was due at about {due}");
+        Text::new(format!("{name} stopped reporting"), detail)
+    } else if node.now.unix_ms < due_ms.saturating_add(OVERDUE_MS) {
+        Text::new(format!("{name} resets itself at about {due}"), run)
+    } else {
+        Text::new(format!("{name} runs without a vote"), run)
+    };
+    let text = text.and(&exit_quote(node, Daemon::Corosync));
+    let links = conf.map(|conf| between(conf, &BTreeSet::from([name.clone()])));
+    let found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
+        .settles_in(
+            if failure == ReadErrorKind::Stopped && may_be_restarting(node) {
+                RESTARTS_WITHIN_MS
+            } else {
+                SETTLES_MS
+            },
+        )
+        .is_loss_of([])
+        .takes(links.unwrap_or_default())
+        .takes([Element::Node(name.clone())])
+        .seen_in(name, Family::Corosync, what)
+        .recovers_as(format!("corosync runs again on {name}"))
+        .remedy_in_steps([
+            first_step,
+            "If corosync does not start, `journalctl -u corosync` says why. Change nothing else: \
+             the reset keeps guests from running twice."
+                .to_owned(),
+        ]);
+    Some(found)
+}
+
+/// Returns when the watchdog resets the node, by the collector's wall clock.
+///
+/// The LRM updates the watchdog and its status together, and only with quorum. The status is the
+/// fallback if the collector did not see the loss.
+fn reset_unix_ms(node: &FreshNode<'_>, ha: &Ha) -> Option<i64> {
+    let lost_unix_ms = match node.node.past.lost_quorum_ms {
+        Some(lost_ms) => {
+            let ago_ms = node.now.mono_ms.saturating_sub(lost_ms);
+            node.now.unix_ms.saturating_sub_unsigned(ago_ms)
+        }
+        None => {
+            let written_ms = ha.lrm.get(node.name())?.timestamp?.as_millisecond();
+            written_ms.saturating_sub(node.node.seen.skew_ms.unwrap_or_default())
+        }
+    };
+    Some(lost_unix_ms.saturating_add_unsigned(RESETS_AFTER_MS))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::testing::{ClusterFixture, known, name, value};
+    use expect_test::expect;
+    use facts::ha::{LrmMode, ServiceState};
+    use facts::power::{Power, PowerState};
+    use facts::read_error::{ReadError, ReadErrorKind};
+    use facts::reading::Reading;
+    use health::cluster::NodePast;
+    use health::cluster::ha_testing::with_ha;
+    use health::fleet::Hearing;
+
+    fn armed() -> ClusterFixture {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        with_ha(&mut fixture);
+        fixture
+    }
+
+    fn fail(fixture: &mut ClusterFixture, kind: ReadErrorKind) {
+        let error = ReadError::new(kind, "no answer");
+        fixture.edit("pve-02", |report| report.corosync = Reading::Failed(error));
+    }
+
+    #[test]
+    fn counts_down_until_the_reset_is_overdue() {
+        let mut fixture = armed();
+        assert!(fixture.found(RULE).is_empty());
+        fail(&mut fixture, ReadErrorKind::Other);
+        assert!(fixture.found(RULE).is_empty());
+        fail(&mut fixture, ReadErrorKind::Crashed);
+        expect!["critical pve-02: pve-02 resets itself at about 08:01:00 UTC: corosync crashed; run `systemctl start corosync` there now"].assert_eq(&fixture.sentences(RULE));
+        fixture.advance_s(91);
+        expect!["critical pve-02: pve-02 runs without a vote: corosync crashed; run `systemctl start corosync` there now"].assert_eq(&fixture.sentences(RULE));
+        // The others still list it, so its last report is out of date.
+        fixture.hearing("pve-02", Hearing::Silent);
+        assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn restarted_collector_counts_from_the_last_ha_status() {
+        let mut fixture = armed();
+        fixture.advance_s(20);
+        fail(&mut fixture, ReadErrorKind::Stopped);
+        for node in fixture.cluster.nodes.values_mut() {
+            std::sync::Arc::make_mut(node).past = NodePast::default().into();
+        }
+        expect!["critical pve-02: pve-02 resets itself at about 08:01:00 UTC: corosync is stopped; run `systemctl start corosync` there now"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn hang_counts_once_the_peers_miss_the_node() {
+        let mut fixture = armed();
+        fail(&mut fixture, ReadErrorKind::Timeout);
+        assert!(fixture.found(RULE).is_empty());
+        let mut fixture = armed();
+        fixture.leave(2);
+        fail(&mut fixture, ReadErrorKind::Timeout);
+        assert_eq!(fixture.found(RULE), ["critical pve-02"]);
+    }
+
+    #[test]
+    fn uses_the_status_of_the_others_only_within_one_boot() {
+        let mut fixture = armed();
+        fixture.edit("pve-02", |report| report.ha = Reading::Absent);
+        fail(&mut fixture, ReadErrorKind::Stopped);
+        assert_eq!(fixture.found(RULE), ["critical pve-02"]);
+        fixture.reboot("pve-02");
+        assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn ignores_released_watchdog() {
+        let mut lrm_stopped = armed();
+        lrm_stopped.edit_all(|_, report| {
+            let ha = value(&mut report.ha);
+            ha.lrm.get_mut(&name("pve-02")).unwrap().mode = Some(LrmMode::Restart);
+            let services = ha.manager.as_mut().unwrap().service_status.as_mut();
+            services.unwrap().get_mut("vm:101").unwrap().state = Some(ServiceState::Freeze);
+        });
+        let mut shutting_down = armed();
+        shutting_down.edit("pve-02", |report| {
+            report.power = known(Power {
+                state: PowerState::ShuttingDown,
+                ..Power::default()
+            });
+        });
+        for mut fixture in [lrm_stopped, shutting_down, ClusterFixture::with_nodes(3)] {
+            fail(&mut fixture, ReadErrorKind::Stopped);
+            assert!(fixture.found(RULE).is_empty());
+        }
+    }
+
+    #[test]
+    fn last_report_counts_unless_the_node_is_revoked() {
+        let mut fixture = armed();
+        fixture.leave(2);
+        fail(&mut fixture, ReadErrorKind::Crashed);
+        fixture.hearing("pve-02", Hearing::Silent);
+        assert_eq!(fixture.found(RULE), ["critical pve-02"]);
+        fixture.hearing("pve-02", Hearing::Revoked);
+        assert!(fixture.found(RULE).is_empty());
+    }
+}

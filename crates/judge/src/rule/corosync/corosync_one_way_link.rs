@@ -1,0 +1,232 @@
+//! Finds corosync links that work in one direction only.
+//!
+//! knet sends over a link only while it is up on the sender's side, so such a pair can share a
+//! membership and still lose the token.
+
+use std::collections::BTreeSet;
+
+use crate::finding::{Finding, Severity};
+use crate::rule::Scene;
+use crate::rule::corosync::membership::{
+    FaultGroup, NodePair, counted, groups, is_any_down, listed,
+};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::name::{LinkNumber, NodeName};
+use facts::report::{Facts as _, Family};
+use health::cluster::FreshNode;
+use health::element::Element;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-one-way-link",
+    page: include_str!("../../../../../docs/rules/corosync-one-way-link.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "the link works both ways again",
+});
+
+/// How long a link must stay one-way before it is reported. Its two ends notice a change at
+/// different times.
+const SETTLES_MS: u64 = 12_000;
+
+/// On this link, `from` reports `to` as disconnected, while `to` reports `from` as connected.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct OneWay {
+    from: NodeName,
+    to: NodeName,
+    link: LinkNumber,
+}
+
+impl OneWay {
+    fn pair(&self) -> NodePair {
+        NodePair::new(self.link, self.from.clone(), self.to.clone())
+    }
+
+    fn thing(&self) -> Element {
+        Element::Knet {
+            from: self.from.clone(),
+            to: self.to.clone(),
+            link: self.link,
+        }
+    }
+}
+
+pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    if !is_any_down(&nodes) {
+        return Vec::new();
+    }
+    let (mut ways, mut known) = (BTreeSet::new(), BTreeSet::new());
+    for from in &nodes {
+        for to in nodes.iter().filter(|to| to.name() != from.name()) {
+            let links = from
+                .corosync()
+                .and_then(|corosync| corosync.links.as_deref());
+            for link in links.unwrap_or_default() {
+                let way = OneWay {
+                    from: from.name().clone(),
+                    to: to.name().clone(),
+                    link: link.link,
+                };
+                let there = connected(from, to, link.link);
+                let back = connected(to, from, link.link);
+                if there.is_some() && back.is_some() {
+                    known.insert(way.pair());
+                }
+                if there == Some(false) && back == Some(true) {
+                    ways.insert(way);
+                }
+            }
+        }
+    }
+    let bad: BTreeSet<NodePair> = ways.iter().map(OneWay::pair).collect();
+    groups(&bad, &known)
+        .into_iter()
+        .map(|group| finding(scene, &group, &ways))
+        .collect()
+}
+
+/// Returns whether `from` reports this link to `to` as connected.
+fn connected(from: &FreshNode<'_>, to: &FreshNode<'_>, link: LinkNumber) -> Option<bool> {
+    let id = to.corosync()?.node_id?;
+    let links = from.corosync()?.links.as_ref()?;
+    let link = links.iter().find(|status| status.link == link)?;
+    let peer = link
+        .peers
+        .as_ref()?
+        .iter()
+        .find(|peer| peer.node_id == id)?;
+    peer.connected
+}
+
+#[allow(clippy::too_many_lines, reason = "a sentence for each kind of group")]
+fn finding(scene: &Scene<'_>, group: &FaultGroup, ways: &BTreeSet<OneWay>) -> Finding {
+    let is_of_it = |way: &&OneWay| match group {
+        FaultGroup::Network(link) => way.link == *link,
+        FaultGroup::Part(_, pairs) => pairs.contains(&way.pair()),
+        FaultGroup::Node(node, links) => {
+            (way.from == *node || way.to == *node) && links.contains_key(&way.link)
+        }
+        FaultGroup::Pair(pair) => way.pair() == *pair,
+    };
+    let ways: Vec<&OneWay> = ways.iter().filter(is_of_it).collect();
+    let (subject, text) = match (group, ways.as_slice()) {
+        (FaultGroup::Node(node, links), _) => {
+            let deaf = ways.iter().filter(|way| way.from == *node).count() as u64;
+            let dumb = ways.len() as u64 - deaf;
+            let parts = [
+                (deaf, "it does not hear", "that hears it", "that hear it"),
+                (
+                    dumb,
+                    "it hears",
+                    "that does not hear it",
+                    "that do not hear it",
+                ),
+            ];
+            let part = |(count, what, singular, plural): &(u64, &str, &str, &str)| {
+                let who = if *count == 1 { singular } else { plural };
+                format!("{what} {} {who}", counted(*count, "peer"))
+            };
+            let parts: Vec<String> = parts
+                .iter()
+                .filter(|(count, ..)| *count > 0)
+                .map(part)
+                .collect();
+            let text = Text::new(
+                format!(
+                    "corosync link {} of {node} is one-way",
+                    listed(links.keys())
+                ),
+                parts.join(", and "),
+            );
+            (
+                crate::rule::network::stack::culprit(scene, node, links.keys()),
+                text,
+            )
+        }
+        (FaultGroup::Network(link) | FaultGroup::Part(link, _), _) => {
+            let text = format!(
+                "corosync network {link} is one-way between {} pairs of nodes",
+                ways.len()
+            );
+            (Element::Network(*link), text.into())
+        }
+        (FaultGroup::Pair(pair), [way, ..]) => {
+            let OneWay { from, to, link } = way;
+            let text = Text::new(
+                format!("corosync link {link} is one-way"),
+                format!("{to} hears {from}, and {from} does not hear {to}"),
+            );
+            (
+                Element::Knet {
+                    from: pair.one.clone(),
+                    to: pair.other.clone(),
+                    link: *link,
+                },
+                text,
+            )
+        }
+        (FaultGroup::Pair(pair), []) => (pair.thing(), "a corosync link is one-way".into()),
+    };
+    let found = Finding::new(Severity::Warning, subject, text)
+        .settles_in(SETTLES_MS)
+        .is_loss_of(ways.iter().map(|way| way.thing()))
+        .remedy(
+            "Packets get through in one direction only. Check the firewall (UDP 5405 and up) on the node that does not \
+             hear, then VLANs and cables. `corosync-cfgtool -s` shows the link.",
+        );
+    let words = |found: Finding, way: &&OneWay| {
+        let OneWay { from, to, link } = way;
+        found
+            .seen_in(
+                from,
+                Family::Corosync,
+                format!("link {link} to {to}: disconnected"),
+            )
+            .seen_in(
+                to,
+                Family::Corosync,
+                format!("link {link} to {from}: connected"),
+            )
+    };
+    ways.iter().fold(found, words)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::testing::{ClusterFixture, value};
+    use expect_test::expect;
+
+    fn cut(fixture: &mut ClusterFixture, from: &str, to: u32) {
+        fixture.edit(from, |report| {
+            let links = value(&mut report.corosync).links.as_mut().unwrap();
+            let peers = links[1].peers.as_mut().unwrap();
+            let peer = peers.iter_mut().find(|peer| peer.node_id == to).unwrap();
+            peer.connected = Some(false);
+        });
+    }
+
+    #[test]
+    fn reports_link_down_on_one_side() {
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        cut(&mut fixture, "pve-01", 2);
+        expect!["warning pve-01 to pve-02 over link 1: corosync link 1 is one-way: pve-02 hears pve-01, and pve-01 does not hear pve-02"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn ignores_link_down_on_both_sides() {
+        let mut fixture = ClusterFixture::healthy();
+        cut(&mut fixture, "pve-01", 2);
+        cut(&mut fixture, "pve-02", 1);
+        assert!(fixture.found(RULE).is_empty());
+    }
+}

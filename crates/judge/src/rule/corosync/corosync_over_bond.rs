@@ -1,0 +1,207 @@
+//! Finds corosync networks on risky bonds: slow-rate LACP needs 90 s to notice a hung switch, and
+//! the balance modes can send each direction over a different path.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::finding::{Finding, Severity};
+use crate::rule::Scene;
+use crate::rule::corosync::membership::listed;
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::bond::{Bond, BondMode, LacpRate};
+use facts::link::Link;
+use facts::name::{IfaceName, LinkNumber};
+use facts::report::{Facts, Family};
+use health::cluster::FreshNode;
+use health::element::Element;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-over-bond",
+    page: include_str!("../../../../../docs/rules/corosync-over-bond.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::WeakPoint,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Note(ReasonKind::WeakPoint),
+    acceptable: false,
+    recovery: "corosync is off the risky bond mode",
+});
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum BondTrait {
+    SlowLacp,
+    Balances,
+}
+
+/// A node, and the name of the bond that carries a corosync network on that node.
+type Bonded<'a> = (&'a FreshNode<'a>, &'a IfaceName);
+
+pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    if nodes
+        .iter()
+        .filter_map(Facts::bonds)
+        .flatten()
+        .all(|bond| weakness(bond).is_none())
+    {
+        return Vec::new();
+    }
+    let mut by_link: BTreeMap<LinkNumber, (BondTrait, Vec<Bonded<'_>>)> = BTreeMap::new();
+    let mut others: BTreeSet<LinkNumber> = BTreeSet::new();
+    for node in &nodes {
+        for (link, bond) in bonds_under(node) {
+            match bond.and_then(|bond| Some((weakness(bond)?, &bond.name))) {
+                Some((weak, bond)) => {
+                    let (worst, where_) = by_link.entry(link).or_insert((weak, Vec::new()));
+                    *worst = weak.max(*worst);
+                    where_.push((node, bond));
+                }
+                None => {
+                    others.insert(link);
+                }
+            }
+        }
+    }
+    let has_other = others.iter().any(|link| !by_link.contains_key(link));
+    by_link
+        .iter()
+        .map(|(link, (weak, bonds))| finding(*link, *weak, bonds, has_other))
+        .collect()
+}
+
+fn weakness(bond: &Bond) -> Option<BondTrait> {
+    match bond.mode.as_ref()? {
+        BondMode::BalanceRr
+        | BondMode::BalanceXor
+        | BondMode::BalanceTlb
+        | BondMode::BalanceAlb
+        | BondMode::Broadcast => Some(BondTrait::Balances),
+        BondMode::Ieee8023ad if bond.lacp.as_ref()?.rate == Some(LacpRate::Slow) => {
+            Some(BondTrait::SlowLacp)
+        }
+        BondMode::Ieee8023ad | BondMode::ActiveBackup | BondMode::Other(_) => None,
+    }
+}
+
+/// Returns each corosync link of the node, with the bond below it if there is one.
+fn bonds_under<'a>(node: &'a FreshNode<'_>) -> Vec<(LinkNumber, Option<&'a Bond>)> {
+    let (Some(corosync), Some(links), Some(bonds)) = (node.corosync(), node.links(), node.bonds())
+    else {
+        return Vec::new();
+    };
+    let statuses = corosync.links.iter().flatten();
+    let of = |status: &facts::corosync::LinkStatus| {
+        let address: core::net::IpAddr = status.address.as_ref()?.parse().ok()?;
+        let has = |link: &&Link| {
+            link.addresses
+                .iter()
+                .flatten()
+                .any(|own| own.address == address)
+        };
+        let under = under(links, &links.iter().find(has)?.name);
+        Some((
+            status.link,
+            bonds.iter().find(|bond| under.contains(&bond.name)),
+        ))
+    };
+    statuses.filter_map(of).collect()
+}
+
+/// Returns the interface and all interfaces below it, such as bridge ports and VLAN parents.
+fn under<'a>(links: &'a [Link], top: &'a IfaceName) -> BTreeSet<&'a IfaceName> {
+    let mut all = BTreeSet::from([top]);
+    loop {
+        let carries = |link: &&Link| {
+            let is_port = link
+                .master
+                .as_ref()
+                .is_some_and(|master| all.contains(master));
+            let is_raw = links
+                .iter()
+                .any(|vlan| all.contains(&vlan.name) && vlan.link.as_ref() == Some(&link.name));
+            is_port || is_raw
+        };
+        let more: Vec<&IfaceName> = links
+            .iter()
+            .filter(carries)
+            .map(|link| &link.name)
+            .collect();
+        let before = all.len();
+        all.extend(more);
+        if all.len() == before {
+            return all;
+        }
+    }
+}
+
+fn finding(link: LinkNumber, weak: BondTrait, bonds: &[Bonded<'_>], has_other: bool) -> Finding {
+    let where_ = listed(
+        bonds
+            .iter()
+            .map(|(node, bond)| format!("{}/{bond}", node.name())),
+    );
+    let (what, then) = match weak {
+        BondTrait::SlowLacp => (
+            "bonds with LACP at the slow rate",
+            "a hung switch is noticed only after 90 s, and HA resets nodes after 60 s",
+        ),
+        BondTrait::Balances => (
+            "bonds in a balance mode",
+            "when a switch hangs, links can work in one direction only",
+        ),
+    };
+    let rest = if has_other {
+        "; another network of corosync does not"
+    } else {
+        "; all corosync networks have this risk"
+    };
+    let text = Text::new(
+        format!("corosync network {link} runs over {what}"),
+        format!("{then} ({where_}){rest}"),
+    );
+    let severity = if has_other {
+        Severity::Info
+    } else {
+        Severity::Warning
+    };
+    let found = Finding::new(severity, Element::Network(link), text)
+        .remedy(
+            "Give corosync a link of its own on a port without a bond, or set `bond-lacp-rate fast` on the node and on \
+             the switch, or mode active-backup, in /etc/network/interfaces; `ifreload -a -s` checks the file.",
+        )
+        .undo("Keep a copy of /etc/network/interfaces, put it back and apply it.");
+    let words = |found: Finding, (node, bond): &Bonded<'_>| {
+        found.seen_in(node.name(), Family::Bonds, format!("{bond}: {what}"))
+    };
+    bonds.iter().fold(found, words)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{ClusterFixture, value};
+    use expect_test::expect;
+
+    #[test]
+    fn slow_lacp_on_one_of_two_networks_has_info_severity() {
+        let mut fixture = ClusterFixture::with_nodes(2);
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-01", |report| {
+            value(&mut report.bonds)[0].lacp.as_mut().unwrap().rate = Some(LacpRate::Slow);
+        });
+        expect!["info corosync network 0: corosync network 0 runs over bonds with LACP at the slow rate: a hung switch is noticed only after 90 s, and HA resets nodes after 60 s (pve-01/bond0); another network of corosync does not"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn balance_mode_on_the_only_network_is_a_warning() {
+        let mut fixture = ClusterFixture::with_nodes(2);
+        fixture.edit_all(|_, report| {
+            value(&mut report.bonds)[0].mode = Some(BondMode::BalanceRr);
+            value(&mut report.corosync)
+                .links
+                .as_mut()
+                .unwrap()
+                .truncate(1);
+        });
+        expect!["warning corosync network 0: corosync network 0 runs over bonds in a balance mode: when a switch hangs, links can work in one direction only (pve-01/bond0, pve-02/bond0); all corosync networks have this risk"].assert_eq(&fixture.sentences(RULE));
+    }
+}

@@ -1,0 +1,338 @@
+//! Finds corosync links that keep losing packets, and the node that they have in common.
+//!
+//! Losses are random, so some of the affected links show none yet. The rule therefore looks for the
+//! node with most of the loss, not for one whose links are all bad.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::finding::{Finding, Severity};
+use crate::rule::Scene;
+use crate::rule::corosync::membership::{
+    NodePair, counted, id_of, link_measures, listed, names, nodelist,
+};
+use crate::rule::link::port_unreachable::is_connected;
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::cmap::RECENT_LOSS;
+use facts::name::{LinkNumber, NodeName};
+use facts::report::{Facts as _, Family};
+use health::cluster::FreshNode;
+use health::element::Element;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-packet-loss",
+    page: include_str!("../../../../../docs/rules/corosync-packet-loss.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "corosync loses no packets any more",
+});
+
+const WARNING_PERMILLE: u64 = 10;
+const CRITICAL_PERMILLE: u64 = 20;
+/// The share of a network's loss that one node must have to be blamed. If a whole network of three
+/// nodes is bad, each has two thirds.
+const BLAMED_PERCENT: u64 = 80;
+/// How long the loss of one pair waits for other pairs, which would show the node at fault.
+const UNCONFIRMED_SETTLES_MS: u64 = 30_000;
+/// How long other loss waits for a second node to report. The alert's delay adds at least as much.
+const ONE_REPORTER_SETTLES_MS: u64 = 15_000;
+
+/// How long the pings that were lost during a change of membership stay in the recent loss.
+const REGROUPING_MS: u64 = 300_000;
+
+/// A pair of nodes that loses packets.
+struct LossyPair<'a> {
+    pair: NodePair,
+    permille: u64,
+    reporters: Vec<&'a NodeName>,
+}
+
+pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let mut by_link: BTreeMap<LinkNumber, Vec<LossyPair<'_>>> = BTreeMap::new();
+    for (pair, mut ends) in link_measures(&nodes, RECENT_LOSS, WARNING_PERMILLE) {
+        ends.retain(|node, _| !is_regrouping(&nodes, node, &pair));
+        let permille = ends.values().max().copied().unwrap_or_default().min(1_000);
+        if permille >= WARNING_PERMILLE {
+            let reporters = ends.into_keys().collect();
+            by_link.entry(pair.link).or_default().push(LossyPair {
+                pair,
+                permille,
+                reporters,
+            });
+        }
+    }
+    let mut by_subject: BTreeMap<Element, Vec<LossyPair<'_>>> = BTreeMap::new();
+    for (link, mut lossy) in by_link {
+        let subject = subject(link, &lossy);
+        if let Element::Node(node) = &subject {
+            lossy.retain(|one| one.pair.has(node));
+        }
+        by_subject.entry(subject).or_default().extend(lossy);
+    }
+    let found = by_subject.into_iter();
+    found
+        .map(|(subject, lossy)| {
+            let mut found = finding(subject, &lossy, &nodes);
+            if let Element::Node(node) = &found.subject {
+                let links: BTreeSet<_> = lossy.iter().map(|one| one.pair.link).collect();
+                found.subject = crate::rule::network::stack::culprit(scene, node, &links);
+            }
+            found
+        })
+        .collect()
+}
+
+/// Returns whether `name` has just lost or regained a node outside `pair` on the same link. It then
+/// counts unanswered pings to healthy peers too, which says nothing about the network between them.
+///
+/// Loss itself takes links down briefly. So a link with a sustained loss of its own is no sign of a
+/// lost node: the agent reports none for a peer that left or stopped answering.
+fn is_regrouping(nodes: &[FreshNode<'_>], name: &NodeName, pair: &NodePair) -> bool {
+    let node = nodes.iter().find(|node| node.name() == name);
+    node.zip(nodelist(nodes)).is_some_and(|(node, (_, conf))| {
+        names(conf)
+            .filter(|(_, peer)| !pair.has(peer))
+            .filter_map(|(id, _)| {
+                let key = format!("stats.knet.node{id}.link{}", pair.link);
+                let loss = node
+                    .cmap()
+                    .and_then(|cmap| cmap.get(&format!("{key}.{RECENT_LOSS}")));
+                node.node.past.knet.get(&key).filter(|_| loss.is_none())
+            })
+            .any(|changes| changes.within(REGROUPING_MS, node.now) > 0)
+    })
+}
+
+fn subject(link: LinkNumber, lossy: &[LossyPair<'_>]) -> Element {
+    if let [only] = lossy {
+        return only.pair.thing();
+    }
+    let total: u64 = lossy.iter().map(|one| one.permille).sum();
+    let mut shares: BTreeMap<&NodeName, u64> = BTreeMap::new();
+    for one in lossy {
+        for node in [&one.pair.one, &one.pair.other] {
+            *shares.entry(node).or_default() += one.permille;
+        }
+    }
+    match shares.into_iter().max_by_key(|(_, share)| *share) {
+        Some((node, share)) if share * 100 >= total * BLAMED_PERCENT => Element::Node(node.clone()),
+        _ => Element::Network(link),
+    }
+}
+
+/// Returns whether the pair has a link beside the `lossy` ones that neither end reports as down.
+fn has_other_link(pair: &NodePair, lossy: &BTreeSet<LinkNumber>, nodes: &[FreshNode<'_>]) -> bool {
+    let Some((_, conf)) = nodelist(nodes) else {
+        return false;
+    };
+    let is_down = |from: &NodeName, to: &NodeName, link: LinkNumber| {
+        let ends = nodes
+            .iter()
+            .find(|it| it.name() == from)
+            .zip(id_of(conf, to));
+        ends.is_some_and(|(node, id)| is_connected(node, id, link) == Some(false))
+    };
+    let mut links = conf.nodes.iter().flat_map(|entry| entry.addresses.keys());
+    links.any(|link| {
+        !lossy.contains(link)
+            && !is_down(&pair.one, &pair.other, *link)
+            && !is_down(&pair.other, &pair.one, *link)
+    })
+}
+
+fn finding(subject: Element, lossy: &[LossyPair<'_>], nodes: &[FreshNode<'_>]) -> Finding {
+    let links: BTreeSet<LinkNumber> = lossy.iter().map(|one| one.pair.link).collect();
+    let total: u64 = lossy.iter().map(|one| one.permille).sum();
+    let permille = total.checked_div(lossy.len() as u64).unwrap_or_default();
+    let share = format!("about {} % of the pings", (permille + 5) / 10);
+    let link = listed(&links);
+    let text = match &subject {
+        Element::Node(node) => {
+            let ends = lossy
+                .iter()
+                .flat_map(|one| [&one.pair.one, &one.pair.other]);
+            let peers: BTreeSet<&NodeName> = ends.filter(|end| *end != node).collect();
+            let what = match links.len() {
+                1 => format!("corosync link {link} of {node} loses packets"),
+                _ => format!("corosync links {link} of {node} lose packets"),
+            };
+            Text::new(what, format!("{share} with {}", listed(peers)))
+        }
+        Element::Knet { from, to, .. } => Text::new(
+            format!("corosync link {link} loses packets"),
+            format!("{share} between {from} and {to}"),
+        ),
+        _ => Text::new(
+            format!("corosync network {link} loses packets"),
+            format!(
+                "{share} between {} of nodes",
+                counted(lossy.len() as u64, "pair")
+            ),
+        ),
+    };
+    let has_no_spare = |one: &LossyPair<'_>| !has_other_link(&one.pair, &links, nodes);
+    let severity = if permille >= CRITICAL_PERMILLE && lossy.iter().any(has_no_spare) {
+        Severity::Critical
+    } else {
+        Severity::Warning
+    };
+    let things = || lossy.iter().map(|one| one.pair.thing());
+    let mut found = Finding::new(severity, subject, text)
+        .is_loss_of(things())
+        .takes(things())
+        .remedy(
+            "Check the error and drop counters of the ports under that link (`ethtool -S`) and of their switch \
+             ports. Then check the cable, and look for traffic that fills the port.",
+        );
+    let reporters: BTreeSet<&NodeName> = lossy
+        .iter()
+        .flat_map(|one| &one.reporters)
+        .copied()
+        .collect();
+    // Two nodes have no further pair that could report.
+    let has_more_pairs = nodelist(nodes).is_none_or(|(_, conf)| conf.nodes.len() > 2);
+    if lossy.len() < 2 && has_more_pairs {
+        found = found.settles_in(UNCONFIRMED_SETTLES_MS);
+    } else if reporters.len() < 2 {
+        found = found.settles_in(ONE_REPORTER_SETTLES_MS);
+    }
+    let words = |found: Finding, node: &NodeName| {
+        found.seen_in(node, Family::Cmap, "unanswered pings on its links")
+    };
+    reporters.into_iter().fold(found, words)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::testing::{ClusterFixture, known};
+    use expect_test::expect;
+    use facts::cmap::{Cmap, CmapValue};
+
+    /// Creates four nodes with this loss from one to another on each of `links`.
+    fn loses(links: &[u8], permille: impl Fn(u32, u32) -> u32) -> ClusterFixture {
+        let mut fixture = ClusterFixture::with_nodes(4);
+        for from in 1..=4 {
+            let mut keys = Vec::new();
+            for to in (1..=4).filter(|to| *to != from && permille(from, *to) > 0) {
+                for link in links {
+                    let key = format!("stats.knet.node{to}.link{link}.recent_loss_permille");
+                    keys.push((key, CmapValue::U32(permille(from, to))));
+                }
+            }
+            fixture.edit(&format!("pve-{from:02}"), |report| {
+                report.cmap = known(Cmap::from_iter(keys))
+            });
+        }
+        fixture
+    }
+
+    fn of_node_3(from: u32, to: u32) -> u32 {
+        if from == 3 || to == 3 { 50 } else { 0 }
+    }
+
+    #[test]
+    fn names_the_node_the_pair_or_the_network() {
+        expect!["warning pve-03/eno3: corosync link 1 of pve-03 loses packets: about 5 % of the pings with pve-01, pve-02, pve-04"].assert_eq(&loses(&[1], of_node_3).sentences(RULE));
+        expect!["warning corosync network 1: corosync network 1 loses packets: about 5 % of the pings between 6 pairs of nodes"].assert_eq(&loses(&[1], |_, _| 50).sentences(RULE));
+        expect!["warning pve-01 to pve-02 over link 1: corosync link 1 loses packets: about 5 % of the pings between pve-01 and pve-02"].assert_eq(
+            &loses(&[1], |from, to| if from + to == 3 { 50 } else { 0 }).sentences(RULE),
+        );
+    }
+
+    #[test]
+    fn names_the_node_despite_a_clean_link_and_a_stray_loss() {
+        let fixture = loses(&[1], |from, to| match (from, to) {
+            (3, 1 | 2) => 50,
+            (1, 2) => 12,
+            _ => 0,
+        });
+        assert_eq!(fixture.found(RULE), ["warning pve-03/eno3"]);
+    }
+
+    #[test]
+    fn is_critical_without_another_link() {
+        assert_eq!(loses(&[0, 1], of_node_3).found(RULE), ["critical pve-03"]);
+    }
+
+    #[test]
+    fn ignores_loss_that_follows_the_failure_of_a_third_node() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        let mut report = |connected: u8| {
+            let keys = [
+                ("node2.link0.recent_loss_permille", CmapValue::U32(180)),
+                ("node3.link0.connected", CmapValue::U8(connected)),
+            ];
+            let keys = keys.map(|(key, value)| (format!("stats.knet.{key}"), value));
+            fixture.edit("pve-01", |it| it.cmap = known(Cmap::from_iter(keys)));
+            fixture.found(RULE).len()
+        };
+        assert_eq!(report(1), 1);
+        assert_eq!(report(0), 0);
+    }
+
+    #[test]
+    fn counts_loss_that_makes_the_links_flap() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        for connected in [1, 0, 1] {
+            let keys = [1, 2].into_iter().flat_map(|peer| {
+                let key = |field: &str| format!("stats.knet.node{peer}.link0.{field}");
+                [
+                    (key("recent_loss_permille"), CmapValue::U32(50)),
+                    (key("connected"), CmapValue::U8(connected)),
+                ]
+            });
+            let keys: Vec<_> = keys.collect();
+            fixture.edit("pve-03", |it| it.cmap = known(Cmap::from_iter(keys)));
+        }
+        let found = crate::rule::findings_of(RULE, &fixture.scene());
+        assert_eq!(found.len(), 1);
+        assert!(matches!(
+            found[0].subject,
+            super::Element::Node(_) | super::Element::Iface(..)
+        ));
+    }
+
+    #[test]
+    fn ignores_a_small_loss() {
+        assert!(loses(&[0, 1], |_, _| 9).found(RULE).is_empty());
+    }
+
+    #[test]
+    fn is_critical_while_the_other_link_is_down() {
+        let mut fixture = loses(&[1], of_node_3);
+        crate::network_testing::disconnect(&mut fixture, 0, |one, other| one == 3 || other == 3);
+        assert_eq!(fixture.found(RULE), ["critical pve-03/eno3"]);
+    }
+
+    #[test]
+    fn waits_less_if_one_node_reports_several_peers() {
+        let fixture = loses(&[1], |from, _| if from == 3 { 50 } else { 0 });
+        let found = crate::rule::findings_of(RULE, &fixture.scene());
+        assert_eq!(found[0].settles_ms, super::ONE_REPORTER_SETTLES_MS);
+    }
+
+    #[test]
+    fn waits_for_other_pairs_only_if_there_are_any() {
+        let waits = |nodes: u32| {
+            let mut fixture = ClusterFixture::with_nodes(nodes);
+            for (node, peer) in [("pve-01", 2), ("pve-02", 1)] {
+                let key = format!("stats.knet.node{peer}.link0.recent_loss_permille");
+                let keys = [(key, CmapValue::U32(50))];
+                fixture.edit(node, |it| it.cmap = known(Cmap::from_iter(keys)));
+            }
+            let found = crate::rule::findings_of(RULE, &fixture.scene());
+            found[0].settles_ms == super::UNCONFIRMED_SETTLES_MS
+        };
+        assert!(waits(3));
+        assert!(!waits(2));
+    }
+}

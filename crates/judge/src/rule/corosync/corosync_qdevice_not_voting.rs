@@ -1,0 +1,221 @@
+//! Finds a configured qdevice that casts no vote. The cluster looks complete but has fewer votes.
+
+use crate::finding::{Finding, Severity};
+use crate::rule::Scene;
+use crate::rule::corosync::membership::{listed, nodelist, reforming_ms};
+use crate::rule::outage::is_shutting_down;
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::corosync::Corosync;
+use facts::name::NodeName;
+use facts::report::{Facts as _, Family};
+use health::cluster::FreshNode;
+use health::element::Element;
+use health::topology::{ServicePlace, SharedService, place};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-qdevice-not-voting",
+    page: include_str!("../../../../../docs/rules/corosync-qdevice-not-voting.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: GatePolicy::Warn(When::Always),
+        elsewhere: GatePolicy::Warn(When::Always),
+    },
+    acceptable: false,
+    recovery: "it votes again",
+});
+
+const SETTLES_MS: u64 = 10_000;
+
+const START: &str = "Run `systemctl restart corosync-qdevice` there. If it fails, `journalctl -u corosync-qdevice` says why.";
+const REVIVE: &str = "Check that qnetd's machine is up, and run `systemctl status corosync-qnetd` there. If it runs, check that \
+                      the nodes reach its TCP port 5403, and `journalctl -u corosync-qdevice` on a node.";
+const CONNECT: &str = "Run `corosync-qdevice-tool -sv` on those nodes, and check that they reach qnetd's TCP port 5403.";
+
+/// The state of corosync-qdevice on a node that lacks the vote.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    NotRunning,
+    NoVote,
+}
+
+pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    // systemd stops corosync-qdevice when a shutdown begins, and corosync only after the guests.
+    let nodes = Vec::from_iter(scene.nodes().filter(|node| !is_shutting_down(node)));
+    let conf = nodelist(&nodes).map(|(_, conf)| conf);
+    let device = conf.and_then(|conf| conf.quorum.device.as_ref());
+    let silent = Vec::from_iter(nodes.iter().filter_map(|node| {
+        let (state, flags) = state(node.corosync()?, device.is_some())?;
+        Some((node, state, flags))
+    }));
+    if silent.is_empty() {
+        return Vec::new();
+    }
+    let names = |wanted| {
+        let those = silent.iter().filter(|(_, state, _)| *state == wanted);
+        listed(those.map(|(node, ..)| node.name()))
+    };
+    let qnetd = match device.and_then(|it| it.host.as_ref()) {
+        Some(host) => format!("qnetd at {host}"),
+        None => "qnetd".to_owned(),
+    };
+    // A qnetd that works votes for half of the nodes or more. It refuses fewer on purpose.
+    let deserves_vote = |node: &FreshNode<'_>| {
+        let members = node.corosync().and_then(|it| it.members.as_ref());
+        members
+            .zip(conf)
+            .is_some_and(|(it, conf)| it.len() * 2 >= conf.nodes.len())
+    };
+    let (stopped, waiting) = (names(State::NotRunning), names(State::NoVote));
+    let is_everywhere = silent.len() == nodes.iter().filter(|it| it.corosync().is_some()).count();
+    let (text, remedy) = if !stopped.is_empty() {
+        let headline = format!("corosync-qdevice does not run on {stopped}");
+        (
+            Text::new(headline, "the qdevice's vote is missing there"),
+            START,
+        )
+    } else if is_everywhere && silent.iter().any(|(node, ..)| deserves_vote(node)) {
+        let headline = format!("{qnetd} is down or unreachable");
+        (
+            Text::new(headline, "no node gets the qdevice's vote"),
+            REVIVE,
+        )
+    } else {
+        let headline = format!("the qdevice casts no vote for {waiting}");
+        (
+            Text::new(
+                headline,
+                format!("{qnetd} is unreachable from there, or prefers other nodes"),
+            ),
+            CONNECT,
+        )
+    };
+    let found = Finding::new(Severity::Warning, Element::Qdevice, text).remedy(remedy);
+    let words = |found: Finding, (node, _, flags): &(&FreshNode<'_>, State, &str)| {
+        found.seen_in(
+            node.name(),
+            Family::Corosync,
+            format!("qdevice flags: {flags}"),
+        )
+    };
+    // If the qdevice fails with its host, its loss is noticed before the node's.
+    let found = silent
+        .iter()
+        .fold(found, words)
+        .settles_in(SETTLES_MS.saturating_add(reforming_ms(&nodes)))
+        .takes([Element::Qdevice]);
+    // If the node that hosts the qdevice is down, this finding is only a symptom of that failure.
+    let host = match place(scene.cluster, scene.now, scene.site, SharedService::Qdevice) {
+        Some(ServicePlace::Node(node)) => Some(node),
+        _ => None,
+    };
+    let is_away = |host: &NodeName| scene.node(host).is_none();
+    vec![match host.filter(is_away) {
+        Some(host) => found.is_loss_of([Element::Node(host)]),
+        None => found,
+    }]
+}
+
+/// Returns why the node lacks the qdevice's vote, and corosync's flags: `A` alive, `V` voting, `NA`
+/// not alive, `NV` not voting, `NR` not registered.
+fn state(corosync: &Corosync, is_configured: bool) -> Option<(State, &str)> {
+    let device = corosync.qdevice.as_ref();
+    // Corosync lists a removed device, with no votes to cast, until it restarts.
+    if !is_configured && device.is_some_and(|it| it.votes_if_cast == Some(0)) {
+        return None;
+    }
+    let members = corosync.members.iter().flatten();
+    let local = members
+        .filter(|member| member.local == Some(true))
+        .find_map(|member| member.qdevice_flags.as_ref());
+    let flags = device.and_then(|device| device.flags.as_ref()).or(local);
+    // Corosync shows no flags at all until the daemon has registered on some node.
+    let is_unregistered = device.is_none() && corosync.flags.is_some();
+    let flags = flags.map_or(if is_unregistered { "NR" } else { "none" }, String::as_str);
+    let has = |word: &str| flags.split(',').any(|flag| flag.trim() == word);
+    let has_no_votes = device.is_some_and(|it| it.votes == Some(0) && it.votes_if_cast != Some(0));
+    if has("NA") || (is_configured && has("NR")) {
+        Some((State::NotRunning, flags))
+    } else {
+        (has("NV") || has_no_votes).then_some((State::NoVote, flags))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::testing::{ClusterFixture, known, value};
+    use expect_test::expect;
+    use facts::corosync::Qdevice;
+    use facts::power::{Power, PowerState};
+
+    fn device(fixture: &mut ClusterFixture, votes: u32, flags: &str) {
+        fixture.edit_all(|_, report| {
+            value(&mut report.corosync).qdevice = Some(Qdevice {
+                votes: Some(votes),
+                flags: Some(flags.to_owned()),
+                ..Qdevice::default()
+            });
+        });
+    }
+
+    #[test]
+    fn reports_registered_qdevice_without_a_vote() {
+        let mut fixture = ClusterFixture::with_nodes(2);
+        assert!(fixture.found(RULE).is_empty());
+        device(&mut fixture, 1, "A,V,NMW");
+        assert!(fixture.found(RULE).is_empty());
+        device(&mut fixture, 0, "A,NV,NMW");
+        expect!["warning qdevice: qnetd is down or unreachable: no node gets the qdevice's vote"]
+            .assert_eq(&fixture.sentences(RULE));
+        fixture.edit("pve-01", |report| {
+            value(&mut report.corosync).qdevice = Some(Qdevice {
+                votes: Some(1),
+                ..Qdevice::default()
+            });
+        });
+        expect!["warning qdevice: the qdevice casts no vote for pve-02: qnetd is unreachable from there, or prefers other nodes"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn daemon_that_stops_with_its_node_is_no_fault() {
+        let mut fixture = ClusterFixture::with_nodes(2);
+        device(&mut fixture, 1, "A,V,NMW");
+        for (state, count) in [(PowerState::Running, 1), (PowerState::ShuttingDown, 0)] {
+            fixture.edit("pve-02", |report| {
+                let device = value(&mut report.corosync).qdevice.as_mut().unwrap();
+                (device.votes, device.flags) = (Some(0), Some("NA,NV,NMW".to_owned()));
+                report.power = known(Power {
+                    state,
+                    ..Power::default()
+                });
+            });
+            assert_eq!(fixture.found(RULE).len(), count);
+        }
+    }
+
+    #[test]
+    fn reports_daemon_that_never_registered() {
+        let mut fixture = ClusterFixture::with_nodes(2);
+        crate::testing::with_qdevice(&mut fixture);
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit_all(|_, report| value(&mut report.corosync).qdevice = None);
+        expect!["warning qdevice: corosync-qdevice does not run on pve-01, pve-02: the qdevice's vote is missing there"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn removed_qdevice_is_no_fault() {
+        let mut fixture = ClusterFixture::with_nodes(2);
+        device(&mut fixture, 0, "NA,NV,NMW");
+        for (votes, count) in [(1, 1), (0, 0)] {
+            fixture.edit_all(|_, report| {
+                let device = value(&mut report.corosync).qdevice.as_mut().unwrap();
+                device.votes_if_cast = Some(votes);
+            });
+            assert_eq!(fixture.found(RULE).len(), count);
+        }
+    }
+}

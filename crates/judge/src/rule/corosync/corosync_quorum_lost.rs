@@ -1,0 +1,505 @@
+//! Finds a cluster or a partition without quorum.
+//!
+//! If the rest of the cluster may be quorate, each partition without quorum is one finding. If no
+//! partition is quorate, there is one finding for the whole cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::finding::{Finding, Severity};
+use crate::rule::Scene;
+use crate::rule::corosync::lowered_votes::{forced_quorum, is_just_forced};
+use crate::rule::corosync::membership::{between, counted, listed, name_of, names, nodelist};
+use crate::rule::outage::{
+    RESTARTS_WITHIN_MS, corosync_failure, exit_quote, lacks_corosync, may_be_restarting, resets,
+};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::journal::Daemon;
+use facts::name::NodeName;
+use facts::read_error::ReadErrorKind;
+use facts::report::{Facts as _, Family};
+use health::cluster::{FreshNode, witness};
+use health::element::Element;
+use health::fleet::Hearing;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-quorum-lost",
+    page: include_str!("../../../../../docs/rules/corosync-quorum-lost.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::AtOnce,
+    maintenance: InMaintenance::NeverExpected,
+    // The pre-maintenance safety check (the gate) counts the votes itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "quorum is back",
+});
+
+/// How long quorum must be lost before that is reported. The nodes do not all notice it at the same
+/// moment.
+const SETTLES_MS: u64 = 1_000;
+/// A corosync that has left the membership is reported as stopped within this time.
+const EXITS_WITHIN_MS: u64 = 3_000;
+/// A restarted corosync leaves, is alone for a while, and joins again.
+const REJOINS_MS: u64 = 10_000;
+/// The time that a booted node gets to join. Spanning tree and LACP can block its corosync ports
+/// for much longer than `REJOINS_MS`.
+const BOOT_JOINS_MS: u64 = 120_000;
+/// The time that corosync gets to form a membership after the network of all nodes has come back.
+const NETWORK_RETURNS_MS: u64 = 15_000;
+/// Once all nodes have been silent for this long, `cluster-out-of-sight` has sent its alert.
+const ALERTED_SILENCE_MS: u64 = 25_000;
+
+/// A partition's members and votes, as reported by the nodes in it.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct ReportedPartition {
+    members: Vec<u32>,
+    votes: Option<u32>,
+    needed: Option<u32>,
+}
+
+impl ReportedPartition {
+    /// Formats the partition's votes, for example `3 votes, 5 needed`.
+    fn describe(&self, place: &str) -> String {
+        match (self.votes, self.needed) {
+            (Some(votes), Some(needed)) => {
+                format!("{}{place}, {needed} needed", counted(votes, "vote"))
+            }
+            _ => String::new(),
+        }
+    }
+}
+
+type Partitions<'a> = BTreeMap<ReportedPartition, Vec<&'a NodeName>>;
+
+/// The state of the nodes that do not report a loss of quorum.
+enum OtherNodes<'a> {
+    Quorate,
+    /// Corosync does not answer on these nodes, and they have enough votes for quorum.
+    Unknown(Vec<&'a NodeName>),
+    Nobody,
+}
+
+pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let forced = forced(&nodes);
+    let mut partitions: Partitions<'_> = BTreeMap::new();
+    for node in &nodes {
+        let needed = forced.get(node.name()).copied();
+        if (quorate(node) == Some(false) || needed.is_some())
+            && let Some(mut partition) = partition(node)
+        {
+            partition.needed = needed.or(partition.needed);
+            partitions.entry(partition).or_default().push(node.name());
+        }
+    }
+    let rest = match elsewhere(&nodes, &partitions) {
+        _ if partitions.is_empty() => return Vec::from_iter(without_corosync(scene, &nodes)),
+        OtherNodes::Nobody => return vec![of_all(scene, &nodes, &partitions)],
+        OtherNodes::Quorate => "the others keep running".to_owned(),
+        OtherNodes::Unknown(names) => format!(
+            "cannot tell if the others keep running: corosync does not answer on {}",
+            listed(names)
+        ),
+    };
+    let part = |(partition, reporters): (ReportedPartition, Vec<&NodeName>)| {
+        let first = (*reporters.first()?).clone();
+        let whose = if reporters.len() == 1 { "has" } else { "have" };
+        let votes = partition.describe("");
+        let text = Text::new(format!("{} {whose} no quorum", listed(&reporters)), votes).and(&rest);
+        let of_part = nodes.iter().filter(|node| reporters.contains(&node.name()));
+        let has_booted =
+            |node: &FreshNode<'_>| node.node.past.boots.within(BOOT_JOINS_MS, scene.now) > 0;
+        let is_joining =
+            of_part.clone().all(has_booted) && resets(scene, of_part.clone()).is_none();
+        let text = with_resets(scene, text, of_part);
+        // Wait, because a restarted corosync is alone at first, and a partition that has just gone
+        // silent last reported that it was quorate.
+        let silent = silent(&nodes, &partition);
+        let found = lost(Element::Node(first), text, &reporters, &nodes)
+            .settles_in(if is_joining {
+                BOOT_JOINS_MS
+            } else {
+                REJOINS_MS
+            })
+            .affects(reporters)
+            .affects(silent.iter().flat_map(Element::nodes));
+        let links = cut_links(&nodes, [&partition]);
+        Some(because_of(found, &links).takes(links).takes(silent))
+    };
+    partitions.into_iter().filter_map(part).collect()
+}
+
+/// Returns a finding if corosync has ended on the last nodes that could report the loss of quorum.
+fn without_corosync(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Finding> {
+    let stopped = Vec::from_iter(nodes.iter().filter(|node| lacks_corosync(node)));
+    if stopped.is_empty() || nodes.iter().any(|node| node.corosync().is_some()) {
+        return None;
+    }
+    let (_, conf) = nodelist(nodes)?;
+    let names = || stopped.iter().map(|node| node.name());
+    let text = if stopped.len() >= conf.nodes.len() {
+        Text::new("no quorum", "corosync runs on no node")
+    } else {
+        let detail = "corosync does not run there, and no other node reports quorum";
+        Text::new(format!("no quorum on {}", listed(names())), detail)
+    };
+    // After a boot, the agent can start long before corosync.
+    let settles_ms = match stopped
+        .iter()
+        .any(|it| it.node.past.lost_quorum_ms.is_some())
+    {
+        true => settles_ms(nodes).max(REJOINS_MS),
+        false => BOOT_JOINS_MS,
+    };
+    let subject = match stopped.as_slice() {
+        [only] => Element::Node(only.name().clone()),
+        _ => Element::Cluster,
+    };
+    let found = lost(subject, with_resets(scene, text, nodes), &[], nodes)
+        .settles_in(settles_ms)
+        .is_loss_of(names().cloned().map(Element::Node));
+    let words =
+        |found: Finding, name| found.seen_in(name, Family::Corosync, "corosync does not run");
+    Some(names().fold(found, words))
+}
+
+fn of_all(scene: &Scene<'_>, nodes: &[FreshNode<'_>], partitions: &Partitions<'_>) -> Finding {
+    let largest = partitions.keys().max_by_key(|partition| partition.votes);
+    let parts = match partitions.len() {
+        1 => String::new(),
+        parts => format!(" in the largest of {parts} parts"),
+    };
+    let votes = largest
+        .map(|largest| largest.describe(&parts))
+        .unwrap_or_default();
+    let text = with_resets(scene, Text::new("no quorum", votes), nodes);
+    let reporters: Vec<&NodeName> = partitions.values().flatten().copied().collect();
+    let links = cut_links(nodes, partitions.keys());
+    // A node that still claims quorum may be right, and not have noticed a restart yet.
+    let is_disputed = nodes
+        .iter()
+        .any(|node| quorate(node) == Some(true) && !reporters.contains(&node.name()));
+    // The wait counts from the loss, not from this finding, whose subject may have just changed.
+    let has_waited = nodes.iter().any(|node| {
+        let lost_ms = node.node.past.lost_quorum_ms;
+        quorate(node) == Some(false)
+            && lost_ms.is_some_and(|ms| scene.now.mono_ms.saturating_sub(ms) >= REJOINS_MS)
+    });
+    let dispute_ms = if is_disputed && !has_waited {
+        REJOINS_MS
+    } else {
+        0
+    };
+    let return_ms = if is_network_returning(scene, &reporters) {
+        NETWORK_RETURNS_MS
+    } else {
+        0
+    };
+    let settles_ms = settles_ms(nodes).max(dispute_ms).max(return_ms);
+    let found = lost(Element::Cluster, text, &reporters, nodes);
+    let found = because_of(found, &links).settles_in(settles_ms);
+    found.takes(links).takes(outside(nodes))
+}
+
+/// Returns whether the loss dates from an outage of all nodes that was alerted and is just ending.
+/// Agents can reconnect seconds before corosync has its membership back.
+fn is_network_returning(scene: &Scene<'_>, reporters: &[&NodeName]) -> bool {
+    scene.cluster.nodes.values().all(|node| {
+        let is_just_back = node.past.last_return.is_some_and(|back| {
+            back.silent_for_ms >= ALERTED_SILENCE_MS
+                && scene.now.mono_ms < back.at_ms.saturating_add(NETWORK_RETURNS_MS)
+                && !(back.has_had_quorum && reporters.contains(&&node.name))
+        });
+        is_just_back || node.seen.hearing != Hearing::Connected
+    })
+}
+
+/// Without a spare vote, every restart of corosync costs quorum for a few seconds.
+fn settles_ms(nodes: &[FreshNode<'_>]) -> u64 {
+    let may_be_exiting = |node| corosync_failure(node) == Some(ReadErrorKind::Other);
+    if nodes.iter().any(may_be_restarting) {
+        // Longer than the finding about that corosync waits, so that both go out in one message.
+        RESTARTS_WITHIN_MS + EXITS_WITHIN_MS
+    } else if nodes.iter().any(may_be_exiting) {
+        EXITS_WITHIN_MS
+    } else {
+        SETTLES_MS
+    }
+}
+
+/// Returns the nodes whose quorum does not count because `pvecm expected` forced it, with the votes
+/// that they need otherwise.
+///
+/// Forcing quorum does not end the outage. Once no node reports a loss any more, the finding about
+/// the lowered votes has taken over, and a later loss is a new alarm.
+fn forced<'a>(nodes: &[FreshNode<'a>]) -> BTreeMap<&'a NodeName, u32> {
+    let Some((_, conf)) = nodelist(nodes) else {
+        return BTreeMap::new();
+    };
+    let is_lost = nodes.iter().any(|node| quorate(node) == Some(false));
+    let counted = nodes
+        .iter()
+        .filter(|node| is_lost || is_just_forced(node, conf));
+    counted
+        .filter_map(|node| Some((node.name(), forced_quorum(node, conf)?)))
+        .collect()
+}
+
+fn with_resets<'a>(
+    scene: &Scene<'_>,
+    text: Text,
+    nodes: impl IntoIterator<Item = &'a FreshNode<'a>>,
+) -> Text {
+    match resets(scene, nodes) {
+        Some(resets) => text.and(&resets),
+        None => text,
+    }
+}
+
+fn elsewhere<'a>(nodes: &'a [FreshNode<'_>], partitions: &Partitions<'_>) -> OtherNodes<'a> {
+    let is_outside = |name| partitions.values().all(|names| !names.contains(&name));
+    if witness::quorate(nodes)
+        .iter()
+        .any(|node| is_outside(node.name()))
+    {
+        return OtherNodes::Quorate;
+    }
+    let names = || nodes.iter().filter(|node| quorate(node).is_none());
+    let votes: u64 = names().map(|node| votes_of(nodes, node.name())).sum();
+    let needed = partitions.keys().filter_map(|partition| partition.needed);
+    match needed.min() {
+        Some(needed) if votes < needed.into() => OtherNodes::Nobody,
+        _ if votes == 0 => OtherNodes::Nobody,
+        _ => OtherNodes::Unknown(names().map(FreshNode::name).collect()),
+    }
+}
+
+fn quorate(node: &FreshNode<'_>) -> Option<bool> {
+    node.corosync()?.quorate
+}
+
+/// Returns a node's votes from the nodelist, or the default of one.
+fn votes_of(nodes: &[FreshNode<'_>], name: &NodeName) -> u64 {
+    let entry = nodelist(nodes).and_then(|(_, conf)| {
+        let mut entries = conf.nodes.iter();
+        entries.find(|entry| entry.name.as_deref() == Some(name.as_str()))
+    });
+    entry.and_then(|entry| entry.votes).unwrap_or(1).into()
+}
+
+/// Marks the finding as a symptom of whatever took down all links between the partitions.
+fn because_of(found: Finding, links: &BTreeSet<Element>) -> Finding {
+    if links.is_empty() {
+        found
+    } else {
+        found.is_loss_of(links.iter().cloned())
+    }
+}
+
+fn partition(node: &FreshNode<'_>) -> Option<ReportedPartition> {
+    let corosync = node.corosync()?;
+    let members = corosync.members.iter().flatten();
+    Some(ReportedPartition {
+        members: members.map(|member| member.node_id).collect(),
+        votes: corosync.total_votes,
+        needed: corosync.quorum,
+    })
+}
+
+/// Returns the links between these partitions and all other nodes.
+fn cut_links<'a>(
+    nodes: &[FreshNode<'_>],
+    partitions: impl IntoIterator<Item = &'a ReportedPartition>,
+) -> BTreeSet<Element> {
+    let Some((_, conf)) = nodelist(nodes) else {
+        return BTreeSet::new();
+    };
+    let inside = |partition: &ReportedPartition| -> BTreeSet<NodeName> {
+        partition
+            .members
+            .iter()
+            .filter_map(|id| name_of(conf, *id))
+            .collect()
+    };
+    partitions
+        .into_iter()
+        .flat_map(|partition| between(conf, &inside(partition)))
+        .collect()
+}
+
+/// Returns the members of a partition whose agents do not report. They have lost quorum too.
+fn silent(nodes: &[FreshNode<'_>], partition: &ReportedPartition) -> Vec<Element> {
+    let Some((_, conf)) = nodelist(nodes) else {
+        return Vec::new();
+    };
+    let members = partition.members.iter().filter_map(|id| name_of(conf, *id));
+    members
+        .filter(|name| !is_reporting(nodes, name))
+        .map(Element::Node)
+        .collect()
+}
+
+/// Returns the nodes whose agents do not report. Their absence is why the others have no quorum.
+fn outside(nodes: &[FreshNode<'_>]) -> Vec<Element> {
+    let Some((_, conf)) = nodelist(nodes) else {
+        return Vec::new();
+    };
+    let all = names(conf).map(|(_, name)| name);
+    all.filter(|name| !is_reporting(nodes, name))
+        .map(Element::Node)
+        .collect()
+}
+
+fn is_reporting(nodes: &[FreshNode<'_>], name: &NodeName) -> bool {
+    nodes.iter().any(|node| node.name() == name)
+}
+
+fn lost(subject: Element, text: Text, reporters: &[&NodeName], nodes: &[FreshNode<'_>]) -> Finding {
+    let mut found = Finding::new(Severity::Critical, subject, text).recovers_as("quorum is back").remedy(
+        "Bring back the nodes or the network between them, and touch nothing else. `corosync-cfgtool -s` on each shows which \
+         links are down. Do not use `pvecm expected`: two halves that both write destroy data.",
+    );
+    let stopped = nodes.iter().filter(|node| lacks_corosync(node));
+    let mut quotes = stopped.clone().map(|it| exit_quote(it, Daemon::Corosync));
+    found.text = found
+        .text
+        .and(&quotes.find(|it| !it.is_empty()).unwrap_or_default());
+    let stopped: Vec<&NodeName> = stopped.map(FreshNode::name).collect();
+    if !stopped.is_empty() {
+        let step = format!(
+            "On {}, run `systemctl start corosync` now.",
+            listed(stopped)
+        );
+        found.remedy.insert(0, step);
+    }
+    let mut forced = Vec::new();
+    let find = |name: &&NodeName| nodes.iter().find(|node| node.name() == *name);
+    for node in reporters.iter().filter_map(find) {
+        let words = if quorate(node) == Some(true) {
+            forced.push(node.name());
+            "Quorate: Yes, with lowered expected votes"
+        } else {
+            "Quorate: No"
+        };
+        found = found.seen_in(node.name(), Family::Corosync, words);
+    }
+    if !forced.is_empty() {
+        let clause = format!("quorum was forced on {}", listed(forced));
+        found.text = found.text.and(&clause);
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::testing::{ClusterFixture, value};
+    use expect_test::expect;
+    use health::fleet::Hearing;
+
+    fn without_quorum(fixture: &mut ClusterFixture, nodes: &[u32]) {
+        for id in nodes {
+            fixture.edit(&format!("pve-{id:02}"), |report| {
+                let corosync = value(&mut report.corosync);
+                corosync.quorate = Some(false);
+                corosync.total_votes = Some(u32::try_from(nodes.len()).unwrap());
+                let members = corosync.members.as_mut().unwrap();
+                members.retain(|member| nodes.contains(&member.node_id));
+            });
+        }
+    }
+
+    #[test]
+    fn reports_minority_partition_once() {
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        without_quorum(&mut fixture, &[7, 8]);
+        expect!["critical pve-07: pve-07, pve-08 have no quorum: 2 votes, 5 needed; the others keep running"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn reports_that_the_last_corosync_has_ended() {
+        use facts::read_error::{ReadError, ReadErrorKind};
+        let mut fixture = ClusterFixture::with_nodes(2);
+        let ends = |fixture: &mut ClusterFixture, name: &str, kind| {
+            let error = ReadError::new(kind, "no answer");
+            fixture.edit(name, |report| {
+                report.corosync = facts::reading::Reading::Failed(error)
+            });
+        };
+        ends(&mut fixture, "pve-01", ReadErrorKind::Crashed);
+        assert!(fixture.found(RULE).is_empty());
+        ends(&mut fixture, "pve-02", ReadErrorKind::Timeout);
+        expect!["critical pve-01: no quorum on pve-01: corosync does not run there, and no other node reports quorum"].assert_eq(&fixture.sentences(RULE));
+        ends(&mut fixture, "pve-02", ReadErrorKind::Crashed);
+        expect!["critical the cluster: no quorum: corosync runs on no node"]
+            .assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn rebooted_node_gets_time_to_join() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.reboot("pve-03");
+        without_quorum(&mut fixture, &[3]);
+        let settles_ms = |fixture: &ClusterFixture| {
+            crate::rule::findings_of(RULE, &fixture.scene())[0].settles_ms
+        };
+        assert_eq!(settles_ms(&fixture), super::BOOT_JOINS_MS);
+        fixture.advance_s(121);
+        assert_eq!(settles_ms(&fixture), super::REJOINS_MS);
+    }
+
+    #[test]
+    fn makes_no_quorum_claim_about_unresponsive_nodes() {
+        let mut fixture = ClusterFixture::with_nodes(4);
+        without_quorum(&mut fixture, &[3]);
+        for node in ["pve-01", "pve-02", "pve-04"] {
+            fixture.edit(node, |report| value(&mut report.corosync).quorate = None);
+        }
+        expect!["critical pve-03: pve-03 has no quorum: 1 vote, 3 needed; cannot tell if the others keep running: corosync does not answer on pve-01, pve-02, pve-04"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn no_quorum_anywhere_is_one_finding() {
+        let mut fixture = ClusterFixture::with_nodes(2);
+        without_quorum(&mut fixture, &[1]);
+        without_quorum(&mut fixture, &[2]);
+        expect!["critical the cluster: no quorum: 1 vote in the largest of 2 parts, 2 needed"]
+            .assert_eq(&fixture.sentences(RULE));
+    }
+
+    /// Creates three nodes of which these were silent for so long. pve-01 is back.
+    fn after_silence(silent: &[&str], seconds: u64) -> ClusterFixture {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        for node in silent {
+            fixture.hearing(node, Hearing::Silent);
+        }
+        fixture
+            .advance_s(seconds)
+            .hearing("pve-01", Hearing::Connected);
+        fixture
+    }
+
+    #[test]
+    fn waits_only_for_the_end_of_an_outage_that_was_alerted() {
+        let all = ["pve-01", "pve-02", "pve-03"];
+        let settles_ms = |fixture: &mut ClusterFixture| {
+            without_quorum(fixture, &[1]);
+            crate::rule::findings_of(RULE, &fixture.scene())[0].settles_ms
+        };
+        let mut rebooted_switch = after_silence(&all, 45);
+        assert_eq!(settles_ms(&mut rebooted_switch), super::NETWORK_RETURNS_MS);
+        assert_eq!(settles_ms(rebooted_switch.advance_s(15)), super::SETTLES_MS);
+
+        assert_eq!(settles_ms(&mut after_silence(&all, 10)), super::SETTLES_MS);
+        assert_eq!(
+            settles_ms(&mut after_silence(&["pve-02", "pve-03"], 45)),
+            super::SETTLES_MS
+        );
+        let mut new_loss = after_silence(&all, 45);
+        new_loss.edit("pve-01", |report| {
+            value(&mut report.corosync).total_votes = Some(2)
+        });
+        assert_eq!(settles_ms(&mut new_loss), super::SETTLES_MS);
+    }
+}

@@ -1,0 +1,86 @@
+//! Finds totem retransmits, which mean that messages are lost or late. They can be harmless for
+//! months and then break a membership.
+
+use crate::finding::{Finding, Severity};
+use crate::rule::Scene;
+use crate::rule::corosync::membership::listed;
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::report::{Facts as _, Family};
+use health::cluster::FreshNode;
+use health::element::Element;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-retransmits",
+    page: include_str!("../../../../../docs/rules/corosync-retransmits.md"),
+    input: RuleInput::Rates,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
+    },
+    acceptable: false,
+    recovery: "corosync's retransmits have stopped",
+});
+
+const WINDOW_MS: u64 = 600_000;
+
+pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let per_node = nodes.iter().filter_map(|node| {
+        node.cmap()?.count("stats.srp.mcast_retx")?;
+        let rose = node.node.past.retransmits.rose_within(WINDOW_MS, scene.now);
+        (rose >= u64::from(scene.tuned(node.name()).retransmits())).then_some((node, rose))
+    });
+    let per_node: Vec<(&FreshNode<'_>, u64)> = per_node.collect();
+    if per_node.is_empty() {
+        return Vec::new();
+    }
+    let counts = per_node
+        .iter()
+        .map(|(node, rose)| format!("{} {rose}", node.name()));
+    let text = Text::new(
+        "corosync retransmitted messages within the last 10 minutes",
+        listed(counts),
+    );
+    let found = Finding::new(Severity::Warning, Element::Cluster, text).remedy(
+        "Something loses or delays packets: check errors and load of the ports under corosync's addresses, at \
+         latency (`corosync-cmapctl -m stats | grep latency`), and whether backup, storage or migration shares the \
+         network.",
+    );
+    let words = |found: Finding, (node, rose): &(&FreshNode<'_>, u64)| {
+        found.seen_in(
+            node.name(),
+            Family::Cmap,
+            format!("stats.srp.mcast_retx rose by {rose}"),
+        )
+    };
+    vec![per_node.iter().fold(found, words)]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::testing::{ClusterFixture, set_cmap};
+    use expect_test::expect;
+    use facts::cmap::CmapValue;
+
+    fn sent_again(fixture: &mut ClusterFixture, count: u64) {
+        let keys = [("stats.srp.mcast_retx".to_owned(), CmapValue::U64(count))];
+        fixture.edit("pve-01", |report| set_cmap(report, keys));
+        fixture.advance_s(60);
+    }
+
+    #[test]
+    fn reports_rising_counter_but_not_a_high_one() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        sent_again(&mut fixture, 90_000);
+        fixture.restart_collector();
+        sent_again(&mut fixture, 90_050);
+        assert!(fixture.found(RULE).is_empty());
+        sent_again(&mut fixture, 90_150);
+        expect!["warning the cluster: corosync retransmitted messages within the last 10 minutes: pve-01 150"].assert_eq(&fixture.sentences(RULE));
+    }
+}

@@ -1,0 +1,195 @@
+//! Finds corosync links that share ports with storage, backup or migration traffic. Corosync needs
+//! little bandwidth, but low latency.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::finding::{Finding, Severity};
+use crate::rule::Scene;
+use crate::rule::corosync::membership::counted;
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::name::{LinkNumber, NodeName};
+use facts::report::{Facts as _, Family};
+use facts::storage::StorageKind;
+use health::cluster::FreshNode;
+use health::element::Element;
+use health::purpose::Purpose;
+use health::topology::{GraphNode, Need};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-shared-path",
+    page: include_str!("../../../../../docs/rules/corosync-shared-path.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::WeakPoint,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Note(ReasonKind::WeakPoint),
+    acceptable: false,
+    recovery: "corosync has dedicated ports",
+});
+
+/// For each link, the traffic that shares it (`storage nas1`, `migrations`) and on which nodes.
+type Sharing = BTreeMap<LinkNumber, BTreeMap<String, BTreeSet<NodeName>>>;
+
+pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let (mut sharing, mut links, mut nodes) = (Sharing::new(), BTreeSet::new(), BTreeSet::new());
+    let graph = scene.cluster.graph(scene.now);
+    for node in scene.nodes() {
+        let Some(part) = graph.nodes.get(node.name()) else {
+            continue;
+        };
+        for (link, with) in of_node(&node, part, &mut links) {
+            nodes.insert(node.name().clone());
+            let who = sharing.entry(link).or_default();
+            with.into_iter().for_each(|what| {
+                who.entry(what).or_default().insert(node.name().clone());
+            });
+        }
+    }
+    if sharing.is_empty() {
+        return Vec::new();
+    }
+    let is_free = links.iter().any(|link| !sharing.contains_key(link));
+    vec![finding(&sharing, &nodes, is_free)]
+}
+
+/// Returns the node's corosync links that share ports with other traffic, and the kinds of that
+/// traffic. Also adds all of the node's link numbers to `links`.
+fn of_node(
+    node: &FreshNode<'_>,
+    part: &GraphNode,
+    links: &mut BTreeSet<LinkNumber>,
+) -> BTreeMap<LinkNumber, BTreeSet<String>> {
+    let mut shared: BTreeMap<LinkNumber, BTreeSet<String>> = BTreeMap::new();
+    for need in &part.needs {
+        let Purpose::Corosync(link) = need.purpose else {
+            continue;
+        };
+        links.insert(link);
+        let shares = |other: &&Need| {
+            other
+                .stacks()
+                .any(|it| need.stacks().any(|own| own.shares_a_port_with(it)))
+        };
+        let others = part
+            .needs
+            .iter()
+            .filter(|it| is_heavy(&it.purpose))
+            .filter(shares);
+        for other in others {
+            shared
+                .entry(link)
+                .or_default()
+                .insert(called(node, &other.purpose));
+        }
+    }
+    shared
+}
+
+/// Whether this traffic can saturate a port.
+fn is_heavy(purpose: &Purpose) -> bool {
+    matches!(
+        purpose,
+        Purpose::Storage(_) | Purpose::CephPublic | Purpose::CephCluster | Purpose::Migration
+    )
+}
+
+fn called(node: &FreshNode<'_>, purpose: &Purpose) -> String {
+    let mut configured = node
+        .storage()
+        .into_iter()
+        .flat_map(|it| it.configured.iter().flatten());
+    match purpose {
+        Purpose::Storage(id)
+            if configured.any(|it| it.id == *id && it.kind == StorageKind::BackupServer) =>
+        {
+            format!("backups to {id}")
+        }
+        Purpose::Migration => "migrations".to_owned(),
+        Purpose::CephPublic | Purpose::CephCluster => "Ceph".to_owned(),
+        other => other.to_string(),
+    }
+}
+
+fn finding(sharing: &Sharing, nodes: &BTreeSet<NodeName>, is_free: bool) -> Finding {
+    let of_link = |(link, with): (&LinkNumber, &BTreeMap<String, BTreeSet<NodeName>>)| {
+        let with: Vec<String> = with
+            .iter()
+            .map(|(what, nodes)| format!("{what} on {}", counted(nodes.len() as u64, "node")))
+            .collect();
+        format!(
+            "corosync link {link} shares its ports with {}",
+            with.join(", ")
+        )
+    };
+    let mut clauses: Vec<String> = sharing.iter().map(of_link).collect();
+    let (severity, end) = if is_free {
+        (Severity::Info, "another link has dedicated ports")
+    } else {
+        (Severity::Warning, "no corosync link has dedicated ports")
+    };
+    clauses.push(end.to_owned());
+    let sentence = Text::new(
+        "corosync shares ports with other traffic",
+        clauses.join("; "),
+    );
+    let found = Finding::new(severity, Element::Cluster, sentence).remedy(
+        "Give corosync a network of its own, or at least one of its links. Until then limit what can fill the ports \
+         (`bwlimit` in datacenter.cfg, a migration network of its own).",
+    );
+    let seen = |found: Finding, node: &NodeName| {
+        found.seen_in(node, Family::Links, "the same ports under both addresses")
+    };
+    nodes
+        .iter()
+        .fold(found, seen)
+        .undo("Put the former addresses or limits back.")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{ClusterFixture, known, value};
+    use expect_test::expect;
+    use facts::storage::{Storage, StorageConfig};
+
+    fn give_storage(fixture: &mut ClusterFixture, server: &str) {
+        let storage = StorageConfig {
+            base: None,
+            content_dirs: Vec::new(),
+            id: "nas1".to_owned(),
+            kind: StorageKind::Nfs,
+            nodes: None,
+            disabled: false,
+            shared: None,
+            server: Some(server.to_owned()),
+            path: None,
+        };
+        fixture.edit_all(|_, report| {
+            report.storage = known(Storage {
+                configured: Some(vec![storage.clone()]),
+                ..Storage::default()
+            });
+        });
+    }
+
+    #[test]
+    fn storage_traffic_on_one_link_has_info_severity() {
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        give_storage(&mut fixture, "10.0.0.200");
+        expect!["info the cluster: corosync shares ports with other traffic: corosync link 0 shares its ports with storage nas1 on 8 nodes; another link has dedicated ports"].assert_eq(&fixture.sentences(RULE));
+        give_storage(&mut fixture, "192.0.2.1");
+        assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn no_dedicated_link_is_a_warning() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        give_storage(&mut fixture, "10.0.0.200");
+        fixture.edit_all(|_, report| {
+            let corosync = value(&mut report.corosync);
+            corosync.links.as_mut().unwrap().truncate(1);
+        });
+        expect!["warning the cluster: corosync shares ports with other traffic: corosync link 0 shares its ports with storage nas1 on 3 nodes; no corosync link has dedicated ports"].assert_eq(&fixture.sentences(RULE));
+    }
+}

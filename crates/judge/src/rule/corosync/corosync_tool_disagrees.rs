@@ -1,0 +1,111 @@
+//! Finds nodes where `corosync-quorumtool` and corosync's libraries report different votes. One of
+//! the two is wrong.
+
+use std::collections::BTreeSet;
+
+use crate::finding::{Finding, Severity};
+use crate::rule::NodeThresholds;
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::corosync::Corosync;
+use facts::report::{Facts as _, Family};
+use facts::shell;
+use health::cluster::FreshNode;
+use health::element::Element;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-tool-disagrees",
+    page: include_str!("../../../../../docs/rules/corosync-tool-disagrees.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::VotesDiffer,
+        on_target: GatePolicy::WarnIfItLasts(When::Always),
+        elsewhere: GatePolicy::WarnIfItLasts(When::Always),
+    },
+    acceptable: false,
+    recovery: "pvecm and corosync agree again",
+});
+
+/// How long the two sources must disagree before that is reported. It includes one more run of
+/// `corosync-quorumtool`, while the libraries report changes at once.
+const SETTLES_MS: u64 = (Family::Quorumtool.read_every_s() + 60) * 1_000;
+
+pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
+    let both = node.corosync().zip(node.quorumtool());
+    if both.is_none_or(|(libraries, tool)| are_equal(libraries, tool)) {
+        return Vec::new();
+    }
+    let libraries = node.corosync().and_then(words);
+    let tool = node.quorumtool().and_then(words);
+    let Some((libraries, tool)) = libraries.zip(tool).filter(|(one, other)| one != other) else {
+        return Vec::new();
+    };
+    let name = node.name();
+    let text = Text::new(
+        format!("corosync on {name} contradicts itself"),
+        format!("{tool} for `pvecm status`, {libraries} for the agent"),
+    );
+    let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
+        .settles_in(SETTLES_MS)
+        .seen_in(name, Family::Quorumtool, tool)
+        .seen_in(name, Family::Corosync, libraries)
+        .remedy(format!(
+            "Compare `pvecm status` on {name} with another node's. If it is {name} that differs, \
+             restart its agent (`systemctl restart quorate-agent`). If that changes nothing, reboot it \
+             once `{}` says GO.",
+            shell!("quorate check {}", name)
+        ));
+    vec![found]
+}
+
+/// Detects the usual case without formatting. If this is `false`, the words can still be equal.
+fn are_equal(one: &Corosync, other: &Corosync) -> bool {
+    let votes = |it: &Corosync| (it.total_votes, it.expected_votes, it.quorum);
+    let ids = one.members.iter().flatten().map(|it| it.node_id);
+    let other_ids = other.members.iter().flatten().map(|it| it.node_id);
+    votes(one) == votes(other) && ids.eq(other_ids)
+}
+
+/// Returns `3 of 4 votes, 3 needed, members 1 2 4`, or `None` if a value is unknown.
+fn words(reported: &Corosync) -> Option<String> {
+    let members = reported.members.as_ref()?.iter();
+    let members: BTreeSet<u32> = members.map(|member| member.node_id).collect();
+    let members: Vec<String> = members.iter().map(u32::to_string).collect();
+    Some(format!(
+        "{} of {} votes, {} needed, members {}",
+        reported.total_votes?,
+        reported.expected_votes?,
+        reported.quorum?,
+        members.join(" ")
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::testing::{ClusterFixture, known, value};
+    use expect_test::expect;
+
+    #[test]
+    fn reports_quorumtool_output_that_lacks_a_member() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-02", |report| {
+            let reported = value(&mut report.corosync).clone();
+            report.quorumtool = known(reported);
+        });
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-02", |report| {
+            let reported = value(&mut report.quorumtool);
+            reported.total_votes = Some(2);
+            reported.members.as_mut().unwrap().pop();
+        });
+        expect!["warning pve-02: corosync on pve-02 contradicts itself: 2 of 3 votes, 2 needed, members 1 2 for `pvecm status`, 3 of 3 votes, 2 needed, members 1 2 3 for the agent"].assert_eq(&fixture.sentences(RULE));
+        fixture.edit("pve-02", |report| {
+            value(&mut report.quorumtool).total_votes = None
+        });
+        assert!(fixture.found(RULE).is_empty(), "unknown is no other number");
+    }
+}

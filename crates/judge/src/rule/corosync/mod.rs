@@ -1,0 +1,34 @@
+//! The rules about corosync and pmxcfs.
+
+pub(super) mod lowered_votes;
+pub mod membership;
+pub(super) mod rejoin;
+
+pub mod corosync_config_drift;
+pub mod corosync_even_votes;
+pub mod corosync_expected_lowered;
+pub mod corosync_latency;
+pub mod corosync_link_down;
+pub mod corosync_link_flapping;
+pub mod corosync_links_together;
+pub mod corosync_margin;
+pub mod corosync_membership_stuck;
+pub mod corosync_network_down;
+pub mod corosync_node_left;
+pub mod corosync_not_running;
+pub mod corosync_one_way_link;
+pub mod corosync_over_bond;
+pub mod corosync_packet_loss;
+pub mod corosync_qdevice_not_voting;
+pub mod corosync_quorum_lost;
+pub mod corosync_rejoin_risk;
+pub mod corosync_retransmits;
+pub mod corosync_route_diverted;
+pub mod corosync_shared_path;
+pub mod corosync_single_link;
+pub mod corosync_slow_reforming;
+pub mod corosync_tool_disagrees;
+pub mod corosync_two_quorate_parts;
+pub mod corosync_would_not_rejoin;
+pub mod pmxcfs_failed;
+pub mod pmxcfs_silent;

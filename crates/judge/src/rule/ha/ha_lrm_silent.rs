@@ -1,0 +1,118 @@
+//! Finds a local resource manager (LRM) that has stopped writing its status while its node is
+//! quorate. Its services are not monitored, and its watchdog may expire.
+
+use crate::finding::{Finding, Severity};
+use crate::rule::NodeThresholds;
+use crate::rule::corosync::membership::is_quorate;
+use crate::rule::outage::{after_lrm_resumed, armed, as_fencing, resets_at};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::ha::Armed;
+use facts::power::PowerState;
+use facts::report::{Facts as _, Family};
+use health::cluster::FreshNode;
+use health::element::Element;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "ha-lrm-silent",
+    page: include_str!("../../../../../docs/rules/ha-lrm-silent.md"),
+    input: RuleInput::Quorate,
+    urgency: Urgency::AtOnce,
+    maintenance: InMaintenance::ExpectedOnTarget,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::NodeGoing,
+        // A shutdown needs pmxcfs and the HA manager to stop or move the guests.
+        on_target: GatePolicy::Warn(When::Always),
+        elsewhere: GatePolicy::BlockIfCritical(When::Always),
+    },
+    acceptable: false,
+    recovery: "the HA manager runs again",
+});
+
+/// Checks the age of the LRM's status, using the node's own report and clock. Without pmxcfs there
+/// is no status; another rule reports that.
+pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
+    let name = node.name();
+    let Some(ha) = node.ha().filter(|ha| ha.has_services()) else {
+        return Vec::new();
+    };
+    let is_old = ha.lrm.get(name).and_then(|lrm| lrm.is_old) == Some(true);
+    // No LRM writes without quorum, and after a boot the old status remains until the LRM starts.
+    let boots = node
+        .power()
+        .is_some_and(|power| power.state == PowerState::Booting);
+    if !is_old || boots || !is_quorate(node) {
+        return Vec::new();
+    }
+    let is_disarmed = armed(ha, node) == Armed::No;
+    let text = if is_disarmed {
+        Text::new(
+            format!("the HA manager on {name} has stopped"),
+            "its guests are not watched",
+        )
+    } else {
+        let written = ha.lrm.get(name).and_then(|lrm| lrm.timestamp);
+        let resets = resets_at(name, written.map(jiff::Timestamp::as_millisecond), 60);
+        Text::new(
+            resets,
+            "its HA manager has stopped, and the watchdog is armed",
+        )
+    };
+    let found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
+        .seen_in(name, Family::Ha, "lrm_status is more than 30 s old")
+        .remedy(format!(
+            "On {name}: `systemctl status pve-ha-lrm pve-cluster` and `journalctl -u pve-ha-lrm -u watchdog-mux`. Do not \
+             kill the LRM while it is armed: that lets its watchdog run out."
+        ));
+    let found = after_lrm_resumed(found, node);
+    vec![if is_disarmed {
+        found
+    } else {
+        as_fencing(found, node)
+    }]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::testing::{ClusterFixture, known, name, value};
+    use expect_test::expect;
+    use facts::power::{Power, PowerState};
+    use facts::report::NodeReport;
+    use health::cluster::ha_testing::with_ha;
+
+    fn stops(fixture: &mut ClusterFixture) {
+        fixture.edit("pve-02", |report| {
+            let lrm = value(&mut report.ha).lrm.get_mut(&name("pve-02")).unwrap();
+            lrm.is_old = Some(true);
+        });
+    }
+
+    #[test]
+    fn reports_stopped_lrm_with_its_reset_time() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        with_ha(&mut fixture);
+        assert!(fixture.found(RULE).is_empty());
+        stops(&mut fixture);
+        expect!["critical pve-02: pve-02 resets itself at about 08:01:00 UTC: its HA manager has stopped, and the watchdog is armed"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn ignores_node_that_is_booting_or_has_no_quorum() {
+        for edit in [
+            (|report| value(&mut report.corosync).quorate = Some(false)) as fn(&mut NodeReport),
+            |report| {
+                report.power = known(Power {
+                    state: PowerState::Booting,
+                    ..Power::default()
+                });
+            },
+        ] {
+            let mut fixture = ClusterFixture::with_nodes(3);
+            with_ha(&mut fixture);
+            stops(&mut fixture);
+            fixture.edit("pve-02", edit);
+            assert!(fixture.found(RULE).is_empty());
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Finds ports that repeatedly lose their carrier.
+//!
+//! The rule uses both the changes that the collector saw and the kernel's counter, because a port
+//! can flap faster than the agent reports.
+
+use crate::finding::{Finding, Severity};
+use crate::rule::NodeThresholds;
+use crate::rule::network::stack;
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::link::Link;
+use facts::report::{Facts as _, Family};
+use facts::shell;
+use health::cluster::FreshNode;
+use health::element::Element;
+use health::topology::is_nic;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "link-flapping",
+    page: include_str!("../../../../../docs/rules/link-flapping.md"),
+    input: RuleInput::Rates,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
+    },
+    acceptable: false,
+    recovery: "the link is stable again",
+});
+
+pub(crate) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<Finding> {
+    let links = node.links().into_iter().flatten();
+    let nics = links.filter(|link| is_nic(link));
+    nics.filter_map(|link| flaps(node, link, &tuned.interface(&link.name)))
+        .collect()
+}
+
+/// If the port is flapping, returns its number of recent carrier changes as text (`12 times`).
+pub(crate) fn times(
+    node: &FreshNode<'_>,
+    link: &Link,
+    tuned: &NodeThresholds<'_>,
+) -> Option<String> {
+    let past = node.node.past.ports.get(&link.name)?;
+    let window_ms = u64::from(tuned.flap_window_s()) * 1_000;
+    let seen = u64::try_from(past.carrier.within(window_ms, node.now)).unwrap_or(u64::MAX);
+    let counted = past.carrier_changes.rose_within(window_ms, node.now);
+    let times = seen.max(counted);
+    (times >= u64::from(tuned.flaps())).then(|| format!("{times} times"))
+}
+
+fn flaps(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<Finding> {
+    let times = times(node, link, tuned)?;
+    let (name, port) = (node.name(), &link.name);
+    let text = Text::new(
+        format!("{port} of {name} flaps"),
+        format!(
+            "its link changed {times} within {} minutes",
+            tuned.flap_window_s() / 60
+        ),
+    );
+    let thing = Element::Iface(name.clone(), port.clone());
+    let found = Finding::new(Severity::Warning, thing, text)
+        .takes(stack::taken_with(node, port))
+        .seen_in(
+            name,
+            Family::Links,
+            format!("{port}: carrier changed {times}"),
+        )
+        .remedy(format!(
+            "Replace the cable or the transceiver of {port}, then the switch port. Until then `{}` \
+             keeps a bond from using it; only if the bond has another port that is up.",
+            shell!("ip link set {} down", port)
+        ))
+        .undo(format!(
+            "`{}` on {name}.",
+            shell!("ip link set {} up", port)
+        ));
+    Some(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::testing::{ClusterFixture, value};
+    use expect_test::expect;
+    use facts::link::Statistics;
+
+    #[test]
+    fn reports_flapping_port_with_the_count() {
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        for carrier in [false, true, false, true, false, true] {
+            fixture.edit("pve-03", |report| {
+                value(&mut report.links)[0].carrier = Some(carrier);
+            });
+        }
+        expect![
+            "warning pve-03/eno1: eno1 of pve-03 flaps: its link changed 6 times within 10 minutes"
+        ]
+        .assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn kernel_counter_catches_fast_flapping() {
+        let mut fixture = ClusterFixture::healthy();
+        let count = |fixture: &mut ClusterFixture, changes| {
+            fixture.edit("pve-03", |report| {
+                value(&mut report.links)[0].statistics = Some(Statistics {
+                    carrier_changes: Some(changes),
+                    ..Statistics::default()
+                });
+            });
+        };
+        count(&mut fixture, 400);
+        fixture.restart_collector();
+        assert!(fixture.found(RULE).is_empty());
+        fixture.advance_s(30);
+        count(&mut fixture, 420);
+        assert_eq!(fixture.found(RULE).len(), 1);
+        fixture.advance_s(700);
+        assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn ignores_a_single_outage() {
+        let mut fixture = ClusterFixture::healthy();
+        for carrier in [false, true] {
+            fixture.edit("pve-03", |report| {
+                value(&mut report.links)[0].carrier = Some(carrier);
+            });
+        }
+        assert!(fixture.found(RULE).is_empty());
+    }
+}

@@ -1,0 +1,129 @@
+//! Finds an e1000e card with TCP segmentation offload that all of a node's corosync links use. These
+//! cards can hang under load, and keep their carrier meanwhile.
+
+use crate::finding::{Finding, Severity};
+use crate::rule::NodeThresholds;
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::link::Link;
+use facts::report::{Facts as _, Family};
+use facts::shell;
+use health::cluster::FreshNode;
+use health::element::Element;
+use health::purpose::Purpose;
+use health::topology::{Failover, Stack};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "link-offload-risky",
+    page: include_str!("../../../../../docs/rules/link-offload-risky.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::WeakPoint,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Note(ReasonKind::WeakPoint),
+    acceptable: false,
+    recovery: "corosync no longer depends on a card that can hang",
+});
+
+pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
+    let links = node.links().into_iter().flatten();
+    let risky = links.filter(|link| link.can_hang_with_tso() && link.tso == Some(true));
+    let vital = risky.filter(|link| carries_all_of_corosync(node, link));
+    let finding = |link: &Link| {
+        let (name, port) = (node.name(), &link.name);
+        let text = Text::new(
+            format!("corosync on {name} depends on {port}, a card that can hang"),
+            "it is an e1000e with offloading on",
+        );
+        Finding::new(
+            Severity::Warning,
+            Element::Iface(name.clone(), port.clone()),
+            text,
+        )
+        .seen_in(
+            name,
+            Family::Links,
+            format!("{port}: driver e1000e, TSO on"),
+        )
+        .remedy(format!(
+            "Run `{}`, and add it as `post-up` to {port} in /etc/network/interfaces. The link can \
+                 drop for a few seconds.",
+            shell!("ethtool -K {} tso off gso off", port)
+        ))
+        .undo(format!(
+            "`{}`, and remove the line.",
+            shell!("ethtool -K {} tso on gso on", port)
+        ))
+    };
+    vital.map(finding).collect()
+}
+
+fn carries_all_of_corosync(node: &FreshNode<'_>, card: &Link) -> bool {
+    // A bond that watches only the carrier keeps using a hung card.
+    let mut bonds = node.bonds().into_iter().flatten();
+    let is_probed =
+        bonds.any(|it| Some(&it.name) == card.master.as_ref() && it.arp_polling_ms > Some(0));
+    let depends = |stack: &Stack| {
+        let is_broadcast = stack
+            .bond()
+            .is_some_and(|it| it.failover == Failover::Broadcast);
+        let has_spare = stack.ports.len() > 1 && (is_probed || is_broadcast || stack.speaks_lacp());
+        !has_spare
+            && stack
+                .ports
+                .iter()
+                .any(|it| it.name == card.name && !it.is_standby)
+    };
+    let graph = node.cluster.graph(node.now);
+    let needs = graph
+        .nodes
+        .get(node.name())
+        .into_iter()
+        .flat_map(|it| &it.needs);
+    let rings = Vec::from_iter(needs.filter(|it| matches!(it.purpose, Purpose::Corosync(_))));
+    node.cluster.nodes.len() > 1
+        && !rings.is_empty()
+        && rings.iter().all(|it| it.stacks().any(depends))
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::RULE;
+    use crate::network_testing::*;
+    use expect_test::expect;
+
+    pub(crate) fn e1000e(fixture: &mut ClusterFixture, node: &str, port: &str, tso: Option<bool>) {
+        fixture.edit(node, |report| {
+            let card = link(report, port);
+            (card.driver, card.tso) = (Some("e1000e".to_owned()), tso);
+        });
+    }
+
+    fn found(mut fixture: ClusterFixture, port: &str, tso: Option<bool>) -> String {
+        e1000e(&mut fixture, "pve-02", port, tso);
+        fixture.sentences(RULE)
+    }
+
+    #[test]
+    fn reports_the_only_card_and_the_active_port_of_a_bond() {
+        for fixture in [stock(3), trunk(ACTIVE_BACKUP)] {
+            expect!["warning pve-02/nic0: corosync on pve-02 depends on nic0, a card that can hang: it is an e1000e with offloading on"].assert_eq(&found(fixture, "nic0", Some(true)));
+        }
+    }
+
+    #[test]
+    fn ignores_cards_that_are_safe_or_can_be_spared() {
+        for (fixture, port, tso) in [
+            (stock(3), "nic0", Some(false)),
+            (stock(3), "nic0", None),
+            (stock(3), "nic1", Some(true)),
+            (separate(), "nic0", Some(true)),
+            (trunk(LACP), "nic0", Some(true)),
+            (trunk(ACTIVE_BACKUP), "nic1", Some(true)),
+        ] {
+            assert!(found(fixture, port, tso).is_empty(), "{port} {tso:?}");
+        }
+        let mut alone = stock(1);
+        e1000e(&mut alone, "pve-01", "nic0", Some(true));
+        assert!(alone.found(RULE).is_empty());
+    }
+}

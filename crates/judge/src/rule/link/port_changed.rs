@@ -1,0 +1,236 @@
+//! Finds configured ports whose card has another name now, or is gone. It compares the cards with
+//! those that the agent has remembered, so it also works on a node without a collector.
+
+use crate::finding::{Finding, Severity};
+use crate::rule::NodeThresholds;
+use crate::rule::network::{configured, stack};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::agent::WorkingCard;
+use facts::interfaces::Interface;
+use facts::last_working::{own_mac, physical};
+use facts::link::Link;
+use facts::name::IfaceName;
+use facts::report::{Facts as _, Family};
+use health::cluster::FreshNode;
+use health::element::Element;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "port-changed",
+    page: include_str!("../../../../../docs/rules/port-changed.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    // This names a cause. The gate weighs the findings about the missing ports.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "the configuration matches its cards again",
+});
+
+struct Changed<'a> {
+    card: &'a WorkingCard,
+    /// `None` if the card is gone.
+    new_name: Option<&'a IfaceName>,
+}
+
+pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
+    let Some((agent, links)) = node.agent().zip(node.links()) else {
+        return Vec::new();
+    };
+    let cards = agent.last_working.iter();
+    let used = cards.filter(|card| is_used(configured::interfaces(node), card.name.as_str()));
+    let changed = Vec::from_iter(used.filter_map(|card| change(node, links, card)));
+    Vec::from_iter((!changed.is_empty()).then(|| finding(node, links, &changed)))
+}
+
+/// Returns the ports that a bridge or bond lists.
+fn ports(interface: &Interface) -> Vec<&str> {
+    let of_bridge = interface.bridge.iter().flat_map(|it| &it.ports);
+    let of_bond = interface.bond.iter().flat_map(|it| &it.slaves);
+    let of_ovs = interface.details.iter().flat_map(|it| &it.ovs.members);
+    let all = of_bridge.chain(of_bond).chain(of_ovs);
+    all.map(String::as_str).collect()
+}
+
+/// Whether the configuration depends on this name. A leftover `iface NAME inet manual` does not.
+fn is_used(interfaces: &[Interface], name: &str) -> bool {
+    let is_it = |port: &str| port.split('.').next() == Some(name);
+    interfaces.iter().any(|it| {
+        let details = it.details.as_deref();
+        let has_master =
+            it.bond_master.is_some() || details.is_some_and(|d| d.ovs.bridge.is_some());
+        let is_needed = has_master || (it.auto && !it.addresses.is_empty());
+        (is_it(&it.name) && is_needed)
+            || ports(it).into_iter().any(is_it)
+            || details.is_some_and(|d| d.vlan_raw_device.as_deref() == Some(name))
+    })
+}
+
+fn change<'a>(
+    node: &FreshNode<'_>,
+    links: &'a [Link],
+    card: &'a WorkingCard,
+) -> Option<Changed<'a>> {
+    let has_mac = |link: &Link| own_mac(link, links, node.boot()).map(|mac| *mac == card.mac);
+    let new_name = physical(links)
+        .find(|link| has_mac(link) == Some(true))
+        .map(|link| &link.name);
+    let is_changed = match configured::called(links, card.name.as_str()) {
+        // Another card has the name. That is in order if it replaces this one, or if it works.
+        Some(link) => {
+            let is_cut_off = node.corosync().is_some_and(|it| it.quorate == Some(false));
+            new_name.is_some_and(|name| *name != link.name)
+                && (link.carrier != Some(true) || is_cut_off)
+        }
+        None => new_name.is_some() || physical(links).all(|link| has_mac(link).is_some()),
+    };
+    is_changed.then_some(Changed { card, new_name })
+}
+
+fn finding(node: &FreshNode<'_>, links: &[Link], changed: &[Changed<'_>]) -> Finding {
+    let name = node.name();
+    let lost = Vec::from_iter(changed.iter().map(|it| &it.card.name));
+    let is_lost = |port: &str| lost.iter().any(|it| it.as_str() == port);
+    let interfaces = configured::interfaces(node);
+    let emptied = interfaces.iter().filter_map(|interface| {
+        let (ports, master) = (
+            ports(interface),
+            configured::called(links, &interface.name)?,
+        );
+        let has_card = physical(links).any(|it| it.master.as_ref() == Some(&master.name));
+        let is_empty = !ports.is_empty() && ports.into_iter().all(is_lost) && !has_card;
+        is_empty.then_some(&master.name)
+    });
+    let emptied = Vec::from_iter(emptied);
+    let headline = match emptied.first() {
+        Some(master) => format!("{master} of {name} has no port"),
+        None => format!("the network configuration of {name} does not match its cards"),
+    };
+    let takes = stack::taken_with_all(node, lost.iter().chain(&emptied).copied());
+    let is_critical = !emptied.is_empty()
+        || takes.iter().any(|thing| matches!(thing, Element::Need(..)))
+        || (interfaces.iter()).any(|it| is_lost(&it.name) && !it.addresses.is_empty());
+    let severity = if is_critical {
+        Severity::Critical
+    } else {
+        Severity::Warning
+    };
+    let text = (changed.iter()).fold(Text::from(headline), |text, it| text.and(&it.describe()));
+    let mut steps = Vec::from_iter(changed.iter().map(Changed::remedy));
+    steps.push(format!(
+        "Check with `ifreload -a -s` on {name}, then run `ifreload -a`. \
+         `pve-network-interface-pinning` keeps names from changing again."
+    ));
+    let symptoms = lost
+        .iter()
+        .map(|it| Element::Iface(name.clone(), (*it).clone()));
+    let mut found = Finding::new(severity, Element::Node(name.clone()), text)
+        .is_loss_of(symptoms)
+        .takes(takes)
+        .remedy_in_steps(steps)
+        .undo("Restore the old names in /etc/network/interfaces.");
+    for Changed { card, .. } in changed {
+        let words = format!("{} last worked with the address {}", card.name, card.mac);
+        found = found.seen_in(name, Family::Links, words);
+    }
+    found
+}
+
+impl Changed<'_> {
+    fn describe(&self) -> String {
+        let old = &self.card.name;
+        match (self.new_name, &self.card.driver) {
+            (Some(new), _) => format!("{old} is now called {new}"),
+            (None, Some(driver)) => format!("the card {old} (driver {driver}) is gone"),
+            (None, None) => format!("the card {old} is gone"),
+        }
+    }
+
+    fn remedy(&self) -> String {
+        let old = &self.card.name;
+        match self.new_name {
+            Some(new) => format!("In /etc/network/interfaces, replace {old} with {new}."),
+            None => format!(
+                "Look for the card of {old} with `lspci -k` and `journalctl -b -k`. If it has no \
+                 driver, boot the previous kernel."
+            ),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::expect;
+    use facts::agent::Agent;
+    use facts::interfaces::Interfaces;
+    use facts::report::NodeReport;
+
+    use super::*;
+    use crate::rule::findings_of;
+    use crate::rule::network::bridge_without_port;
+    use crate::testing::{ClusterFixture, iface, known, mac, value};
+
+    const BRIDGED: &str = "auto vmbr0\niface vmbr0 inet manual\n bridge-ports enp2s0\n";
+
+    /// A node whose only cards are these, by name and last digit of the address. enp2s0 last worked
+    /// with the digit 1.
+    fn node(conf: &str, cards: &[(&str, u8)]) -> ClusterFixture {
+        let address = |digit: u8| mac(&format!("02:00:00:00:00:0{digit}"));
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report: &mut NodeReport| {
+            let conf = facts::parse::interfaces::parse("interfaces", conf).unwrap();
+            report.interfaces = known(Interfaces {
+                current: Some(conf.value),
+                pending: None,
+            });
+            value(&mut report.bridges)[0].ports.clear();
+            value(&mut report.bonds).clear();
+            let links = value(&mut report.links);
+            links.retain(|link| link.name.as_str() == "vmbr0");
+            links.extend(cards.iter().map(|(name, digit)| Link {
+                link_type: Some("ether".to_owned()),
+                mac: Some(address(*digit)),
+                ..Link::named(iface(name))
+            }));
+            report.agent = known(Agent {
+                last_working: vec![WorkingCard {
+                    name: iface("enp2s0"),
+                    mac: address(1),
+                    driver: Some("igb".to_owned()),
+                    speed_mbps: None,
+                }],
+                ..Agent::default()
+            });
+        });
+        fixture
+    }
+
+    #[test]
+    fn renamed_card_explains_the_empty_bridge() {
+        let fixture = node(BRIDGED, &[("enp3s0", 1)]);
+        expect!["critical pve-03: vmbr0 of pve-03 has no port: enp2s0 is now called enp3s0"]
+            .assert_eq(&fixture.sentences(RULE));
+        let [cause, effect] =
+            [RULE, bridge_without_port::RULE].map(|rule| findings_of(rule, &fixture.scene()));
+        assert!(cause[0].explains(&effect[0]));
+    }
+
+    #[test]
+    fn reports_a_missing_card_and_one_whose_name_was_taken() {
+        expect![
+            "critical pve-03: vmbr0 of pve-03 has no port: the card enp2s0 (driver igb) is gone"
+        ]
+        .assert_eq(&node(BRIDGED, &[]).sentences(RULE));
+        let addressed = "auto enp2s0\niface enp2s0 inet static\n address 10.1.0.3/24\n";
+        expect!["critical pve-03: the network configuration of pve-03 does not match its cards: enp2s0 is now called enp3s0"]
+            .assert_eq(&node(addressed, &[("enp2s0", 2), ("enp3s0", 1)]).sentences(RULE));
+    }
+
+    #[test]
+    fn ignores_unchanged_replaced_and_unused_cards() {
+        assert!(node(BRIDGED, &[("enp2s0", 1)]).found(RULE).is_empty());
+        assert!(node(BRIDGED, &[("enp2s0", 2)]).found(RULE).is_empty());
+        let leftover = "auto enp2s0\niface enp2s0 inet manual\n";
+        assert!(node(leftover, &[("enp3s0", 1)]).found(RULE).is_empty());
+    }
+}

@@ -1,0 +1,329 @@
+//! The rules that detect problems in a cluster, one per file. Each file declares its [`Rule`] and
+//! the function that evaluates it.
+//!
+//! A rule reads only fresh facts ([`FreshNode`]) and finds nothing when they are unknown. So a
+//! missing finding does not prove that a fault is over: `alerts::incident` decides that.
+
+mod outage;
+mod peers;
+
+// The rules, by subject.
+pub mod bond;
+pub mod boot;
+pub mod corosync;
+pub mod ha;
+pub mod link;
+pub mod maintenance;
+pub mod network;
+pub mod node;
+pub mod storage;
+
+use serde::{Deserialize, Deserializer};
+
+use crate::finding::Finding;
+use crate::scene::{NodeThresholds, Scene};
+use health::cluster::FreshNode;
+use health::element::Element;
+
+pub use crate::rule_spec::{
+    GateEffect, GatePolicy, InMaintenance, Rule, RuleId, RuleInput, Urgency, When,
+};
+pub use corosync::membership::listed;
+pub use corosync::pmxcfs_silent::{no_answer_from, pmxcfs_hangs_on};
+pub(crate) use network::switch_ports::ports_at;
+
+/// The limit of findings that one rule derives from the reports of the same nodes.
+pub const MAX_FINDINGS: usize = 128;
+
+/// The function that evaluates a rule.
+#[derive(Debug, Clone, Copy)]
+enum RuleFn {
+    /// Called once for each node that reports.
+    Node(fn(&FreshNode<'_>, &NodeThresholds<'_>) -> Vec<Finding>),
+    /// Called once for the whole cluster.
+    Cluster(fn(&Scene<'_>) -> Vec<Finding>),
+}
+
+/// Looks a rule up by its name.
+pub fn named(name: &str) -> Option<RuleId> {
+    ALL.iter().copied().find(|rule| rule.name == name)
+}
+
+/// Evaluates every rule.
+pub fn findings(scene: &Scene<'_>) -> Vec<Finding> {
+    let rules = FUNCTIONS.iter();
+    rules
+        .flat_map(|(rule, function)| evaluate(*rule, *function, scene))
+        .collect()
+}
+
+/// Evaluates one rule.
+pub fn findings_of(rule: RuleId, scene: &Scene<'_>) -> Vec<Finding> {
+    let function = FUNCTIONS.iter().find(|(id, _)| *id == rule);
+    function.map_or_else(Vec::new, |(_, function)| evaluate(rule, *function, scene))
+}
+
+/// Whether a fault may still be there although the rule no longer finds it in fresh facts, because
+/// the rule lacks something to compare them with or reports the fault in another way.
+pub fn may_persist(
+    rule: RuleId,
+    subject: &Element,
+    nodes: &std::collections::BTreeSet<facts::name::NodeName>,
+    scene: &Scene<'_>,
+) -> bool {
+    if rule == ha::ha_maintenance_lasting::RULE {
+        return ha::ha_maintenance_lasting::may_persist(scene, subject);
+    }
+    let is_certain = rule == corosync::corosync_would_not_rejoin::RULE;
+    (is_certain || rule == corosync::corosync_rejoin_risk::RULE)
+        && corosync::rejoin::may_persist(scene, is_certain, subject, nodes)
+}
+
+fn evaluate(rule: RuleId, function: RuleFn, scene: &Scene<'_>) -> Vec<Finding> {
+    let found = match function {
+        RuleFn::Node(evaluate) => {
+            let of_node = |node: FreshNode<'_>| evaluate(&node, &scene.tuned(node.name()));
+            scene.nodes().flat_map(of_node).collect()
+        }
+        RuleFn::Cluster(evaluate) => evaluate(scene),
+    };
+    limited(found)
+        .into_iter()
+        .map(|finding| complete(rule, finding))
+        .collect()
+}
+
+/// Applies [`MAX_FINDINGS`], and keeps the most severe findings.
+fn limited(mut found: Vec<Finding>) -> Vec<Finding> {
+    if found.len() > MAX_FINDINGS {
+        found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
+        let mut counts = std::collections::BTreeMap::new();
+        found.retain(|finding| {
+            let reporters: Vec<_> = finding.reporters().into_iter().cloned().collect();
+            let count = counts.entry(reporters).or_insert(0);
+            *count += 1;
+            *count <= MAX_FINDINGS
+        });
+    }
+    found
+}
+
+/// Sets the rule of a finding, and the fields that the rule left empty.
+fn complete(rule: RuleId, mut finding: Finding) -> Finding {
+    finding.rule = rule;
+    if finding.recovery.is_empty() {
+        finding.recovery = match &finding.subject {
+            Element::Cluster | Element::Margin => rule.recovery.to_owned(),
+            subject => format!("{subject}: {}", rule.recovery),
+        };
+    }
+    if finding.nodes.is_empty() {
+        finding.nodes = finding.implied_nodes();
+    }
+    finding
+}
+
+impl<'de> Deserialize<'de> for RuleId {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(named(&String::deserialize(deserializer)?).unwrap_or(Self::UNKNOWN))
+    }
+}
+
+macro_rules! registry {
+    ($($scope:ident($folder:ident::$file:ident),)+) => {
+        /// Every rule. Among related rules, those that find causes come before those that find
+        /// their effects.
+        pub const ALL: &[RuleId] = &[$($folder::$file::RULE,)+];
+
+        const FUNCTIONS: &[(RuleId, RuleFn)] = &[$(($folder::$file::RULE, RuleFn::$scope($folder::$file::evaluate)),)+];
+
+        /// Each rule with its module name and its source code.
+        #[cfg(test)]
+        const FILES: &[(RuleId, &str, &str)] =
+            &[$(($folder::$file::RULE, stringify!($file), include_str!(concat!(stringify!($folder), "/", stringify!($file), ".rs"))),)+];
+    };
+}
+
+registry! {
+    Cluster(maintenance::node_in_maintenance),
+    Cluster(maintenance::switch_in_maintenance),
+    Cluster(maintenance::lease_overdue),
+    Cluster(maintenance::lease_withdrawn),
+    Cluster(maintenance::lease_overridden),
+    Cluster(maintenance::lease_broken),
+    Cluster(maintenance::lease_node_revoked),
+    Cluster(node::node_key_copied),
+    Cluster(network::switch_down),
+    Node(link::port_changed),
+    Cluster(link::port_down),
+    Cluster(link::port_unreachable),
+    Node(bond::bond_no_active_port),
+    Node(bond::bond_ports_missing),
+    Node(bond::bond_flapping),
+    Node(bond::bond_no_lacp_partner),
+    Node(bond::bond_partners_differ),
+    Node(bond::bond_aggregators_differ),
+    Node(bond::bond_port_churned),
+    Node(bond::bond_speeds_differ),
+    Node(bond::bond_speed_unknown),
+    Node(bond::bond_degraded),
+    Node(bond::bond_no_monitoring),
+    Cluster(network::bridge_loop),
+    Node(link::link_hung),
+    Node(link::link_flapping),
+    Node(link::link_errors),
+    Cluster(link::link_slower_than_peers),
+    Node(network::mtu_stack_mismatch),
+    Cluster(network::mtu_peers_differ),
+    Cluster(network::mtu_path_smaller),
+    Node(link::link_slower_than_before),
+    Node(network::bridge_without_port),
+    Node(network::bridge_missing),
+    Cluster(network::vlan_missing_on_bridge),
+    Node(network::vlan_interface_missing),
+    Cluster(network::vlan_missing_on_switch),
+    Cluster(network::vlan_not_seen),
+    Cluster(network::path_broken),
+    Cluster(network::path_test_failed),
+    Node(network::frame_tests_stopped),
+    Cluster(network::address_duplicate),
+    Cluster(network::gateway_down),
+    Cluster(storage::ceph_unavailable),
+    Cluster(storage::ceph_daemons_down),
+    Cluster(storage::ceph_heartbeats_slow),
+    Cluster(storage::storage_inactive),
+    Cluster(network::switch_contradicted),
+    Cluster(node::cluster_out_of_sight),
+    Cluster(node::late_history),
+    Cluster(corosync::corosync_not_running),
+    Cluster(corosync::corosync_quorum_lost),
+    Cluster(corosync::corosync_node_left),
+    Cluster(node::node_silent),
+    Cluster(corosync::corosync_margin),
+    Cluster(corosync::corosync_two_quorate_parts),
+    Cluster(node::node_shutting_down),
+    Node(node::node_shutdown_hangs),
+    Cluster(corosync::corosync_membership_stuck),
+    Node(corosync::pmxcfs_failed),
+    Cluster(corosync::pmxcfs_silent),
+    Node(ha::ha_watchdog_expiring),
+    Node(ha::ha_lrm_lost_lock),
+    Node(ha::ha_lrm_silent),
+    Cluster(ha::ha_no_master),
+    Cluster(ha::ha_service_error),
+    Cluster(corosync::corosync_network_down),
+    Cluster(corosync::corosync_link_down),
+    Cluster(corosync::corosync_one_way_link),
+    Cluster(corosync::corosync_qdevice_not_voting),
+    Cluster(corosync::corosync_expected_lowered),
+    Node(corosync::corosync_tool_disagrees),
+    Cluster(corosync::corosync_retransmits),
+    Cluster(node::node_overloaded),
+    Cluster(node::services_unstable),
+    Cluster(corosync::corosync_slow_reforming),
+    Cluster(corosync::corosync_config_drift),
+    Cluster(node::nodes_disagree),
+    Cluster(corosync::corosync_would_not_rejoin),
+    Cluster(corosync::corosync_rejoin_risk),
+    Cluster(corosync::corosync_packet_loss),
+    Cluster(corosync::corosync_link_flapping),
+    Cluster(corosync::corosync_latency),
+    Cluster(corosync::corosync_route_diverted),
+    Cluster(corosync::corosync_over_bond),
+    Cluster(corosync::corosync_single_link),
+    Node(link::link_offload_risky),
+    Cluster(corosync::corosync_links_together),
+    Cluster(corosync::corosync_shared_path),
+    Cluster(ha::ha_disarmed),
+    Cluster(ha::ha_maintenance_lasting),
+    Node(boot::node_would_not_return),
+    Node(boot::boot_would_fail),
+    Node(boot::boot_at_risk),
+    Node(boot::boot_weak_point),
+    Cluster(node::node_clock_skew),
+    Cluster(node::node_clock_unsynchronised),
+    Cluster(node::node_certificate),
+    Cluster(node::node_versions_differ),
+    Cluster(node::dependency_inside),
+    Cluster(corosync::corosync_even_votes),
+}
+
+#[cfg(test)]
+mod tests {
+    mod cluster;
+    mod ordinary;
+    mod stories;
+
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn every_rule_has_a_complete_doc_page() {
+        let mut names = BTreeSet::new();
+        for rule in ALL {
+            assert!(names.insert(rule.name), "{} stands twice", rule.name);
+            assert!(rule.page.starts_with("# "), "{}: no title", rule.name);
+            for section in ["## Meaning", "## Example", "## What to do"] {
+                let found = rule.page.contains(&format!("\n{section}\n"));
+                assert!(found, "{}: no section {section}", rule.name);
+            }
+        }
+    }
+
+    #[test]
+    fn examples_in_rule_pages_match_test_snapshots() {
+        // The examples of `late-history` and `corosync-node-left` come from these files.
+        let other_snapshots = concat!(
+            include_str!("../../../alerts/src/incident/late.rs"),
+            include_str!("../../../../collector/testdata/scenarios/node-loses-power/expect.txt"),
+        );
+        for (rule, _, source) in FILES {
+            let lines = rule.page.lines();
+            let examples: Vec<&str> = lines.filter_map(|line| line.strip_prefix("> ")).collect();
+            assert!(!examples.is_empty(), "{rule}: no example");
+            for example in examples {
+                assert!(
+                    source.contains(example) || other_snapshots.contains(example),
+                    "{rule}: no snapshot contains the example {example:?}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn file_and_page_are_named_after_the_rule() {
+        for (rule, file, source) in FILES {
+            assert_eq!(rule.name.replace('-', "_"), *file);
+            assert!(source.contains(&format!("docs/rules/{rule}.md")), "{rule}");
+        }
+    }
+
+    #[test]
+    fn unknown_rule_name_deserializes_to_the_placeholder() {
+        let read = |name: &str| serde_json::from_value::<RuleId>(name.into()).unwrap();
+        assert_eq!(read("switch-down"), network::switch_down::RULE);
+        assert_eq!(read("retired-rule"), RuleId::UNKNOWN);
+    }
+
+    #[test]
+    fn every_rule_has_positive_and_negative_tests() {
+        // Late events are tested in `incident::late`.
+        let has_findings = |rule: &RuleId| rule.input != RuleInput::LateEvents;
+        for (name, _, file) in FILES.iter().filter(|(rule, ..)| has_findings(rule)) {
+            let tests = file
+                .split_once("#[cfg(test)]")
+                .map_or("", |(_, tests)| tests);
+            let has = |words: &[&str]| words.iter().any(|word| tests.contains(word));
+            let fires = ["assert_eq!(", "check(", "expect!["];
+            assert!(
+                has(&fires),
+                "{name}: no test in its file says what it finds"
+            );
+            assert!(
+                has(&["is_empty()", ", &[])", ", [])"]),
+                "{name}: no test in its file says where it is silent"
+            );
+        }
+    }
+}

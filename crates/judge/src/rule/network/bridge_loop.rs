@@ -1,0 +1,382 @@
+//! Finds loops: a bridge keeps receiving the frames that its node sent.
+//!
+//! Every node on the looped network can see that, so several nodes make one finding.
+//!
+//! A guest causes the same lines if it sends frames with a node's address, also on the uplinks of
+//! other nodes. So a loop is critical, and explains other faults, only while corosync suffers.
+
+use std::collections::BTreeSet;
+
+use crate::finding::{Finding, Severity};
+use crate::rule::Scene;
+use crate::rule::corosync::membership::listed;
+use crate::rule::corosync::{
+    corosync_latency, corosync_link_down, corosync_link_flapping, corosync_network_down,
+    corosync_packet_loss,
+};
+use crate::rule::network::stack;
+use crate::rule::network::switch_ports::{SwitchPort, switches};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::journal::{JournalEvent, ReturnedFrame};
+use facts::link::Link;
+use facts::name::{IfaceName, LinkNumber, guest_of_interface, is_guest_interface};
+use facts::report::{Facts as _, Family};
+use health::cluster::FreshNode;
+use health::element::Element;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "bridge-loop",
+    page: include_str!("../../../../../docs/rules/bridge-loop.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::NeverExpected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: GatePolicy::Warn(When::Always),
+        elsewhere: GatePolicy::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "the loop is gone",
+});
+
+/// A loop has ended if its newest line is this old. Lines take up to 15 s to be reported.
+const ENDED_MS: u64 = 30_000;
+/// The time that the other nodes get to report the same loop.
+const ONE_NODE_SETTLES_MS: u64 = 15_000;
+
+/// A node that sees a loop.
+struct Sighting<'a> {
+    node: FreshNode<'a>,
+    ports: Vec<IfaceName>,
+    line: String,
+    /// The ports, their bridges, and what depends on these.
+    flooded: BTreeSet<Element>,
+}
+
+pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let mut found = Vec::from_iter(of_uplinks(scene));
+    for node in scene.nodes() {
+        for (port, line) in current_loops(&node) {
+            found.extend(of_guest(&node, &port, line));
+        }
+    }
+    found
+}
+
+/// Returns the ports of the node's own bridges that show a loop now, each with its newest line.
+fn current_loops(node: &FreshNode<'_>) -> Vec<(IfaceName, String)> {
+    let (Some(journal), Some(links)) = (node.journal(), node.links()) else {
+        return Vec::new();
+    };
+
+    let mut loops = Vec::new();
+    for (port, lines) in journal.loops() {
+        let newest = lines.into_iter().rfind(|line| is_of_node(line, links));
+        if let Some(line) = newest
+            && node
+                .age_of_line_ms(line)
+                .is_some_and(|ms| ms.unsigned_abs() < ENDED_MS)
+        {
+            loops.push((port.clone(), line.message.clone()));
+        }
+    }
+    loops
+}
+
+fn is_of_node(line: &JournalEvent, links: &[Link]) -> bool {
+    ReturnedFrame::parse(&line.message).is_some_and(|frame| frame.belongs_to(links))
+}
+
+fn of_guest(node: &FreshNode<'_>, port: &IfaceName, line: String) -> Option<Finding> {
+    let guest = guest_of_interface(port.as_str())?;
+    let name = node.name();
+    let text = Text::new(
+        format!("guest {guest} sends frames with the address of {name}"),
+        format!("they arrive at {port}"),
+    );
+    let found = Finding::new(
+        Severity::Warning,
+        Element::Iface(name.clone(), port.clone()),
+        text,
+    )
+    .seen_in(name, Family::Journal, line)
+    .remedy(format!(
+        "Check whether guest {guest} bridges two of its interfaces. The MAC filter of its firewall \
+             stops such frames."
+    ));
+    Some(found)
+}
+
+/// Whether corosync has a fault on something that the loop floods.
+fn hurts_corosync(scene: &Scene<'_>, seen: &[Sighting<'_>], flooded: &Finding) -> bool {
+    for sighting in seen {
+        if sighting.node.node.past.lost_quorum_ms.is_some() && !sighting.corosync_links().is_empty()
+        {
+            return true;
+        }
+    }
+
+    let faults = [
+        corosync_latency::evaluate(scene),
+        corosync_link_down::evaluate(scene),
+        corosync_link_flapping::evaluate(scene),
+        corosync_network_down::evaluate(scene),
+        corosync_packet_loss::evaluate(scene),
+    ];
+    let mut symptoms = faults.iter().flatten().flat_map(|fault| &fault.symptoms);
+    symptoms.any(|symptom| flooded.takes.iter().any(|thing| thing.holds(symptom)))
+}
+
+fn of_uplinks(scene: &Scene<'_>) -> Option<Finding> {
+    let seen: Vec<Sighting<'_>> = scene.nodes().filter_map(Sighting::of).collect();
+    let found = match seen.as_slice() {
+        [] => return None,
+        [one] => of_one_node(one)?,
+        several => of_several_nodes(scene, several),
+    };
+    let mut found = found
+        .is_loss_of(seen.iter().flat_map(Sighting::things))
+        .takes(seen.iter().flat_map(|one| one.flooded.iter().cloned()))
+        .remedy(
+            "Undo the last change of cables, switch ports or bridges. Look for two cables between the same switches, \
+             a bridge with two uplinks, a guest that bridges two interfaces, or a bond mode that the switch does not match.",
+        );
+    for sighting in &seen {
+        found = found.seen_in(sighting.node.name(), Family::Journal, sighting.line.clone());
+    }
+
+    if hurts_corosync(scene, &seen, &found) {
+        found.severity = Severity::Critical;
+    } else {
+        found.takes.clear();
+    }
+    Some(found)
+}
+
+fn of_one_node(one: &Sighting<'_>) -> Option<Finding> {
+    let text = Text::new(
+        format!(
+            "network loop at {} of {}",
+            listed(&one.ports),
+            one.node.name()
+        ),
+        "the node keeps receiving its own frames",
+    );
+    let found = Finding::new(Severity::Warning, one.things().next()?, text);
+    Some(found.settles_in(ONE_NODE_SETTLES_MS))
+}
+
+fn of_several_nodes(scene: &Scene<'_>, seen: &[Sighting<'_>]) -> Finding {
+    let links = seen.iter().map(Sighting::corosync_links);
+    let links = links.reduce(|all, own| &all & &own).unwrap_or_default();
+    let (subject, what) = match (shared_switch(scene, seen), links.first()) {
+        (Some(switch), _) => (
+            Element::Switch(switch.clone()),
+            format!("network loop at switch {switch}"),
+        ),
+        (None, Some(link)) => (
+            Element::Network(*link),
+            format!("network loop on corosync network {link}"),
+        ),
+        (None, None) => (Element::Cluster, "network loop".to_owned()),
+    };
+    let nodes = listed(seen.iter().map(|one| one.node.name()));
+    let ports: BTreeSet<&IfaceName> = seen.iter().flat_map(|one| &one.ports).collect();
+    let detail = format!(
+        "{nodes} keep receiving their own frames on {}",
+        listed(ports)
+    );
+    Finding::new(Severity::Warning, subject, Text::new(what, detail))
+        .affects(seen.iter().map(|one| one.node.name()))
+        .takes(links.into_iter().map(Element::Network))
+}
+
+/// Returns the switch that all these nodes reach through a looped port, if there is exactly one.
+fn shared_switch(scene: &Scene<'_>, seen: &[Sighting<'_>]) -> Option<String> {
+    let is_shared = |ports: &[SwitchPort<'_>]| {
+        seen.iter()
+            .all(|one| ports.iter().any(|port| one.uses(port)))
+    };
+    let known = switches(scene).into_iter();
+    let mut shared = known.filter_map(|(name, ports)| name.filter(|_| is_shared(&ports)));
+    let first = shared.next()?;
+    shared.next().is_none().then_some(first)
+}
+
+impl<'a> Sighting<'a> {
+    fn of(node: FreshNode<'a>) -> Option<Self> {
+        let mut loops = current_loops(&node);
+        loops.retain(|(port, _)| !is_guest_interface(port.as_str()));
+        let (ports, lines): (Vec<IfaceName>, Vec<String>) = loops.into_iter().unzip();
+        let line = lines.into_iter().next()?;
+
+        let links = node.links().into_iter().flatten();
+        let bridges = links
+            .filter(|link| ports.contains(&link.name))
+            .filter_map(|link| link.master.as_ref());
+        let flooded = stack::taken_with_all(&node, ports.iter().chain(bridges));
+        Some(Self {
+            node,
+            ports,
+            line,
+            flooded,
+        })
+    }
+
+    fn things(&self) -> impl Iterator<Item = Element> {
+        let ports = self.ports.iter();
+        ports.map(|port| Element::Iface(self.node.name().clone(), port.clone()))
+    }
+
+    fn corosync_links(&self) -> BTreeSet<LinkNumber> {
+        let links = self.flooded.iter().filter_map(|thing| match thing {
+            Element::Knet { link, .. } => Some(*link),
+            _ => None,
+        });
+        links.collect()
+    }
+
+    /// Returns whether a looped port is this NIC, its bond, or a VLAN on one of the two.
+    fn uses(&self, nic: &SwitchPort<'_>) -> bool {
+        let links = self.node.links().map_or(&[][..], Vec::as_slice);
+        let named = |name: &IfaceName| links.iter().find(|link| link.name == *name);
+        let is_above = |name: &IfaceName| {
+            name == nic.iface
+                || named(nic.iface).is_some_and(|link| link.master.as_ref() == Some(name))
+        };
+        let is_vlan_above =
+            |link: &Link| link.vlan.is_some() && link.link.as_ref().is_some_and(is_above);
+        let is_on_nic = |port: &IfaceName| is_above(port) || named(port).is_some_and(is_vlan_above);
+        nic.node == self.node.name() && self.ports.iter().any(is_on_nic)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::expect;
+    use facts::journal::{Journal, Meaning};
+    use jiff::Timestamp;
+
+    use super::*;
+    use crate::network_testing::link;
+    use crate::testing::{ClusterFixture, iface, known, mac, value};
+
+    const BRIDGE_MAC: &str = "02:00:00:00:99:01";
+
+    /// Logs lines at the kernel's limit: ten every five seconds, up to now.
+    fn log(fixture: &mut ClusterFixture, node: &str, port: &str, lines: i64) {
+        let now_ms = fixture.now.unix_ms;
+        let line = |age: i64| JournalEvent {
+            time: Timestamp::from_millisecond(now_ms - age / 10 * 5_000).ok(),
+            message: format!(
+                "vmbr0: received packet on {port} with own address as source address (addr:{BRIDGE_MAC}, vlan:0)"
+            ),
+            meaning: Some(Meaning::OwnFrameReturned),
+            card: Some(iface(port)),
+            ..JournalEvent::default()
+        };
+        let events = (0..lines).rev().map(line).collect();
+        let journal = Journal {
+            events,
+            ..Journal::default()
+        };
+        fixture.edit(node, |report| {
+            report.journal = known(journal.only_standing());
+            link(report, "vmbr0").mac = Some(mac(BRIDGE_MAC));
+            if !is_guest_interface(port) {
+                link(report, port).master = Some(iface("vmbr0"));
+            }
+        });
+    }
+
+    /// Takes a corosync link between pve-01 and pve-03 down.
+    fn cut(fixture: &mut ClusterFixture, link: usize) {
+        for (node, peer) in [("pve-01", 3), ("pve-03", 1)] {
+            fixture.edit(node, |report| {
+                let links = value(&mut report.corosync).links.as_mut().unwrap();
+                let mut peers = links[link].peers.iter_mut().flatten();
+                peers.find(|other| other.node_id == peer).unwrap().connected = Some(false);
+            });
+        }
+    }
+
+    #[test]
+    fn critical_only_while_corosync_suffers() {
+        for (link, expected) in [(0, "critical pve-03/bond0"), (1, "warning pve-03/bond0")] {
+            let mut fixture = ClusterFixture::with_nodes(3);
+            log(&mut fixture, "pve-03", "bond0", 60);
+            cut(&mut fixture, link);
+            assert_eq!(fixture.found(RULE), [expected]);
+        }
+    }
+
+    #[test]
+    fn guest_ports_are_never_critical() {
+        for port in ["tap100i0", "veth100i0", "fwpr100p0"] {
+            let mut fixture = ClusterFixture::with_nodes(3);
+            log(&mut fixture, "pve-01", port, 60);
+            log(&mut fixture, "pve-03", port, 60);
+            cut(&mut fixture, 0);
+            let expected = ["pve-01", "pve-03"].map(|node| format!("warning {node}/{port}"));
+            assert_eq!(fixture.found(RULE), expected);
+        }
+    }
+
+    #[test]
+    fn ignores_bridge_of_a_container() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        log(&mut fixture, "pve-03", "bond0", 60);
+        fixture.edit("pve-03", |report| {
+            link(report, "vmbr0").mac = Some(mac("02:00:00:00:99:02"));
+        });
+        assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn reports_sustained_lines_until_they_stop() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        log(&mut fixture, "pve-03", "bond0", 60);
+        expect!["warning pve-03/bond0: network loop at bond0 of pve-03: the node keeps receiving its own frames"].assert_eq(&fixture.sentences(RULE));
+        assert!(fixture.advance_s(30).found(RULE).is_empty());
+    }
+
+    #[test]
+    fn ignores_single_lines_and_bursts() {
+        for lines in [1, 10, 30] {
+            let mut fixture = ClusterFixture::with_nodes(3);
+            log(&mut fixture, "pve-03", "bond0", lines);
+            assert!(fixture.found(RULE).is_empty());
+        }
+    }
+
+    #[test]
+    fn several_nodes_are_one_finding() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        log(&mut fixture, "pve-01", "bond0", 60);
+        log(&mut fixture, "pve-02", "bond0", 60);
+        expect!["warning corosync network 0: network loop on corosync network 0: pve-01, pve-02 keep receiving their own frames on bond0"].assert_eq(&fixture.sentences(RULE));
+        // Unlike the bond, this port leads to a single switch.
+        log(&mut fixture, "pve-01", "eno3", 60);
+        log(&mut fixture, "pve-02", "eno3", 60);
+        assert_eq!(fixture.found(RULE), ["warning switch sw-b"]);
+    }
+
+    #[test]
+    fn explains_only_the_corosync_links_on_its_bridge() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        log(&mut fixture, "pve-03", "bond0", 60);
+        cut(&mut fixture, 0);
+        let found = crate::rule::findings_of(RULE, &fixture.scene());
+        let explains = |link: u8| {
+            let [from, to] = ["pve-01", "pve-03"].map(crate::testing::name);
+            let link = link.to_string().parse().unwrap();
+            found[0].explains(&Finding::new(
+                Severity::Warning,
+                Element::Knet { from, to, link },
+                String::new(),
+            ))
+        };
+        assert!(explains(0) && !explains(1));
+    }
+}

@@ -1,0 +1,243 @@
+//! Finds a Linux bridge that lacks a port which its configuration names. The usual cause is a NIC
+//! that was renamed by a new kernel or a new card.
+
+use crate::finding::{Finding, Severity};
+use crate::rule::NodeThresholds;
+use crate::rule::network::vlans::Uplinks;
+use crate::rule::network::{configured, stack};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::bridge::Bridge;
+use facts::interfaces::ConfBridge;
+use facts::name::IfaceName;
+use facts::report::{Facts as _, Family};
+use health::cluster::FreshNode;
+use health::element::Element;
+use health::topology::is_nic;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "bridge-without-port",
+    page: include_str!("../../../../../docs/rules/bridge-without-port.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "the bridge has its ports again",
+});
+
+/// The maximum number of unused NICs listed in the advice on how to fix the bridge.
+const MAX_SPARE: usize = 6;
+
+pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
+    let uplinks = Uplinks::among(node.links());
+    let bridges = node.bridges().into_iter().flatten();
+    let found = bridges.filter_map(|bridge| {
+        let name = bridge.name.as_ref()?;
+        let conf = conf_of(node, name)?;
+        missing(node, name, bridge, conf, !uplinks.of(bridge).is_empty())
+    });
+    found.collect()
+}
+
+/// Returns the bridge's entry in the node's network configuration, if there is one.
+fn conf_of<'a>(node: &'a FreshNode<'_>, bridge: &IfaceName) -> Option<&'a ConfBridge> {
+    let mut interfaces = configured::interfaces(node).iter();
+    interfaces
+        .find(|interface| interface.name == bridge.as_str() && !interface.is_ovs)?
+        .bridge
+        .as_ref()
+}
+
+fn missing(
+    node: &FreshNode<'_>,
+    name: &IfaceName,
+    bridge: &Bridge,
+    conf: &ConfBridge,
+    has_way_out: bool,
+) -> Option<Finding> {
+    let links = node.links()?;
+    let has = |named: &&String| {
+        let iface = configured::called(links, named).map(|link| &link.name);
+        bridge
+            .ports
+            .iter()
+            .any(|port| port.name.as_str() == *named || Some(&port.name) == iface)
+    };
+    let missing: Vec<&str> = conf
+        .ports
+        .iter()
+        .filter(|named| !has(named))
+        .map(String::as_str)
+        .collect();
+    if missing.is_empty() {
+        return None;
+    }
+    let owner = node.name();
+    let is_there = |named: &&str| configured::called(links, named).is_some();
+    let why = if missing.iter().any(is_there) {
+        "not in the bridge"
+    } else {
+        "not there"
+    };
+    let result = if has_way_out {
+        ""
+    } else {
+        ", so the bridge has no uplink"
+    };
+    let text = Text::new(
+        format!("{name} of {owner} lacks a configured port"),
+        format!("{} is {why}{result}", missing.join(", ")),
+    );
+    let found = finding(node, name, text, has_way_out).seen_in(
+        owner,
+        Family::Interfaces,
+        format!("{name}: bridge-ports {}", conf.ports.join(" ")),
+    );
+    Some(found)
+}
+
+fn finding(node: &FreshNode<'_>, bridge: &IfaceName, text: Text, has_way_out: bool) -> Finding {
+    let name = node.name();
+    let severity = if has_way_out {
+        Severity::Warning
+    } else {
+        Severity::Critical
+    };
+    let state = if has_way_out {
+        "a port is missing"
+    } else {
+        "no uplink port"
+    };
+    let spare = spare(node);
+    let spare = if spare.is_empty() {
+        String::new()
+    } else {
+        format!(" {spare} on {name} is unused: is it the port under a new name?")
+    };
+    let found = Finding::new(severity, Element::Iface(name.clone(), bridge.clone()), text)
+        .seen_in(name, Family::Bridges, format!("{bridge}: {state}"))
+        .seen_in(name, Family::Links, "the interfaces that are there")
+        .remedy(format!(
+            "Run `ip -br link` and `dmesg | grep renamed` on {name}.{spare} Correct `bridge-ports` in \
+             /etc/network/interfaces, or pin the name with `pve-network-interface-pinning`; check with `ifreload -a \
+             -s`."
+        ))
+        .undo("Restore the old `bridge-ports` line.");
+    if has_way_out {
+        found
+    } else {
+        found.takes(stack::taken_with(node, bridge))
+    }
+}
+
+/// Lists the node's unused NICs: those that are in no bond or bridge and have no address.
+fn spare(node: &FreshNode<'_>) -> String {
+    let links = node.links().into_iter().flatten();
+    let is_spare = |link: &&facts::link::Link| {
+        let is_bare = link.addresses.as_ref().is_some_and(Vec::is_empty);
+        is_nic(link) && link.master.is_none() && is_bare
+    };
+    let names = links
+        .filter(is_spare)
+        .take(MAX_SPARE)
+        .map(|link| link.name.as_str());
+    names.collect::<Vec<_>>().join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{ClusterFixture, iface, known, value};
+    use expect_test::expect;
+    use facts::interfaces::{Configuration, Interface, Interfaces};
+    use facts::report::NodeReport;
+
+    fn configure(report: &mut NodeReport, ports: &[&str]) {
+        let bridge = Interface {
+            name: "vmbr0".to_owned(),
+            auto: true,
+            bridge: Some(ConfBridge {
+                ports: ports.iter().map(|port| (*port).to_owned()).collect(),
+            }),
+            ..Interface::default()
+        };
+        report.interfaces = known(Interfaces {
+            current: Some(Configuration {
+                interfaces: vec![bridge],
+                ..Configuration::default()
+            }),
+            pending: None,
+        });
+    }
+
+    /// Simulates a boot after which eno3 is named enp3s0.
+    fn rename(report: &mut NodeReport) {
+        configure(report, &["eno3"]);
+        value(&mut report.bridges)[0].ports.clear();
+        let links = value(&mut report.links);
+        links[2].name = iface("enp3s0");
+        links[2].addresses = Some(Vec::new());
+        links[3].master = None;
+    }
+
+    #[test]
+    fn reports_renamed_port_and_suggests_the_unused_nic() {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit_all(|_, report| configure(report, &["bond0"]));
+        assert!(fixture.found(RULE).is_empty());
+        fixture.edit("pve-03", rename);
+        expect!["critical pve-03/vmbr0: vmbr0 of pve-03 lacks a configured port: eno3 is not there, so the bridge has no uplink"].assert_eq(&fixture.sentences(RULE));
+        let found = crate::rule::findings_of(RULE, &fixture.scene());
+        expect!["Run `ip -br link` and `dmesg | grep renamed` on pve-03. enp3s0 on pve-03 is unused: is it the port under a new name? Correct `bridge-ports` in /etc/network/interfaces, or pin the name with `pve-network-interface-pinning`; check with `ifreload -a -s`."].assert_eq(&found[0].remedy.concat());
+        assert!(
+            found[0]
+                .takes
+                .iter()
+                .any(|thing| matches!(thing, Element::Knet { .. }))
+        );
+    }
+
+    #[test]
+    fn ignores_open_vswitch_and_port_patterns() {
+        let stanzas = [
+            "ovs_type OVSBridge\n ovs_ports eno9",
+            "bridge-ports regex eno.*",
+            "bridge-ports glob eno1-4",
+            "bridge-ports all",
+        ];
+        for stanza in stanzas {
+            let text = format!("auto vmbr0\niface vmbr0 inet manual\n {stanza}\n");
+            let parsed = facts::parse::interfaces::parse("interfaces", &text).unwrap();
+            let mut fixture = ClusterFixture::healthy();
+            fixture.edit("pve-03", |report| {
+                value(&mut report.bridges)[0].ports.clear();
+                report.interfaces = known(Interfaces {
+                    current: Some(parsed.value),
+                    pending: None,
+                });
+            });
+            assert!(fixture.found(RULE).is_empty(), "{stanza}");
+        }
+    }
+
+    #[test]
+    fn ignores_internal_bridge_without_ports() {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit("pve-03", |report| {
+            configure(report, &[]);
+            value(&mut report.bridges)[0].ports.clear();
+        });
+        assert!(fixture.found(RULE).is_empty());
+        let mut fixture = ClusterFixture::healthy();
+        fixture.edit_all(|_, report| {
+            report.interfaces = facts::reading::Reading::NeverHeard;
+            value(&mut report.bridges)[0].ports.clear();
+        });
+        assert!(fixture.found(RULE).is_empty());
+    }
+}

@@ -1,0 +1,24 @@
+//! The rules about bridges, VLANs, switches and paths.
+
+pub(super) mod configured;
+pub(super) mod stack;
+pub(super) mod switch_ports;
+pub(super) mod vlans;
+
+pub mod address_duplicate;
+pub mod bridge_loop;
+pub mod bridge_missing;
+pub mod bridge_without_port;
+pub mod frame_tests_stopped;
+pub mod gateway_down;
+pub mod mtu_path_smaller;
+pub mod mtu_peers_differ;
+pub mod mtu_stack_mismatch;
+pub mod path_broken;
+pub mod path_test_failed;
+pub mod switch_contradicted;
+pub mod switch_down;
+pub mod vlan_interface_missing;
+pub mod vlan_missing_on_bridge;
+pub mod vlan_missing_on_switch;
+pub mod vlan_not_seen;

@@ -1,0 +1,181 @@
+//! Finds nodes whose agent is silent while their peers still have them as members. A node that the
+//! peers miss is down or cut off, which is another finding.
+
+use crate::finding::{Finding, Severity};
+use crate::rule::Scene;
+use crate::rule::corosync::membership::{all_have, id_of, nodelist, reforming_ms};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::name::{IfaceName, NodeName};
+use facts::report::Family;
+use health::cluster::{FreshNode, Node};
+use health::element::Element;
+use health::fleet::Hearing;
+use health::purpose::Purpose;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "node-silent",
+    page: include_str!("../../../../../docs/rules/node-silent.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::ExpectedOnTarget,
+    // The pre-maintenance safety check (the gate) looks at every node's membership itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "its agent reports again",
+});
+
+/// The time that agents have to connect after the collector starts.
+const START_MS: u64 = 120_000;
+
+/// How long an agent must be silent before it is reported. An agent that is upgraded, or that
+/// reconnects over another path, is back within this time.
+pub(crate) const SETTLES_MS: u64 = 10_000;
+/// The minimum time assumed for corosync to drop a dead node, also if its timeouts are unknown.
+const REFORMS_MS: u64 = 9_000;
+/// The time that the peers get to report a dead node after corosync has dropped it.
+const MISSED_MS: u64 = 5_000;
+
+pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let fresh: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let silent = scene
+        .cluster
+        .nodes
+        .values()
+        .filter(|node| is_silent(scene, node));
+    silent
+        .filter_map(|node| silence(scene, node, &fresh))
+        .collect()
+}
+
+pub(crate) fn is_silent(scene: &Scene<'_>, node: &Node) -> bool {
+    match node.seen.hearing {
+        Hearing::Silent => true,
+        Hearing::NeverHeard => scene.now.mono_ms >= START_MS,
+        Hearing::Connected | Hearing::Revoked => false,
+    }
+}
+
+fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Finding> {
+    let name = &node.name;
+    let is_alone = scene.cluster.nodes.len() == 1;
+    let (severity, text) = if is_alone {
+        let text = Text::new(
+            format!("{name} does not answer"),
+            "the node, its network or its agent is down",
+        );
+        (Severity::Critical, text)
+    } else {
+        let (_, conf) = nodelist(fresh)?;
+        // A peer's report shows that the node is alive only if it was read after corosync would
+        // have dropped a dead node.
+        let missed_ms = reforming_ms(fresh).max(REFORMS_MS) + MISSED_MS;
+        let heard_at_ms = node.seen.heard_at_ms;
+        let missed_at_ms = heard_at_ms.map_or(0, |heard_ms| heard_ms.saturating_add(missed_ms));
+        let peers = fresh.iter().copied();
+        let peers: Vec<_> = peers
+            .filter(|peer| has_reported_since(peer, missed_at_ms))
+            .collect();
+        if all_have(&peers, id_of(conf, name)?) != Some(true) {
+            return None;
+        }
+        let text = Text::new(
+            format!("the agent on {name} stopped reporting"),
+            "the node itself runs",
+        );
+        let doubt = unwatched_card(scene, name)
+            .map(|card| format!("either the agent or its path over {card} has failed"));
+        (Severity::Warning, text.and(&doubt.unwrap_or_default()))
+    };
+    let found = Finding::new(severity, Element::Node(name.clone()), text)
+        .is_loss_of([Element::Need(name.clone(), Purpose::Collector)])
+.recovers_as(format!("{name} reports again"))
+        .seen_in(name, Family::Agent, "its agent stopped reporting")
+        .remedy(format!(
+            "`systemctl status quorate-agent` and `journalctl -u quorate-agent` on {name}; from there, does the \
+             collector's port 7460 answer?"
+        ));
+    Some(found)
+}
+
+/// Returns the card over which the agent last reported, if it carries no corosync link. The peers
+/// then have no regular traffic that would show its failure.
+fn unwatched_card(scene: &Scene<'_>, name: &NodeName) -> Option<IfaceName> {
+    let graph = scene.cluster.graph(scene.now);
+    let node = graph.nodes.get(name)?;
+    let agent = node.need(&Purpose::Collector)?.only_stack()?;
+    let mut links = node
+        .needs
+        .iter()
+        .filter(|it| matches!(it.purpose, Purpose::Corosync(_)));
+    let is_watched = links.any(|link| link.stacks().any(|it| it.shares_a_port_with(agent)));
+    agent.card().filter(|_| !is_watched).cloned()
+}
+
+/// Returns whether the peer's corosync state was read at or after `at_ms`.
+fn has_reported_since(peer: &FreshNode<'_>, at_ms: u64) -> bool {
+    let held = peer.node.held(Family::Corosync);
+    held.and_then(|held| u64::try_from(held.read_at_ms).ok())
+        .is_some_and(|read_ms| read_ms >= at_ms)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::testing::ClusterFixture;
+    use expect_test::expect;
+    use health::fleet::Hearing;
+
+    #[test]
+    fn reports_silent_agent_once_peers_confirm_the_node() {
+        let mut fixture = ClusterFixture::healthy();
+        assert!(fixture.found(RULE).is_empty());
+        fixture.hearing("pve-04", Hearing::Silent);
+        assert!(fixture.found(RULE).is_empty());
+        // Corosync needs 15 s to drop a dead node of eight, and the peers 5 s to report that.
+        assert!(fixture.advance_s(20).found(RULE).is_empty());
+        fixture.advance_s(1);
+        expect!["warning pve-04: the agent on pve-04 stopped reporting: the node itself runs"]
+            .assert_eq(&fixture.sentences(RULE));
+        fixture.leave(4);
+        assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn finds_nothing_if_all_agents_are_silent() {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.hearing("pve-04", Hearing::Silent);
+        fixture.now.mono_ms += 21_000;
+        assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn ignores_a_revoked_node() {
+        let mut fixture = ClusterFixture::healthy();
+        fixture.hearing("pve-04", Hearing::Revoked);
+        assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn silent_standalone_node_is_critical() {
+        let mut fixture = ClusterFixture::with_nodes(1);
+        fixture.hearing("pve-01", Hearing::Silent);
+        expect![
+            "critical pve-01: pve-01 does not answer: the node, its network or its agent is down"
+        ]
+        .assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn names_the_card_that_corosync_does_not_watch() {
+        use crate::network_testing::{SEPARATE, STOCK, layout};
+        let sentences = |ring: &str| {
+            let mut fixture = layout(3, &format!("{STOCK}{SEPARATE}"), &[ring], &[]);
+            fixture.hearing("pve-03", Hearing::Silent).advance_s(60);
+            fixture.sentences(RULE)
+        };
+        expect!["warning pve-03: the agent on pve-03 stopped reporting: the node itself runs; either the agent or its path over nic0 has failed"].assert_eq(&sentences("10.20.0"));
+        expect!["warning pve-03: the agent on pve-03 stopped reporting: the node itself runs"]
+            .assert_eq(&sentences("10.10.0"));
+    }
+}

@@ -1,0 +1,126 @@
+//! Finds nodes that keep contradicting each other about a cluster-wide fact. One of them is broken,
+//! or somebody else uses its key.
+
+use crate::finding::{Finding, Severity};
+use crate::rule::Scene;
+use crate::rule::corosync::membership::listed;
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::name::enumerated;
+use health::cluster::FreshNode;
+use health::cluster::witness::{Dispute, Topic};
+use health::element::Element;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "nodes-disagree",
+    page: include_str!("../../../../../docs/rules/nodes-disagree.md"),
+    input: RuleInput::Quorate,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::NeverExpected,
+    // The gate checks the report of every witness itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "the reports agree again",
+});
+
+/// Each node polls Ceph once a minute, and a reboot changes Ceph's state several times in a row.
+const SETTLES_MS: u64 = 300_000;
+
+pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let dispute = |topic: Topic| Some((topic, topic.dispute(&nodes)?));
+    let mut disputes: Vec<_> = Topic::ALL.into_iter().filter_map(dispute).collect();
+    let dissenter = disputes.iter().find_map(|(_, it)| it.dissenter());
+    disputes.retain(|(_, it)| it.dissenter() == dissenter);
+    Vec::from_iter(finding(&disputes))
+}
+
+/// The subject is always the cluster, so that the incident stays open when a majority turns into a
+/// tie.
+fn finding(disputes: &[(Topic, Dispute<'_>)]) -> Option<Finding> {
+    let (_, first) = disputes.first()?;
+    let headline = match first.dissenter() {
+        Some(node) => format!("{node} contradicts the other nodes"),
+        None => "the nodes contradict each other".to_owned(),
+    };
+    let topics = enumerated(disputes.iter().map(|(topic, _)| called(*topic)));
+    let sides: Vec<String> = first.sides.iter().map(listed).collect();
+    let detail = format!("about {topics} ({})", sides.join(" against "));
+    // No other finding explains it, and it closes without the node that was revoked.
+    let mut found = Finding::new(
+        Severity::Warning,
+        Element::Cluster,
+        Text::new(headline, detail),
+    )
+    .affects(first.dissenter())
+    .is_loss_of([])
+    .is_over_by_any()
+    .settles_in(SETTLES_MS)
+    .remedy(first.remedy());
+    for (topic, dispute) in disputes {
+        for node in dispute.sides.iter().filter_map(|side| side.first()) {
+            found = found.seen_in(node, topic.family(), called(*topic));
+        }
+    }
+    Some(found)
+}
+
+fn called(topic: Topic) -> &'static str {
+    match topic {
+        Topic::Membership => "the membership",
+        Topic::Nodelist => "the nodelist",
+        Topic::Ha => "HA",
+        Topic::Storage => "the storage configuration",
+        Topic::CephDaemons => "Ceph's daemons",
+        Topic::CephHealth => "Ceph's health",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::rule::ha::ha_no_master;
+    use crate::testing::{ClusterFixture, value};
+    use expect_test::expect;
+    use facts::report::NodeReport;
+    use health::cluster::ha_testing::with_ha;
+    use health::fleet::Hearing;
+
+    fn without_master(report: &mut NodeReport) {
+        value(&mut report.ha).manager.as_mut().unwrap().is_old = Some(true);
+    }
+
+    #[test]
+    fn names_a_single_dissenter_until_it_is_revoked() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        with_ha(&mut fixture);
+        fixture.edit("pve-02", without_master);
+        expect!["warning the cluster: pve-02 contradicts the other nodes: about HA (pve-01, pve-03 against pve-02)"].assert_eq(&fixture.sentences(RULE));
+        assert!(fixture.found(ha_no_master::RULE).is_empty());
+        fixture.hearing("pve-02", Hearing::Revoked);
+        assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn tie_blames_nobody_and_reports_the_fault() {
+        let mut fixture = ClusterFixture::with_nodes(2);
+        with_ha(&mut fixture);
+        fixture.edit("pve-02", without_master);
+        expect![
+            "warning the cluster: the nodes contradict each other: about HA (pve-01 against pve-02)"
+        ]
+        .assert_eq(&fixture.sentences(RULE));
+        assert_eq!(fixture.found(ha_no_master::RULE), ["critical the cluster"]);
+    }
+
+    #[test]
+    fn ignores_timestamps_and_nodes_without_quorum() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        with_ha(&mut fixture);
+        fixture.edit("pve-01", |report| {
+            value(&mut report.ha).manager.as_mut().unwrap().timestamp = None;
+        });
+        fixture.leave(3).edit("pve-03", without_master);
+        assert!(fixture.found(RULE).is_empty());
+    }
+}

@@ -1,0 +1,147 @@
+//! Finds corosync, pmxcfs or an HA manager that stalls or crashes while its node still votes. The
+//! next change of the membership can then take longer than the watchdog allows.
+
+use crate::finding::{Finding, Severity};
+use crate::rule::Scene;
+use crate::rule::corosync::membership::listed;
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::journal::{DISTRESS_MINUTES, JournalEvent, Meaning};
+use facts::name::NodeName;
+use facts::report::{Facts as _, Family};
+use health::cluster::FreshNode;
+use health::element::Element;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "services-unstable",
+    page: include_str!("../../../../../docs/rules/services-unstable.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::NodeUnwell,
+        on_target: GatePolicy::Note,
+        elsewhere: GatePolicy::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "corosync, pmxcfs and HA run smoothly again",
+});
+
+/// A complaint persists if it was logged in [`DISTRESS_MINUTES`] different minutes of this window.
+const WINDOW_MS: u64 = 600_000;
+
+/// Each complaint, how long a single line of it counts in a verdict, and its description.
+static COMPLAINTS: [(Meaning, u64, &str); 6] = [
+    (
+        Meaning::DaemonCrashed,
+        WINDOW_MS,
+        "corosync or pmxcfs crashed",
+    ),
+    (
+        Meaning::LoopbackFailed,
+        120_000,
+        "corosync drops its own messages",
+    ),
+    (
+        Meaning::CorosyncPaused,
+        120_000,
+        "corosync did not get to run in time",
+    ),
+    (
+        Meaning::PmxcfsRetries,
+        120_000,
+        "pmxcfs has to wait for corosync",
+    ),
+    // One such line is part of a restart of corosync.
+    (Meaning::PmxcfsWriteLost, 0, "pmxcfs cannot send changes"),
+    (Meaning::HaLoopSlow, WINDOW_MS, "the HA manager stalled"),
+];
+
+struct Complaint<'a> {
+    node: &'a NodeName,
+    what: &'static str,
+    newest: &'a JournalEvent,
+    persists: bool,
+}
+
+pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let all = Vec::from_iter(nodes.iter().filter_map(complaint));
+    let Some(worst) = all.iter().min_by_key(|it| !it.persists) else {
+        return Vec::new();
+    };
+    let subject = match all.len() {
+        1 => Element::Node(worst.node.clone()),
+        _ => Element::Cluster,
+    };
+    let alike = all.iter().filter(|it| it.what == worst.what);
+    let text = Text::new(
+        format!("{} on {}", worst.what, worst.node),
+        match listed(alike.map(|it| it.node).filter(|it| *it != worst.node)) {
+            others if others.is_empty() => worst.newest.message.clone(),
+            others => format!("also on {others}; {}", worst.newest.message),
+        },
+    );
+    let mut found = Finding::new(Severity::Warning, subject, text).remedy(format!(
+        "Find the cause before you take a node down: `journalctl -u corosync -u pve-cluster -u pve-ha-lrm --since -15min` \
+         on {}. Look for load on the node, its disk or corosync's network.",
+        worst.node
+    ));
+    if !worst.persists {
+        // A single stall is worth a warning in a verdict, but no alert.
+        found = found.settles_in(2 * WINDOW_MS);
+    }
+    vec![all.iter().fold(found, |found, it| {
+        found.seen_in(it.node, Family::Journal, &it.newest.message)
+    })]
+}
+
+/// Returns the node's most serious complaint.
+fn complaint<'a>(node: &'a FreshNode<'_>) -> Option<Complaint<'a>> {
+    let journal = node.journal()?;
+    // `pmxcfs-failed` reports the cause.
+    let has_failed = journal.failure(&Meaning::PmxcfsFailed).is_some();
+    let lines = journal.distress();
+    let is_within = |line: &JournalEvent, window_ms: u64| {
+        let age_ms = node.age_of_line_ms(line);
+        age_ms.is_some_and(|ms| ms.unsigned_abs() < window_ms)
+    };
+    let current = COMPLAINTS.iter().filter_map(|(meaning, once_ms, what)| {
+        let same = lines.iter().copied();
+        let same = same.filter(|it| it.meaning.as_ref() == Some(meaning));
+        let recent = Vec::from_iter(same.filter(|it| is_within(it, WINDOW_MS)));
+        let (newest, persists) = (*recent.last()?, recent.len() >= DISTRESS_MINUTES);
+        (!has_failed && (persists || is_within(newest, *once_ms))).then_some(Complaint {
+            node: node.name(),
+            what,
+            newest,
+            persists,
+        })
+    });
+    current.min_by_key(|it| !it.persists)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::finding::SETTLES_MS;
+    use crate::testing::ClusterFixture;
+    use expect_test::expect;
+
+    const RETRY: &str = "[status] notice: cpg_send_message retry 10";
+
+    #[test]
+    fn only_a_repeated_complaint_is_alerted() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        for is_alerted in [false, false, true] {
+            fixture.advance_s(100).log("pve-02", "pmxcfs", RETRY);
+            let found = crate::rule::findings_of(RULE, &fixture.scene());
+            assert_eq!(found[0].settles_ms == SETTLES_MS, is_alerted);
+        }
+        expect!["warning pve-02: pmxcfs has to wait for corosync on pve-02: [status] notice: cpg_send_message retry 10"].assert_eq(&fixture.sentences(RULE));
+        fixture.log("pve-01", "pmxcfs", RETRY);
+        expect!["warning the cluster: pmxcfs has to wait for corosync on pve-02: also on pve-01; [status] notice: cpg_send_message retry 10"].assert_eq(&fixture.sentences(RULE));
+        assert_eq!(fixture.advance_s(300).found(RULE), ["warning pve-02"]);
+        assert!(fixture.advance_s(100).found(RULE).is_empty());
+    }
+}

@@ -1,0 +1,269 @@
+//! Shared wording for the effects of an outage on votes, fencing and guests.
+
+use std::collections::BTreeSet;
+
+use crate::finding::Finding;
+use facts::ha::{Armed, Ha, LrmMode, ServiceState};
+use facts::journal::Daemon;
+use facts::name::NodeName;
+use facts::power::PowerState;
+use facts::read_error::ReadErrorKind;
+use facts::report::{Fact, Facts as _, Family};
+use health::element::Element;
+use jiff::Timestamp;
+
+use super::Scene;
+use super::corosync::corosync_margin::VoteMargin;
+use super::corosync::membership::{counted, listed};
+use super::ha::ha_view::best;
+use health::cluster::{FreshNode, witness};
+
+/// The watchdog of a node with HA services expires this long after the node loses quorum.
+pub(super) const RESETS_AFTER_MS: u64 = 60_000;
+/// A restart or a package upgrade brings corosync back within this time.
+pub(super) const RESTARTS_WITHIN_MS: u64 = 15_000;
+/// Once `/etc/pve` is writable again, the LRM's next round is reported within this time.
+const LRM_RESUMES_WITHIN_MS: u64 = 30_000;
+
+/// Returns why the node's corosync cannot be read, if it cannot.
+pub(super) fn corosync_failure(node: &FreshNode<'_>) -> Option<ReadErrorKind> {
+    Some(node.fact(Family::Corosync)?.standing().failed?.kind)
+}
+
+/// Whether the node is known to run without a corosync process, and not because it shuts down.
+pub(super) fn lacks_corosync(node: &FreshNode<'_>) -> bool {
+    match corosync_failure(node) {
+        Some(ReadErrorKind::Crashed) => true,
+        Some(ReadErrorKind::Stopped) => !is_shutting_down(node),
+        _ => false,
+    }
+}
+
+/// Quotes the reason why the daemon has exited. Returns an empty string if the journal has none.
+pub(super) fn exit_quote(node: &FreshNode<'_>, daemon: Daemon) -> String {
+    let reason = node.journal().and_then(|it| it.exit_reason(daemon));
+    let quote = |reason| format!("the journal of {} says \"{reason}\"", node.name());
+    reason.map(quote).unwrap_or_default()
+}
+
+/// Whether corosync was stopped so recently that this can be a restart.
+pub(super) fn may_be_restarting(node: &FreshNode<'_>) -> bool {
+    let stopped_ms = node.node.past.stopped_corosync_ms;
+    is_within(stopped_ms, RESTARTS_WITHIN_MS, node) && !is_shutting_down(node)
+}
+
+/// Whether `at_ms` is less than `window_ms` ago.
+pub(super) fn is_within(at_ms: Option<u64>, window_ms: u64, node: &FreshNode<'_>) -> bool {
+    at_ms.is_some_and(|at_ms| node.now.mono_ms < at_ms.saturating_add(window_ms))
+}
+
+pub(super) fn is_shutting_down(node: &FreshNode<'_>) -> bool {
+    node.power()
+        .is_some_and(|power| power.state == PowerState::ShuttingDown)
+}
+
+/// Like [`Ha::armed`], but for announcing a reset: an LRM that was stopped has released its
+/// watchdog, although its last status still says `active`.
+pub(super) fn armed(ha: &Ha, node: &FreshNode<'_>) -> Armed {
+    let name = node.name();
+    let mode = ha.lrm.get(name).and_then(|lrm| lrm.mode.as_ref());
+    let manager = ha.manager.as_ref();
+    let services = manager.and_then(|manager| manager.active_services(name));
+    let has_frozen_all = mode == Some(&LrmMode::Restart) && services == Some(0);
+    // A shutdown stops the LRM before corosync.
+    let has_shut_down =
+        is_shutting_down(node) && corosync_failure(node) == Some(ReadErrorKind::Stopped);
+    if has_frozen_all || has_shut_down {
+        Armed::No
+    } else {
+        ha.armed(name)
+    }
+}
+
+/// Whether the node's own report shows a watchdog that resets it.
+pub(super) fn is_armed(node: &FreshNode<'_>) -> bool {
+    node.ha().is_some_and(|ha| armed(ha, node) == Armed::Yes)
+}
+
+/// Delays a finding about a late LRM while that can be the remainder of an outage that has ended.
+pub(super) fn after_lrm_resumed(found: Finding, node: &FreshNode<'_>) -> Finding {
+    let past = &node.node.past;
+    let regained_ms = past.regained_quorum_ms.max(past.regained_pmxcfs_ms);
+    if is_within(regained_ms, LRM_RESUMES_WITHIN_MS, node) {
+        found.settles_in(LRM_RESUMES_WITHIN_MS)
+    } else {
+        found
+    }
+}
+
+/// Returns `7 of 8 votes left, can lose 2 more`, or `None` if no node is quorate.
+pub(super) fn votes_left(nodes: &[FreshNode<'_>]) -> Option<String> {
+    let quorate = witness::quorate(nodes).into_iter();
+    let votes = quorate.filter_map(VoteMargin::from_node).min()?;
+    let can_lose = match votes.margin {
+        0 => "cannot lose another one".to_owned(),
+        margin => format!("can lose {margin} more"),
+    };
+    Some(format!(
+        "{} of {} votes left, {can_lose}",
+        votes.total, votes.expected
+    ))
+}
+
+/// Describes which of these nodes have lost quorum while their HA watchdog is active:
+/// `pve-01..03 will reset themselves at about 03:13:05 UTC`.
+pub(super) fn resets<'a>(
+    scene: &Scene<'_>,
+    nodes: impl IntoIterator<Item = &'a FreshNode<'a>>,
+) -> Option<String> {
+    let mut names = Vec::new();
+    let mut times_left_ms = Vec::new();
+    for node in nodes {
+        if let Some(lost_ms) = node.node.past.lost_quorum_ms
+            && let Some(left_ms) = until_reset_ms(lost_ms, scene.now.mono_ms)
+            && is_armed(node)
+        {
+            names.push(node.name());
+            times_left_ms.push(left_ms);
+        }
+    }
+
+    let left_ms = times_left_ms.into_iter().min()?;
+    let who = match names.as_slice() {
+        [name] => format!("{name} will reset itself"),
+        names => format!("{} will reset themselves", listed(names)),
+    };
+    let at = time_of_day(scene.now.unix_ms.saturating_add_unsigned(left_ms));
+    Some(format!("{who} at about {at}"))
+}
+
+/// Returns `None` if the reset is overdue.
+fn until_reset_ms(lost_quorum_ms: u64, now_ms: u64) -> Option<u64> {
+    RESETS_AFTER_MS.checked_sub(now_ms.saturating_sub(lost_quorum_ms))
+}
+
+/// Describes what happens to the HA guests of a lost node. Returns `None` if it has none left.
+pub(super) fn guests_of(nodes: &[FreshNode<'_>], gone: &NodeName) -> Option<String> {
+    let (_, ha) = best(nodes)?;
+    let there = ha
+        .services()
+        .filter(|(_, service)| service.node.as_ref() == Some(gone));
+    let (mut waiting, mut moving) = (Vec::new(), 0_u64);
+    for (id, service) in there {
+        match &service.state {
+            // The master looks for a new node at once, so a service that stays in recovery has
+            // found none.
+            Some(ServiceState::Recovery) => waiting.push(id),
+            Some(state) if runs(state) => moving += 1,
+            _ => {}
+        }
+    }
+    match (waiting.len() as u64, moving) {
+        (0, 0) => None,
+        (0, 1) => Some("1 HA guest starts on another node within 3 min".to_owned()),
+        (0, moving) => Some(format!(
+            "{moving} HA guests start on other nodes within 3 min"
+        )),
+        (count, _) => Some(format!(
+            "{} found no other node: {}",
+            counted(count, "HA guest"),
+            listed(waiting)
+        )),
+    }
+}
+
+/// Describes the HA guests of a dead node that fit on no other node, and the remedy. The largest
+/// guests are placed first, each on the node with the most free memory.
+pub(super) fn guests_without_room(
+    scene: &Scene<'_>,
+    nodes: &[FreshNode<'_>],
+    gone: &NodeName,
+) -> Option<(String, String)> {
+    let Fact::Guests(guests) = &*scene.cluster.nodes.get(gone)?.held(Family::Guests)?.fact else {
+        return None;
+    };
+    let needs_mib = |service: &str| {
+        let id: u32 = service.split_once(':')?.1.parse().ok()?;
+        let guest = guests.known()?.here.iter().find(|guest| guest.id == id)?;
+        guest.config.as_ref()?.memory_mib
+    };
+    let (_, ha) = best(nodes)?;
+    let there = ha.services().filter(|(_, service)| {
+        service.node.as_ref() == Some(gone) && service.state.as_ref().is_some_and(runs)
+    });
+    let mut wanted: Vec<_> = there
+        .map(|(id, _)| (needs_mib(id).unwrap_or_default(), id))
+        .collect();
+    wanted.sort();
+    let mut free = Vec::new();
+    // Give up if a node is silent, because its free memory is unknown.
+    for name in scene.cluster.nodes.keys().filter(|name| *name != gone) {
+        free.push((
+            scene.node(name)?.host()?.memory.as_ref()?.available_bytes >> 20,
+            name,
+        ));
+    }
+    let (mut left, mut left_mib) = (BTreeSet::new(), 0_u64);
+    for (mib, id) in wanted.iter().rev() {
+        match free.iter_mut().max()? {
+            (max_free, _) if *max_free >= *mib => *max_free -= mib,
+            _ => {
+                left.insert(id);
+                left_mib = left_mib.saturating_add(*mib);
+            }
+        }
+    }
+    let (max_free, roomiest) = free.iter().max().filter(|_| !left.is_empty())?;
+    let guests = counted(left.len() as u64, "HA guest");
+    Some((
+        format!("no other node has memory for {guests} ({})", listed(&left)),
+        format!(
+            "Free {} GiB on {roomiest}.",
+            left_mib.saturating_sub(*max_free).div_ceil(1 << 10)
+        ),
+    ))
+}
+
+/// Marks the finding as a coming watchdog reset, so that a maintenance on the node does not
+/// suppress its alert. Does nothing if the node is booting or shutting down.
+///
+/// A reset costs the cluster a vote that the maintenance has not given up yet.
+pub(super) fn as_fencing(found: Finding, node: &FreshNode<'_>) -> Finding {
+    match node.power().map(|power| power.state) {
+        Some(PowerState::Booting | PowerState::ShuttingDown) => found,
+        _ => found.is_loss_of([Element::Node(node.name().clone()), Element::Margin]),
+    }
+}
+
+fn runs(state: &ServiceState) -> bool {
+    !matches!(state, ServiceState::Stopped | ServiceState::Freeze)
+}
+
+/// Describes a reset `seconds` after a given time: `pve-03 resets itself at about 03:13:05 UTC`.
+pub(super) fn resets_at(node: &NodeName, since_unix_ms: Option<i64>, seconds: i64) -> String {
+    match since_unix_ms {
+        Some(since) => format!(
+            "{node} resets itself at about {}",
+            time_of_day(since.saturating_add(seconds * 1_000))
+        ),
+        None => format!("{node} resets itself within {seconds} s"),
+    }
+}
+
+/// `03:13:05 UTC`
+pub(super) fn time_of_day(unix_ms: i64) -> String {
+    let at = Timestamp::from_millisecond(unix_ms).unwrap_or_default();
+    at.strftime("%H:%M:%S UTC").to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reset_time_is_right_in_the_first_minute() {
+        assert_eq!(until_reset_ms(11_000, 11_000), Some(60_000));
+        assert_eq!(until_reset_ms(11_000, 31_000), Some(40_000));
+        assert_eq!(until_reset_ms(11_000, 71_001), None);
+    }
+}

@@ -1,0 +1,164 @@
+//! Finds slow heartbeats between OSDs, and the node that all of them have in common.
+
+use std::collections::BTreeSet;
+
+use crate::finding::{Finding, Severity};
+use crate::rule::Scene;
+use crate::rule::corosync::membership::listed;
+use crate::rule::storage::ceph_view::{faults, has_returned, place, report_of, symptom};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::ceph::DaemonKind;
+use facts::name::{NodeName, enumerated};
+use facts::report::Family;
+use health::cluster::FreshNode;
+use health::element::Element;
+use health::purpose::Purpose;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "ceph-heartbeats-slow",
+    page: include_str!("../../../../../docs/rules/ceph-heartbeats-slow.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    // The gate reads Ceph's health itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "Ceph's heartbeats are fast again",
+});
+
+/// Ceph warns of one slow minute for at least a minute, and agents read that once a minute.
+const SETTLES_MS: u64 = 150_000;
+/// Ceph averages over 15 minutes, so the heartbeats during an outage show for that long after it.
+const AFTERMATH_MS: u64 = 1_200_000;
+
+pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let mut pairs: Vec<[Element; 2]> = Vec::new();
+    let mut networks: BTreeSet<Purpose> = BTreeSet::new();
+    let mut witnesses: BTreeSet<&NodeName> = BTreeSet::new();
+    for (slow, by) in faults(&nodes, |ceph| ceph.slow_heartbeats.clone()) {
+        let ceph = report_of(&nodes, &by);
+        let host = |id: u32| place(scene, ceph, &DaemonKind::Osd, &id.to_string());
+        let hosts = slow.osds.map(host);
+        let is_aftermath = |node: &NodeName| has_returned(scene, node, AFTERMATH_MS);
+        if !hosts.iter().flat_map(Element::nodes).any(is_aftermath) {
+            pairs.push(hosts);
+            networks.insert(match slow.is_back {
+                true => Purpose::CephCluster,
+                false => Purpose::CephPublic,
+            });
+            witnesses.extend(by);
+        }
+    }
+    if pairs.is_empty() {
+        return Vec::new();
+    }
+    let hosts: BTreeSet<&Element> = pairs.iter().flatten().collect();
+    let is_in_all = |host: &&Element| pairs.iter().all(|pair| pair.contains(*host));
+    let common = Vec::from_iter(hosts.iter().copied().filter(is_in_all));
+    let (headline, suspects) = match common.as_slice() {
+        [host] => (
+            format!("Ceph's heartbeats with {host} are slow"),
+            common.clone(),
+        ),
+        _ => (
+            "Ceph's heartbeats are slow".to_owned(),
+            Vec::from_iter(hosts.iter().copied()),
+        ),
+    };
+    let detail = format!(
+        "between the OSDs of {}, on {}",
+        listed(&hosts),
+        enumerated(&networks)
+    );
+    let symptoms = suspects
+        .iter()
+        .flat_map(|host| networks.iter().map(move |it| card(scene, host, it)));
+    let found = Finding::new(Severity::Warning, Element::Cluster, Text::new(headline, detail))
+        .is_loss_of(symptoms)
+        .affects(suspects.iter().flat_map(|host| host.nodes()))
+        .settles_in(SETTLES_MS)
+        .is_over_by_any()
+        .remedy(
+            "Check the cables, MTU and switch ports of that network, and the load of these nodes. `ceph health detail` lists the slowest OSDs.",
+        );
+    vec![witnesses.iter().fold(found, |found, node| {
+        found.seen_in(node, Family::Ceph, "slow OSD heartbeats")
+    })]
+}
+
+/// Returns the host's card in this network if it is known, so that a slow card can be the cause.
+fn card(scene: &Scene<'_>, host: &Element, network: &Purpose) -> Element {
+    let graph = scene.cluster.graph(scene.now);
+    let card = host.nodes().first().and_then(|node| {
+        // Without a cluster network, all heartbeats use the public one.
+        let need = graph.need(node, network).filter(|need| need.is_traced());
+        let need = need.or_else(|| graph.need(node, &Purpose::CephPublic))?;
+        Some(Element::Iface(
+            (*node).clone(),
+            need.only_stack()?.card()?.clone(),
+        ))
+    });
+    card.unwrap_or_else(|| symptom(host, network.clone()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::lease::testing::take;
+    use crate::network_testing::{ClusterFixture, alarms, link};
+    use crate::rule::storage::ceph_testing::{causes, edit_ceph, with_ceph};
+    use expect_test::expect;
+    use facts::ceph::SlowHeartbeat;
+
+    fn slow(pairs: &[[u32; 2]]) -> ClusterFixture {
+        let mut fixture = with_ceph(false);
+        let slow = pairs.iter().map(|&osds| SlowHeartbeat {
+            osds,
+            is_back: true,
+        });
+        edit_ceph(&mut fixture, |ceph| {
+            ceph.slow_heartbeats = Some(slow.clone().collect())
+        });
+        fixture
+    }
+
+    #[test]
+    fn names_the_node_that_all_slow_pairs_share() {
+        assert!(slow(&[]).found(RULE).is_empty());
+        expect!["warning the cluster: Ceph's heartbeats with pve-03 are slow: between the OSDs of pve-01..03, on Ceph's cluster network"].assert_eq(&alarms(&slow(&[[0, 4], [2, 5]])));
+        expect!["warning the cluster: Ceph's heartbeats are slow: between the OSDs of pve-01, pve-03, on Ceph's cluster network"].assert_eq(&alarms(&slow(&[[0, 4], [1, 5]])));
+    }
+
+    #[test]
+    fn slow_card_or_maintenance_explains_them() {
+        let mut fixture = slow(&[[0, 4], [2, 5]]);
+        take(&mut fixture, "pve-03");
+        assert_eq!(causes(&fixture, RULE), ["node-in-maintenance"]);
+
+        let mut fixture = slow(&[[0, 4], [2, 5]]);
+        fixture.edit_all(|node, report| {
+            let speed = if node.as_str() == "pve-03" {
+                100
+            } else {
+                10_000
+            };
+            link(report, "nic2").speed_mbps = Some(speed);
+        });
+        assert_eq!(causes(&fixture, RULE), ["link-slower-than-before"]);
+    }
+
+    #[test]
+    fn averages_after_a_reboot_are_ignored() {
+        let mut fixture = slow(&[[0, 4], [2, 5]]);
+        assert!(
+            fixture
+                .reboot("pve-03")
+                .advance_s(900)
+                .found(RULE)
+                .is_empty()
+        );
+        assert_eq!(fixture.advance_s(301).found(RULE), ["warning the cluster"]);
+    }
+}

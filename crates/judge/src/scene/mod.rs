@@ -1,0 +1,84 @@
+//! The input of the rules and of the maintenance checks: a snapshot of a cluster, with its
+//! settings.
+
+mod ceph;
+mod thresholds;
+
+use crate::kind::ReasonKind;
+use crate::lease::Leases;
+use facts::name::{IfaceName, NodeName};
+use health::cluster::{Cluster, FreshNode, Now};
+use health::element::Element;
+use health::topology::Site;
+
+pub use ceph::{CephAnswer, CephDaemons, CephQuestion};
+pub use thresholds::{NodeThresholds, Override, Thresholds};
+
+/// The whole cluster at one moment.
+#[derive(Debug, Clone, Copy)]
+pub struct Scene<'a> {
+    pub cluster: &'a Cluster,
+    pub now: Now,
+    pub thresholds: &'a Thresholds,
+    /// The switches and service locations that the operator declared in the configuration.
+    pub site: &'a Site,
+    /// The cluster's maintenance leases. `None` if they cannot be read.
+    pub leases: Option<&'a Leases>,
+    /// Ceph's answers to the `ok-to-stop` queries for the request being judged.
+    pub ceph_answers: &'a [CephAnswer],
+}
+
+impl<'a> Scene<'a> {
+    /// Creates a scene with unknown leases and no answers from Ceph.
+    pub fn new(cluster: &'a Cluster, now: Now, thresholds: &'a Thresholds, site: &'a Site) -> Self {
+        Self {
+            cluster,
+            now,
+            thresholds,
+            site,
+            leases: None,
+            ceph_answers: &[],
+        }
+    }
+
+    pub fn with_leases(self, leases: Option<&'a Leases>) -> Self {
+        Self { leases, ..self }
+    }
+
+    pub fn with_ceph_answers(self, ceph_answers: &'a [CephAnswer]) -> Self {
+        Self {
+            ceph_answers,
+            ..self
+        }
+    }
+
+    /// Returns the reporting nodes, with their fresh facts.
+    pub fn nodes(&self) -> impl Iterator<Item = FreshNode<'a>> {
+        self.cluster.fresh(self.now)
+    }
+
+    pub fn node(&self, name: &NodeName) -> Option<FreshNode<'a>> {
+        self.nodes().find(|node| node.name() == name)
+    }
+
+    /// Returns the id of the switch that is declared for a port, or else the last one that LLDP showed
+    /// there. This also works for a silent node.
+    pub(crate) fn last_switch(&self, node: &NodeName, port: &IfaceName) -> Option<&'a String> {
+        let declared = self.site.switch_of(node, port).map(|it| &it.name);
+        declared.or_else(|| {
+            let past = self.cluster.nodes.get(node)?.past.ports.get(port)?;
+            Some(&past.chassis.as_ref()?.id)
+        })
+    }
+
+    /// Whether an operator's acceptance of this reason is in force.
+    pub(crate) fn is_accepted(&self, kind: ReasonKind, subject: Element) -> bool {
+        let (key, now_ms) = ((kind, subject), self.now.unix_ms);
+        self.leases
+            .is_some_and(|it| it.accepted().covering(&key, now_ms).is_some())
+    }
+
+    pub fn tuned(&self, node: &'a NodeName) -> NodeThresholds<'a> {
+        self.thresholds.for_node(node)
+    }
+}

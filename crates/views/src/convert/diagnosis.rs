@@ -1,0 +1,134 @@
+//! A diagnosis as a message, and the words that terminal and HTML report share.
+
+use judge::diagnosis::{Diagnosis, Entry, Section, Status};
+use judge::finding::{Finding, Severity};
+use judge::rule::RuleId;
+use judge::text::Text;
+
+use super::FromModel;
+use proto::fact::family_to_wire;
+use proto::v1::{self, DiagnosisSection, DiagnosisStatus};
+
+pub fn diagnosis(diagnosis: &Diagnosis, read_unix_ms: i64) -> v1::Diagnosis {
+    let status = match diagnosis.status() {
+        Status::Ok => DiagnosisStatus::Ok,
+        Status::Warning => DiagnosisStatus::Warning,
+        Status::Critical => DiagnosisStatus::Critical,
+        Status::Unknown => DiagnosisStatus::Unknown,
+    };
+    v1::Diagnosis {
+        status: status.into(),
+        summary: diagnosis.summary(),
+        cluster: diagnosis.cluster.clone(),
+        read_unix_ms,
+        nodes: diagnosis.read.iter().map(ToString::to_string).collect(),
+        entries: diagnosis.entries.iter().map(entry).collect(),
+        network: Some(v1::GetNetworkResponse::from_model(&diagnosis.network)),
+        not_checked: diagnosis.not_checked.clone(),
+    }
+}
+
+pub trait DiagnosisExt {
+    /// The first line: `WARNING - no fault found, 2 weak points; read 8 of 8 nodes`.
+    fn sentence(&self) -> String;
+
+    /// Returns the title and the entries of each section that has any.
+    fn sections(&self) -> Vec<(&'static str, &[v1::DiagnosisEntry])>;
+}
+
+impl DiagnosisExt for v1::Diagnosis {
+    fn sentence(&self) -> String {
+        let word = proto::json::word(self.status()).to_uppercase();
+        format!("{word} - {}", self.summary)
+    }
+
+    fn sections(&self) -> Vec<(&'static str, &[v1::DiagnosisEntry])> {
+        let chunks = self
+            .entries
+            .chunk_by(|one, next| one.section == next.section);
+        chunks
+            .filter_map(|entries| Some((title(entries.first()?.section()), entries)))
+            .collect()
+    }
+}
+
+pub trait DiagnosisEntryExt {
+    fn text(&self) -> Text;
+
+    /// Formats the evidence as lines like `pve-01..03: eth1: no link`.
+    fn evidence_lines(&self) -> Vec<String>;
+}
+
+impl DiagnosisEntryExt for v1::DiagnosisEntry {
+    fn text(&self) -> Text {
+        Text::new(&self.headline, &self.detail)
+    }
+
+    fn evidence_lines(&self) -> Vec<String> {
+        let groups = facts::name_list::group_by_words(&self.evidence, |it| (&it.node, &it.text));
+        let lines = groups.into_iter();
+        lines
+            .map(|it| format!("{}: {}", it.nodes, it.words))
+            .collect()
+    }
+}
+
+impl FromModel<Severity> for v1::Severity {
+    fn from_model(severity: Severity) -> Self {
+        match severity {
+            Severity::Info => Self::Info,
+            Severity::Warning => Self::Warning,
+            Severity::Critical => Self::Critical,
+        }
+    }
+}
+
+fn title(section: DiagnosisSection) -> &'static str {
+    match section {
+        DiagnosisSection::Broken => "Broken now",
+        DiagnosisSection::Unread => "Could not be read",
+        DiagnosisSection::NextBoot => "Might not come back after a reboot",
+        DiagnosisSection::WeakPoint => "Weak points and single points of failure",
+        DiagnosisSection::Restart => "Last restarts",
+        DiagnosisSection::Unspecified => "Other",
+    }
+}
+
+fn entry(entry: &Entry) -> v1::DiagnosisEntry {
+    let section = match entry.section {
+        Section::Broken => DiagnosisSection::Broken,
+        Section::Unread => DiagnosisSection::Unread,
+        Section::NextBoot => DiagnosisSection::NextBoot,
+        Section::WeakPoint => DiagnosisSection::WeakPoint,
+        Section::Restart => DiagnosisSection::Restart,
+    };
+    let effects = entry.effects.iter();
+    v1::DiagnosisEntry {
+        severity: v1::Severity::from_model(entry.severity()).into(),
+        effects: effects.map(|effect| finding(section, effect)).collect(),
+        at_unix_ms: entry.at.map(|at| at.as_millisecond()),
+        ..finding(section, &entry.finding)
+    }
+}
+
+fn finding(section: DiagnosisSection, found: &Finding) -> v1::DiagnosisEntry {
+    let evidence = found.evidence.iter().map(|seen| v1::Evidence {
+        node: seen.node.to_string(),
+        family: family_to_wire(seen.family).into(),
+        text: seen.words.clone(),
+        age_ms: None,
+    });
+    v1::DiagnosisEntry {
+        section: section.into(),
+        severity: v1::Severity::from_model(found.severity).into(),
+        rule: (found.rule != RuleId::UNKNOWN).then(|| found.rule.name.to_owned()),
+        subject: Some((&found.subject).into()),
+        headline: found.text.headline.clone(),
+        detail: found.text.detail.clone(),
+        evidence: evidence.collect(),
+        remedy: found.remedy.clone(),
+        undo: found.undo.clone(),
+        effects: Vec::new(),
+        at_unix_ms: None,
+    }
+}

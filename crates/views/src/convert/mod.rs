@@ -1,0 +1,28 @@
+//! Conversions between the types of `judge` and protobuf messages.
+
+mod diagnosis;
+mod network;
+mod rollout;
+mod text;
+mod verdict;
+
+pub use diagnosis::{DiagnosisEntryExt, DiagnosisExt, diagnosis};
+pub use rollout::{RolloutExt, RolloutNodeExt};
+pub use text::{HasText, people};
+pub use verdict::{ReasonExt, VerdictExt};
+
+/// Like `From`, which the orphan rule forbids between the types of two other crates.
+pub trait FromModel<T> {
+    fn from_model(value: T) -> Self;
+}
+
+/// Like `Into`, for [`FromModel`].
+pub trait IntoMessage<M> {
+    fn into_message(self) -> M;
+}
+
+impl<T, M: FromModel<T>> IntoMessage<M> for T {
+    fn into_message(self) -> M {
+        M::from_model(self)
+    }
+}

@@ -1,0 +1,161 @@
+//! Converts the model's views of the network to messages.
+
+use super::FromModel;
+use facts::name::NodeName;
+use health::element::Element;
+use judge::network::{
+    Attachment, GuestVlan, NeedState, Network, Overview, OverviewNode, Port, PortState, Route,
+    Trace,
+};
+
+use proto::v1;
+
+impl FromModel<&Overview> for v1::GetNetworkResponse {
+    fn from_model(overview: &Overview) -> Self {
+        Self {
+            nodes: overview.nodes.iter().map(node).collect(),
+            networks: overview.networks.iter().map(network).collect(),
+            guest_vlans: overview.guest_vlans.iter().map(guest_vlan).collect(),
+            guest_vlans_omitted: count(overview.guest_vlans_omitted),
+        }
+    }
+}
+
+impl FromModel<&Trace> for v1::GetPathResponse {
+    fn from_model(trace: &Trace) -> Self {
+        Self {
+            title: trace.title.clone(),
+            paths: trace.routes.iter().map(path).collect(),
+        }
+    }
+}
+
+fn node(node: &OverviewNode) -> v1::NetworkNode {
+    v1::NetworkNode {
+        node: node.name.to_string(),
+        is_current: node.is_current,
+        last_read_unix_ms: node.last_read_unix_ms,
+        unused_ports: node.unused_ports.iter().map(port).collect(),
+    }
+}
+
+fn network(network: &Network) -> v1::Network {
+    let attachments = network.attachments.iter();
+    v1::Network {
+        name: network.name(),
+        purposes: network.purposes.iter().map(v1::Purpose::from).collect(),
+        state: state(network.state),
+        attachments: attachments.map(|(node, it)| attachment(node, it)).collect(),
+    }
+}
+
+fn guest_vlan(vlan: &GuestVlan) -> v1::GuestVlan {
+    let node = |(node, (it, guests)): (&NodeName, &(Attachment, usize))| v1::GuestVlanNode {
+        node: node.to_string(),
+        state: state(it.state),
+        guests: count(*guests),
+        problems: it.problems.clone(),
+        findings: findings(it),
+    };
+    v1::GuestVlan {
+        bridge: vlan.bridge.to_string(),
+        tag: vlan.tag.map(u32::from),
+        cable_vlan: vlan.cable_vlan().map(u32::from),
+        state: state(vlan.state),
+        nodes: vlan.nodes.iter().map(node).collect(),
+    }
+}
+
+fn path(route: &Route) -> v1::NetworkPath {
+    let end = |index: usize| route.ends.get(index).map(|(node, it)| attachment(node, it));
+    let subjects = |things: &[Element]| Vec::from_iter(things.iter().map(v1::Subject::from));
+    let narrowest = route.narrowest.as_ref();
+    v1::NetworkPath {
+        name: route.name(),
+        purposes: route.purposes.iter().map(v1::Purpose::from).collect(),
+        state: state(route.state),
+        source: end(0),
+        via: subjects(&route.via),
+        destination: end(1),
+        servers: route.servers.iter().map(ToString::to_string).collect(),
+        mtu_bytes: narrowest.map(|(_, mtu)| *mtu),
+        narrowest: narrowest.map(|(thing, _)| v1::Subject::from(thing)),
+        redundant: subjects(&route.redundant),
+        single_points: subjects(&route.single_points),
+        unknown_switches: subjects(&route.unknown_switches),
+        problems: route.problems.clone(),
+    }
+}
+
+fn attachment(node: &NodeName, it: &Attachment) -> v1::Attachment {
+    let interfaces = it.interfaces.iter();
+    let interfaces = interfaces.map(|(name, mtu_bytes)| v1::AttachedInterface {
+        name: name.to_string(),
+        mtu_bytes: *mtu_bytes,
+    });
+    let allowed = it.allowed_vlans.iter().map(|(first, last)| v1::VlanRange {
+        first: u32::from(*first),
+        last: u32::from(*last),
+    });
+    v1::Attachment {
+        node: node.to_string(),
+        state: state(it.state),
+        address: it.address.map(|address| address.to_string()),
+        interfaces: interfaces.collect(),
+        vlans: it.vlans.iter().copied().map(u32::from).collect(),
+        allowed_vlans: allowed.collect(),
+        mtu_bytes: it.narrowest.as_ref().map(|(_, mtu)| *mtu),
+        bond: it.bond.as_ref().map(|bond| v1::AttachedBond {
+            name: bond.name.to_string(),
+            mode: bond.mode.clone(),
+            lacp_rate: bond.lacp_rate.as_ref().map(ToString::to_string),
+            has_lacp_partner: bond.has_lacp_partner,
+        }),
+        ports: it.ports.iter().map(port).collect(),
+        is_internal: it.is_internal,
+        problems: it.problems.clone(),
+        findings: findings(it),
+    }
+}
+
+fn findings(attachment: &Attachment) -> Vec<v1::NetworkFinding> {
+    let findings = attachment.findings.iter();
+    let findings = findings.map(|(rule, headline)| v1::NetworkFinding {
+        rule: rule.to_string(),
+        headline: headline.clone(),
+    });
+    findings.collect()
+}
+
+fn port(port: &Port) -> v1::NetworkPort {
+    v1::NetworkPort {
+        name: port.name.to_string(),
+        state: i32::from(match port.state {
+            PortState::Up => v1::PortState::Up,
+            PortState::Standby => v1::PortState::Standby,
+            PortState::Down => v1::PortState::Down,
+            PortState::NoLacpPartner => v1::PortState::NoLacpPartner,
+            PortState::NotAggregated => v1::PortState::NotAggregated,
+            PortState::Unknown => v1::PortState::Unspecified,
+        }),
+        speed_mbps: port.speed_mbps,
+        mtu_bytes: port.mtu_bytes,
+        switch: port.switch.clone(),
+        switch_port: port.switch_port.clone(),
+        peer: port.peer.as_ref().map(ToString::to_string),
+    }
+}
+
+fn state(state: NeedState) -> i32 {
+    i32::from(match state {
+        NeedState::Absent => v1::NeedState::Absent,
+        NeedState::Working => v1::NeedState::Working,
+        NeedState::Unknown => v1::NeedState::Unspecified,
+        NeedState::Degraded => v1::NeedState::Degraded,
+        NeedState::Broken => v1::NeedState::Broken,
+    })
+}
+
+fn count(count: usize) -> u32 {
+    u32::try_from(count).unwrap_or(u32::MAX)
+}

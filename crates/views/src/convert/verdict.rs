@@ -1,0 +1,178 @@
+//! Conversions of verdicts and outcomes to messages.
+
+use health::element::Element;
+use health::whatif::Part;
+use judge::gate::{
+    Action, Answer, OutcomeStatus, Promise, PromiseLine, PromiseState, Reason, ReasonEvidence,
+    ReasonKind, Request, RequestOutcome, Verdict, Visibility, Weight,
+};
+
+use super::FromModel;
+use proto::v1;
+
+impl FromModel<Verdict> for v1::Verdict {
+    fn from_model(verdict: Verdict) -> Self {
+        Self {
+            answer: v1::Answer::from_model(verdict.answer).into(),
+            action: v1::Action::from_model(verdict.request.action).into(),
+            targets: targets(&verdict.request),
+            sentence: verdict.sentence(),
+            headline: verdict.headline,
+            summary: verdict.summary,
+            reasons: verdict
+                .reasons
+                .into_iter()
+                .map(FromModel::from_model)
+                .collect(),
+            valid_ms: verdict.valid_ms,
+            id: verdict.id,
+            promises: verdict
+                .promises
+                .into_iter()
+                .map(FromModel::from_model)
+                .collect(),
+            not_checked: verdict.not_checked,
+        }
+    }
+}
+
+impl FromModel<Promise> for v1::Promise {
+    fn from_model(promise: Promise) -> Self {
+        match promise {
+            Promise::Quorum => Self::Quorum,
+            Promise::Network => Self::Network,
+            Promise::Guests => Self::Guests,
+            Promise::Return => Self::Return,
+        }
+    }
+}
+
+impl FromModel<PromiseLine> for v1::PromiseLine {
+    fn from_model(line: PromiseLine) -> Self {
+        let state = match line.state {
+            PromiseState::Ok => v1::PromiseState::Ok,
+            PromiseState::NotChecked => v1::PromiseState::NotChecked,
+            PromiseState::Warning => v1::PromiseState::Warning,
+            PromiseState::Unknown => v1::PromiseState::Unknown,
+            PromiseState::NoGo => v1::PromiseState::NoGo,
+        };
+        Self {
+            promise: v1::Promise::from_model(line.promise).into(),
+            state: state.into(),
+            text: line.text,
+        }
+    }
+}
+
+fn targets(request: &Request) -> Vec<v1::Subject> {
+    let nodes = request.nodes.iter().cloned().map(Element::Node);
+    let others = request.things.iter().filter_map(|part| match part {
+        Part::Switch(id) => Some(Element::Switch(id.clone())),
+        Part::Network(link) => Some(Element::Network(*link)),
+        // A `CheckRequest` can name only nodes, switches and networks.
+        _ => None,
+    });
+    nodes.chain(others).map(|thing| (&thing).into()).collect()
+}
+
+impl FromModel<RequestOutcome> for v1::Outcome {
+    fn from_model(outcome: RequestOutcome) -> Self {
+        let status = match outcome.status {
+            OutcomeStatus::Done => v1::OutcomeStatus::Done,
+            OutcomeStatus::Refused => v1::OutcomeStatus::Refused,
+            OutcomeStatus::Unknown => v1::OutcomeStatus::Unknown,
+        };
+        Self {
+            status: status.into(),
+            summary: outcome.summary,
+            reasons: outcome
+                .reasons
+                .into_iter()
+                .map(FromModel::from_model)
+                .collect(),
+        }
+    }
+}
+
+impl FromModel<Answer> for v1::Answer {
+    fn from_model(answer: Answer) -> Self {
+        match answer {
+            Answer::Go => Self::Go,
+            Answer::Warn => Self::Warn,
+            Answer::NoGo => Self::NoGo,
+            Answer::Unknown => Self::Unknown,
+        }
+    }
+}
+
+impl FromModel<Action> for v1::Action {
+    fn from_model(action: Action) -> Self {
+        match action {
+            Action::Reboot => Self::Reboot,
+            Action::Shutdown => Self::Shutdown,
+            Action::Upgrade => Self::Upgrade,
+            Action::Network => Self::Network,
+        }
+    }
+}
+
+impl FromModel<Reason> for v1::Reason {
+    fn from_model(reason: Reason) -> Self {
+        let weight = match reason.weight {
+            Weight::Note => v1::Weight::Note,
+            Weight::Warning => v1::Weight::Warning,
+            Weight::Missing => v1::Weight::Missing,
+            Weight::Blocker => v1::Weight::Blocker,
+        };
+        let visibility = match reason.visibility {
+            Visibility::Shown => v1::Visibility::Shown,
+            Visibility::Detail => v1::Visibility::Detail,
+            Visibility::Covered => v1::Visibility::Covered,
+        };
+        Self {
+            promise: reason
+                .promise()
+                .map(|it| v1::Promise::from_model(it).into()),
+            visibility: visibility.into(),
+            kind: reason.kind.name().to_owned(),
+            subject: Some((&reason.subject).into()),
+            people: super::text::people(&reason.text),
+            headline: reason.text.headline,
+            detail: reason.text.detail,
+            remedy: reason.remedy,
+            undo: reason.undo,
+            weight: weight.into(),
+            evidence: reason.evidence.into_iter().map(evidence).collect(),
+            rule: reason.rule.map(|rule| rule.to_string()),
+        }
+    }
+}
+
+fn evidence(evidence: ReasonEvidence) -> v1::Evidence {
+    v1::Evidence {
+        node: evidence.node.to_string(),
+        family: proto::fact::family_to_wire(evidence.family).into(),
+        text: evidence.words,
+        age_ms: Some(evidence.age_ms),
+    }
+}
+
+pub trait ReasonExt {
+    fn is(&self, kind: ReasonKind) -> bool;
+}
+
+impl ReasonExt for v1::Reason {
+    fn is(&self, kind: ReasonKind) -> bool {
+        self.kind == kind.name()
+    }
+}
+
+pub trait VerdictExt {
+    fn has_reason(&self, kind: ReasonKind) -> bool;
+}
+
+impl VerdictExt for v1::Verdict {
+    fn has_reason(&self, kind: ReasonKind) -> bool {
+        self.reasons.iter().any(|reason| reason.is(kind))
+    }
+}

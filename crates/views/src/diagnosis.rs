@@ -1,0 +1,99 @@
+//! The report of `quorate doctor --html`: one file that loads nothing else and runs no script.
+
+use askama::Template;
+use askama::filters::Safe;
+use jiff::Timestamp;
+use proto::v1::{Diagnosis, DiagnosisEntry, DiagnosisStatus};
+
+use crate::assets::STYLE;
+use crate::convert::DiagnosisEntryExt;
+use crate::convert::DiagnosisExt;
+use crate::links::Links;
+use crate::network::NetworkPage;
+use crate::parts::{self, Html, Symbol};
+use crate::region::{Page as _, PageContext};
+
+#[derive(Template)]
+#[template(path = "diagnosis.html")]
+struct Report<'a> {
+    diagnosis: &'a Diagnosis,
+}
+
+pub fn render(diagnosis: &Diagnosis) -> String {
+    let html = Report { diagnosis }.render();
+    html.unwrap_or_else(|error| format!("This report cannot be shown: {error}"))
+}
+
+impl Report<'_> {
+    fn style(&self) -> Html {
+        Safe(String::from_utf8_lossy(STYLE.bytes).into_owned())
+    }
+
+    fn symbol(&self) -> Symbol {
+        match self.diagnosis.status() {
+            DiagnosisStatus::Ok => Symbol::Good,
+            DiagnosisStatus::Warning => Symbol::Doubtful,
+            DiagnosisStatus::Critical => Symbol::Bad,
+            DiagnosisStatus::Unknown | DiagnosisStatus::Unspecified => Symbol::Unknown,
+        }
+    }
+
+    fn read_at(&self) -> String {
+        date(self.diagnosis.read_unix_ms)
+    }
+
+    /// Formats the text of an entry, after its time if it has one.
+    fn line(entry: &DiagnosisEntry) -> Html {
+        let at = entry.at_unix_ms.map(|at| format!("{}: ", date(at)));
+        parts::words(&format!("{}{}", at.unwrap_or_default(), entry.text()))
+    }
+
+    /// Renders the tables of the Network page. Their links stay inside the file.
+    fn networks(&self) -> Html {
+        let links = Links {
+            base: "#".to_owned(),
+            ..Links::default()
+        };
+        let context = PageContext {
+            links: &links,
+            now: Timestamp::from_millisecond(self.diagnosis.read_unix_ms).unwrap_or_default(),
+            can_act: false,
+        };
+        let pages = self.diagnosis.network.iter();
+        // The first region is that page's own headline.
+        let regions = pages.flat_map(|network| {
+            let page = NetworkPage { context, network };
+            page.regions().into_iter().skip(1)
+        });
+        Safe(regions.map(|region| region.html).collect())
+    }
+}
+
+fn date(unix_ms: i64) -> String {
+    let at = Timestamp::from_millisecond(unix_ms).unwrap_or_default();
+    at.strftime("%Y-%m-%d %H:%M UTC").to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn report_escapes_text_and_loads_nothing() {
+        let entry = DiagnosisEntry {
+            headline: "<script>".to_owned(),
+            remedy: vec!["Run `<img src=x>`.".to_owned()],
+            ..DiagnosisEntry::default()
+        };
+        let html = render(&Diagnosis {
+            cluster: "<link>".to_owned(),
+            entries: vec![entry],
+            network: Some(Default::default()),
+            ..Diagnosis::default()
+        });
+        assert!(html.contains("&lt;script&gt;"), "{html}");
+        for foreign in ["<script", "<link", "<img", "url(", "@import"] {
+            assert!(!html.contains(foreign), "{foreign}");
+        }
+    }
+}

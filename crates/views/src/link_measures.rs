@@ -1,0 +1,149 @@
+//! The latency of corosync's links, and how often they went down.
+
+use std::collections::BTreeMap;
+
+use facts::cmap::CmapValue;
+use facts::name::{NodeId, NodeName};
+use facts::report::Facts as _;
+use health::cluster::{Cluster, FreshNode, Now, TransitionTimes};
+
+use crate::text;
+
+const DAY_MS: u64 = 86_400_000;
+/// The maximum number of node pairs that the text about a link names.
+const MAX_PAIRS: usize = 3;
+/// The history remembers at most this many losses of one link.
+const MAX_COUNTED: u64 = 16;
+/// The minimum latency, in microseconds, at which the slowest pair of nodes is named.
+const NOTABLE_LATENCY_US: u64 = 1_000;
+
+/// The measurements of all reporting nodes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct LinkMeasures {
+    /// The recent round-trip times, in microseconds.
+    pub latencies: Vec<PairMeasure>,
+    /// How often a link went down in the last day. Node restarts do not count.
+    pub losses: Vec<PairMeasure>,
+}
+
+/// A value that `node` has measured for its connection to `peer`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PairMeasure {
+    pub node: String,
+    pub peer: String,
+    pub link: u32,
+    pub value: u64,
+}
+
+impl LinkMeasures {
+    pub fn of(cluster: &Cluster, now: Now) -> Self {
+        let mut measures = Self::default();
+        for node in cluster.fresh(now) {
+            measures.latencies.extend(latencies(&node));
+            measures.losses.extend(losses(&node));
+        }
+        measures
+    }
+
+    /// Describes a link's latency and losses, as far as they are known.
+    pub(crate) fn describe(&self, link: u32) -> Vec<String> {
+        let lines = [self.latency(link), self.worst_losses(link)];
+        lines.into_iter().flatten().collect()
+    }
+
+    /// Describes the median latency, and the slowest pair if notable:
+    /// `latency 0.4 ms; slowest 3.1 ms, pve-03 to pve-05`.
+    fn latency(&self, link: u32) -> Option<String> {
+        let mut all = Vec::from_iter(self.latencies.iter().filter(|it| it.link == link));
+        all.sort_by_key(|it| it.value);
+        let (median, worst) = (all.get(all.len() / 2)?.value, *all.last()?);
+        let latency = format!("latency {}", ms(median));
+        if worst.value <= median.saturating_mul(2) || worst.value < NOTABLE_LATENCY_US {
+            return Some(latency);
+        }
+        let (slowest, node, peer) = (ms(worst.value), &worst.node, &worst.peer);
+        Some(format!("{latency}; slowest {slowest}, {node} to {peer}"))
+    }
+
+    /// Describes how often a link went down: `pve-03 to pve-05 went down 4 times in the last 24
+    /// hours, 2 other pairs less often`.
+    fn worst_losses(&self, link: u32) -> Option<String> {
+        let mut pairs: BTreeMap<[&str; 2], u64> = BTreeMap::new();
+        for loss in self.losses.iter().filter(|it| it.link == link) {
+            let mut pair = [loss.node.as_str(), loss.peer.as_str()];
+            pair.sort_unstable();
+            let highest = pairs.entry(pair).or_default();
+            *highest = loss.value.max(*highest);
+        }
+        let highest = *pairs.values().max()?;
+        let worst = pairs.iter().filter(|(_, times)| **times == highest);
+        let worst: Vec<String> = worst
+            .map(|([one, other], _)| format!("{one} to {other}"))
+            .collect();
+        let who = match worst.len() {
+            0..=MAX_PAIRS => worst.join(", "),
+            many => format!("{many} pairs"),
+        };
+        let times = match highest {
+            1 => "once".to_owned(),
+            MAX_COUNTED.. => format!("{MAX_COUNTED} times or more"),
+            _ => format!("{highest} times"),
+        };
+        let others = match pairs.len() - worst.len() {
+            0 => String::new(),
+            others => format!(", {} less often", text::count(others, "other pair")),
+        };
+        Some(format!(
+            "{who} went down {times} in the last 24 hours{others}"
+        ))
+    }
+}
+
+fn latencies(node: &FreshNode<'_>) -> Vec<PairMeasure> {
+    let latency = |(key, value): (&str, &CmapValue)| {
+        let key = key.strip_suffix(facts::cmap::RECENT_LATENCY)?;
+        let (peer, link) = peer_and_link(key.strip_suffix('.')?, node)?;
+        (peer != *node.name()).then_some(PairMeasure {
+            node: node.name().to_string(),
+            peer: peer.to_string(),
+            link,
+            value: value.as_count()?,
+        })
+    };
+    let stats = node.cmap().into_iter();
+    stats
+        .flat_map(|cmap| cmap.below("stats.knet.node"))
+        .filter_map(latency)
+        .collect()
+}
+
+fn losses(node: &FreshNode<'_>) -> Vec<PairMeasure> {
+    let (past, now) = (&node.node.past, node.now);
+    let loss = |(key, changes): (&String, &TransitionTimes)| {
+        let key = key.strip_prefix("stats.knet.node")?;
+        let (peer, link) = peer_and_link(key, node)?;
+        let of_peer = &node.cluster.nodes.get(&peer)?.past;
+        let boots = of_peer.boots.within(DAY_MS, now) + past.boots.within(DAY_MS, now);
+        // Each outage is two state changes, down and up; the latest may lack its up. Subtract the
+        // changes that reboots caused.
+        let changes = changes.within(DAY_MS, now).saturating_sub(2 * boots);
+        (changes > 0).then(|| PairMeasure {
+            node: node.name().to_string(),
+            peer: peer.to_string(),
+            link,
+            value: changes.div_ceil(2) as u64,
+        })
+    };
+    past.knet.iter().filter_map(loss).collect()
+}
+
+/// Parses a cmap key suffix such as `2.link0`.
+fn peer_and_link(key: &str, node: &FreshNode<'_>) -> Option<(NodeName, u32)> {
+    let (id, link) = key.split_once(".link")?;
+    let id = NodeId::new(id.parse().ok()?).ok()?;
+    Some((node.cluster.name_of(id, node.now)?, link.parse().ok()?))
+}
+
+fn ms(us: u64) -> String {
+    format!("{}.{} ms", us / 1_000, us % 1_000 / 100)
+}

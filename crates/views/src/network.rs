@@ -1,0 +1,96 @@
+//! The network page: each network with the ports of all nodes, and where each guest VLAN works.
+
+use crate::network_layout::{self, Line, Table, Tone};
+use askama::Template;
+use askama::filters::Safe;
+use proto::v1::{GetNetworkResponse, NetworkNode};
+
+use crate::parts::{self, Html, Symbol};
+use crate::region::{Layout, Page, PageContext, Region, Tab};
+use crate::text;
+
+#[derive(Debug, Template)]
+#[template(path = "network.html", blocks = ["summary", "networks", "vlans"])]
+pub struct NetworkPage<'a> {
+    pub context: PageContext<'a>,
+    pub network: &'a GetNetworkResponse,
+}
+
+impl Page for NetworkPage<'_> {
+    fn title(&self) -> String {
+        "Network".to_owned()
+    }
+
+    fn layout(&self) -> Layout {
+        Layout::Full(Some(Tab::Network))
+    }
+
+    fn regions(&self) -> Vec<Region> {
+        vec![
+            Region::new("network-summary", &self.as_summary()),
+            Region::new("networks", &self.as_networks()),
+            Region::new("guest-vlans", &self.as_vlans()),
+        ]
+    }
+}
+
+impl NetworkPage<'_> {
+    fn headline(&self) -> Line {
+        network_layout::summary(self.network)
+    }
+
+    fn silent_nodes(&self) -> Vec<&NetworkNode> {
+        let nodes = self.network.nodes.iter();
+        nodes.filter(|node| !node.is_current).collect()
+    }
+
+    /// Says how old a silent node's rows are, as the end of a sentence.
+    fn last_read(&self, node: &NetworkNode) -> Html {
+        Safe(node.last_read_unix_ms.map_or_else(String::new, |at| {
+            let moment = parts::moment(at, self.context.now);
+            format!("; its rows are from {}", moment.0)
+        }))
+    }
+
+    fn tables(&self) -> Vec<Table> {
+        network_layout::networks(self.network)
+    }
+
+    fn grid(&self) -> Option<Table> {
+        network_layout::guest_vlans(self.network)
+    }
+
+    fn symbol(line: &Line) -> Symbol {
+        match line.tone {
+            Tone::Plain => Symbol::Plain,
+            Tone::Good => Symbol::Good,
+            Tone::Differs | Tone::Doubtful => Symbol::Doubtful,
+            Tone::Unknown => Symbol::Unknown,
+            Tone::Bad => Symbol::Bad,
+        }
+    }
+
+    /// Renders a list of names so that a line does not end at a hyphen inside one.
+    fn unbroken(names: &str) -> Html {
+        let word = |word: &str| format!("<span>{}</span>", text::escape(word));
+        Safe(Vec::from_iter(names.split(' ').map(word)).join(" "))
+    }
+
+    /// Renders a value or a state. The page's script withdraws good news when live updates stop.
+    fn line(line: &Line) -> Html {
+        let words = text::escape(&line.text);
+        match line.tone {
+            Tone::Plain => Safe(words),
+            Tone::Differs => Safe(format!(
+                "<mark>{words}<span class=\"unseen\"> (differs)</span></mark>"
+            )),
+            Tone::Good => Safe(format!(
+                "<span class=\"verdict good\" data-verdict=\"unknown\">{}<b>{words}</b></span>",
+                parts::symbol(Symbol::Good).0
+            )),
+            Tone::Unknown | Tone::Doubtful | Tone::Bad => {
+                parts::state(Self::symbol(line), &line.text)
+            }
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! The grid of guest VLANs by nodes. Nodes that carry the same VLANs share a column.
+
+use facts::name_list::listed;
+
+use super::table::{self, Line, Notes, Row, Table, Tone, grouped};
+use proto::v1::{GetNetworkResponse, GuestVlan, NeedState};
+
+/// With more VLANs than this, those of one bridge that work on the same nodes share a row.
+const MAX_SEPARATE_ROWS: usize = 16;
+/// The maximum number of VLANs on one line of a shared row.
+const VLANS_PER_LINE: usize = 10;
+
+/// Lays out where a guest in each VLAN has its network. `None` if there are no guests.
+pub fn guest_vlans(response: &GetNetworkResponse) -> Option<Table> {
+    let vlans = &response.guest_vlans;
+    vlans.first()?;
+    let nodes = response.nodes.iter().enumerate();
+    let columns = grouped(nodes, |(index, _)| {
+        let states = vlans
+            .iter()
+            .map(|it| it.nodes.get(*index).map(|it| it.state()));
+        Vec::from_iter(states.map(Option::unwrap_or_default))
+    });
+    let rows = grouped(vlans.iter().enumerate(), |(index, vlan)| {
+        let states = columns.iter().filter_map(|(states, _)| states.get(*index));
+        let own = (vlans.len() <= MAX_SEPARATE_ROWS).then_some(*index);
+        (vlan.bridge.clone(), Vec::from_iter(states.copied()), own)
+    });
+    let rows = rows.into_iter().map(|((bridge, states, _), group)| {
+        let ids = Vec::from_iter(group.iter().map(|(_, vlan)| id(vlan)));
+        let ids = ids.chunks(VLANS_PER_LINE).map(listed).map(Line::plain);
+        let nodes = group.iter().flat_map(|(_, vlan)| &vlan.nodes);
+        let guests: u64 = nodes.map(|it| u64::from(it.guests)).sum();
+        let guests = Line::plain(guests.to_string());
+        let mut cells = vec![vec![Line::plain(bridge)], ids.collect(), vec![guests]];
+        cells.extend(states.into_iter().map(|state| vec![answer(state)]));
+        Row { node: None, cells }
+    });
+    let mut notes = Notes::default();
+    for it in vlans.iter().flat_map(|vlan| &vlan.nodes) {
+        notes.add(&it.node, it.state(), &it.problems, &it.findings);
+    }
+    let mut notes = notes.lines();
+    if response.guest_vlans_omitted > 0 {
+        let text = format!("{} more are not shown", response.guest_vlans_omitted);
+        notes.push(Line::new(text, Tone::Unknown));
+    }
+    let mut heads = Vec::from(["Bridge", "VLAN", "Guests"].map(str::to_owned));
+    for (_, nodes) in &columns {
+        heads.push(listed(nodes.iter().map(|(_, it)| &it.node)));
+    }
+    Some(Table {
+        title: "Where a guest can run".to_owned(),
+        state: None,
+        heads,
+        rows: rows.collect(),
+        notes,
+    })
+}
+
+fn id(vlan: &GuestVlan) -> String {
+    let id = vlan.tag.or(vlan.cable_vlan);
+    id.map_or_else(|| "untagged".to_owned(), |id| id.to_string())
+}
+
+fn answer(state: NeedState) -> Line {
+    match state {
+        NeedState::Working => Line::new("yes", Tone::Good),
+        NeedState::Broken => Line::new("no", Tone::Bad),
+        NeedState::Absent => Line::plain("no bridge"),
+        NeedState::Degraded | NeedState::Unspecified => table::state(state),
+    }
+}

@@ -1,0 +1,85 @@
+//! The table of one path, with a row for each hop.
+
+use super::table::{self, Line, Notes, Row, Table, Tone, capitalized, number};
+use proto::v1::{Attachment, NeedState, NetworkPath, Subject};
+
+pub fn path(path: &NetworkPath) -> Table {
+    let mut rows = Vec::from_iter(path.source.iter().flat_map(hops));
+    for hop in &path.via {
+        rows.push(row("network", Line::plain(&hop.label), None, &[]));
+    }
+    rows.extend(path.destination.iter().flat_map(hops).rev());
+    for server in &path.servers {
+        rows.push(row("server", Line::plain(server), None, &[]));
+    }
+    let mut of_ends = Notes::default();
+    for end in path.source.iter().chain(&path.destination) {
+        of_ends.add(&end.node, end.state(), &end.problems, &end.findings);
+    }
+    let state = table::state(path.state());
+    let mut notes = Vec::from_iter(path.problems.iter().map(|it| Line::new(it, state.tone)));
+    notes.extend(of_ends.lines());
+    if path.source.is_none() && path.state() == NeedState::Working {
+        notes.push(Line::plain("it is local, and needs no network"));
+    }
+    if let Some((mtu, at)) = path.mtu_bytes.zip(path.narrowest.as_ref()) {
+        notes.push(Line::plain(format!("smallest MTU: {mtu} at {}", at.label)));
+    }
+    notes.extend(list("redundant:", &path.redundant, Tone::Plain));
+    let single = "not redundant:";
+    notes.extend(list(single, &path.single_points, Tone::Doubtful));
+    let unknown = "the switch is not identified for";
+    notes.extend(list(unknown, &path.unknown_switches, Tone::Plain));
+    Table {
+        title: capitalized(&path.name),
+        state: Some(state),
+        heads: ["Where", "Hop", "MTU", "Details"].map(str::to_owned).into(),
+        rows,
+        notes,
+    }
+}
+
+/// Returns the hops inside a node, from the address down to the ports.
+fn hops(end: &Attachment) -> Vec<Row> {
+    // The topmost hops have the address and the VLAN. Without other interfaces, those are the ports.
+    let mut top = Vec::from_iter(end.address.clone());
+    top.extend(end.vlans.iter().map(|id| format!("VLAN {id}")));
+    let mut rows = Vec::new();
+    for interface in &end.interfaces {
+        let mut details = std::mem::take(&mut top);
+        let bond = end.bond.iter().filter(|it| it.name == interface.name);
+        details.extend(bond.flat_map(table::bond).map(|line| line.text));
+        let hop = Line::plain(&interface.name);
+        rows.push(row(&end.node, hop, interface.mtu_bytes, &details));
+    }
+    for port in &end.ports {
+        let mut details = top.clone();
+        details.extend(Some(table::speed(port)).filter(|it| !it.is_empty()));
+        if port.switch.is_some() || port.peer.is_some() {
+            details.push(format!("to {}", table::far_port(port)));
+        }
+        rows.push(row(&end.node, table::port(port), port.mtu_bytes, &details));
+    }
+    if end.is_internal {
+        rows.push(row(&end.node, Line::plain("(internal)"), None, &[]));
+    }
+    rows
+}
+
+fn row(place: &str, hop: Line, mtu_bytes: Option<u32>, details: &[String]) -> Row {
+    let cells = [
+        Line::plain(place),
+        hop,
+        Line::plain(number(mtu_bytes)),
+        Line::plain(details.join(", ")),
+    ];
+    Row {
+        node: None,
+        cells: cells.map(|line| vec![line]).into(),
+    }
+}
+
+fn list(words: &str, subjects: &[Subject], tone: Tone) -> Option<Line> {
+    let labels = Vec::from_iter(subjects.iter().map(|it| it.label.as_str()));
+    (!labels.is_empty()).then(|| Line::new(format!("{words} {}", labels.join(", ")), tone))
+}

@@ -1,0 +1,228 @@
+//! One table for each network. Equal nodes share a row, and values that differ are marked.
+
+use facts::name_list::listed;
+use facts::text::counted;
+
+use super::table::{self, Line, Notes, Row, Table, Tone, capitalized, grouped, number};
+use proto::v1::{Attachment, GetNetworkResponse, Network, NetworkNode, NetworkPort, VlanRange};
+
+/// The longest list of switch ports in a shared row. The node's own view always has its port.
+const MAX_SWITCH_PORT_CHARS: usize = 24;
+/// The maximum number of VLAN ranges on one line of a cell.
+const RANGES_PER_LINE: usize = 4;
+
+struct Column {
+    head: &'static str,
+    /// Whether nodes are expected to agree on it. If so, a tie marks all of them.
+    must_agree: bool,
+    cell: fn(&Attachment) -> Vec<Line>,
+}
+
+impl Column {
+    const fn new(head: &'static str, must_agree: bool, cell: fn(&Attachment) -> Vec<Line>) -> Self {
+        Self {
+            head,
+            must_agree,
+            cell,
+        }
+    }
+}
+
+/// The columns after the nodes and their state. The last one gets the switch ports.
+const COLUMNS: [Column; 7] = [
+    Column::new("Interface", false, interfaces),
+    Column::new("VLAN", true, vlans),
+    Column::new("MTU", true, |it| vec![Line::plain(number(it.mtu_bytes))]),
+    Column::new("Bond", true, |it| {
+        it.bond.iter().flat_map(table::bond).collect()
+    }),
+    Column::new("Port", false, |it| {
+        it.ports.iter().map(table::port).collect()
+    }),
+    Column::new("Speed", true, |it| per_port(&it.ports, table::speed)),
+    Column::new("Switch", false, |it| per_port(&it.ports, table::far_end)),
+];
+
+/// Says in one line how many networks and guest VLANs work, with the worst news first.
+pub fn summary(response: &GetNetworkResponse) -> Line {
+    if response.networks.is_empty() {
+        return Line::new("No network is known yet", Tone::Unknown);
+    }
+    let networks = Vec::from_iter(response.networks.iter().map(|it| it.state()));
+    let vlans = Vec::from_iter(response.guest_vlans.iter().map(|it| it.state()));
+    let mut parts = Vec::new();
+    for (states, noun) in [(networks, "network"), (vlans, "guest VLAN")] {
+        let mut counts = grouped(&states, |it| table::state(**it));
+        counts.sort_by_key(|(line, _)| std::cmp::Reverse(line.tone));
+        let Some(((worst, those), milder)) = counts.split_first() else {
+            continue;
+        };
+        let total = counted(states.len(), noun);
+        let mut words = vec![match milder {
+            [] => format!("{total} {}", worst.text),
+            _ => format!("{} of {total} {}", those.len(), worst.text),
+        }];
+        let faults = milder.iter().filter(|(line, _)| line.tone != Tone::Good);
+        words.extend(faults.map(|(line, all)| format!("{} {}", all.len(), line.text)));
+        parts.push(Line::new(words.join(", "), worst.tone));
+    }
+    parts.sort_by_key(|line| std::cmp::Reverse(line.tone));
+    let mut tone = parts
+        .iter()
+        .map(|line| line.tone)
+        .fold(Tone::Good, Ord::max);
+    if response.nodes.iter().any(|node| !node.is_current) {
+        tone = tone.max(Tone::Unknown);
+    }
+    let texts = Vec::from_iter(parts.into_iter().map(|line| line.text));
+    Line::new(texts.join("; "), tone)
+}
+
+/// Lays out each network. An answer about one node also gets that node's addresses.
+pub fn networks(response: &GetNetworkResponse) -> Vec<Table> {
+    let is_one_node = response.nodes.len() == 1;
+    // All tables have the state column or none has, so that their columns line up.
+    let is_mixed = |one: &Network| one.attachments.iter().any(|it| it.state != one.state);
+    let has_states = response.networks.iter().any(is_mixed);
+    let all = response.networks.iter();
+    all.map(|it| network(it, is_one_node, has_states)).collect()
+}
+
+/// Lists the ports that belong to no network. It is no fault if they are down.
+pub fn unused_ports(node: &NetworkNode) -> Option<Table> {
+    let row = |port: &NetworkPort| {
+        let texts = [
+            table::port(port).text,
+            number(port.mtu_bytes),
+            table::speed(port),
+            table::far_port(port),
+        ];
+        Row {
+            node: None,
+            cells: texts.map(|text| vec![Line::plain(text)]).into(),
+        }
+    };
+    (!node.unused_ports.is_empty()).then(|| Table {
+        title: "Other ports".to_owned(),
+        state: None,
+        heads: ["Port", "MTU", "Speed", "Switch"].map(str::to_owned).into(),
+        rows: node.unused_ports.iter().map(row).collect(),
+        notes: Vec::new(),
+    })
+}
+
+fn network(network: &Network, is_one_node: bool, has_states: bool) -> Table {
+    let all = &network.attachments;
+    let values = |it: &Attachment| COLUMNS.map(|column| (column.cell)(it));
+    let usual = COLUMNS.map(|column| usual(&column, all));
+    let mut rows = Vec::new();
+    for ((values, state), group) in grouped(all, |it| (values(it), it.state())) {
+        let mut cells = Vec::from(values);
+        let has_ports = group.iter().all(|it| !it.ports.is_empty());
+        for (cell, usual) in cells.iter_mut().zip(&usual).filter(|_| has_ports) {
+            if let Some(usual) = usual {
+                mark(cell, usual);
+            }
+        }
+        if let Some(switches) = cells.last_mut() {
+            add_switch_ports(switches, &group);
+        }
+        let mut nodes = vec![Line::plain(listed(group.iter().map(|it| &it.node)))];
+        let only = group.first().filter(|_| group.len() == 1);
+        if is_one_node {
+            let address = only.and_then(|it| it.address.as_ref());
+            nodes.extend(address.map(Line::plain));
+        }
+        // The state comes early, so that a narrow screen shows it.
+        if has_states {
+            cells.insert(0, vec![table::state(state)]);
+        }
+        cells.insert(0, nodes);
+        let node = only.filter(|_| !is_one_node).map(|it| it.node.clone());
+        rows.push(Row { node, cells });
+    }
+    let mut notes = Notes::default();
+    for it in all {
+        notes.add(&it.node, it.state(), &it.problems, &it.findings);
+    }
+    let heads = ["Nodes"].into_iter().chain(has_states.then_some("State"));
+    Table {
+        title: capitalized(&network.name),
+        state: Some(table::state(network.state())),
+        heads: heads
+            .chain(COLUMNS.map(|it| it.head))
+            .map(str::to_owned)
+            .collect(),
+        rows,
+        notes: notes.lines(),
+    }
+}
+
+/// Returns the cell that most nodes have. After a tie it is `None`, or else empty if nodes must
+/// agree, so that every value differs from it.
+fn usual(column: &Column, all: &[Attachment]) -> Option<Vec<Line>> {
+    // An empty value is an unknown one, or belongs to a port that is down. Neither is a setting.
+    let is_whole = |cell: &Vec<Line>| cell.iter().all(|line| !line.text.is_empty());
+    let present = all.iter().filter(|it| !it.ports.is_empty());
+    let cells = present.map(column.cell).filter(is_whole);
+    let mut groups = grouped(cells, Clone::clone);
+    groups.sort_by_key(|(_, nodes)| std::cmp::Reverse(nodes.len()));
+    match groups.as_slice() {
+        [] => None,
+        [(_, most), (_, next), ..] if most.len() == next.len() => column.must_agree.then(Vec::new),
+        [(cell, _), ..] => Some(cell.clone()),
+    }
+}
+
+fn mark(cell: &mut Vec<Line>, usual: &[Line]) {
+    // A missing port or bond needs a line that can be marked.
+    if cell.len() < usual.len() {
+        cell.push(Line::plain("-"));
+    }
+    for (index, line) in cell.iter_mut().enumerate() {
+        let differs = usual.get(index).is_none_or(|it| it.text != line.text);
+        if differs && line.tone == Tone::Plain && !line.text.is_empty() {
+            line.tone = Tone::Differs;
+        }
+    }
+}
+
+/// Appends the switch ports of the row's nodes, in their order: `sw-a Ethernet1..7`.
+fn add_switch_ports(switches: &mut [Line], group: &[&Attachment]) {
+    for (index, line) in switches.iter_mut().enumerate() {
+        let names = group.iter();
+        let names = names.map(|it| it.ports.get(index)?.switch_port.as_ref());
+        let names = names.collect::<Option<Vec<_>>>().map(listed);
+        let fits = |names: &String| group.len() == 1 || names.len() <= MAX_SWITCH_PORT_CHARS;
+        if let Some(names) = names.filter(fits) {
+            line.text = format!("{} {names}", line.text);
+        }
+    }
+}
+
+fn interfaces(attachment: &Attachment) -> Vec<Line> {
+    let names = attachment.interfaces.iter().map(|it| Line::plain(&it.name));
+    let internal = attachment.is_internal.then(|| Line::plain("(internal)"));
+    names.chain(internal).collect()
+}
+
+/// Lists the tags on the cable, or else the VLANs that a bridge allows.
+fn vlans(attachment: &Attachment) -> Vec<Line> {
+    let range = |range: &VlanRange| match range.first == range.last {
+        true => range.first.to_string(),
+        false => format!("{}..{}", range.first, range.last),
+    };
+    let mut ids = Vec::from_iter(attachment.vlans.iter().map(u32::to_string));
+    if ids.is_empty() {
+        ids.extend(attachment.allowed_vlans.iter().map(range));
+    }
+    if ids.is_empty() && !attachment.ports.is_empty() {
+        ids.push("-".to_owned());
+    }
+    let lines = ids.chunks(RANGES_PER_LINE);
+    lines.map(|ids| Line::plain(ids.join(", "))).collect()
+}
+
+fn per_port(ports: &[NetworkPort], text: fn(&NetworkPort) -> String) -> Vec<Line> {
+    ports.iter().map(text).map(Line::plain).collect()
+}

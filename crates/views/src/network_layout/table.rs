@@ -1,0 +1,196 @@
+//! The parts of a table, and the words that all tables share.
+
+use facts::name_list::listed;
+
+use proto::v1::{AttachedBond, NeedState, NetworkFinding, NetworkPort, PortState};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Table {
+    pub title: String,
+    pub state: Option<Line>,
+    pub heads: Vec<String>,
+    pub rows: Vec<Row>,
+    /// The sentences below the table.
+    pub notes: Vec<Line>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Row {
+    /// The node that the first cell names, if it is exactly one.
+    pub node: Option<String>,
+    /// One cell for each head. A cell can have several lines.
+    pub cells: Vec<Vec<Line>>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Line {
+    pub text: String,
+    pub tone: Tone,
+}
+
+/// How a line is shown, from the least to the most conspicuous.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Tone {
+    Plain,
+    Good,
+    /// The value differs from that of the other nodes, which need not be a fault.
+    Differs,
+    Unknown,
+    Doubtful,
+    Bad,
+}
+
+impl Table {
+    pub fn has_differences(&self) -> bool {
+        let mut lines = self.rows.iter().flat_map(|row| &row.cells).flatten();
+        lines.any(|line| line.tone == Tone::Differs)
+    }
+}
+
+impl Line {
+    pub fn new(text: impl Into<String>, tone: Tone) -> Self {
+        let text = text.into();
+        Self { text, tone }
+    }
+
+    pub fn plain(text: impl Into<String>) -> Self {
+        Self::new(text, Tone::Plain)
+    }
+}
+
+pub(super) fn state(state: NeedState) -> Line {
+    match state {
+        NeedState::Working => Line::new("working", Tone::Good),
+        NeedState::Degraded => Line::new("degraded", Tone::Doubtful),
+        NeedState::Broken => Line::new("broken", Tone::Bad),
+        NeedState::Absent => Line::plain("absent"),
+        NeedState::Unspecified => Line::new("unknown", Tone::Unknown),
+    }
+}
+
+/// Names a port, and its state unless it is up: `eno2 down`.
+pub(super) fn port(port: &NetworkPort) -> Line {
+    let (word, tone) = match port.state() {
+        PortState::Up => return Line::plain(&port.name),
+        PortState::Standby => ("standby", Tone::Plain),
+        PortState::Down => ("down", Tone::Bad),
+        PortState::NoLacpPartner => ("no LACP", Tone::Doubtful),
+        PortState::NotAggregated => ("not aggregated", Tone::Doubtful),
+        PortState::Unspecified => ("unknown", Tone::Unknown),
+    };
+    Line::new(format!("{} {word}", port.name), tone)
+}
+
+/// Formats a speed as `100M`, `2.5G` or `10G`. Empty if it is unknown.
+pub(super) fn speed(port: &NetworkPort) -> String {
+    match port.speed_mbps {
+        None => String::new(),
+        Some(mbps @ 0..1_000) => format!("{mbps}M"),
+        Some(mbps) => format!("{}G", f64::from(mbps) / 1_000.0),
+    }
+}
+
+/// Names the other end of the cable, without the switch's port.
+pub(super) fn far_end(port: &NetworkPort) -> String {
+    match (&port.switch, &port.peer) {
+        (Some(switch), _) => switch.clone(),
+        (None, Some(peer)) => format!("node {peer}"),
+        (None, None) => "unknown".to_owned(),
+    }
+}
+
+/// Names the other end of the cable: `sw-a Ethernet7`.
+pub(super) fn far_port(port: &NetworkPort) -> String {
+    match &port.switch_port {
+        Some(name) => format!("{} {name}", far_end(port)),
+        None => far_end(port),
+    }
+}
+
+/// Describes a bond's mode and its LACP state.
+pub(super) fn bond(bond: &AttachedBond) -> Vec<Line> {
+    let mode = Line::plain(bond.mode.as_deref().unwrap_or("unknown mode"));
+    let lacp = match (bond.has_lacp_partner, &bond.lacp_rate) {
+        (Some(false), _) => Some(Line::new("no LACP partner", Tone::Doubtful)),
+        (_, Some(rate)) => Some(Line::plain(format!("LACP {rate}"))),
+        (Some(true), None) => Some(Line::plain("LACP")),
+        (None, None) => None,
+    };
+    [mode].into_iter().chain(lacp).collect()
+}
+
+pub(super) fn number(number: Option<u32>) -> String {
+    number.map_or_else(String::new, |number| number.to_string())
+}
+
+pub(super) fn capitalized(text: &str) -> String {
+    let mut letters = text.chars();
+    let first = letters.next().into_iter().flat_map(char::to_uppercase);
+    first.chain(letters).collect()
+}
+
+/// Groups items by a key, in the order in which the keys first occur.
+pub(super) fn grouped<T, K: PartialEq>(
+    items: impl IntoIterator<Item = T>,
+    key: impl Fn(&T) -> K,
+) -> Vec<(K, Vec<T>)> {
+    let mut groups: Vec<(K, Vec<T>)> = Vec::new();
+    for item in items {
+        let key = key(&item);
+        match groups.iter_mut().find(|(known, _)| *known == key) {
+            Some((_, group)) => group.push(item),
+            None => groups.push((key, vec![item])),
+        }
+    }
+    groups
+}
+
+/// Collects what is wrong on several nodes, and says each problem once.
+#[derive(Default)]
+pub(super) struct Notes<'a> {
+    problems: Vec<(&'a str, Line)>,
+    findings: Vec<(&'a str, &'a NetworkFinding)>,
+}
+
+impl<'a> Notes<'a> {
+    pub(super) fn add(
+        &mut self,
+        node: &'a str,
+        of: NeedState,
+        problems: &[String],
+        findings: &'a [NetworkFinding],
+    ) {
+        let tone = state(of).tone;
+        let problems = problems.iter().map(|it| (node, Line::new(it, tone)));
+        self.problems.extend(problems);
+        self.findings.extend(findings.iter().map(|it| (node, it)));
+    }
+
+    /// Returns the notes, the worst first.
+    pub(super) fn lines(self) -> Vec<Line> {
+        let nodes = |mut nodes: Vec<&str>| {
+            nodes.sort_unstable();
+            nodes.dedup();
+            listed(nodes)
+        };
+        let mut lines = Vec::new();
+        for (line, group) in grouped(self.problems, |(_, line)| line.clone()) {
+            let nodes = nodes(group.iter().map(|(node, _)| *node).collect());
+            lines.push(Line::new(format!("{nodes}: {}", line.text), line.tone));
+        }
+        for (rule, group) in grouped(self.findings, |(_, it)| it.rule.clone()) {
+            let headlines = grouped(&group, |(_, it)| it.headline.clone());
+            let text = match headlines.as_slice() {
+                [] => continue,
+                [(only, _)] => format!("{only} ({rule})"),
+                [(first, _), ..] => {
+                    let nodes = nodes(group.iter().map(|(node, _)| *node).collect());
+                    format!("{nodes}: {rule}, for example {first}")
+                }
+            };
+            lines.push(Line::new(text, Tone::Doubtful));
+        }
+        lines.sort_by_key(|line| std::cmp::Reverse(line.tone));
+        lines
+    }
+}

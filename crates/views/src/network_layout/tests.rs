@@ -1,0 +1,214 @@
+use super::*;
+use proto::v1::{self, NeedState};
+
+fn attachment(number: usize) -> v1::Attachment {
+    let port = |name: &str, switch: &str| v1::NetworkPort {
+        name: name.to_owned(),
+        state: v1::PortState::Up.into(),
+        speed_mbps: Some(10_000),
+        mtu_bytes: Some(9_000),
+        switch: Some(switch.to_owned()),
+        switch_port: Some(format!("Et{number}")),
+        peer: None,
+    };
+    v1::Attachment {
+        node: format!("pve-{number:02}"),
+        state: NeedState::Working.into(),
+        address: Some(format!("10.40.0.{number}")),
+        interfaces: vec![v1::AttachedInterface {
+            name: "bond0".to_owned(),
+            mtu_bytes: Some(9_000),
+        }],
+        mtu_bytes: Some(9_000),
+        ports: vec![port("eno1", "sw-a"), port("eno2", "sw-b")],
+        ..v1::Attachment::default()
+    }
+}
+
+/// Builds a healthy answer with one network, and with the guest VLANs from 101 on.
+fn healthy(nodes: usize, vlans: u32) -> v1::GetNetworkResponse {
+    let attachments = Vec::from_iter((1..=nodes).map(attachment));
+    let node = |it: &v1::Attachment| v1::NetworkNode {
+        node: it.node.clone(),
+        is_current: true,
+        ..v1::NetworkNode::default()
+    };
+    let cell = |it: &v1::Attachment| v1::GuestVlanNode {
+        node: it.node.clone(),
+        state: NeedState::Working.into(),
+        guests: 1,
+        ..v1::GuestVlanNode::default()
+    };
+    let vlan = |number: u32| v1::GuestVlan {
+        bridge: "vmbr0".to_owned(),
+        tag: Some(100 + number),
+        cable_vlan: Some(100 + number),
+        state: NeedState::Working.into(),
+        nodes: attachments.iter().map(cell).collect(),
+    };
+    v1::GetNetworkResponse {
+        nodes: attachments.iter().map(node).collect(),
+        guest_vlans: (1..=vlans).map(vlan).collect(),
+        guest_vlans_omitted: 0,
+        networks: vec![v1::Network {
+            name: "storage nas".to_owned(),
+            purposes: Vec::new(),
+            state: NeedState::Working.into(),
+            attachments: attachments.clone(),
+        }],
+    }
+}
+
+/// Returns each row with `|` between its cells, `/` between their lines, and `*` after differences.
+fn rows(table: &Table) -> Vec<String> {
+    let line = |line: &Line| match line.tone {
+        Tone::Differs => format!("{}*", line.text),
+        _ => line.text.clone(),
+    };
+    let row = |row: &Row| {
+        assert_eq!(row.cells.len(), table.heads.len());
+        let cells = row.cells.iter();
+        let cells = cells.map(|cell| Vec::from_iter(cell.iter().map(line)).join("/"));
+        Vec::from_iter(cells).join("|")
+    };
+    table.rows.iter().map(row).collect()
+}
+
+fn notes(table: &Table) -> Vec<&str> {
+    table.notes.iter().map(|it| it.text.as_str()).collect()
+}
+
+#[test]
+fn equal_nodes_share_a_row() {
+    let response = healthy(8, 2);
+    assert_eq!(
+        rows(&networks(&response)[0]),
+        ["pve-01..08|bond0|-|9000||eno1/eno2|10G/10G|sw-a Et1..8/sw-b Et1..8"]
+    );
+    let expected = Line::new("1 network working; 2 guest VLANs working", Tone::Good);
+    assert_eq!(summary(&response), expected);
+}
+
+#[test]
+fn only_the_odd_values_are_marked() {
+    let mut response = healthy(4, 0);
+    let odd = &mut response.networks[0].attachments[3];
+    odd.mtu_bytes = Some(1_500);
+    odd.ports[1].speed_mbps = Some(2_500);
+    assert_eq!(
+        rows(&networks(&response)[0]),
+        [
+            "pve-01..03|bond0|-|9000||eno1/eno2|10G/10G|sw-a Et1..3/sw-b Et1..3",
+            "pve-04|bond0|-|1500*||eno1/eno2|10G/2.5G*|sw-a Et4/sw-b Et4",
+        ]
+    );
+}
+
+#[test]
+fn tie_marks_settings_but_not_names() {
+    let mut response = healthy(2, 0);
+    let other = &mut response.networks[0].attachments[1];
+    other.mtu_bytes = Some(1_500);
+    other.ports[0].name = "nic0".to_owned();
+    assert_eq!(
+        rows(&networks(&response)[0]),
+        [
+            "pve-01|bond0|-|9000*||eno1/eno2|10G/10G|sw-a Et1/sw-b Et1",
+            "pve-02|bond0|-|1500*||nic0/eno2|10G/10G|sw-a Et2/sw-b Et2",
+        ]
+    );
+}
+
+#[test]
+fn missing_port_is_marked() {
+    let mut response = healthy(3, 0);
+    response.networks[0].attachments[2].ports.pop();
+    assert_eq!(
+        rows(&networks(&response)[0])[1],
+        "pve-03|bond0|-|9000||eno1/-*|10G/-*|sw-a Et3/-*"
+    );
+}
+
+#[test]
+fn dead_switch_is_one_row_and_one_note() {
+    let mut response = healthy(8, 0);
+    response.networks[0].set_state(NeedState::Degraded);
+    for it in &mut response.networks[0].attachments {
+        it.set_state(NeedState::Degraded);
+        it.ports[1].set_state(v1::PortState::Down);
+        it.ports[1].speed_mbps = None;
+        it.problems.push("eno2 is down".to_owned());
+    }
+    let table = networks(&response).remove(0);
+    assert_eq!(table.rows.len(), 1);
+    assert!(!table.has_differences());
+    assert_eq!(notes(&table), ["pve-01..08: eno2 is down"]);
+}
+
+#[test]
+fn silent_node_is_no_good_news() {
+    let mut response = healthy(3, 0);
+    response.nodes[2].is_current = false;
+    response.networks[0].attachments[2].set_state(NeedState::Unspecified);
+    assert_eq!(summary(&response).tone, Tone::Unknown);
+    assert!(rows(&networks(&response)[0])[1].starts_with("pve-03|unknown|"));
+    let nothing = v1::GetNetworkResponse::default();
+    assert_eq!(summary(&nothing).tone, Tone::Unknown);
+}
+
+#[test]
+fn large_grid_folds_around_the_missing_vlan() {
+    let mut response = healthy(32, 21);
+    let vlan = &mut response.guest_vlans[20];
+    vlan.set_state(NeedState::Broken);
+    vlan.nodes[31].set_state(NeedState::Broken);
+    vlan.nodes[31].problems = vec!["bond0 does not carry VLAN 121".to_owned()];
+    let grid = guest_vlans(&response).unwrap();
+    assert_eq!(grid.heads[3..], ["pve-01..31", "pve-32"]);
+    assert_eq!(
+        rows(&grid),
+        ["vmbr0|101..110/111..120|640|yes|yes", "vmbr0|121|32|yes|no"]
+    );
+    assert_eq!(notes(&grid), ["pve-32: bond0 does not carry VLAN 121"]);
+    assert_eq!(
+        summary(&response).text,
+        "1 of 21 guest VLANs broken; 1 network working"
+    );
+}
+
+#[test]
+fn path_leads_down_one_node_and_up_the_other() {
+    let subject = |label: &str| v1::Subject {
+        label: label.to_owned(),
+        kind: None,
+    };
+    let table = path(&v1::NetworkPath {
+        state: NeedState::Working.into(),
+        source: Some(attachment(1)),
+        via: vec![subject("switch sw-a")],
+        destination: Some(attachment(2)),
+        mtu_bytes: Some(9_000),
+        narrowest: Some(subject("pve-01/bond0")),
+        single_points: vec![subject("switch sw-a")],
+        ..v1::NetworkPath::default()
+    });
+    assert_eq!(
+        rows(&table),
+        [
+            "pve-01|bond0|9000|10.40.0.1",
+            "pve-01|eno1|9000|10G, to sw-a Et1",
+            "pve-01|eno2|9000|10G, to sw-b Et1",
+            "network|switch sw-a||",
+            "pve-02|eno2|9000|10G, to sw-b Et2",
+            "pve-02|eno1|9000|10G, to sw-a Et2",
+            "pve-02|bond0|9000|10.40.0.2",
+        ]
+    );
+    assert_eq!(
+        notes(&table),
+        [
+            "smallest MTU: 9000 at pve-01/bond0",
+            "not redundant: switch sw-a"
+        ]
+    );
+}

@@ -1,0 +1,223 @@
+//! Small HTML fragments that several templates share.
+
+use std::fmt::Write as _;
+
+use crate::verdict_layout::Row;
+use askama::filters::Safe;
+use facts::name_list::group_by_words;
+use jiff::Timestamp;
+pub(crate) use proto::json::word as severity_word;
+use proto::v1::{Answer, Incident, PromiseState, Rank, Reason, Severity};
+
+use crate::text;
+
+/// HTML that a template inserts without escaping.
+pub(crate) type Html = Safe<String>;
+
+/// The status indicator of an item, such as good or unknown. It is always shown as a shape, a
+/// colour and a word together.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Symbol {
+    Good,
+    /// Neutral: neither good nor bad.
+    Plain,
+    Doubtful,
+    Unknown,
+    Bad,
+}
+
+impl Symbol {
+    /// The name of the shape in `templates/symbols.svg`, and of the colour.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Good => "good",
+            Self::Plain => "plain",
+            Self::Doubtful => "warn",
+            Self::Unknown => "unknown",
+            Self::Bad => "bad",
+        }
+    }
+
+    /// The symbol as a character, for places without images.
+    pub(crate) fn mark(self) -> &'static str {
+        match self {
+            Self::Good => "✔",
+            Self::Plain => "·",
+            Self::Doubtful => "▲",
+            Self::Unknown => "?",
+            Self::Bad => "✖",
+        }
+    }
+
+    pub(crate) fn of_answer(answer: Answer) -> Self {
+        match answer {
+            Answer::Go => Self::Good,
+            Answer::Warn => Self::Doubtful,
+            Answer::NoGo => Self::Bad,
+            Answer::Unknown | Answer::Unspecified => Self::Unknown,
+        }
+    }
+
+    pub(crate) fn of_row(row: &Row<'_>) -> Self {
+        match row.state {
+            Some(PromiseState::Ok) => Self::Good,
+            Some(PromiseState::NotChecked) | None => Self::Plain,
+            Some(PromiseState::Warning) => Self::Doubtful,
+            Some(PromiseState::Unknown | PromiseState::Unspecified) => Self::Unknown,
+            Some(PromiseState::NoGo) => Self::Bad,
+        }
+    }
+
+    pub(crate) fn of_severity(severity: Severity) -> Self {
+        match severity {
+            Severity::Info => Self::Plain,
+            Severity::Warning => Self::Doubtful,
+            // An unknown severity counts as high.
+            Severity::Critical | Severity::Unspecified => Self::Bad,
+        }
+    }
+
+    pub(crate) fn of_rank(rank: Rank) -> Self {
+        match rank {
+            Rank::Nothing => Self::Good,
+            Rank::RedundancyLost => Self::Plain,
+            Rank::NoMargin => Self::Doubtful,
+            Rank::Unspecified => Self::Unknown,
+            Rank::NetworkLost
+            | Rank::QuorumLostForSome
+            | Rank::Fencing
+            | Rank::QuorumLostEverywhere => Self::Bad,
+        }
+    }
+}
+
+/// The shape alone, for use next to a word.
+pub(crate) fn symbol(symbol: Symbol) -> Html {
+    let name = symbol.name();
+    Safe(format!(
+        "<svg class=\"symbol {name}\" aria-hidden=\"true\"><use href=\"#{name}\"/></svg>"
+    ))
+}
+
+/// A shape and a word for a state that is not a verdict.
+pub(crate) fn state(shape: Symbol, word: &str) -> Html {
+    Safe(format!(
+        "<span class=\"verdict {}\">{}<b>{}</b></span>",
+        shape.name(),
+        symbol(shape).0,
+        text::escape(word)
+    ))
+}
+
+/// Escapes a sentence and renders text in backticks as code.
+pub(crate) fn words(sentence: &str) -> Html {
+    let pieces: Vec<&str> = sentence.split('`').collect();
+    let is_paired = pieces.len() % 2 == 1;
+    let mut html = String::new();
+    for (piece, place) in pieces.into_iter().zip(0..) {
+        let piece = text::escape(piece);
+        let _ = match (is_paired, place % 2) {
+            (true, 1) => write!(html, "<code>{piece}</code>"),
+            (false, 1..) => write!(html, "`{piece}"),
+            _ => write!(html, "{piece}"),
+        };
+    }
+    Safe(html)
+}
+
+/// Renders the steps that fix a problem, one per line.
+pub(crate) fn remedy(steps: &[String]) -> Html {
+    words(&judge::text::numbered(steps).join(
+        "
+",
+    ))
+}
+
+/// Renders a verdict such as GO. The page's script replaces it with UNKNOWN when live updates stop.
+pub(crate) fn verdict(answer: Answer) -> Html {
+    let shape = Symbol::of_answer(answer);
+    Safe(format!(
+        "<span class=\"verdict {}\" data-verdict>{}<b>{}</b></span>",
+        shape.name(),
+        symbol(shape).0,
+        answer.word()
+    ))
+}
+
+/// Renders a time as `14:02`, or `21 Dec 14:02` on another day. The page's script converts it to
+/// the reader's local time.
+pub(crate) fn moment(unix_ms: i64, now: Timestamp) -> Html {
+    on_day(unix_ms, now, "moment", "%H:%M UTC")
+}
+
+/// Renders a time as `14:02:11`, or `21 Dec 14:02:11` on another day.
+pub(crate) fn second(unix_ms: i64, now: Timestamp) -> Html {
+    on_day(unix_ms, now, "second", "%H:%M:%S UTC")
+}
+
+fn on_day(unix_ms: i64, now: Timestamp, form: &str, clock: &str) -> Html {
+    let Ok(at) = Timestamp::from_millisecond(unix_ms) else {
+        return Safe("an unknown time".to_owned());
+    };
+    let day = |at: Timestamp| at.strftime("%F").to_string();
+    let words = match day(at) == day(now) {
+        true => at.strftime(clock).to_string(),
+        false => at.strftime(&format!("%-d %b {clock}")).to_string(),
+    };
+    time(at, form, &words)
+}
+
+/// Renders a time of day as `14:02:11 UTC`.
+pub(crate) fn clock(at: Timestamp) -> Html {
+    time(at, "clock", &at.strftime("%H:%M:%S UTC").to_string())
+}
+
+/// Renders a time of day as `14:00`.
+pub(crate) fn hour(at: Timestamp) -> Html {
+    time(at, "hour", &at.strftime("%H:%M").to_string())
+}
+
+/// Renders a time of day with milliseconds: `14:02:11.482`.
+pub(crate) fn exact(unix_ms: i64) -> Html {
+    match Timestamp::from_millisecond(unix_ms) {
+        Ok(at) => time(at, "exact", &at.strftime("%H:%M:%S%.3f").to_string()),
+        Err(_) => Safe("an unknown time".to_owned()),
+    }
+}
+
+/// An age such as `6 min`, which keeps counting while the page is open.
+pub(crate) fn age_of(unix_ms: i64, now: Timestamp) -> Html {
+    let Ok(at) = Timestamp::from_millisecond(unix_ms) else {
+        return Safe("unknown for how long".to_owned());
+    };
+    let ms = now.as_millisecond().saturating_sub(unix_ms);
+    let ms = u64::try_from(ms).unwrap_or_default();
+    time(at, "age", &text::age(ms))
+}
+
+/// The time for which the fault of a closed incident lasted.
+pub(crate) fn lasted(one: &Incident) -> String {
+    text::age(one.lasted_ms)
+}
+
+fn time(at: Timestamp, form: &str, words: &str) -> Html {
+    Safe(format!(
+        "<time datetime=\"{at:.3}\" data-as=\"{form}\">{words}</time>"
+    ))
+}
+
+/// Abbreviates a list of names with ranges: `pve-01..08`.
+pub(crate) fn names<S: AsRef<str>>(names: &[S]) -> String {
+    facts::name_list::listed(names.iter().map(S::as_ref))
+}
+
+/// Returns a reason's evidence, with one line for nodes that saw the same.
+pub(crate) fn evidence(reason: &Reason) -> Vec<String> {
+    let mut lines = Vec::new();
+    for seen in group_by_words(&reason.evidence, |seen| (&seen.node, &seen.text)) {
+        let oldest_ms = seen.lines.iter().filter_map(|line| line.age_ms).max();
+        let age = text::ago(oldest_ms.unwrap_or_default());
+        lines.push(format!("{}: {} ({age})", seen.nodes, seen.words));
+    }
+    lines
+}

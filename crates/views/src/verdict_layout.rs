@@ -1,0 +1,204 @@
+//! The order of a verdict's lines, shared by the terminal and the web page.
+
+use proto::v1::{Promise, PromiseLine, PromiseState, Reason, Verdict, Visibility, Weight};
+
+/// A promise with its reasons, or reasons that belong to no promise.
+#[derive(Debug)]
+pub struct Section<'a> {
+    /// The name of the promise.
+    pub name: Option<&'static str>,
+    pub rows: Vec<Row<'a>>,
+}
+
+/// The line of a promise, or a reason. The first reason against a promise is also its line.
+#[derive(Debug)]
+pub struct Row<'a> {
+    /// `None` for a note.
+    pub state: Option<PromiseState>,
+    pub text: &'a str,
+    pub reason: Option<&'a Reason>,
+    /// Whether to show the reason's remedy. One that several reasons share is shown once.
+    pub shows_remedy: bool,
+}
+
+impl<'a> Row<'a> {
+    fn of_reason(reason: &'a Reason) -> Self {
+        Self {
+            state: match reason.weight() {
+                Weight::Note => None,
+                // An unknown weight from a newer collector counts as a warning.
+                Weight::Warning | Weight::Unspecified => Some(PromiseState::Warning),
+                Weight::Missing => Some(PromiseState::Unknown),
+                Weight::Blocker => Some(PromiseState::NoGo),
+            },
+            text: &reason.headline,
+            reason: Some(reason),
+            shows_remedy: true,
+        }
+    }
+
+    pub fn word(&self) -> &'static str {
+        match self.state {
+            None => "note",
+            Some(PromiseState::Ok) => "ok",
+            Some(PromiseState::NotChecked) => "not checked",
+            Some(PromiseState::Warning) => "warning",
+            Some(PromiseState::Unknown | PromiseState::Unspecified) => "unknown",
+            Some(PromiseState::NoGo) => "no-go",
+        }
+    }
+
+    fn remedy(&self) -> Option<(&'a [String], &'a str)> {
+        let reason = self.reason?;
+        Some((&reason.remedy, &reason.undo))
+    }
+}
+
+pub trait VerdictLayout {
+    /// Returns the sections in the order of their first reasons, so the main reason leads. The
+    /// promises that nothing speaks against follow in their fixed order.
+    fn sections(&self) -> Vec<Section<'_>>;
+
+    /// Returns the background notes, which [`Self::sections`] leaves out.
+    fn details(&self) -> Section<'_>;
+}
+
+impl VerdictLayout for Verdict {
+    fn sections(&self) -> Vec<Section<'_>> {
+        let is_of = |reason: &Reason, line: &PromiseLine| reason.promise == Some(line.promise);
+        let mut sections = Vec::from_iter(self.promises.iter().map(|line| {
+            let (place, mut rows) = rows(self, |reason| is_of(reason, line));
+            if place == usize::MAX {
+                let own = Row {
+                    state: Some(line.state()),
+                    text: &line.text,
+                    reason: None,
+                    shows_remedy: false,
+                };
+                rows.insert(0, own);
+            }
+            let name = Some(name(line.promise()));
+            (place, Section { name, rows })
+        }));
+        let (place, rows) = rows(self, |it| !self.promises.iter().any(|line| is_of(it, line)));
+        sections.extend((!rows.is_empty()).then_some((place, Section { name: None, rows })));
+        sections.sort_by_key(|(place, _)| *place);
+        let mut sections = Vec::from_iter(sections.into_iter().map(|(_, section)| section));
+        show_remedies_once(&mut sections);
+        sections
+    }
+
+    fn details(&self) -> Section<'_> {
+        let details = self
+            .reasons
+            .iter()
+            .filter(|it| is_note(it, Visibility::Detail));
+        Section {
+            name: None,
+            rows: details.map(Row::of_reason).collect(),
+        }
+    }
+}
+
+/// Returns the place of the first selected reason that is no note, or `usize::MAX`, and the
+/// rows of the selected reasons.
+fn rows(verdict: &Verdict, select: impl Fn(&Reason) -> bool) -> (usize, Vec<Row<'_>>) {
+    let mut reasons = verdict.reasons.iter();
+    let place = reasons.position(|it| select(it) && it.weight() != Weight::Note);
+    let shown = verdict.reasons.iter().filter(|it| {
+        select(it) && !is_note(it, Visibility::Detail) && !is_note(it, Visibility::Covered)
+    });
+    let rows = shown.map(Row::of_reason).collect();
+    (place.unwrap_or(usize::MAX), rows)
+}
+
+fn is_note(reason: &Reason, visibility: Visibility) -> bool {
+    reason.weight() == Weight::Note && reason.visibility() == visibility
+}
+
+fn name(promise: Promise) -> &'static str {
+    match promise {
+        Promise::Quorum => "quorum",
+        Promise::Network => "network",
+        Promise::Guests => "guests",
+        Promise::Return => "return",
+        Promise::Unspecified => "other",
+    }
+}
+
+/// Keeps each remedy only below the first run of reasons that have it.
+fn show_remedies_once(sections: &mut [Section<'_>]) {
+    let mut shown = Vec::new();
+    for section in sections {
+        let mut rows = section.rows.iter_mut().peekable();
+        while let Some(row) = rows.next() {
+            let remedy = row.remedy();
+            let follows = rows.peek().is_some_and(|next| next.remedy() == remedy);
+            row.shows_remedy = !follows && !shown.contains(&remedy);
+            shown.extend(row.shows_remedy.then_some(remedy));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::expect;
+
+    use super::*;
+
+    fn reason(weight: Weight, promise: Option<i32>, headline: &str, remedy: &str) -> Reason {
+        Reason {
+            weight: weight.into(),
+            promise,
+            headline: headline.to_owned(),
+            remedy: vec![remedy.to_owned()],
+            // A reason that is no note must be shown whatever this says.
+            visibility: Visibility::Covered.into(),
+            ..Reason::default()
+        }
+    }
+
+    #[test]
+    fn every_objection_is_shown_and_each_remedy_once() {
+        let line = |promise: Promise, state: PromiseState| PromiseLine {
+            promise: promise.into(),
+            state: state.into(),
+            text: "line".to_owned(),
+        };
+        let network = Some(Promise::Network.into());
+        let verdict = Verdict {
+            promises: vec![
+                line(Promise::Quorum, PromiseState::Ok),
+                line(Promise::Network, PromiseState::Warning),
+                line(Promise::Guests, PromiseState::Unspecified),
+            ],
+            reasons: vec![
+                reason(Weight::Blocker, None, "maintenance", "wait"),
+                reason(Weight::Warning, network, "port a", "test"),
+                reason(Weight::Warning, network, "port b", "test"),
+                reason(Weight::Warning, network, "port c", "wait"),
+                reason(Weight::Warning, Some(99), "newer promise", "upgrade"),
+                reason(Weight::Note, network, "covered", "none"),
+            ],
+            ..Verdict::default()
+        };
+        let mut text = String::new();
+        for section in verdict.sections() {
+            for row in &section.rows {
+                let name = section.name.unwrap_or("-");
+                let remedy = row.remedy().filter(|_| row.shows_remedy).map(|it| it.0);
+                text += &format!("{name} {}: {} {remedy:?}\n", row.word(), row.text);
+            }
+        }
+        expect![[r#"
+            - no-go: maintenance Some(["wait"])
+            - warning: newer promise Some(["upgrade"])
+            network warning: port a None
+            network warning: port b Some(["test"])
+            network warning: port c None
+            quorum ok: line None
+            guests unknown: line None
+        "#]]
+        .assert_eq(&text);
+    }
+}

@@ -1,0 +1,133 @@
+//! Pages for reports captured from a real Proxmox VE cluster, with the model's own topology, risks,
+//! findings and verdicts.
+
+use std::path::Path;
+
+use facts::name::NodeName;
+use health::risks::{self, Depth};
+use health::topology::Topology;
+use health::whatif::{Hypothesis, Part, WhatIf};
+use judge::finding::{Finding, Severity};
+use judge::gate::Basis;
+use judge::glance::{Glance, LinkRows, LinkState};
+use judge::request::Request;
+use judge::rule;
+use judge::scene::Scene;
+use proto::v1;
+use views::cabling::Cabling;
+use views::convert::IntoMessage;
+use views::link_measures::LinkMeasures;
+use views::now::{TakeDown, TakeDownAnswer, TakeDownTarget};
+
+use crate::sample::{self, Sample};
+
+#[derive(serde::Deserialize)]
+struct Kept {
+    basis: serde_json::Value,
+}
+
+pub(crate) fn all() -> Vec<Sample> {
+    ["healthy", "after-a-power-cut-of-all"].map(captured).into()
+}
+
+/// Loads a captured cluster state from `crates/judge/testdata/verdicts`.
+fn captured(state: &'static str) -> Sample {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../judge/testdata/verdicts");
+    let text = std::fs::read_to_string(folder.join(format!("{state}.json"))).unwrap();
+    let kept: Kept = serde_json::from_str(&text).unwrap();
+    let basis = Basis::from_json(kept.basis).unwrap();
+    let (cluster, now) = (&basis.cluster, basis.now);
+    let names: Vec<String> = cluster.nodes.keys().map(NodeName::to_string).collect();
+    let mut sample = sample::healthy(state, &names);
+    sample.name = match state {
+        "healthy" => "captured",
+        _ => "captured-power-cut",
+    };
+    let scene = Scene::new(cluster, now, &basis.thresholds, &basis.site);
+    let found = rule::findings(&scene);
+    look(&mut sample.status, &basis, &found);
+    sample.status.incidents = found.iter().zip(1..).map(incident).collect();
+    let topology = Topology::from_cluster(cluster, now, &basis.site);
+    sample.cabling = Cabling::of(&topology, &basis.site, &names);
+    sample.measures = LinkMeasures::of(cluster, now);
+    sample.take_downs = names.iter().map(|name| take_down(&basis, name)).collect();
+    let mut what_if = WhatIf::new(cluster, now, &basis.site, 5_000).unwrap();
+    let risks = risks::risks(&mut what_if, Depth::Singles).risks;
+    sample.risks.risks = proto::what_if::risks(&risks);
+    let first = cluster.nodes.keys().next().unwrap().clone();
+    let outcome = what_if.play(&Hypothesis::dark([Part::Node(first)]));
+    sample.played = outcome.unwrap().into();
+    sample
+}
+
+fn look(status: &mut v1::ClusterStatus, basis: &Basis, found: &[Finding]) {
+    let glance = Glance::from_cluster(&basis.cluster, found, basis.now);
+    status.votes = glance.votes.iter().map(votes).collect();
+    let row = |row: &Vec<Option<LinkState>>| v1::LinkRow {
+        states: row.iter().map(|way| way_of(*way).into()).collect(),
+    };
+    let ways = |ways: &LinkRows| v1::LinkRows {
+        link: ways.link.into(),
+        rows: ways.rows.iter().map(row).collect(),
+    };
+    status.link_matrix = Some(v1::LinkMatrix {
+        nodes: glance.links.nodes.iter().map(ToString::to_string).collect(),
+        links: glance.links.links.iter().map(ways).collect(),
+    });
+}
+
+fn incident((finding, number): (&Finding, u64)) -> v1::Incident {
+    let severity = match finding.severity {
+        Severity::Info => v1::Severity::Info,
+        Severity::Warning => v1::Severity::Warning,
+        Severity::Critical => v1::Severity::Critical,
+    };
+    v1::Incident {
+        number,
+        rule: finding.rule.to_string(),
+        subject: Some((&finding.subject).into()),
+        severity: severity.into(),
+        headline: finding.text.headline.clone(),
+        detail: finding.text.detail.clone(),
+        remedy: finding.remedy.clone(),
+        opened_unix_ms: sample::ago(120),
+        is_found: true,
+        ..v1::Incident::default()
+    }
+}
+
+fn take_down(basis: &Basis, name: &str) -> TakeDown {
+    let node = NodeName::new(name).unwrap();
+    let request = Request::of_nodes([node], basis.request.action);
+    let basis = Basis {
+        request,
+        ..basis.clone()
+    };
+    TakeDown {
+        target: TakeDownTarget::Node(name.to_owned()),
+        answer: TakeDownAnswer::Verdict(basis.judge().into_message()),
+    }
+}
+
+fn votes(word: &judge::glance::PartitionVotes) -> v1::PartitionVotes {
+    v1::PartitionVotes {
+        sentence: word.to_string(),
+        quorate: word.quorate,
+        votes: word.votes,
+        needed: word.needed,
+        expected: word.expected,
+        spare_votes: word.may_be_lost(),
+        nodes: Vec::new(),
+        reported_by: word.whose(3),
+    }
+}
+
+fn way_of(way: Option<LinkState>) -> v1::LinkState {
+    match way {
+        None => v1::LinkState::SameNode,
+        Some(LinkState::Connected) => v1::LinkState::Connected,
+        Some(LinkState::Disconnected) => v1::LinkState::Disconnected,
+        Some(LinkState::Unknown) => v1::LinkState::Unspecified,
+        Some(LinkState::NotConfigured) => v1::LinkState::NotConfigured,
+    }
+}

@@ -1,0 +1,420 @@
+//! Renders every page for sample clusters and checks that it is well-formed and free of injected
+//! markup. The pages are written to `target/tmp/pages` for inspection.
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "tests may panic"
+)]
+
+mod captured;
+mod checks;
+mod network;
+mod sample;
+mod trends;
+mod trouble;
+
+use std::fs;
+use std::io::Write as _;
+use std::path::Path;
+
+use expect_test::expect_file;
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use health::whatif::{Failure, Part, Rank, Risk};
+use proto::v1;
+use views::frame::Frame;
+use views::incident::IncidentPage;
+use views::incidents::IncidentsPage;
+use views::links::Links;
+use views::maintenance::{BeginForm, MaintenancePage};
+use views::map::MapPage;
+use views::notice::{ErrorPage, LoginPage};
+use views::now::{NowPage, TakeDown, TakeDownAnswer, TakeDownTarget};
+use views::rules::RulesPage;
+use views::thing::ThingPage;
+use views::wall::WallPage;
+use views::what_if::{OneMore, WhatIfPage};
+use views::{Page, PageContext, assets, badge, failure};
+
+use sample::Sample;
+
+/// Collects the rendered pages of one sample cluster, each with its URL path.
+struct Gallery<'a> {
+    sample: &'a Sample,
+    context: PageContext<'a>,
+    pages: Vec<(String, String)>,
+}
+
+impl Gallery<'_> {
+    fn add(&mut self, address: &str, page: &dyn Page) {
+        let cluster = v1::Cluster {
+            id: self.sample.status.id.clone(),
+            name: self.sample.status.name.clone(),
+        };
+        let frame = Frame {
+            context: self.context,
+            clusters: &[],
+            cluster: Some(&cluster),
+            operator: Some("anna").filter(|_| !address.starts_with("/login") && address != "/wall"),
+            token: "0123",
+            live: &match address {
+                "/live" | "/what-if" => format!("{}/events", self.context.links.base),
+                _ => String::new(),
+            },
+        };
+        self.pages.push((address.to_owned(), frame.render(page)));
+    }
+}
+
+/// Renders all pages of a sample as pairs of URL path and HTML. The start page comes first.
+fn pages(sample: &Sample, links: &Links) -> Vec<(String, String)> {
+    let context = PageContext {
+        links,
+        now: sample::now(),
+        can_act: true,
+    };
+    let mut gallery = Gallery {
+        sample,
+        context,
+        pages: Vec::new(),
+    };
+    gallery.add("", &now_page(sample, context, true));
+    gallery.add("/live", &now_page(sample, context, true));
+    gallery.add("/wall", &WallPage(now_page(sample, context, false)));
+    gallery.network();
+    gallery.incidents();
+    gallery.things();
+    gallery.texts();
+    gallery.pages
+}
+
+impl Gallery<'_> {
+    fn network(&mut self) {
+        let (sample, context) = (self.sample, self.context);
+        let (status, cabling) = (&sample.status, &sample.cabling);
+        self.add("/map", &MapPage { context, cabling });
+        let failures = failure::from_words(&["switch:sw-a"]);
+        let consequence = "quorum is lost everywhere: 1 of 8 votes, 5 needed";
+        let one_more = [OneMore {
+            failure: failure::from_words(&["pve-02"]).remove(0),
+            worst: v1::Rank::QuorumLostEverywhere,
+            consequences: vec![consequence.to_owned()],
+        }];
+        let what_if = WhatIfPage {
+            context,
+            status,
+            cabling,
+            failures: &failures,
+            played: Ok(&sample.played),
+            one_more: &one_more,
+            risks: Some(&sample.risks),
+        };
+        self.add("/what-if", &what_if);
+        let ranking = WhatIfPage {
+            failures: &[],
+            one_more: &[],
+            ..what_if
+        };
+        self.add("/what-if-ranking", &ranking);
+        let unknown = WhatIfPage {
+            played: Err("the present is not known: no node tells its votes"),
+            risks: None,
+            ..ranking
+        };
+        self.add("/what-if-unknown", &unknown);
+    }
+
+    fn incidents(&mut self) {
+        let (context, status) = (self.context, &self.sample.status);
+        self.add("/incidents", &IncidentsPage { context, status });
+        for incident in &status.incidents {
+            let page = IncidentPage {
+                context,
+                status,
+                incident,
+                history: &self.sample.history,
+            };
+            self.add(&format!("/incidents/{}", incident.number), &page);
+        }
+    }
+
+    fn things(&mut self) {
+        let (sample, context) = (self.sample, self.context);
+        let targets = sample.take_downs.iter().map(|it| it.target.clone());
+        let targets: Vec<TakeDownTarget> = targets.collect();
+        let rollout = sample::rollout(sample);
+        let maintenance = MaintenancePage {
+            context,
+            leases: &sample.leases,
+            rollout: Some(&rollout),
+            targets: &targets,
+            wanted: &BeginForm::default(),
+            answer: None,
+        };
+        self.add("/maintenance", &maintenance);
+        let unknown = TakeDown {
+            target: TakeDownTarget::Node("pve-99".to_owned()),
+            answer: TakeDownAnswer::Unknown,
+        };
+        for take_down in sample.take_downs.iter().chain([&unknown]) {
+            let page = ThingPage {
+                context,
+                status: &sample.status,
+                take_down,
+                cabling: &sample.cabling,
+                history: &sample.history,
+            };
+            let folder = match take_down.target {
+                TakeDownTarget::Node(_) => "node",
+                TakeDownTarget::Switch { .. } => "switch",
+            };
+            let name = take_down.target.name().chars();
+            let name: String = name
+                .filter(|it| it.is_alphanumeric() || *it == '-')
+                .collect();
+            self.add(&format!("/{folder}/{name}"), &page);
+        }
+    }
+
+    fn texts(&mut self) {
+        let context = self.context;
+        self.add(
+            "/rules",
+            &RulesPage {
+                context,
+                rule: None,
+            },
+        );
+        let rule = judge::rule::named("switch-down");
+        self.add("/rules/switch-down", &RulesPage { context, rule });
+        let (token, operator) = ("abc", "anna");
+        self.add(
+            "/login",
+            &LoginPage {
+                context,
+                token,
+                operator,
+                provider: "",
+                why: "",
+            },
+        );
+        let login = LoginPage {
+            context,
+            token: "",
+            operator: "",
+            provider: "login.example",
+            why: "The provider did not log you in.",
+        };
+        self.add("/login/provider", &login);
+        let error = ErrorPage {
+            context,
+            what: "There is no node pve-33",
+            why: "The cluster has pve-01..08.",
+            to_do: "",
+        };
+        self.add("/error", &error);
+    }
+}
+
+fn now_page<'a>(sample: &'a Sample, context: PageContext<'a>, shows_people: bool) -> NowPage<'a> {
+    NowPage {
+        context,
+        status: &sample.status,
+        take_downs: &sample.take_downs,
+        risks: Some(&sample.risks),
+        cabling: &sample.cabling,
+        measures: &sample.measures,
+        leases: &sample.leases.leases,
+        shows_people,
+    }
+}
+
+#[test]
+fn every_page_is_well_formed() {
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("pages");
+    for sample in sample::all().into_iter().chain(captured::all()) {
+        let links = Links {
+            base: format!("/{}", sample.name),
+            cluster: String::new(),
+        };
+        let own = folder.join(sample.name);
+        for (address, html) in pages(&sample, &links) {
+            let place = own.join(address.trim_start_matches('/'));
+            fs::create_dir_all(&place).unwrap();
+            fs::write(place.join("index.html"), &html).unwrap();
+            checks::check(&format!("{}{address}", sample.name), &html, &links.base);
+        }
+        fs::create_dir_all(own.join("assets")).unwrap();
+        for asset in [
+            &assets::STYLE,
+            &assets::SCRIPT,
+            &assets::MORPH,
+            &assets::ICON,
+        ] {
+            fs::write(own.join("assets").join(&asset.name), asset.bytes).unwrap();
+        }
+        let picture = badge::svg("pve-03", v1::Answer::Go, sample::now());
+        fs::write(own.join("badge.svg"), picture).unwrap();
+    }
+}
+
+fn first_page(name: &str) -> String {
+    let sample = sample::all().into_iter().find(|sample| sample.name == name);
+    let links = Links {
+        base: "/quorate".to_owned(),
+        cluster: String::new(),
+    };
+    let (_, html) = pages(&sample.unwrap(), &links).remove(0);
+    html
+}
+
+#[test]
+fn compressed_start_page_for_32_nodes_is_small() {
+    let mut packed = GzEncoder::new(Vec::new(), Compression::default());
+    packed
+        .write_all(first_page("thirty-two").as_bytes())
+        .unwrap();
+    let size = packed.finish().unwrap().len();
+    assert!(size < 60_000, "{size}");
+}
+
+#[test]
+fn node_page_lists_incidents_that_affect_the_node() {
+    let headline = "Fault without a node name";
+    let mut sample = sample::healthy("affected", &["pve-01".to_owned(), "pve-02".to_owned()]);
+    sample.status.incidents.push(proto::v1::Incident {
+        number: 77,
+        headline: headline.to_owned(),
+        nodes: vec!["pve-02".to_owned()],
+        is_found: true,
+        ..proto::v1::Incident::default()
+    });
+    let links = Links {
+        base: String::new(),
+        cluster: String::new(),
+    };
+    let pages = pages(&sample, &links);
+    let shows_it = |address: &str| {
+        let (_, html) = pages.iter().find(|(at, _)| at == address).unwrap();
+        html.contains(headline)
+    };
+    assert!(shows_it("/node/pve-02"));
+    assert!(!shows_it("/node/pve-01"));
+}
+
+#[test]
+fn node_page_reports_on_each_promise() {
+    let links = Links::default();
+    let sample = captured::all().remove(1);
+    let pages = pages(&sample, &links);
+    let (_, html) = pages.iter().find(|(at, _)| at == "/node/pve-01").unwrap();
+    let (answer, _) = html.split_once("<p class=\"actions\"").unwrap();
+    expect_file!["promises.txt"].assert_eq(&checks::words(answer));
+}
+
+/// Compares the start page's visible text with a snapshot file.
+#[test]
+fn start_page_shows_a_dead_switch_as_a_single_cause() {
+    let text = checks::words(&first_page("dead-switch"));
+    expect_file!["dead-switch.txt"].assert_eq(&text);
+}
+
+#[test]
+fn start_page_has_a_line_for_each_subsystem() {
+    let mut sample = sample::healthy("three", &sample::numbered(3));
+    sample.status.subsystems = vec![v1::Subsystem {
+        name: "Ceph".to_owned(),
+        state: v1::SubsystemState::Degraded.into(),
+        sentence: "degraded, 4 of 6 OSDs up".to_owned(),
+    }];
+    let links = Links {
+        base: "/quorate".to_owned(),
+        cluster: String::new(),
+    };
+    let (_, html) = pages(&sample, &links).remove(0);
+    assert!(html.contains(r#"subsystem warn" data-verdict="Ceph unknown""#));
+    assert!(html.contains("<b>Ceph</b> <span>degraded, 4 of 6 OSDs up</span>"));
+}
+
+/// Without LLDP, the worst risk of an MLAG pair is that both halves fail.
+#[test]
+fn start_page_shows_the_risk_of_losing_an_lacp_partner() {
+    let consequence = "quorum is lost everywhere";
+    let risk = Risk {
+        failures: vec![Failure::dark(Part::System("02:00:00:00:00:01".to_owned()))],
+        rank: Rank::QuorumLostEverywhere,
+        worst: Rank::QuorumLostEverywhere,
+        sentence: String::new(),
+        consequences: vec![consequence.to_owned()],
+        effect: health::whatif::RiskEffect::default(),
+    };
+    let mut sample = sample::all().remove(0);
+    sample
+        .risks
+        .risks
+        .splice(0..0, proto::what_if::risks(&[risk]));
+    let (_, html) = pages(&sample, &Links::default()).remove(0);
+    let link = r#"href="/what-if?down=lacp:02:00:00:00:00:01">LACP system 02:00:00:00:00:01<"#;
+    assert!(html.contains(link), "{html}");
+    assert!(html.contains(consequence), "{html}");
+}
+
+/// Rewording the text of an incident's subject or of a risk must not change any row or link.
+#[test]
+fn links_do_not_depend_on_wording() {
+    let links_of = |sample: &Sample| -> Vec<String> {
+        let pages = pages(sample, &Links::default());
+        let links = pages.iter().flat_map(|(address, html)| {
+            let targets = html.split("href=\"").skip(1);
+            targets.map(move |rest| format!("{address} {}", rest.split('"').next().unwrap()))
+        });
+        links.collect()
+    };
+    for mut sample in sample::all() {
+        let before = links_of(&sample);
+        for incident in &mut sample.status.incidents {
+            let label = &mut incident.subject.as_mut().unwrap().label;
+            *label = label.chars().rev().collect();
+        }
+        for risk in &mut sample.risks.risks {
+            risk.sentence = "reworded".to_owned();
+        }
+        assert_eq!(links_of(&sample), before, "{}", sample.name);
+    }
+}
+
+#[test]
+fn map_positions_are_stable() {
+    let sample = sample::all().remove(2);
+    let links = Links::default();
+    let context = PageContext {
+        links: &links,
+        now: sample::now(),
+        can_act: false,
+    };
+    let cabling = &sample.cabling;
+    let regions = MapPage { context, cabling }.regions();
+    let map = regions[0]
+        .html
+        .replace("<a ", "\n<a ")
+        .replace("<path ", "\n<path ");
+    expect_file!["map.html"].assert_eq(&map);
+}
+
+/// HTML that changed only because time passed would be resent to every viewer.
+#[test]
+fn idle_cluster_sends_no_updates() {
+    let links = Links::default();
+    let regions = |sample: &Sample, later_s: i64| {
+        let now = sample::now() + jiff::SignedDuration::from_secs(later_s);
+        let context = PageContext {
+            links: &links,
+            now,
+            can_act: true,
+        };
+        now_page(sample, context, true).regions()
+    };
+    for sample in captured::all().into_iter().chain([sample::all().remove(0)]) {
+        assert_eq!(regions(&sample, 0), regions(&sample, 7), "{}", sample.name);
+    }
+}
