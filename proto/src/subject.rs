@@ -50,6 +50,11 @@ impl From<&Element> for Subject {
                 link: (*link).into(),
             }),
             Element::Switch(id) => Kind::Switch(id.clone()),
+            Element::Membership(node) => Kind::Membership(node.to_string()),
+            Element::Pmxcfs(node) => Kind::Pmxcfs(node.to_string()),
+            Element::Lrm(node) => Kind::Lrm(node.to_string()),
+            Element::Ha => Kind::Ha(Absent {}),
+            Element::CephCluster => Kind::CephCluster(Absent {}),
             Element::Qdevice => Kind::Qdevice(Absent {}),
             Element::Margin => Kind::SpareVotes(Absent {}),
             Element::Service(service) => Kind::HaService(service.clone()),
@@ -82,6 +87,9 @@ impl Subject {
         match &self.kind {
             Some(
                 Kind::Node(node)
+                | Kind::Membership(node)
+                | Kind::Pmxcfs(node)
+                | Kind::Lrm(node)
                 | Kind::Interface(NodeInterface { node, .. })
                 | Kind::Vlan(InterfaceVlan { node, .. }),
             ) => node == name,

@@ -45,6 +45,16 @@ pub enum Element {
     Gateway(String),
     /// One node's path for one purpose.
     Need(NodeName, Purpose),
+    /// A node's place in corosync's quorate membership.
+    Membership(NodeName),
+    /// The cluster file system, `/etc/pve`, on one node.
+    Pmxcfs(NodeName),
+    /// A node's local resource manager, `pve-ha-lrm`.
+    Lrm(NodeName),
+    /// The HA manager.
+    Ha,
+    /// Ceph as a whole.
+    CephCluster,
 }
 
 impl fmt::Display for Element {
@@ -65,18 +75,34 @@ impl fmt::Display for Element {
             Self::Storage(id) => write!(f, "storage {id}"),
             Self::Gateway(address) => write!(f, "gateway {address}"),
             Self::Need(node, purpose) => write!(f, "{purpose} on {node}"),
+            Self::Membership(node) => write!(f, "the membership of {node}"),
+            Self::Pmxcfs(node) => write!(f, "pmxcfs on {node}"),
+            Self::Lrm(node) => write!(f, "pve-ha-lrm on {node}"),
+            Self::Ha => f.write_str("HA"),
+            Self::CephCluster => f.write_str("Ceph"),
         }
     }
 }
 
 impl Element {
+    pub fn knet(from: &NodeName, to: &NodeName, link: LinkNumber) -> Self {
+        Self::Knet {
+            from: from.clone(),
+            to: to.clone(),
+            link,
+        }
+    }
+
     /// The nodes that this element belongs to.
     pub fn nodes(&self) -> Vec<&NodeName> {
         match self {
             Self::Node(node)
             | Self::Iface(node, _)
             | Self::Vlan(node, _, _)
-            | Self::Need(node, _) => vec![node],
+            | Self::Need(node, _)
+            | Self::Membership(node)
+            | Self::Pmxcfs(node)
+            | Self::Lrm(node) => vec![node],
             Self::Knet { from, to, .. } => vec![from, to],
             Self::Cluster
             | Self::Network(_)
@@ -85,6 +111,8 @@ impl Element {
             | Self::Margin
             | Self::Service(_)
             | Self::Guest(_)
+            | Self::Ha
+            | Self::CephCluster
             | Self::Ceph(_)
             | Self::Storage(_)
             | Self::Gateway(_) => Vec::new(),
@@ -97,10 +125,19 @@ impl Element {
             return true;
         }
         match (self, other) {
-            (Self::Node(node), Self::Iface(of, _) | Self::Vlan(of, _, _) | Self::Need(of, _)) => {
-                node == of
-            }
+            (
+                Self::Node(node),
+                Self::Iface(of, _)
+                | Self::Vlan(of, _, _)
+                | Self::Need(of, _)
+                | Self::Membership(of)
+                | Self::Pmxcfs(of)
+                | Self::Lrm(of),
+            ) => node == of,
             (Self::Node(node), Self::Knet { from, to, .. }) => node == from || node == to,
+            (Self::CephCluster, Self::Ceph(_)) | (Self::Ha, Self::Service(_) | Self::Lrm(_)) => {
+                true
+            }
             (Self::Network(network), Self::Knet { link, .. }) => network == link,
             // An OSD without the public network is down, and leaves the cluster network too.
             (Self::Need(node, Purpose::CephPublic), Self::Need(of, Purpose::CephCluster)) => {

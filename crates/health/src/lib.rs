@@ -8,6 +8,8 @@ pub mod fleet;
 pub mod pattern;
 pub mod purpose;
 pub mod risks;
+pub mod state;
+pub mod thresholds;
 pub mod topology;
 pub mod trend;
 pub mod unknown_name;

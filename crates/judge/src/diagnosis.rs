@@ -122,7 +122,7 @@ impl Diagnosis {
         let read = Vec::from_iter(nodes.iter().map(|node| node.name().clone()));
         let mut all = BTreeSet::from_iter(read.iter().cloned());
         all.extend(background.unread.into_iter().map(|node| node.name));
-        let configured = conf.into_iter().flat_map(rule::corosync::membership::names);
+        let configured = conf.into_iter().flat_map(health::state::membership::names);
         let mut others = BTreeSet::from_iter(configured.map(|it| it.1));
         let members = nodes.iter().filter_map(|node| node.members());
         others.extend(members.flat_map(|it| &it.nodes).map(|it| it.name.clone()));

@@ -6,8 +6,9 @@
 use std::collections::BTreeSet;
 
 use facts::name::NodeName;
+use health::cluster::witness::nodelist;
+use health::state::membership::names;
 
-use crate::rule::corosync::membership::{names, nodelist};
 use crate::scene::Scene;
 use health::element::Element;
 use health::topology::Topology;

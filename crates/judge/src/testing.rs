@@ -6,7 +6,7 @@ use crate::finding::{Finding, Severity};
 use crate::gate::CephAnswer;
 use crate::lease::Leases;
 use crate::rule::RuleId;
-use crate::scene::{Scene, Thresholds};
+use crate::scene::Scene;
 use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::{Family, NodeReport};
@@ -18,7 +18,6 @@ use health::fleet::Hearing;
 #[derive(Debug, Clone)]
 pub struct ClusterFixture {
     pub base: Base,
-    pub thresholds: Thresholds,
     pub leases: Option<Leases>,
     /// Ceph's answers to `ok-to-stop` queries, which ask whether daemons are safe to stop.
     pub ceph_answers: Vec<CephAnswer>,
@@ -28,7 +27,6 @@ impl From<Base> for ClusterFixture {
     fn from(base: Base) -> Self {
         Self {
             base,
-            thresholds: Thresholds::default(),
             leases: Some(Leases::default()),
             ceph_answers: Vec::new(),
         }

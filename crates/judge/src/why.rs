@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 
 use facts::journal::{JournalEvent, Meaning};
 use facts::name::NodeName;
+use facts::name_list::listed;
 use jiff::{SignedDuration, Timestamp};
-
-use crate::rule::listed;
 
 /// The period before the end of a journal that is searched for a cause.
 const BEFORE_THE_END: SignedDuration = SignedDuration::from_secs(180);

@@ -295,7 +295,7 @@ pub struct Subject {
     pub label: ::prost::alloc::string::String,
     #[prost(
         oneof = "subject::Kind",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21"
     )]
     #[serde(flatten)]
     pub kind: ::core::option::Option<subject::Kind>,
@@ -345,6 +345,21 @@ pub mod subject {
         Gateway(::prost::alloc::string::String),
         #[prost(message, tag = "16")]
         Need(super::NodeNeed),
+        /// The place of this node in corosync's membership.
+        #[prost(string, tag = "17")]
+        Membership(::prost::alloc::string::String),
+        /// The cluster file system on this node.
+        #[prost(string, tag = "18")]
+        Pmxcfs(::prost::alloc::string::String),
+        /// The local HA resource manager of this node.
+        #[prost(string, tag = "19")]
+        Lrm(::prost::alloc::string::String),
+        /// The HA manager.
+        #[prost(message, tag = "20")]
+        Ha(super::Absent),
+        /// Ceph as a whole.
+        #[prost(message, tag = "21")]
+        CephCluster(super::Absent),
     }
 }
 /// A port, bond, bridge or VLAN interface of a node.

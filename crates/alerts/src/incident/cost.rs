@@ -12,9 +12,11 @@ use serde::{Deserialize, Serialize};
 use facts::guests::{Guest, GuestKind};
 use facts::ha::Armed;
 use facts::name::NodeName;
+use facts::name_list::listed;
 use facts::report::{Fact, Facts as _, Family};
+use health::cluster::witness::nodelist;
 use health::cluster::{Cluster, FreshNode, Node, Now};
-use judge::rule::corosync::membership::{all_have, id_of, listed, nodelist};
+use health::state::membership::{all_have, id_of};
 use judge::scene::Scene;
 use judge::text::lasting;
 

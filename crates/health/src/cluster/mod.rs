@@ -36,7 +36,8 @@ pub use past::{
 };
 
 use crate::fleet::Hearing;
-use facts::name::{NodeId, NodeName};
+use facts::link::Link;
+use facts::name::{IfaceName, NodeId, NodeName};
 use facts::report::{Fact, Facts, Family, NodeReport};
 
 /// The maximum number of nodes stored. A corosync cluster has far fewer.
@@ -196,6 +197,10 @@ impl<'a> FreshNode<'a> {
 
     pub fn name(&self) -> &'a NodeName {
         &self.node.name
+    }
+
+    pub fn link(&self, name: &IfaceName) -> Option<&Link> {
+        self.links()?.iter().find(|link| link.name == *name)
     }
 
     /// Returns the fact of this kind if it is fresh.

@@ -105,6 +105,10 @@ impl TransitionTimes {
         self.at_ms.push_back(now.mono_ms);
     }
 
+    pub fn latest_ms(&self) -> Option<u64> {
+        self.at_ms.back().copied()
+    }
+
     /// Counts the state changes in the last `window_ms`, up to [`MAX_TRANSITIONS`].
     pub fn within(&self, window_ms: u64, now: Now) -> usize {
         let since = now.mono_ms.saturating_sub(window_ms);

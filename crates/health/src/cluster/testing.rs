@@ -21,6 +21,7 @@ use jiff::Timestamp;
 
 use super::{Cluster, HeldFact, NodeFacts, Now};
 use crate::fleet::Hearing;
+use crate::thresholds::Thresholds;
 use crate::topology::{DeclaredSwitch, PortPattern, Site};
 use facts::cmap::CmapValue;
 use facts::corosync::Corosync;
@@ -42,6 +43,7 @@ pub const START_UNIX_MS: i64 = 1_800_000_000_000;
 #[derive(Debug, Clone)]
 pub struct ClusterFixture {
     pub cluster: Cluster,
+    pub thresholds: Thresholds,
     pub site: Site,
     pub now: Now,
     reports: BTreeMap<NodeName, NodeReport>,
@@ -156,6 +158,7 @@ impl ClusterFixture {
     pub fn new(reports: Vec<NodeReport>) -> Self {
         let mut fixture = Self {
             cluster: Cluster::default(),
+            thresholds: Thresholds::default(),
             site: Site::default(),
             now: Now {
                 mono_ms: 3_600_000,

@@ -10,7 +10,7 @@ use super::stack::{is_port, is_veth, port_state};
 use super::tested::Tested;
 use super::trace::{Tracer, guest_network, storage_users};
 use super::view::NodeView;
-use super::{Need, PathState, cables};
+use super::{Need, PathState, Stack, cables};
 use crate::cluster::{Cluster, Derived, FreshNode, HeldFact, Node, Now, limit_ms};
 use crate::fleet::Hearing;
 use crate::purpose::Purpose;
@@ -120,6 +120,13 @@ impl GraphNode {
     pub fn storage(&self, id: &str) -> Option<&Need> {
         let mut needs = self.needs.iter().chain(&self.storages);
         needs.find(|need| matches!(&need.purpose, Purpose::Storage(it) if it == id))
+    }
+
+    /// Returns the needs, and the storages in use that have no path of their own.
+    pub(crate) fn needs_and_storages(&self) -> impl Iterator<Item = &Need> {
+        let storages = self.storages.iter();
+        let local = storages.filter(|need| need.is_in_use() && self.need(&need.purpose).is_none());
+        self.needs.iter().chain(local)
     }
 
     /// Returns the needs with a traced path over this port.
@@ -452,11 +459,29 @@ impl Graph {
 
 /// Traces a guest network that the node does not need yet. `None` if its interfaces are unknown.
 pub fn guest_need(node: &FreshNode<'_>, purpose: &Purpose) -> Option<Need> {
-    let reporter = Reporter {
-        node: node.node,
-        fresh: Some(*node),
-    };
+    let reporter = Reporter::new(node.cluster, node.node, node.now);
     reporter.view().map(|view| guest_network(&view, purpose))
+}
+
+/// Traces one interface down to its ports. `None` if the node does not have it.
+pub(crate) fn interface_stack(node: &FreshNode<'_>, name: &IfaceName) -> Option<Stack> {
+    let reporter = Reporter::new(node.cluster, node.node, node.now);
+    Stack::of_interface(&reporter.view()?, name)
+}
+
+/// Traces all of the node's own interfaces above its ports.
+pub(crate) fn interface_stacks(node: &FreshNode<'_>) -> Vec<Stack> {
+    let reporter = Reporter::new(node.cluster, node.node, node.now);
+    let Some(view) = reporter.view() else {
+        return Vec::new();
+    };
+
+    view.links
+        .iter()
+        .filter(|link| !is_port(link) && !is_guest_interface(link.name.as_str()))
+        .take(MAX_CARDS)
+        .map(|link| Stack::below(&view, &link.name))
+        .collect()
 }
 
 /// Returns the node's cards. A veth counts only if a path uses it.

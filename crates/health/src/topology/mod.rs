@@ -40,6 +40,7 @@ pub use directory::{network_of, storages};
 pub use evaluate::{Effect, Failures, LostPeer, PortFailure};
 pub use graph::{FarEnd, Graph, GraphNode, GraphPort};
 pub use graph::{Reporter, guest_need};
+pub(crate) use graph::{interface_stack, interface_stacks};
 pub use need::{Basis, Host, Need, Path};
 pub use pattern::{BadPortPattern, PortPattern};
 pub use place::{claims, place};

@@ -1,11 +1,13 @@
 //! Follows an interface down through VLANs, bridges, bonds and tunnels to its ports.
 
 use core::net::IpAddr;
+use std::collections::BTreeSet;
 use std::fmt;
 
 use super::PathState;
 use super::view::NodeView;
-use facts::bond::{BondMode, LacpRate, MiiStatus};
+use crate::state::port::Signal;
+use facts::bond::{BondMode, LacpRate};
 use facts::bridge::VlanRange;
 use facts::link::{BridgePortState, Link};
 use facts::name::{IfaceName, NodeName, VlanId};
@@ -148,6 +150,26 @@ impl Stack {
         search.finish()
     }
 
+    /// Traces any interface, also a bond of Open vSwitch, which the kernel does not list.
+    pub(super) fn of_interface(view: &NodeView<'_>, name: &IfaceName) -> Option<Self> {
+        let mut ovs_bonds = view
+            .ovs
+            .into_iter()
+            .flat_map(|ovs| ovs.bonds.iter().flatten());
+        if view.link(name.as_str()).is_some() && ovs_bonds.all(|bond| bond.name != name.as_str()) {
+            return Some(Self::below(view, name));
+        }
+
+        let mut ports = view.ovs?.bridges.iter().flat_map(|bridge| &bridge.ports);
+        let bond = ports.find(|port| port.name.as_deref() == Some(name.as_str()))?;
+        let members = bond.interfaces.iter();
+        let cards = Vec::from_iter(members.filter_map(|member| view.link(member.name.as_deref()?)));
+
+        let mut search = Search::new(view);
+        search.add_ovs_bond(name.clone(), &cards);
+        Some(search.finish())
+    }
+
     /// Traces the traffic of a guest's card.
     pub(super) fn of_guest(view: &NodeView<'_>, bridge: &IfaceName, tag: Option<VlanId>) -> Self {
         let Some(link) = view.link(bridge.as_str()) else {
@@ -200,6 +222,25 @@ impl Stack {
 
     pub fn has_port(&self, name: &IfaceName) -> bool {
         self.ports.iter().any(|port| port.name == *name)
+    }
+
+    /// Whether the traffic passes this interface or port.
+    pub fn uses(&self, name: &IfaceName) -> bool {
+        self.through.contains(name) || self.has_port(name)
+    }
+
+    /// Whether the loss of these interfaces takes the stack's last way out.
+    pub(crate) fn fails_with(&self, lost: &BTreeSet<IfaceName>) -> bool {
+        if !self.is_bridged() && self.through.iter().any(|name| lost.contains(name)) {
+            return true;
+        }
+
+        !self.ports.is_empty()
+            && lost.iter().any(|name| self.uses(name))
+            && self
+                .ports
+                .iter()
+                .all(|port| port.state == PathState::Down || lost.contains(&port.name))
     }
 
     pub fn shares_a_port_with(&self, other: &Self) -> bool {
@@ -260,19 +301,7 @@ pub(super) fn is_veth(link: &Link) -> bool {
 
 /// Returns a port's state. A bond knows more about it than the carrier shows.
 pub(super) fn port_state(view: &NodeView<'_>, link: &Link) -> PathState {
-    let mut slaves = view.bonds.iter().flat_map(|bond| &bond.slaves);
-    let slave = slaves.find(|port| port.name == link.name);
-    let ovs_bonds = view.ovs.and_then(|ovs| ovs.bonds.as_ref());
-    let mut members = ovs_bonds.into_iter().flatten().flat_map(|it| &it.members);
-    let is_disabled = members.any(|it| it.name == link.name.as_str() && it.enabled == Some(false));
-    if link.admin_up == Some(false) || link.carrier == Some(false) || is_disabled {
-        return PathState::Down;
-    }
-    match (slave.and_then(|it| it.mii_status.as_ref()), link.carrier) {
-        (Some(MiiStatus::Down | MiiStatus::GoingBack), _) => PathState::Down,
-        (Some(MiiStatus::Up | MiiStatus::GoingDown), _) | (None, Some(true)) => PathState::Up,
-        _ => PathState::Unknown,
-    }
+    Signal::combined(link, view.bonds, view.ovs).path_state()
 }
 
 struct Search<'v, 'a> {

@@ -8,7 +8,6 @@ use super::verdict::{Reason, ReasonEvidence};
 use crate::finding::Finding;
 use crate::kind::ReasonKind;
 use crate::lease::accepted::Acceptance;
-use crate::rule::corosync::membership::{all_have, names, nodelist};
 use crate::rule::findings_of;
 use crate::rule::link::port_unreachable;
 use crate::scene::Scene;
@@ -16,7 +15,9 @@ use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
+use health::cluster::witness::nodelist;
 use health::element::Element;
+use health::state::membership::{all_have, names};
 
 pub(super) struct Case<'a> {
     pub(super) scene: &'a Scene<'a>,

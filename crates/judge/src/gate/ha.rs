@@ -8,8 +8,6 @@ use crate::finding::{Finding, Severity};
 use crate::kind::ReasonKind;
 use crate::placement::migrates_first;
 use crate::request::Action;
-use crate::rule::corosync::membership::is_quorate;
-use crate::rule::ha::ha_view::{lacks_master, witnesses};
 use crate::rule::ha::{ha_lrm_lost_lock, ha_lrm_silent};
 use crate::text::Text;
 use facts::ha::{Armed, Ha, HaNodeState, HaService, LrmState, ServiceState};
@@ -18,6 +16,8 @@ use facts::report::Family;
 use facts::shell;
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::ha::{lacks_master, witnesses};
+use health::state::membership::is_quorate;
 
 /// Proof that HA's handling of every service on the targets is known, and that nothing holds up
 /// their shutdown.

@@ -4,7 +4,6 @@ use super::case::Case;
 use super::verdict::{Reason, ReasonEvidence, Weight};
 use super::witnesses::disputed;
 use crate::kind::ReasonKind;
-use crate::rule::corosync::membership;
 use crate::text::Text;
 use facts::name::NodeName;
 use facts::power::PowerState;
@@ -13,6 +12,8 @@ use health::cluster::FreshNode;
 use health::cluster::witness::{self, Topic};
 use health::element::Element;
 use health::purpose::Purpose;
+use health::state::knet::is_cut_off;
+use health::state::membership;
 use health::topology::{Need, StackPort, SwitchBasis, Topology};
 use health::whatif::Part;
 
@@ -51,7 +52,9 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
     for (id, name) in names.iter().filter(|(_, name)| !case.is_target(name)) {
         match case.is_member(*id) {
             // Corosync takes several seconds to remove an unreachable node.
-            Some(true) if is_cut_off(case, *id, name) => reasons.push(unreachable(case, name)),
+            Some(true) if is_cut_off(&case.fresh_nodes, *id, name) => {
+                reasons.push(unreachable(case, name))
+            }
             Some(true) if case.node(name).is_none() && !has_gone(case, name) => silent.push(name),
             Some(true) => {}
             Some(false) => reasons.push(down(case, name)),
@@ -125,41 +128,6 @@ fn other_nodelist(case: &Case<'_>) -> Option<Reason> {
     let reason = Reason::missing(ReasonKind::VotesUnconfirmed, Element::Cluster, text)
         .remedy("If corosync.conf was just changed, wait a few seconds and try again.");
     Some(disputed(reason, &dispute))
-}
-
-/// Whether the witnesses report all links to and from the node as disconnected. `false` if corosync
-/// reports no links.
-fn is_cut_off(case: &Case<'_>, id: u32, name: &NodeName) -> bool {
-    let (mut reporting, mut isolated, mut denying) = (0, 0, 0);
-    for node in &case.fresh_nodes {
-        let peers = || {
-            let links = node.corosync().and_then(|it| it.links.as_ref());
-            let peers = links
-                .into_iter()
-                .flatten()
-                .flat_map(|link| link.peers.iter().flatten());
-            peers.filter(|peer| peer.local != Some(true))
-        };
-        let its_links = || peers().filter(|peer| peer.node_id == id || node.name() == name);
-        if its_links().any(|peer| peer.connected != Some(false)) {
-            denying += 1;
-        } else if its_links().next().is_none() {
-            continue;
-        } else if node.name() == name && !has_fellow_member(node) {
-            // The last member has nobody to reach.
-            continue;
-        } else if node.name() == name || peers().any(|peer| peer.connected == Some(true)) {
-            reporting += 1;
-        } else {
-            isolated += 1;
-        }
-    }
-    // A witness that reaches nobody may be cut off itself, so it counts only if nobody denies.
-    witness::is_fault(reporting, denying) || (isolated > 0 && denying == 0)
-}
-
-fn has_fellow_member(node: &FreshNode<'_>) -> bool {
-    witness::member_ids(node).is_none_or(|members| members.len() > 1)
 }
 
 fn unreachable(case: &Case<'_>, name: &NodeName) -> Reason {

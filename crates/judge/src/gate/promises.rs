@@ -111,15 +111,20 @@ fn of_subject(subject: &Element) -> Option<Promise> {
         | Element::Knet { .. }
         | Element::Qdevice
         | Element::Margin
+        | Element::Membership(_)
+        | Element::Pmxcfs(_)
         | Element::Need(_, Purpose::Corosync(_) | Purpose::Qdevice) => Some(Promise::Quorum),
         Element::Iface(..)
         | Element::Vlan(..)
         | Element::Switch(_)
+        | Element::CephCluster
         | Element::Ceph(_)
         | Element::Storage(_)
         | Element::Gateway(_)
         | Element::Need(..) => Some(Promise::Network),
-        Element::Service(_) | Element::Guest(_) => Some(Promise::Guests),
+        Element::Ha | Element::Lrm(_) | Element::Service(_) | Element::Guest(_) => {
+            Some(Promise::Guests)
+        }
     }
 }
 

@@ -4,9 +4,9 @@ use super::case::Case;
 use super::verdict::Reason;
 use crate::kind::ReasonKind;
 use crate::text::Text;
-use facts::report::Facts as _;
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::qdevice;
 use health::topology::{SharedService, claims};
 use health::whatif::{Certainty, Hypothesis, Outcome, Part, WhatIf};
 
@@ -25,11 +25,10 @@ pub(super) fn decide(
         outcome.ok().filter(|it| it.is_quorum_kept() == kept)
     };
     // Each node counts the qdevice's vote only if it gets the vote itself.
-    let lacks_vote = |node: &FreshNode<'_>| {
-        let device = node.corosync().and_then(|it| it.qdevice.as_ref());
-        device.is_some_and(|it| it.votes == Some(0)) && !case.is_out(node.name())
-    };
-    if case.others().any(lacks_vote) {
+    if case
+        .others()
+        .any(|node| qdevice::votes(node) == Some(0) && !case.is_out(node.name()))
+    {
         return play(what_if, Some(Part::Qdevice), Certainty::No).unwrap_or(outcome);
     }
     if is_nowhere_to_be_found(case, what_if)

@@ -15,6 +15,7 @@ use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::cluster::witness::{self, Dispute};
 use health::element::Element;
+use health::state::membership::{has_quorum, is_quorate, lacks_quorum};
 use health::whatif::{Certainty, Hypothesis, Outcome, Part, Partition, WhatIf};
 
 /// Proof that the remaining nodes keep their quorum.
@@ -46,7 +47,7 @@ pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<E
         return None;
     }
     let own = case.targets().find_map(|node| {
-        let corosync = node.corosync().filter(|it| it.quorate == Some(true))?;
+        let corosync = node.corosync().filter(|_| is_quorate(node))?;
         corosync.total_votes
     });
     if own.is_none() {
@@ -148,7 +149,7 @@ fn unknown(why: impl Into<Text>) -> Reason {
 fn confirmed(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
     type VoteView = (u32, u32, Vec<u32>);
     let view = |node: &FreshNode<'_>| -> Option<VoteView> {
-        let corosync = node.corosync().filter(|it| it.quorate == Some(true))?;
+        let corosync = node.corosync().filter(|_| is_quorate(node))?;
         let members = witness::member_ids(node)?;
         let of_nodes = corosync.total_votes?.checked_sub(qdevice_votes(node))?;
         Some((of_nodes, corosync.quorum?, members))
@@ -221,7 +222,7 @@ fn with_dissenter(case: &Case<'_>, reason: Reason) -> Reason {
         let rows = corosync.members.as_ref()?.iter();
         let rows: BTreeSet<_> = rows.map(|row| (row.node_id, row.votes)).collect();
         let votes = (corosync.total_votes, corosync.expected_votes);
-        Some((corosync.quorate, corosync.quorum, votes, rows))
+        Some((has_quorum(node), corosync.quorum, votes, rows))
     }));
     match dispute.filter(|dispute| dispute.dissenter().is_some()) {
         Some(dispute) => disputed(reason, &dispute),
@@ -236,8 +237,7 @@ fn denies<'b>(case: &'b Case<'_>, members: &[u32]) -> Option<&'b FreshNode<'b>> 
     fresh_nodes.find(|node| {
         let mut ids = names.iter().filter(|(_, name)| name == node.name());
         let is_member = ids.any(|(id, _)| members.contains(id));
-        let quorate = node.corosync().and_then(|corosync| corosync.quorate);
-        is_member && quorate == Some(false)
+        is_member && lacks_quorum(node)
     })
 }
 
@@ -282,10 +282,10 @@ fn remaining_part<'a>(
     for camp in stay.iter().filter(|camp| camp.quorate != Certainty::Yes) {
         let names: Vec<&str> = camp.nodes.iter().map(NodeName::as_str).collect();
         let names = names.join(", ");
-        let was_quorate = camp.nodes.iter().any(|name| {
-            let corosync = case.node(name).and_then(|node| node.corosync());
-            corosync.and_then(|corosync| corosync.quorate) == Some(true)
-        });
+        let was_quorate = camp
+            .nodes
+            .iter()
+            .any(|name| case.node(name).is_some_and(is_quorate));
         if !was_quorate {
             // These nodes already had no quorum. Another check reports that.
             continue;

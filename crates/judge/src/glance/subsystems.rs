@@ -3,7 +3,6 @@
 
 use std::fmt;
 
-use crate::rule::ha::ha_view;
 use facts::ceph::{Ceph, HealthStatus};
 use facts::ha::{Ha, HaNodeState, ServiceState};
 use facts::name_list::listed;
@@ -11,6 +10,7 @@ use facts::report::{Fact, Facts as _, Family};
 use facts::text::counted;
 use health::cluster::{Cluster, FreshNode, Now, witness};
 use health::fleet::Hearing;
+use health::state::ha;
 
 /// The most health checks that Ceph's line names.
 const MAX_CHECKS: usize = 3;
@@ -103,7 +103,7 @@ fn shows_subsystem(fact: &Fact) -> bool {
 
 fn ha(nodes: &[FreshNode<'_>]) -> Subsystem {
     let mut line = Subsystem::new("HA");
-    let Some((_, ha)) = ha_view::best(nodes) else {
+    let Some((_, ha)) = ha::best(nodes) else {
         line.add(Unknown, "no node with quorum reports it");
         return line;
     };
@@ -127,7 +127,7 @@ fn ha(nodes: &[FreshNode<'_>]) -> Subsystem {
     let manager = ha.manager.as_ref();
     match manager.and_then(|it| it.master_node.as_ref()) {
         _ if ha.is_disarmed() || ha.is_disarming() => line.add(Degraded, "disarmed"),
-        Some(master) if !ha_view::lacks_master(nodes, ha) => {
+        Some(master) if !ha::lacks_master(nodes, ha) => {
             line.add(SubsystemState::Ok, format!("master {master}"));
         }
         _ => line.add(Failed, "no master"),

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::rule::ha::ha_view::pmxcfs_hangs;
 use facts::name::NodeName;
 use facts::name_list::listed;
 use facts::report::Facts as _;
 use health::cluster::{Cluster, FreshNode, Now};
+use health::state::ha::pmxcfs_hangs;
 
 /// The maximum number of nodes listed by name. More are only counted.
 const MAX_NAMED: usize = 4;

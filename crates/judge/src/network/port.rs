@@ -1,12 +1,12 @@
 //! The details of ports and bonds that the graph does not need.
 
-use crate::rule::bond::lacp;
 use facts::bond::LacpRate;
 use facts::link::Link;
 use facts::lldp::chassis_on;
 use facts::name::{IfaceName, NodeName};
 use facts::ovs::OvsLacpStatus;
 use facts::report::Facts as _;
+use health::state::lacp;
 use health::topology::{FarEnd, PathState, Reporter, SwitchId, SwitchOf, Topology};
 
 /// A network card, and the other end of its cable.

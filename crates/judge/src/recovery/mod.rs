@@ -10,7 +10,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::lease::{HealthBefore, Lease, LeaseState, Sign};
 use crate::request::Action;
-use crate::rule::corosync::membership::{all_have, id_of, is_quorate, name_of, nodelist};
 use crate::scene::Scene;
 use facts::bond::MiiStatus;
 use facts::ceph::{Ceph, Daemon, DaemonKind, PgMap, PgState};
@@ -21,8 +20,10 @@ use facts::name_list::listed;
 use facts::power::PowerState;
 use facts::report::Facts as _;
 use facts::tasks::TaskKind;
+use health::cluster::witness::nodelist;
 use health::cluster::{FreshNode, witness};
 use health::purpose::Purpose;
+use health::state::membership::{all_have, id_of, is_quorate, name_of};
 use health::topology::PathState;
 
 pub use compare::differences;

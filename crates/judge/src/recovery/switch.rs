@@ -1,7 +1,6 @@
 //! A switch in maintenance: the node ports that are plugged into it, and their link state.
 
 use crate::lease::LeasedSwitch;
-use crate::rule::ports_at;
 use crate::scene::Scene;
 use facts::report::Facts as _;
 use health::topology::{PortId, Topology};
@@ -16,7 +15,7 @@ impl LeasedSwitch {
         Some(Self {
             name: switch.label.clone(),
             id: id.0.clone(),
-            ports: ports_at(scene, &switch.label),
+            ports: scene.health().ports_at(&switch.label),
         })
     }
 

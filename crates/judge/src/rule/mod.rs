@@ -28,9 +28,7 @@ use health::element::Element;
 pub use crate::rule_spec::{
     GateEffect, GatePolicy, InMaintenance, Rule, RuleId, RuleInput, Urgency, When,
 };
-pub use corosync::membership::listed;
 pub use corosync::pmxcfs_silent::{no_answer_from, pmxcfs_hangs_on};
-pub(crate) use network::switch_ports::ports_at;
 
 /// The limit of findings that one rule derives from the reports of the same nodes.
 pub const MAX_FINDINGS: usize = 128;

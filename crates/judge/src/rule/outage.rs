@@ -6,17 +6,18 @@ use crate::finding::Finding;
 use facts::ha::{Armed, Ha, LrmMode, ServiceState};
 use facts::journal::Daemon;
 use facts::name::NodeName;
+use facts::name_list::listed;
 use facts::power::PowerState;
 use facts::read_error::ReadErrorKind;
 use facts::report::{Fact, Facts as _, Family};
+use facts::text::counted;
 use health::element::Element;
+use health::state::ha::best;
+use health::state::membership::{VoteMargin, corosync_failure};
 use jiff::Timestamp;
 
 use super::Scene;
-use super::corosync::corosync_margin::VoteMargin;
-use super::corosync::membership::{counted, listed};
-use super::ha::ha_view::best;
-use health::cluster::{FreshNode, witness};
+use health::cluster::FreshNode;
 
 /// The watchdog of a node with HA services expires this long after the node loses quorum.
 pub(super) const RESETS_AFTER_MS: u64 = 60_000;
@@ -24,11 +25,6 @@ pub(super) const RESETS_AFTER_MS: u64 = 60_000;
 pub(super) const RESTARTS_WITHIN_MS: u64 = 15_000;
 /// Once `/etc/pve` is writable again, the LRM's next round is reported within this time.
 const LRM_RESUMES_WITHIN_MS: u64 = 30_000;
-
-/// Returns why the node's corosync cannot be read, if it cannot.
-pub(super) fn corosync_failure(node: &FreshNode<'_>) -> Option<ReadErrorKind> {
-    Some(node.fact(Family::Corosync)?.standing().failed?.kind)
-}
 
 /// Whether the node is known to run without a corosync process, and not because it shuts down.
 pub(super) fn lacks_corosync(node: &FreshNode<'_>) -> bool {
@@ -98,8 +94,7 @@ pub(super) fn after_lrm_resumed(found: Finding, node: &FreshNode<'_>) -> Finding
 
 /// Returns `7 of 8 votes left, can lose 2 more`, or `None` if no node is quorate.
 pub(super) fn votes_left(nodes: &[FreshNode<'_>]) -> Option<String> {
-    let quorate = witness::quorate(nodes).into_iter();
-    let votes = quorate.filter_map(VoteMargin::from_node).min()?;
+    let votes = VoteMargin::smallest(nodes)?;
     let can_lose = match votes.margin {
         0 => "cannot lose another one".to_owned(),
         margin => format!("can lose {margin} more"),

@@ -5,10 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Scene, listed};
+use super::Scene;
 use crate::finding::{Finding, Severity};
 use crate::text::Text;
 use facts::name::{IfaceName, NodeName};
+use facts::name_list::listed;
 use facts::report::{Fact, Facts, Family};
 use health::cluster::{Node, Now, limit_ms};
 use health::element::Element;

@@ -2,17 +2,17 @@
 //! settings.
 
 mod ceph;
-mod thresholds;
 
 use crate::kind::ReasonKind;
 use crate::lease::Leases;
 use facts::name::{IfaceName, NodeName};
 use health::cluster::{Cluster, FreshNode, Now};
 use health::element::Element;
+use health::state::Health;
 use health::topology::Site;
 
 pub use ceph::{CephAnswer, CephDaemons, CephQuestion};
-pub use thresholds::{NodeThresholds, Override, Thresholds};
+pub use health::thresholds::{NodeThresholds, Override, Thresholds};
 
 /// The whole cluster at one moment.
 #[derive(Debug, Clone, Copy)]
@@ -50,6 +50,10 @@ impl<'a> Scene<'a> {
             ceph_answers,
             ..self
         }
+    }
+
+    pub fn health(&self) -> Health<'a> {
+        Health::of(self.cluster, self.now, self.thresholds, self.site)
     }
 
     /// Returns the reporting nodes, with their fresh facts.

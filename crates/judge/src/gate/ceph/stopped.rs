@@ -8,7 +8,6 @@ use super::subject;
 use crate::gate::case::Case;
 use crate::gate::verdict::Reason;
 use crate::kind::ReasonKind;
-use crate::rule::storage::ceph_view::osds_down;
 use crate::scene::{CephDaemons, CephQuestion};
 use crate::text::Text;
 use facts::ceph::{Ceph, Daemon, DaemonKind};
@@ -16,6 +15,7 @@ use facts::name::enumerated;
 use facts::report::Facts as _;
 use health::cluster::witness;
 use health::purpose::Purpose;
+use health::state::ceph::{is_in_quorum, osds_down};
 use health::topology::PathState;
 
 pub(super) fn evaluate(
@@ -98,7 +98,9 @@ fn unnoticed(
     let is_counted = |ceph: &&Ceph| match question.what {
         CephDaemons::Mon => {
             let down = ceph.monitors_down().unwrap_or_default();
-            (ceph.quorum_names.iter().flatten()).any(|id| stopped.contains(id))
+            stopped
+                .iter()
+                .any(|id| is_in_quorum(ceph, id) == Some(true))
                 || cut_off.iter().any(|id| !down.contains(id))
         }
         CephDaemons::Osd => {

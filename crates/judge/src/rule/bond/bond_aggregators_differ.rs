@@ -3,13 +3,13 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::bond::lacp;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::Bond;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::lacp;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "bond-aggregators-differ",
@@ -52,7 +52,7 @@ fn apart(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         "up and answered by the same switch, but without traffic",
     );
     let mut found = Finding::new(Severity::Warning, Element::Iface(name.clone(), bond.name.clone()), text)
-        .is_loss_of(lacp::things(name, &outside))
+        .is_loss_of(lacp::elements(name, &outside))
         .remedy(format!(
             "Check the switch: the ports of {} must be in the same LACP group there, with the same key.",
             bond.name

@@ -6,11 +6,12 @@ use crate::rule::NodeThresholds;
 use crate::rule::link::port_down;
 use crate::rule_spec::*;
 use crate::text::Text;
-use facts::bond::{Bond, BondPort, MiiStatus};
+use facts::bond::Bond;
 use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::lacp;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "bond-degraded",
@@ -33,60 +34,43 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 }
 
 fn degraded(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
-    let is_down = |port: &&BondPort| {
-        port.mii_status
-            .as_ref()
-            .is_some_and(|is| *is != MiiStatus::Up)
-    };
-    let down: Vec<&BondPort> = bond.slaves.iter().filter(is_down).collect();
-    let left = bond.slaves.len() - down.len();
+    let down = lacp::down(bond);
+    let ports = Vec::from_iter(down.iter().map(|(port, _)| *port));
+    let (all, left) = (bond.slaves.len(), bond.slaves.len() - ports.len());
     if left == 0
-        || down
+        || ports
             .iter()
             .all(|port| port_down::is_cable(node, &port.name))
     {
         return None;
     }
+
     let name = node.name();
-    let names: Vec<&str> = down.iter().map(|port| port.name.as_str()).collect();
+    let names = lacp::names(&ports);
     let text = Text::new(
+        format!("{} of {name} runs on {left} of {all} ports", bond.name),
         format!(
-            "{} of {name} runs on {left} of {} ports",
-            bond.name,
-            bond.slaves.len()
-        ),
-        format!(
-            "{} {} down",
-            names.join(", "),
-            if down.len() == 1 { "is" } else { "are" }
+            "{names} {} down",
+            if ports.len() == 1 { "is" } else { "are" }
         ),
     );
-    let lost = down
-        .iter()
-        .map(|port| Element::Iface(name.clone(), port.name.clone()));
-    let found = Finding::new(
-        Severity::Warning,
-        Element::Iface(name.clone(), bond.name.clone()),
-        text,
-    )
-    .is_loss_of(lost)
-    .remedy(format!(
-        "Check the cable and the switch port of {} on {name}; `{}` says whether there is a link.",
-        names.join(", "),
-        shell!("ethtool {}", names.first().unwrap_or(&""))
-    ));
-    let words = |found: Finding, port: &&BondPort| {
-        let status = port
-            .mii_status
-            .as_ref()
-            .map_or("unknown", |status| status.as_str());
-        found.seen_in(
+    let remedy = format!(
+        "Check the cable and the switch port of {names} on {name}; `{}` says whether there is a link.",
+        shell!("ethtool {}", ports.first()?.name)
+    );
+
+    let subject = Element::Iface(name.clone(), bond.name.clone());
+    let mut found = Finding::new(Severity::Warning, subject, text)
+        .is_loss_of(lacp::elements(name, &ports))
+        .remedy(remedy);
+    for (port, status) in down {
+        found = found.seen_in(
             name,
             Family::Bonds,
             format!("{}: MII status {status}", port.name),
-        )
-    };
-    Some(down.iter().fold(found, words))
+        );
+    }
+    Some(found)
 }
 
 #[cfg(test)]
@@ -94,6 +78,7 @@ mod tests {
     use super::*;
     use crate::testing::{ClusterFixture, value};
     use expect_test::expect;
+    use facts::bond::MiiStatus;
 
     #[test]
     fn bond_with_one_port_down_is_reported() {

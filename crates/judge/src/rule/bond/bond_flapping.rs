@@ -2,8 +2,6 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::link::link_flapping;
-use crate::rule::network::stack;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::link::Link;
@@ -11,6 +9,7 @@ use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::{impact, port};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "bond-flapping",
@@ -36,14 +35,14 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<
 }
 
 fn flaps(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -> Option<Finding> {
-    let Some(times) = link_flapping::times(node, bond, tuned) else {
+    let Some(times) = port::flaps(node, &bond.name, tuned) else {
         return changes_over(node, bond, tuned);
     };
     let name = node.name();
     let text = Text::new(
         format!("{} of {name} flaps", bond.name),
         format!(
-            "its link changed {times} within {} minutes, cutting its traffic each time",
+            "its link changed {times} times within {} minutes, cutting its traffic each time",
             tuned.flap_window_s() / 60
         ),
     );
@@ -60,9 +59,9 @@ fn flaps(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -> Optio
         .chain((ports.len() < 2).then(|| subject.clone()));
     let found = Finding::new(Severity::Critical, subject.clone(), text)
         .is_loss_of(symptoms)
-        .takes(stack::taken_with(node, &bond.name))
+        .takes(impact::of_interface(node, &bond.name))
         .takes(ports)
-        .seen_in(name, Family::Links, format!("{}: carrier changed {times}", bond.name))
+        .seen_in(name, Family::Links, format!("{}: carrier changed {times} times", bond.name))
         .remedy(format!(
             "All ports of {} fail together: check the switch that they share, and at its log at these \
              times. `{}` on {name} has them.",
@@ -83,8 +82,7 @@ fn changes_over(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -
     let name = node.name();
     let links = node.links().into_iter().flatten();
     let is_flapping = |port: &&Link| {
-        port.master.as_ref() == Some(&bond.name)
-            && link_flapping::times(node, port, &tuned.interface(&port.name)).is_some()
+        port.master.as_ref() == Some(&bond.name) && port::flaps(node, &port.name, tuned).is_some()
     };
     let because: Vec<Element> = links
         .filter(is_flapping)

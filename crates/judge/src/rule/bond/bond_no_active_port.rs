@@ -9,11 +9,13 @@ use crate::rule::link::port_down;
 use crate::rule::network::stack;
 use crate::rule_spec::*;
 use crate::text::Text;
-use facts::bond::{Bond, MiiStatus};
+use facts::bond::Bond;
 use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::impact;
+use health::state::port::Signal;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "bond-no-active-port",
@@ -36,11 +38,10 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 }
 
 fn dead(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
-    let is_down = |status: Option<&MiiStatus>| status.is_some_and(|is| *is == MiiStatus::Down);
     let all_down = bond
         .slaves
         .iter()
-        .all(|port| is_down(port.mii_status.as_ref()));
+        .all(|port| Signal::in_bond(port) == Signal::NoCarrier);
     let is_cable = |port: &facts::bond::BondPort| port_down::is_cable(node, &port.name);
     if !all_down || (!bond.slaves.is_empty() && bond.slaves.iter().all(is_cable)) {
         return None;
@@ -77,7 +78,7 @@ fn dead(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     }
     let found = Finding::new(Severity::Critical, subject, text)
         .is_loss_of(symptoms)
-        .takes(stack::taken_with(node, &bond.name))
+        .takes(impact::of_interface(node, &bond.name))
         .remedy(format!(
             "Check the cables and switch ports of {}: `{}` on {name} says which ports have carrier.",
             bond.name,
@@ -98,6 +99,7 @@ mod tests {
     use super::*;
     use crate::testing::{ClusterFixture, value};
     use expect_test::expect;
+    use facts::bond::MiiStatus;
 
     #[test]
     fn reports_bond_with_all_ports_down_despite_status_up() {

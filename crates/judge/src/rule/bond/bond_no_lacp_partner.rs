@@ -3,7 +3,6 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::bond::lacp;
 use crate::rule::outage::is_within;
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -12,6 +11,7 @@ use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::lacp;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "bond-no-lacp-partner",
@@ -48,18 +48,11 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 
 fn unanswered(node: &FreshNode<'_>, bond: &Bond) -> Vec<Finding> {
     let up: Vec<&BondPort> = lacp::up(bond).collect();
-    let alone: Vec<&BondPort> = up
-        .iter()
-        .copied()
-        .filter(|port| lacp::is_unanswered(port))
-        .collect();
-    // Without CAP_NET_ADMIN, a reader sees the bond's partner but not the partners of its ports.
-    let are_port_partners_known = up.iter().any(|port| port.partner_mac.is_some());
-    let is_bond_alone =
-        !are_port_partners_known && bond.partner_mac.as_ref().is_some_and(|mac| mac.is_zero());
+    let alone = lacp::unanswered(bond);
+
     if up.is_empty() {
         Vec::new()
-    } else if is_bond_alone || alone.len() == up.len() {
+    } else if alone.len() == up.len() {
         let settles_ms = up.iter().map(|port| settles_ms(node, port)).max();
         vec![bond_alone(node, bond, &up).settles_in(settles_ms.unwrap_or(SETTLES_MS))]
     } else {
@@ -76,10 +69,10 @@ fn settles_ms(node: &FreshNode<'_>, port: &BondPort) -> u64 {
         past.lacp_partner.is_some() && !is_within(past.got_carrier_ms, NEW_LINK_SETTLES_MS, node)
     });
     let has_booted = node.node.past.boots.within(NEW_LINK_SETTLES_MS, node.now) > 0;
-    match port.actor_port_state {
-        None => SETTLES_MS,
-        Some(_) if has_lost_partner && !has_booted => LOST_PARTNER_SETTLES_MS,
-        Some(_) => NEW_LINK_SETTLES_MS,
+    match lacp::is_state_known(port) {
+        false => SETTLES_MS,
+        true if has_lost_partner && !has_booted => LOST_PARTNER_SETTLES_MS,
+        true => NEW_LINK_SETTLES_MS,
     }
 }
 
@@ -98,7 +91,7 @@ fn bond_alone(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Finding {
             ),
         ),
     };
-    let ports = lacp::things(name, up);
+    let ports = lacp::elements(name, up);
     let found = Finding::new(
         Severity::Warning,
         Element::Iface(name.clone(), bond.name.clone()),

@@ -3,13 +3,13 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::bond::lacp;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::Bond;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::lacp;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "bond-partners-differ",
@@ -55,7 +55,7 @@ fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         ),
     );
     let subject = Element::Iface(name.clone(), bond.name.clone());
-    let idle = lacp::things(name, &lacp::outside(bond));
+    let idle = lacp::elements(name, &lacp::outside(bond));
     let mut found = Finding::new(Severity::Warning, subject.clone(), text)
         .is_loss_of(idle.iter().cloned().chain([subject]))
         .takes(idle)

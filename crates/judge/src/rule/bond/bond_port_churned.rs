@@ -6,14 +6,14 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::bond::lacp;
 use crate::rule_spec::*;
 use crate::text::Text;
-use facts::bond::{Bond, BondPort, Churn, is_passing};
+use facts::bond::{Bond, BondPort};
 use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::lacp;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "bond-port-churned",
@@ -40,16 +40,11 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 }
 
 fn churned(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding> {
-    let is_churned = [&port.actor_churn, &port.partner_churn].contains(&&Some(Churn::Churned));
-    let is_reported_elsewhere = port.partner_mac.as_ref().is_some_and(|mac| mac.is_zero())
-        || lacp::is_unanswered(port)
-        || lacp::outside(bond)
-            .iter()
-            .any(|other| other.name == port.name);
-    if !is_churned || is_reported_elsewhere {
-        return None;
-    }
-    let (whose, state) = bad_state(node, port)?;
+    let (whose, state) = match lacp::churned(node, bond, port)? {
+        lacp::Churned::Own(state) => ("its own", state),
+        lacp::Churned::Partner(state) => ("its partner's", state),
+    };
+
     let (name, port) = (node.name(), &port.name);
     let text = Text::new(
         format!(
@@ -74,23 +69,6 @@ fn churned(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
         shell!("cat /proc/net/bonding/{}", bond.name)
     ));
     Some(found)
-}
-
-/// Returns the side (this node or its LACP partner) whose port state is bad, and that state.
-fn bad_state(node: &FreshNode<'_>, port: &BondPort) -> Option<(&'static str, u32)> {
-    let links = node.links().into_iter().flatten();
-    let details = links
-        .filter(|link| link.name == port.name)
-        .find_map(|link| link.bond_port.as_ref());
-    let actor = port.actor_port_state;
-    let actor = actor.or_else(|| details?.actor_port_state);
-    let partner = port.partner_port_state;
-    let partner = partner.or_else(|| details?.partner_port_state);
-    let states = [("its own", actor), ("its partner's", partner)];
-    let bad = |(whose, state): (&'static str, Option<u32>)| {
-        Some((whose, state.filter(|is| !is_passing(*is))?))
-    };
-    states.into_iter().find_map(bad)
 }
 
 #[cfg(test)]

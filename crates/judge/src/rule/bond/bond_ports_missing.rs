@@ -3,8 +3,7 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::bond::lacp;
-use crate::rule::network::{configured, stack};
+use crate::rule::network::configured;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::Bond;
@@ -14,6 +13,7 @@ use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
 use health::cluster::{FreshNode, RememberedValue};
 use health::element::Element;
+use health::state::{impact, lacp};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "bond-ports-missing",
@@ -159,7 +159,7 @@ fn finding(node: &FreshNode<'_>, bond: &Bond, text: Text) -> Finding {
     // If the bond has no port at all, this finding also explains the loss of everything on top of
     // the bond.
     if ports.is_empty() {
-        found.takes(stack::taken_with(node, &bond.name))
+        found.takes(impact::of_interface(node, &bond.name))
     } else {
         found
     }

@@ -3,7 +3,6 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::bond::lacp;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, BondPort};
@@ -11,6 +10,8 @@ use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::{FreshNode, RememberedValue};
 use health::element::Element;
+use health::state::lacp;
+use health::state::port::Signal;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "bond-speed-unknown",
@@ -56,7 +57,7 @@ fn unknown(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
     let mut links = node.links().into_iter().flatten();
     let link = links.find(|link| link.name == port.name)?;
     // The driver's current speed takes precedence over what the bond has stored.
-    if !port.speed_unknown || link.speed_mbps.is_some() || link.carrier == Some(false) {
+    if !port.speed_unknown || link.speed_mbps.is_some() || Signal::of(link).is_down() {
         return None;
     }
     let past = node.node.past.ports.get(&port.name);

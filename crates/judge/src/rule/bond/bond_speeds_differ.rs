@@ -3,13 +3,13 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::bond::lacp;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, BondPort, Duplex};
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::lacp;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "bond-speeds-differ",
@@ -57,7 +57,7 @@ fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         format!("{}; {result}", ports.join(", ")),
     );
     let found = Finding::new(Severity::Warning, Element::Iface(name.clone(), bond.name.clone()), text)
-        .identified_by(lesser.iter().filter_map(|port| port.speed_mbps)).is_loss_of(lacp::things(name, &lesser))
+        .identified_by(lesser.iter().filter_map(|port| port.speed_mbps)).is_loss_of(lacp::elements(name, &lesser))
         .remedy(format!(
             "Replace the cable of {}, then check its switch port's settings; `ethtool` shows what both sides offer.",
             lacp::names(&lesser)

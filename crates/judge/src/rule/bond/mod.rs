@@ -1,7 +1,5 @@
 //! The rules about bonds.
 
-pub(crate) mod lacp;
-
 pub mod bond_aggregators_differ;
 pub mod bond_degraded;
 pub mod bond_flapping;

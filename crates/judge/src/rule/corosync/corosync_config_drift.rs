@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::listed;
 use crate::rule::corosync::rejoin;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::corosync_conf::CorosyncConf;
+use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use health::cluster::{FreshNode, witness};
 use health::element::Element;

@@ -2,11 +2,11 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::nodelist;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::Family;
 use health::cluster::FreshNode;
+use health::cluster::witness::nodelist;
 use health::element::Element;
 
 pub const RULE: RuleId = RuleId::new(&Rule {

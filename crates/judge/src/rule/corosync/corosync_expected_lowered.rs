@@ -6,14 +6,16 @@ use std::collections::BTreeSet;
 use crate::finding::{Finding, SETTLES_MS, Severity};
 use crate::rule::Scene;
 use crate::rule::corosync::lowered_votes::{forced_quorum, is_just_forced, listed_votes};
-use crate::rule::corosync::membership::{between, has_member, names, nodelist};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::corosync_conf::CorosyncConf;
 use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::FreshNode;
+use health::cluster::witness::nodelist;
 use health::element::Element;
+use health::state::knet::between;
+use health::state::membership::{has_member, is_quorate, names};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-expected-lowered",
@@ -91,8 +93,7 @@ fn given_up(scene: &Scene<'_>, lowered: &FreshNode<'_>, conf: &CorosyncConf) -> 
     // could hide every dead node and link.
     let expected = lowered.corosync().and_then(|it| it.expected_votes);
     let expects_more = |node: &FreshNode<'_>| {
-        node.corosync()
-            .is_some_and(|it| it.quorate == Some(true) && it.expected_votes > expected)
+        is_quorate(node) && node.corosync().and_then(|corosync| corosync.expected_votes) > expected
     };
     let others: Vec<FreshNode<'_>> = scene.nodes().filter(expects_more).collect();
     if !others.is_empty() {

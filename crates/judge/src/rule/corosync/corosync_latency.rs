@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::{FaultGroup, NodePair, groups, link_measures, listed};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::cmap::RECENT_LATENCY;
+use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::knet::{FaultGroup, NodePair, groups, link_measures};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-latency",
@@ -66,7 +67,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             FaultGroup::Pair(pair) => {
                 let what = format!("corosync link {} between {} and {} is slow", pair.link, pair.one, pair.other);
                 let own = bad.iter().filter(|other| **other == pair).collect();
-                (pair.thing(), what, own)
+                (pair.element(), what, own)
             }
         };
         let worst = pairs.iter().filter_map(|pair| highest(pair)).max().unwrap_or_default();
@@ -75,7 +76,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let text = Text::new(what, format!("{}.{} ms on average", worst / 1_000, worst % 1_000 / 100));
         let found = Finding::new(severity, subject, text)
             .settles_in(if pairs.iter().all(is_confirmed) { SETTLES_MS } else { UNCONFIRMED_SETTLES_MS })
-            .is_loss_of(pairs.iter().map(|pair| pair.thing()))
+            .is_loss_of(pairs.iter().map(|pair| pair.element()))
             .remedy(
                 "Look for load on that network (backup, storage, migration), for a slow or full uplink between switches, \
                  and at `ping -I OWN PEER`. Corosync needs less than 2 ms.",

@@ -5,16 +5,17 @@ use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::{
-    FaultGroup, NodePair, counted, groups, is_any_down, listed, pairs, reforming_ms, things_of,
-};
 use crate::rule::network::stack::culprit;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::{LinkNumber, NodeName};
+use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
+use facts::text::counted;
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::knet::{FaultGroup, NodePair, elements_of, groups, is_any_down, pairs};
+use health::state::membership::reforming_ms;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-link-down",
@@ -104,7 +105,7 @@ fn finding(
             (
                 subject,
                 Text::new(headline, detail),
-                things_of(&node, &links),
+                elements_of(&node, &links),
             )
         }
         FaultGroup::Part(link, pairs) => {
@@ -124,7 +125,7 @@ fn finding(
             } else {
                 String::new()
             };
-            let about = pairs.iter().map(NodePair::thing).collect();
+            let about = pairs.iter().map(NodePair::element).collect();
             (
                 Element::Network(link),
                 Text::new(headline, first + &more),
@@ -136,7 +137,11 @@ fn finding(
                 "corosync link {} between {} and {} is down",
                 pair.link, pair.one, pair.other
             );
-            (pair.thing(), text.into(), BTreeSet::from([pair.thing()]))
+            (
+                pair.element(),
+                text.into(),
+                BTreeSet::from([pair.element()]),
+            )
         }
     };
     let found = Finding::new(Severity::Warning, subject, text)

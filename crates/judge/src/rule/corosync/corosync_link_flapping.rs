@@ -4,12 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::{FaultGroup, NodePair, groups, listed, name_of, nodelist};
 use crate::rule_spec::*;
 use crate::text::Text;
+use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
+use health::cluster::witness::nodelist;
 use health::element::Element;
+use health::state::knet::{FaultGroup, NodePair, groups, statistics, transitions};
+use health::state::membership::name_of;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-link-flapping",
@@ -54,14 +57,14 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             }
             FaultGroup::Pair(pair) => {
                 let what = format!("corosync link {} between {} and {} flaps", pair.link, pair.one, pair.other);
-                (pair.thing(), what)
+                (pair.element(), what)
             }
         };
         let max_changes = about.iter().filter_map(|pair| flapping.get(*pair)).max().copied().unwrap_or_default();
         let window = scene.thresholds.flap_window_s / 60;
         let text = Text::new(what, format!("it changed {max_changes} times within {window} min"));
         let found = Finding::new(Severity::Warning, subject, text)
-            .is_loss_of(about.iter().map(|pair| pair.thing()))
+            .is_loss_of(about.iter().map(|pair| pair.element()))
             .remedy(
                 "Check the ports under it (`ethtool -S`, carrier changes), at the switch's log, and for two machines with \
                  one address. Do not restart corosync for it.",
@@ -86,21 +89,13 @@ fn flapping(
         return (flapping, known);
     };
     for node in nodes {
-        let Some(cmap) = node.cmap() else {
-            continue;
-        };
         let tuned = scene.tuned(node.name());
         let window_ms = u64::from(tuned.flap_window_s()) * 1_000;
-        for (key, _) in cmap.below("stats.knet.node") {
-            let Some(link) = key.strip_suffix(".connected") else {
+        for (id, number, _) in statistics(node, "connected") {
+            let Some(name) = name_of(conf, id).filter(|name| name != node.name()) else {
                 continue;
             };
-            let ids = link.split_once(".link").and_then(|(id, link)| {
-                Some((name_of(conf, id.parse().ok()?)?, link.parse().ok()?))
-            });
-            let Some((name, number)) = ids.filter(|(name, _)| name != node.name()) else {
-                continue;
-            };
+
             // A reboot takes a node's links down and up again. Those changes are not flapping.
             let peer = scene.cluster.nodes.get(&name).map(|peer| &peer.past);
             let boots = [Some(&node.node.past), peer].into_iter().flatten();
@@ -108,7 +103,7 @@ fn flapping(
                 .map(|past| past.boots.within(window_ms, scene.now))
                 .sum();
             let pair = NodePair::new(number, node.name().clone(), name);
-            let past = node.node.past.knet.get(&format!("stats.knet.node{link}"));
+            let past = transitions(node, id, number);
             let changes = past.map_or(0, |past| past.within(window_ms, scene.now));
             let changes = changes.saturating_sub(2 * boots);
             if changes >= usize::try_from(tuned.flaps()).unwrap_or(usize::MAX) {

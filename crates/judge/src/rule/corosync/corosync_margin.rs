@@ -5,9 +5,10 @@ use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule_spec::*;
 use crate::text::Text;
-use facts::report::{Facts as _, Family};
+use facts::report::Family;
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::membership::VoteMargin;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-margin",
@@ -23,31 +24,6 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 /// How long the condition must last before it is reported. While nodes join, they update their vote
 /// counts one after another.
 const SETTLES_MS: u64 = 10_000;
-
-/// The vote counts that one quorate node reports, including the number of spare votes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct VoteMargin {
-    /// The number of votes that can be lost without losing quorum.
-    pub(crate) margin: u32,
-    pub(crate) total: u32,
-    needed: u32,
-    pub(crate) expected: u32,
-}
-
-impl VoteMargin {
-    pub(crate) fn from_node(node: &FreshNode<'_>) -> Option<Self> {
-        let corosync = node
-            .corosync()
-            .filter(|corosync| corosync.quorate == Some(true))?;
-        let (total, needed) = (corosync.total_votes?, corosync.quorum?);
-        Some(Self {
-            margin: total.saturating_sub(needed),
-            total,
-            needed,
-            expected: corosync.expected_votes?,
-        })
-    }
-}
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();

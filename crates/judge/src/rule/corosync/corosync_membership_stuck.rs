@@ -3,15 +3,16 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::{listed, nodelist};
-use crate::rule::outage::corosync_failure;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::journal::Meaning;
+use facts::name_list::listed;
 use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
+use health::cluster::witness::nodelist;
 use health::element::Element;
+use health::state::membership::corosync_failure;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-membership-stuck",

@@ -6,13 +6,13 @@ use std::collections::BTreeSet;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::corosync::corosync_link_down::SETTLES_MS;
-use crate::rule::corosync::membership::{FaultGroup, NodePair, groups, is_any_down, pairs};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::LinkNumber;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::knet::{FaultGroup, NodePair, groups, is_any_down, pairs};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-network-down",
@@ -67,7 +67,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         };
         let found = Finding::new(severity, Element::Network(*link), text).affects(scene.cluster.nodes.keys())
             .settles_in(SETTLES_MS)
-            .is_loss_of(known.iter().filter(|pair| pair.link == *link).map(NodePair::thing))
+            .is_loss_of(known.iter().filter(|pair| pair.link == *link).map(NodePair::element))
             .takes([Element::Network(*link)])
             .remedy(format!(
                 "Check what all nodes share on network {link}: its switch, its VLAN on the switch ports, a firewall rule \

@@ -5,10 +5,8 @@ use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::{between, has_member, names, nodelist};
 use crate::rule::outage::{
-    corosync_failure, exit_quote, guests_of, guests_without_room, lacks_corosync, resets,
-    votes_left,
+    exit_quote, guests_of, guests_without_room, lacks_corosync, resets, votes_left,
 };
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -16,8 +14,13 @@ use facts::journal::Daemon;
 use facts::name::NodeName;
 use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
+use health::cluster::witness::nodelist;
 use health::cluster::{FreshNode, witness};
 use health::element::Element;
+use health::state::knet::between;
+use health::state::membership::{
+    corosync_failure, has_member, lacks_quorum, names, peers_that_miss,
+};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-node-left",
@@ -42,7 +45,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let quorate = witness::quorate(&nodes);
     let mut found = Vec::new();
     for (id, name) in names(conf) {
-        let Some(peers) = peers_that_miss(&nodes, &quorate, id, &name) else {
+        let Some(peers) = peers_that_miss(&nodes, id, &name) else {
             continue;
         };
         let mut left = left(scene, &name, &peers, &nodes);
@@ -67,45 +70,14 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             links.clone()
         };
         // If the node itself reports no quorum, the quorum finding explains its links instead.
-        let reports_itself = itself
-            .corosync()
-            .is_some_and(|corosync| corosync.quorate == Some(false));
         let left = left.is_loss_of(symptoms);
-        found.push(if reports_itself {
+        found.push(if lacks_quorum(itself) {
             left
         } else {
             left.takes(links)
         });
     }
     found
-}
-
-/// Returns the peers that miss the node, unless two witnesses have it as a member. If any peer is
-/// quorate, only quorate nodes are witnesses.
-fn peers_that_miss<'a>(
-    nodes: &'a [FreshNode<'_>],
-    quorate: &[&FreshNode<'_>],
-    id: u32,
-    name: &NodeName,
-) -> Option<Vec<&'a NodeName>> {
-    if nodes.iter().all(|node| has_member(node, id) != Some(false)) {
-        return None;
-    }
-    let is_peer = |node: &&FreshNode<'_>| node.name() != name && has_member(node, id).is_some();
-    let is_any_quorate = quorate.iter().any(is_peer);
-    let (mut missing, mut having) = (Vec::new(), 0);
-    for node in nodes {
-        match has_member(node, id) {
-            _ if is_any_quorate && !witness::is_among(node, quorate) => {}
-            Some(true) => having += 1,
-            Some(false) if node.name() != name => missing.push(node.name()),
-            _ => {}
-        }
-    }
-    // Of two nodes that miss each other, the one without quorum has left.
-    let has_stayed =
-        !is_any_quorate && missing.len() == 1 && quorate.iter().any(|it| it.name() == name);
-    (!has_stayed && witness::is_fault(missing.len(), having)).then_some(missing)
 }
 
 fn left(

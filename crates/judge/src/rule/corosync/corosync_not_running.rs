@@ -5,11 +5,9 @@ use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::{all_have, between, id_of, nodelist};
-use crate::rule::ha::ha_view::best;
 use crate::rule::outage::{
-    RESETS_AFTER_MS, RESTARTS_WITHIN_MS, armed, corosync_failure, exit_quote, lacks_corosync,
-    may_be_restarting, time_of_day,
+    RESETS_AFTER_MS, RESTARTS_WITHIN_MS, armed, exit_quote, lacks_corosync, may_be_restarting,
+    time_of_day,
 };
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -18,8 +16,12 @@ use facts::journal::Daemon;
 use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
+use health::cluster::witness::nodelist;
 use health::element::Element;
 use health::fleet::Hearing;
+use health::state::ha::best;
+use health::state::knet::between;
+use health::state::membership::{all_have, corosync_failure, id_of};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-not-running",

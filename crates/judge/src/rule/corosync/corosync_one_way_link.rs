@@ -7,15 +7,15 @@ use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::{
-    FaultGroup, NodePair, counted, groups, is_any_down, listed,
-};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::{LinkNumber, NodeName};
+use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
+use facts::text::counted;
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::knet::{FaultGroup, NodePair, groups, is_any_down, is_connected};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-one-way-link",
@@ -49,7 +49,7 @@ impl OneWay {
         NodePair::new(self.link, self.from.clone(), self.to.clone())
     }
 
-    fn thing(&self) -> Element {
+    fn element(&self) -> Element {
         Element::Knet {
             from: self.from.clone(),
             to: self.to.clone(),
@@ -95,15 +95,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 /// Returns whether `from` reports this link to `to` as connected.
 fn connected(from: &FreshNode<'_>, to: &FreshNode<'_>, link: LinkNumber) -> Option<bool> {
-    let id = to.corosync()?.node_id?;
-    let links = from.corosync()?.links.as_ref()?;
-    let link = links.iter().find(|status| status.link == link)?;
-    let peer = link
-        .peers
-        .as_ref()?
-        .iter()
-        .find(|peer| peer.node_id == id)?;
-    peer.connected
+    is_connected(from, to.corosync()?.node_id?, link)
 }
 
 #[allow(clippy::too_many_lines, reason = "a sentence for each kind of group")]
@@ -173,11 +165,11 @@ fn finding(scene: &Scene<'_>, group: &FaultGroup, ways: &BTreeSet<OneWay>) -> Fi
                 text,
             )
         }
-        (FaultGroup::Pair(pair), []) => (pair.thing(), "a corosync link is one-way".into()),
+        (FaultGroup::Pair(pair), []) => (pair.element(), "a corosync link is one-way".into()),
     };
     let found = Finding::new(Severity::Warning, subject, text)
         .settles_in(SETTLES_MS)
-        .is_loss_of(ways.iter().map(|way| way.thing()))
+        .is_loss_of(ways.iter().map(|way| way.element()))
         .remedy(
             "Packets get through in one direction only. Check the firewall (UDP 5405 and up) on the node that does not \
              hear, then VLANs and cables. `corosync-cfgtool -s` shows the link.",

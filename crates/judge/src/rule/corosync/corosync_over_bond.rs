@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::listed;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, BondMode, LacpRate};
 use facts::link::Link;
 use facts::name::{IfaceName, LinkNumber};
+use facts::name_list::listed;
 use facts::report::{Facts, Family};
 use health::cluster::FreshNode;
 use health::element::Element;

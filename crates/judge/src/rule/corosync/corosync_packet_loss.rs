@@ -7,17 +7,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::{
-    NodePair, counted, id_of, link_measures, listed, names, nodelist,
-};
-use crate::rule::link::port_unreachable::is_connected;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::cmap::RECENT_LOSS;
 use facts::name::{LinkNumber, NodeName};
-use facts::report::{Facts as _, Family};
+use facts::name_list::listed;
+use facts::report::Family;
+use facts::text::counted;
 use health::cluster::FreshNode;
+use health::cluster::witness::nodelist;
 use health::element::Element;
+use health::state::knet::{NodePair, is_connected, link_measures, statistic, transitions};
+use health::state::membership::{id_of, names};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-packet-loss",
@@ -97,23 +98,21 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 /// lost node: the agent reports none for a peer that left or stopped answering.
 fn is_regrouping(nodes: &[FreshNode<'_>], name: &NodeName, pair: &NodePair) -> bool {
     let node = nodes.iter().find(|node| node.name() == name);
-    node.zip(nodelist(nodes)).is_some_and(|(node, (_, conf))| {
-        names(conf)
-            .filter(|(_, peer)| !pair.has(peer))
-            .filter_map(|(id, _)| {
-                let key = format!("stats.knet.node{id}.link{}", pair.link);
-                let loss = node
-                    .cmap()
-                    .and_then(|cmap| cmap.get(&format!("{key}.{RECENT_LOSS}")));
-                node.node.past.knet.get(&key).filter(|_| loss.is_none())
-            })
-            .any(|changes| changes.within(REGROUPING_MS, node.now) > 0)
-    })
+    let (Some(node), Some((_, conf))) = (node, nodelist(nodes)) else {
+        return false;
+    };
+
+    names(conf)
+        .filter(|(id, peer)| {
+            !pair.has(peer) && statistic(node, *id, pair.link, RECENT_LOSS).is_none()
+        })
+        .filter_map(|(id, _)| transitions(node, id, pair.link))
+        .any(|changes| changes.within(REGROUPING_MS, node.now) > 0)
 }
 
 fn subject(link: LinkNumber, lossy: &[LossyPair<'_>]) -> Element {
     if let [only] = lossy {
-        return only.pair.thing();
+        return only.pair.element();
     }
     let total: u64 = lossy.iter().map(|one| one.permille).sum();
     let mut shares: BTreeMap<&NodeName, u64> = BTreeMap::new();
@@ -184,7 +183,7 @@ fn finding(subject: Element, lossy: &[LossyPair<'_>], nodes: &[FreshNode<'_>]) -
     } else {
         Severity::Warning
     };
-    let things = || lossy.iter().map(|one| one.pair.thing());
+    let things = || lossy.iter().map(|one| one.pair.element());
     let mut found = Finding::new(severity, subject, text)
         .is_loss_of(things())
         .takes(things())

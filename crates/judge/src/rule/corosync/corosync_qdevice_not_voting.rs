@@ -2,15 +2,17 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::{listed, nodelist, reforming_ms};
 use crate::rule::outage::is_shutting_down;
 use crate::rule_spec::*;
 use crate::text::Text;
-use facts::corosync::Corosync;
 use facts::name::NodeName;
+use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
+use health::cluster::witness::nodelist;
 use health::element::Element;
+use health::state::membership::reforming_ms;
+use health::state::qdevice::{self, Fault};
 use health::topology::{ServicePlace, SharedService, place};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -35,20 +37,13 @@ const REVIVE: &str = "Check that qnetd's machine is up, and run `systemctl statu
                       the nodes reach its TCP port 5403, and `journalctl -u corosync-qdevice` on a node.";
 const CONNECT: &str = "Run `corosync-qdevice-tool -sv` on those nodes, and check that they reach qnetd's TCP port 5403.";
 
-/// The state of corosync-qdevice on a node that lacks the vote.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum State {
-    NotRunning,
-    NoVote,
-}
-
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     // systemd stops corosync-qdevice when a shutdown begins, and corosync only after the guests.
     let nodes = Vec::from_iter(scene.nodes().filter(|node| !is_shutting_down(node)));
     let conf = nodelist(&nodes).map(|(_, conf)| conf);
     let device = conf.and_then(|conf| conf.quorum.device.as_ref());
     let silent = Vec::from_iter(nodes.iter().filter_map(|node| {
-        let (state, flags) = state(node.corosync()?, device.is_some())?;
+        let (state, flags) = qdevice::fault(node.corosync()?, device.is_some())?;
         Some((node, state, flags))
     }));
     if silent.is_empty() {
@@ -69,7 +64,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             .zip(conf)
             .is_some_and(|(it, conf)| it.len() * 2 >= conf.nodes.len())
     };
-    let (stopped, waiting) = (names(State::NotRunning), names(State::NoVote));
+    let (stopped, waiting) = (names(Fault::NotRunning), names(Fault::NoVote));
     let is_everywhere = silent.len() == nodes.iter().filter(|it| it.corosync().is_some()).count();
     let (text, remedy) = if !stopped.is_empty() {
         let headline = format!("corosync-qdevice does not run on {stopped}");
@@ -94,7 +89,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         )
     };
     let found = Finding::new(Severity::Warning, Element::Qdevice, text).remedy(remedy);
-    let words = |found: Finding, (node, _, flags): &(&FreshNode<'_>, State, &str)| {
+    let words = |found: Finding, (node, _, flags): &(&FreshNode<'_>, Fault, &str)| {
         found.seen_in(
             node.name(),
             Family::Corosync,
@@ -117,31 +112,6 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         Some(host) => found.is_loss_of([Element::Node(host)]),
         None => found,
     }]
-}
-
-/// Returns why the node lacks the qdevice's vote, and corosync's flags: `A` alive, `V` voting, `NA`
-/// not alive, `NV` not voting, `NR` not registered.
-fn state(corosync: &Corosync, is_configured: bool) -> Option<(State, &str)> {
-    let device = corosync.qdevice.as_ref();
-    // Corosync lists a removed device, with no votes to cast, until it restarts.
-    if !is_configured && device.is_some_and(|it| it.votes_if_cast == Some(0)) {
-        return None;
-    }
-    let members = corosync.members.iter().flatten();
-    let local = members
-        .filter(|member| member.local == Some(true))
-        .find_map(|member| member.qdevice_flags.as_ref());
-    let flags = device.and_then(|device| device.flags.as_ref()).or(local);
-    // Corosync shows no flags at all until the daemon has registered on some node.
-    let is_unregistered = device.is_none() && corosync.flags.is_some();
-    let flags = flags.map_or(if is_unregistered { "NR" } else { "none" }, String::as_str);
-    let has = |word: &str| flags.split(',').any(|flag| flag.trim() == word);
-    let has_no_votes = device.is_some_and(|it| it.votes == Some(0) && it.votes_if_cast != Some(0));
-    if has("NA") || (is_configured && has("NR")) {
-        Some((State::NotRunning, flags))
-    } else {
-        (has("NV") || has_no_votes).then_some((State::NoVote, flags))
-    }
 }
 
 #[cfg(test)]

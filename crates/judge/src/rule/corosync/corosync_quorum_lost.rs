@@ -8,19 +8,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::corosync::lowered_votes::{forced_quorum, is_just_forced};
-use crate::rule::corosync::membership::{between, counted, listed, name_of, names, nodelist};
 use crate::rule::outage::{
-    RESTARTS_WITHIN_MS, corosync_failure, exit_quote, lacks_corosync, may_be_restarting, resets,
+    RESTARTS_WITHIN_MS, exit_quote, lacks_corosync, may_be_restarting, resets,
 };
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::journal::Daemon;
 use facts::name::NodeName;
+use facts::name_list::listed;
 use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
+use facts::text::counted;
+use health::cluster::witness::nodelist;
 use health::cluster::{FreshNode, witness};
 use health::element::Element;
 use health::fleet::Hearing;
+use health::state::knet::between;
+use health::state::membership::{corosync_failure, has_quorum, name_of, names};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-quorum-lost",
@@ -85,7 +89,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let mut partitions: Partitions<'_> = BTreeMap::new();
     for node in &nodes {
         let needed = forced.get(node.name()).copied();
-        if (quorate(node) == Some(false) || needed.is_some())
+        if (has_quorum(node) == Some(false) || needed.is_some())
             && let Some(mut partition) = partition(node)
         {
             partition.needed = needed.or(partition.needed);
@@ -178,11 +182,11 @@ fn of_all(scene: &Scene<'_>, nodes: &[FreshNode<'_>], partitions: &Partitions<'_
     // A node that still claims quorum may be right, and not have noticed a restart yet.
     let is_disputed = nodes
         .iter()
-        .any(|node| quorate(node) == Some(true) && !reporters.contains(&node.name()));
+        .any(|node| has_quorum(node) == Some(true) && !reporters.contains(&node.name()));
     // The wait counts from the loss, not from this finding, whose subject may have just changed.
     let has_waited = nodes.iter().any(|node| {
         let lost_ms = node.node.past.lost_quorum_ms;
-        quorate(node) == Some(false)
+        has_quorum(node) == Some(false)
             && lost_ms.is_some_and(|ms| scene.now.mono_ms.saturating_sub(ms) >= REJOINS_MS)
     });
     let dispute_ms = if is_disputed && !has_waited {
@@ -236,7 +240,7 @@ fn forced<'a>(nodes: &[FreshNode<'a>]) -> BTreeMap<&'a NodeName, u32> {
     let Some((_, conf)) = nodelist(nodes) else {
         return BTreeMap::new();
     };
-    let is_lost = nodes.iter().any(|node| quorate(node) == Some(false));
+    let is_lost = nodes.iter().any(|node| has_quorum(node) == Some(false));
     let counted = nodes
         .iter()
         .filter(|node| is_lost || is_just_forced(node, conf));
@@ -264,7 +268,7 @@ fn elsewhere<'a>(nodes: &'a [FreshNode<'_>], partitions: &Partitions<'_>) -> Oth
     {
         return OtherNodes::Quorate;
     }
-    let names = || nodes.iter().filter(|node| quorate(node).is_none());
+    let names = || nodes.iter().filter(|node| has_quorum(node).is_none());
     let votes: u64 = names().map(|node| votes_of(nodes, node.name())).sum();
     let needed = partitions.keys().filter_map(|partition| partition.needed);
     match needed.min() {
@@ -272,10 +276,6 @@ fn elsewhere<'a>(nodes: &'a [FreshNode<'_>], partitions: &Partitions<'_>) -> Oth
         _ if votes == 0 => OtherNodes::Nobody,
         _ => OtherNodes::Unknown(names().map(FreshNode::name).collect()),
     }
-}
-
-fn quorate(node: &FreshNode<'_>) -> Option<bool> {
-    node.corosync()?.quorate
 }
 
 /// Returns a node's votes from the nodelist, or the default of one.
@@ -375,7 +375,7 @@ fn lost(subject: Element, text: Text, reporters: &[&NodeName], nodes: &[FreshNod
     let mut forced = Vec::new();
     let find = |name: &&NodeName| nodes.iter().find(|node| node.name() == *name);
     for node in reporters.iter().filter_map(find) {
-        let words = if quorate(node) == Some(true) {
+        let words = if has_quorum(node) == Some(true) {
             forced.push(node.name());
             "Quorate: Yes, with lowered expected votes"
         } else {

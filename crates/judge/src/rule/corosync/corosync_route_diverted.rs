@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::listed;
-use crate::rule::network::stack::taken_with_need;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::IfaceName;
+use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::{self, Purpose};
+use health::state::impact;
 use health::topology::{Need, Path};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -72,7 +72,7 @@ fn finding(node: &FreshNode<'_>, interface: &IfaceName, paths: &[(&Need, &Path)]
         Family::Links
     };
     Finding::new(Severity::Warning, Element::Iface(name.clone(), interface.clone()), text)
-        .takes(paths.iter().flat_map(|(need, _)| taken_with_need(node, name, need)))
+        .takes(paths.iter().flat_map(|(need, _)| impact::of_need(node, name, need)))
         .seen_in(name, family, format!("{peers} by {interface}"))
         .remedy(format!(
             "`ip route get PEER` on {name} shows the route. Remove it or the overlapping address, or give the VPN another network."

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::counted;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::{LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
 use facts::storage::StorageKind;
+use facts::text::counted;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;

@@ -10,6 +10,7 @@ use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::membership::is_quorate;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-two-quorate-parts",
@@ -71,9 +72,7 @@ fn search(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Vec<Finding> {
 }
 
 fn part<'a>(node: &'a FreshNode<'_>) -> Option<(&'a NodeName, BTreeSet<u32>)> {
-    let corosync = node
-        .corosync()
-        .filter(|corosync| corosync.quorate == Some(true))?;
+    let corosync = node.corosync().filter(|_| is_quorate(node))?;
     let members: BTreeSet<u32> = corosync
         .members
         .as_ref()?

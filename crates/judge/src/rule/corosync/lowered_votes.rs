@@ -4,6 +4,7 @@ use crate::rule::outage::is_within;
 use facts::corosync_conf::CorosyncConf;
 use facts::report::Facts as _;
 use health::cluster::FreshNode;
+use health::state::membership::is_quorate;
 
 /// For this long after quorum was forced, the incident of its loss is certain to go on.
 const JUST_FORCED_MS: u64 = 60_000;
@@ -28,7 +29,7 @@ pub(crate) fn forced_quorum(node: &FreshNode<'_>, conf: &CorosyncConf) -> Option
     // A node that is being added is in the file before corosync expects it.
     let is_forced = node.node.past.regained_quorum_ms.is_some()
         && corosync.config_version == conf.totem.config_version
-        && corosync.quorate?
+        && is_quorate(node)
         && corosync.expected_votes? < listed
         && corosync.total_votes? < needed;
     is_forced.then_some(needed)

@@ -1,7 +1,6 @@
 //! The rules about corosync and pmxcfs.
 
 pub(super) mod lowered_votes;
-pub mod membership;
 pub(super) mod rejoin;
 
 pub mod corosync_config_drift;

@@ -4,7 +4,6 @@
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::corosync::rejoin;
-use crate::rule::ha::ha_view::{self, pmxcfs_failure, pmxcfs_hangs};
 use crate::rule::outage::{as_fencing, exit_quote, resets_at};
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -15,6 +14,8 @@ use facts::read_error::{ReadError, ReadErrorKind};
 use facts::report::Family;
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::ha;
+use health::state::ha::{pmxcfs_failure, pmxcfs_hangs};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "pmxcfs-silent",
@@ -39,7 +40,7 @@ const RESTARTS_WITHIN_MS: u64 = 8_000;
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     // Read the node's last LRM status from the other nodes.
-    let armed = |node: &FreshNode<'_>| ha_view::armed(&nodes, node.name());
+    let armed = |node: &FreshNode<'_>| ha::armed(&nodes, node.name());
     nodes
         .iter()
         .filter_map(|node| Some(finding(node, pmxcfs_failure(node)?, armed(node))))

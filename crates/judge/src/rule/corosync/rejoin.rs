@@ -9,13 +9,13 @@ use std::fmt;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::listed;
 use crate::text::Text;
 use facts::corosync_conf::{
     ConfCopy, ConfNode, CorosyncConf, CorosyncConfFiles, KeyState, NextStart, QDEVICE_DATABASE,
     encryption, link_endpoint, setting,
 };
 use facts::name::{LinkNumber, NodeName};
+use facts::name_list::listed;
 use facts::report::{Fact, Facts as _, Family};
 use health::cluster::{FreshNode, Node, witness};
 use health::element::Element;

@@ -3,12 +3,12 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::ha::ha_view::fault;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::Family;
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::ha::fault;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ha-disarmed",

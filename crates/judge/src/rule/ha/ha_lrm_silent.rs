@@ -3,7 +3,6 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::corosync::membership::is_quorate;
 use crate::rule::outage::{after_lrm_resumed, armed, as_fencing, resets_at};
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -12,6 +11,7 @@ use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::membership::is_quorate;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ha-lrm-silent",

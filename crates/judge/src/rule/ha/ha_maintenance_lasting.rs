@@ -3,13 +3,13 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::ha::ha_view::best;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::Family;
 use facts::shell;
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::ha::best;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ha-maintenance-lasting",

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::ha::ha_view::witnesses;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::ha::{HaService, ServiceState};
@@ -14,6 +13,7 @@ use facts::report::Family;
 use facts::shell;
 use health::cluster::{FreshNode, witness};
 use health::element::Element;
+use health::state::ha::witnesses;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ha-service-error",

@@ -3,7 +3,6 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::ha::ha_view::pmxcfs_failure;
 use crate::rule::outage::{after_lrm_resumed, is_armed, lacks_corosync, resets_at};
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -11,6 +10,7 @@ use facts::journal::{JournalEvent, Meaning};
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::ha::pmxcfs_failure;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ha-watchdog-expiring",

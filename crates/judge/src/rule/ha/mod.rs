@@ -1,7 +1,5 @@
 //! The rules about the HA stack.
 
-pub(crate) mod ha_view;
-
 pub mod ha_disarmed;
 pub mod ha_lrm_lost_lock;
 pub mod ha_lrm_silent;

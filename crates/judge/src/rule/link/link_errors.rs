@@ -1,11 +1,8 @@
 //! Finds ports with receive or transmit errors while the link stays up: a bad cable, transceiver or
 //! port.
-//!
-//! `rx_dropped` is ignored, because frames of unknown protocols raise it on healthy ports.
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::link::link_flapping;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::link::Link;
@@ -13,6 +10,7 @@ use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::port;
 use health::topology::is_nic;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -30,8 +28,6 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the errors have stopped",
 });
 
-const WINDOW_MS: u64 = 600_000;
-
 pub(crate) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<Finding> {
     let links = node.links().into_iter().flatten();
     let nics = links.filter(|link| is_nic(link));
@@ -40,25 +36,13 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<
 }
 
 fn bad(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<Finding> {
-    let past = node.node.past.ports.get(&link.name)?;
     // A flapping link also loses frames, and has its own rule.
-    if link_flapping::times(node, link, tuned).is_some() {
+    if port::flaps(node, &link.name, tuned).is_some() {
         return None;
     }
-    let counters = [
-        (&past.damaged, "frames arrived damaged"),
-        (&past.tx_errors, "frames could not be sent"),
-    ];
-    let rising = counters.into_iter().filter_map(|(counter, what)| {
-        let rose = counter.rose_within(WINDOW_MS, node.now);
-        (rose >= u64::from(tuned.port_errors())).then(|| format!("{rose} {what}"))
-    });
-    let rising: Vec<String> = rising.collect();
-    if rising.is_empty() {
-        return None;
-    }
+    let summary = port::errors(node, &link.name, tuned)?;
+
     let (name, port) = (node.name(), &link.name);
-    let summary = rising.join(" and ");
     let text = Text::new(
         format!("{port} of {name} has errors"),
         format!("{summary} within 10 minutes"),

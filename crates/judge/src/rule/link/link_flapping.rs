@@ -5,7 +5,6 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::network::stack;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::link::Link;
@@ -13,6 +12,7 @@ use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::{impact, port};
 use health::topology::is_nic;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -37,37 +37,23 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<
         .collect()
 }
 
-/// If the port is flapping, returns its number of recent carrier changes as text (`12 times`).
-pub(crate) fn times(
-    node: &FreshNode<'_>,
-    link: &Link,
-    tuned: &NodeThresholds<'_>,
-) -> Option<String> {
-    let past = node.node.past.ports.get(&link.name)?;
-    let window_ms = u64::from(tuned.flap_window_s()) * 1_000;
-    let seen = u64::try_from(past.carrier.within(window_ms, node.now)).unwrap_or(u64::MAX);
-    let counted = past.carrier_changes.rose_within(window_ms, node.now);
-    let times = seen.max(counted);
-    (times >= u64::from(tuned.flaps())).then(|| format!("{times} times"))
-}
-
 fn flaps(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<Finding> {
-    let times = times(node, link, tuned)?;
+    let times = port::flaps(node, &link.name, tuned)?;
     let (name, port) = (node.name(), &link.name);
     let text = Text::new(
         format!("{port} of {name} flaps"),
         format!(
-            "its link changed {times} within {} minutes",
+            "its link changed {times} times within {} minutes",
             tuned.flap_window_s() / 60
         ),
     );
     let thing = Element::Iface(name.clone(), port.clone());
     let found = Finding::new(Severity::Warning, thing, text)
-        .takes(stack::taken_with(node, port))
+        .takes(impact::of_interface(node, port))
         .seen_in(
             name,
             Family::Links,
-            format!("{port}: carrier changed {times}"),
+            format!("{port}: carrier changed {times} times"),
         )
         .remedy(format!(
             "Replace the cable or the transceiver of {port}, then the switch port. Until then `{}` \

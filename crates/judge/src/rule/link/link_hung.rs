@@ -3,19 +3,16 @@
 //! Only the kernel log shows this on the node, as e1000e's `Detected Hardware Unit Hang` or a
 //! transmit queue timeout.
 
-use std::collections::BTreeMap;
-
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::network::stack;
 use crate::rule_spec::*;
 use crate::text::Text;
-use facts::journal::{JournalEvent, Meaning};
 use facts::name::IfaceName;
-use facts::report::{Facts as _, Family};
+use facts::report::Family;
 use facts::shell;
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::{impact, port};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "link-hung",
@@ -35,66 +32,19 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 /// The time that everything on top of a card needs to recover after its reset.
 const RETURNS_MS: i64 = 60_000;
 
-#[derive(Default)]
-struct CardHang<'a> {
-    times: u32,
-    last: Option<&'a JournalEvent>,
-    /// The link came back, or the card was reset, after the last hang.
-    is_past: bool,
-    /// The card has only just recovered, so what depends on it is not back yet.
-    is_just_past: bool,
-}
-
 pub(crate) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<Finding> {
-    let Some(journal) = node.journal() else {
-        return Vec::new();
-    };
-    // Journal entries use the node's clock. The newest entry is a lower bound for the node's
-    // current time.
-    let newest = journal.events.iter().filter_map(at_ms).max();
-    let skew = node.node.seen.skew_ms;
-    let node_time = skew.map(|ahead| node.now.unix_ms.saturating_add(ahead));
-    let Some(now_ms) = newest.max(node_time) else {
-        return Vec::new();
-    };
-    let since = now_ms.saturating_sub(i64::from(tuned.nic_hang_window_s()) * 1_000);
-    let mut hangs: BTreeMap<&IfaceName, CardHang<'_>> = BTreeMap::new();
-    for event in journal
-        .events
-        .iter()
-        .filter(|event| at_ms(event).is_some_and(|at| at >= since))
-    {
-        let Some(card) = event.of_hanging_card() else {
-            continue;
-        };
-        if event.meaning == Some(Meaning::CardHung) {
-            let hang = hangs.entry(card).or_default();
-            hang.times = hang.times.saturating_add(1);
-            hang.last = Some(event);
-            hang.is_past = false;
-        } else if let Some(hang) = hangs.get_mut(card) {
-            hang.is_past = true;
-            hang.is_just_past =
-                at_ms(event).is_some_and(|at| at.saturating_add(RETURNS_MS) > now_ms);
-        }
-    }
-    hangs
+    port::hangs(node, tuned)
         .into_iter()
-        .filter_map(|(iface, hang)| finding_for(node, iface, &hang, tuned))
+        .map(|(iface, hang)| finding_for(node, iface, &hang, tuned))
         .collect()
-}
-
-fn at_ms(event: &JournalEvent) -> Option<i64> {
-    Some(event.time?.as_millisecond())
 }
 
 fn finding_for(
     node: &FreshNode<'_>,
     iface: &IfaceName,
-    hang: &CardHang<'_>,
+    hang: &port::Hang<'_>,
     tuned: &NodeThresholds<'_>,
-) -> Option<Finding> {
-    let last = hang.last?;
+) -> Finding {
     let name = node.name();
     let times = if hang.times == 1 {
         "once".to_owned()
@@ -103,7 +53,7 @@ fn finding_for(
     };
     let minutes = tuned.nic_hang_window_s() / 60;
     let sentence = format!("{iface} of {name} hung {times} within {minutes} minutes");
-    let (severity, text) = if hang.is_past {
+    let (severity, text) = if hang.recovered_ago_ms.is_some() {
         (Severity::Warning, Text::new(sentence, "it was reset since"))
     } else {
         (
@@ -112,7 +62,7 @@ fn finding_for(
         )
     };
     let found = Finding::new(severity, Element::Iface(name.clone(), iface.clone()), text)
-        .seen_in(name, Family::Journal, last.message.clone())
+        .seen_in(name, Family::Journal, hang.last.message.clone())
         .remedy(format!(
             "Only if the node is reachable without {iface}: `{}`, then `up`. For e1000e, `{}` keeps it \
              from coming back.",
@@ -124,11 +74,12 @@ fn finding_for(
             shell!("ethtool -K {} tso on gso on", iface),
             shell!("ip link set {} up", iface)
         ));
-    Some(if hang.is_past && !hang.is_just_past {
+
+    if hang.recovered_ago_ms >= Some(RETURNS_MS) {
         found
     } else {
-        found.takes(stack::taken_with(node, iface))
-    })
+        found.takes(impact::of_interface(node, iface))
+    }
 }
 
 #[cfg(test)]
@@ -139,6 +90,7 @@ mod tests {
     use super::*;
     use crate::testing::{ClusterFixture, iface, known};
     use facts::journal::Journal;
+    use facts::journal::{JournalEvent, Meaning};
 
     fn event(fixture: &ClusterFixture, seconds_ago: i64, meaning: Meaning) -> JournalEvent {
         let at = fixture.now.unix_ms - seconds_ago * 1_000;

@@ -12,6 +12,7 @@ use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::{FreshNode, RememberedValue};
 use health::element::Element;
+use health::state::port::Signal;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "link-slower-than-before",
@@ -35,7 +36,7 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 
 fn slower(node: &FreshNode<'_>, link: &Link) -> Option<Finding> {
     // A bond's speed is the sum of its ports', and a bridge has none of its own.
-    if link.kind.is_some() || link.carrier != Some(true) {
+    if link.kind.is_some() || !Signal::of(link).is_up() {
         return None;
     }
     let is = link.speed_mbps?;

@@ -16,6 +16,7 @@ use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::element::Element;
+use health::state::port::Signal;
 use health::topology::is_nic;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -94,7 +95,7 @@ fn comparable<'a>(voters: &'a Voters<'_>) -> BTreeMap<Kin<'a>, Vec<Peer<'a, u32>
             let Some((mbps, driver)) = best.zip(link.driver.as_deref()) else {
                 continue;
             };
-            let runs_at_best = link.carrier == Some(true) && link.speed_mbps == best;
+            let runs_at_best = Signal::of(link).is_up() && link.speed_mbps == best;
             let key = (&link.name, driver, link.master.as_ref());
             kin.entry(key).or_default().push(Peer {
                 node: &node.node.name,

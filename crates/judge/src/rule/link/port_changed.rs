@@ -3,7 +3,7 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::network::{configured, stack};
+use crate::rule::network::configured;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::agent::WorkingCard;
@@ -14,6 +14,9 @@ use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::impact;
+use health::state::membership::lacks_quorum;
+use health::state::port::Signal;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "port-changed",
@@ -78,9 +81,9 @@ fn change<'a>(
     let is_changed = match configured::called(links, card.name.as_str()) {
         // Another card has the name. That is in order if it replaces this one, or if it works.
         Some(link) => {
-            let is_cut_off = node.corosync().is_some_and(|it| it.quorate == Some(false));
+            let is_cut_off = lacks_quorum(node);
             new_name.is_some_and(|name| *name != link.name)
-                && (link.carrier != Some(true) || is_cut_off)
+                && (!Signal::of(link).is_up() || is_cut_off)
         }
         None => new_name.is_some() || physical(links).all(|link| has_mac(link).is_some()),
     };
@@ -106,7 +109,7 @@ fn finding(node: &FreshNode<'_>, links: &[Link], changed: &[Changed<'_>]) -> Fin
         Some(master) => format!("{master} of {name} has no port"),
         None => format!("the network configuration of {name} does not match its cards"),
     };
-    let takes = stack::taken_with_all(node, lost.iter().chain(&emptied).copied());
+    let takes = impact::of_interfaces(node, lost.iter().chain(&emptied).copied());
     let is_critical = !emptied.is_empty()
         || takes.iter().any(|thing| matches!(thing, Element::Need(..)))
         || (interfaces.iter()).any(|it| is_lost(&it.name) && !it.addresses.is_empty());

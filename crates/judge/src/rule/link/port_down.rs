@@ -5,8 +5,7 @@
 
 use crate::finding::{Finding, SETTLES_MS};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::reforming_ms;
-use crate::rule::network::stack::{Damage, taken_with, taken_with_need};
+use crate::rule::network::stack::Damage;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::link::Link;
@@ -16,6 +15,9 @@ use facts::shell;
 use health::cluster::{FreshNode, RememberedValue};
 use health::element::Element;
 use health::purpose::Purpose;
+use health::state::impact;
+use health::state::membership::reforming_ms;
+use health::state::port::Signal;
 use health::topology::{FarEnd, Graph, GraphNode, Need, PathState, PortGrouping, is_between_nodes};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -144,7 +146,7 @@ fn bypassed_peer<'a>(graph: &'a Graph, part: &GraphNode, link: &Link) -> Option<
             .filter(|(_, it)| it.state == PathState::Down);
         down.any(|(name, _)| node.needs_on(name).next().is_none())
     };
-    let through = relay(part).filter(|_| graph.nodes.len() == 3 && link.carrier == Some(false))?;
+    let through = relay(part).filter(|_| graph.nodes.len() == 3 && Signal::of(link).is_down())?;
     let is_idle = link.master.is_none() && part.needs_on(&link.name).next().is_none();
     let mut others = graph
         .current()
@@ -203,13 +205,15 @@ fn finding(graph: &Graph, port: &DownPort<'_>, other_end: Option<&DownPort<'_>>)
         .ports
         .get(iface)
         .and_then(|it| it.lost_carrier_ms);
-    let is_disabled = port.link.admin_up == Some(false);
-    let what = match (is_disabled, port.link.carrier, lost_ms) {
-        (true, ..) => "is disabled",
-        (_, Some(true), _) => "is not used by its bond",
-        (_, _, Some(_)) => "lost link",
-        (_, _, None) => "has no link",
+    let signal = Signal::of(port.link);
+    let is_disabled = signal == Signal::Disabled;
+    let what = match signal {
+        Signal::Disabled => "is disabled",
+        Signal::Up => "is not used by its bond",
+        _ if lost_ms.is_some() => "lost link",
+        _ => "has no link",
     };
+
     let (headline, remedy) = match other_end {
         Some(other) if !is_disabled => {
             let ends = format!(
@@ -266,7 +270,7 @@ fn with_end(found: Finding, graph: &Graph, end: &DownPort<'_>, is_cable: bool) -
     let mut found = found
         .seen_in(name, Family::Links, format!("{iface}: no link"))
         .affects([name])
-        .takes(taken_with(&end.node, iface));
+        .takes(impact::of_interface(&end.node, iface));
     // A mesh is unstable until it has found another path, and for good if there is none.
     let needs = graph
         .nodes
@@ -274,7 +278,7 @@ fn with_end(found: Finding, graph: &Graph, end: &DownPort<'_>, is_cable: bool) -
         .into_iter()
         .flat_map(|it| it.needs_on(iface));
     for need in needs.filter(|need| is_cable && need.purpose.is_between_nodes()) {
-        found = found.takes(taken_with_need(&end.node, name, need));
+        found = found.takes(impact::of_need(&end.node, name, need));
     }
     match was_routed(&end.node, iface) {
         true => found.recalls(

@@ -3,15 +3,19 @@
 
 use crate::finding::Finding;
 use crate::rule::Scene;
-use crate::rule::corosync::membership::{id_of, listed, nodelist};
-use crate::rule::network::stack::{Damage, taken_with_need};
+use crate::rule::network::stack::Damage;
 use crate::rule_spec::*;
 use crate::text::Text;
-use facts::name::{LinkNumber, NodeName};
-use facts::report::{Facts as _, Family};
+use facts::name::NodeName;
+use facts::name_list::listed;
+use facts::report::Family;
 use health::cluster::FreshNode;
+use health::cluster::witness::nodelist;
 use health::element::Element;
 use health::purpose::Purpose;
+use health::state::impact;
+use health::state::knet::is_connected;
+use health::state::membership::id_of;
 use health::topology::{GraphNode, Need};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -69,7 +73,7 @@ fn finding(name: &NodeName, node: &GraphNode, peers: &[FreshNode<'_>]) -> Option
     let takes = damage
         .0
         .iter()
-        .flat_map(|need| Some(taken_with_need(peers.first()?, name, need)));
+        .flat_map(|need| Some(impact::of_need(peers.first()?, name, need)));
     let takes = Vec::from_iter(takes.flatten());
     damage.0.retain(|need| need.purpose != Purpose::Collector);
     let text = Text::new(
@@ -93,18 +97,12 @@ fn finding(name: &NodeName, node: &GraphNode, peers: &[FreshNode<'_>]) -> Option
         .remedy(remedy);
     for peer in peers.iter().filter(|it| {
         lost.iter()
-            .any(|link| is_connected(it, id, *link).is_some())
+            .any(|link| is_connected(*it, id, *link).is_some())
     }) {
         let words = format!("link {} to {name}: disconnected", listed(&lost));
         found = found.seen_in(peer.name(), Family::Corosync, words);
     }
     Some(found)
-}
-
-pub(crate) fn is_connected(peer: &FreshNode<'_>, id: u32, link: LinkNumber) -> Option<bool> {
-    let mut links = peer.corosync()?.links.iter().flatten();
-    let mut peers = links.find(|it| it.link == link)?.peers.iter().flatten();
-    peers.find(|it| it.node_id == id)?.connected
 }
 
 #[cfg(test)]

@@ -3,10 +3,11 @@
 use crate::finding::{Finding, Severity};
 use crate::lease::LeaseState;
 use crate::rule::Scene;
-use crate::rule::corosync::membership::{between, nodelist};
 use crate::rule_spec::*;
 use health::cluster::FreshNode;
+use health::cluster::witness::nodelist;
 use health::element::Element;
+use health::state::knet::between;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "lease-overdue",

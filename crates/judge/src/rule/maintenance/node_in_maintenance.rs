@@ -6,11 +6,12 @@ use std::collections::BTreeSet;
 use crate::finding::{Finding, Severity};
 use crate::lease::Lease;
 use crate::rule::Scene;
-use crate::rule::corosync::membership::{between, nodelist};
 use crate::rule_spec::*;
 use facts::name::NodeName;
 use health::cluster::FreshNode;
+use health::cluster::witness::nodelist;
 use health::element::Element;
+use health::state::knet::between;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "node-in-maintenance",

@@ -9,12 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::listed;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::hardware_address::HardwareAddress;
 use facts::link::Link;
 use facts::name::NodeName;
+use facts::name_list::listed;
 use facts::report::{Fact, Facts as _, Family};
 use health::cluster::{FreshNode, Node};
 use health::element::Element;

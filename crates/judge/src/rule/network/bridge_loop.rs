@@ -9,21 +9,21 @@ use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::listed;
 use crate::rule::corosync::{
     corosync_latency, corosync_link_down, corosync_link_flapping, corosync_network_down,
     corosync_packet_loss,
 };
-use crate::rule::network::stack;
-use crate::rule::network::switch_ports::{SwitchPort, switches};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::journal::{JournalEvent, ReturnedFrame};
 use facts::link::Link;
 use facts::name::{IfaceName, LinkNumber, guest_of_interface, is_guest_interface};
+use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::impact;
+use health::state::switch::SwitchPort;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "bridge-loop",
@@ -198,7 +198,7 @@ fn shared_switch(scene: &Scene<'_>, seen: &[Sighting<'_>]) -> Option<String> {
         seen.iter()
             .all(|one| ports.iter().any(|port| one.uses(port)))
     };
-    let known = switches(scene).into_iter();
+    let known = scene.health().switches().into_iter();
     let mut shared = known.filter_map(|(name, ports)| name.filter(|_| is_shared(&ports)));
     let first = shared.next()?;
     shared.next().is_none().then_some(first)
@@ -215,7 +215,7 @@ impl<'a> Sighting<'a> {
         let bridges = links
             .filter(|link| ports.contains(&link.name))
             .filter_map(|link| link.master.as_ref());
-        let flooded = stack::taken_with_all(&node, ports.iter().chain(bridges));
+        let flooded = impact::of_interfaces(&node, ports.iter().chain(bridges));
         Some(Self {
             node,
             ports,

@@ -3,8 +3,8 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
+use crate::rule::network::configured;
 use crate::rule::network::vlans::Uplinks;
-use crate::rule::network::{configured, stack};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bridge::Bridge;
@@ -13,6 +13,7 @@ use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::impact;
 use health::topology::is_nic;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -131,7 +132,7 @@ fn finding(node: &FreshNode<'_>, bridge: &IfaceName, text: Text, has_way_out: bo
     if has_way_out {
         found
     } else {
-        found.takes(stack::taken_with(node, bridge))
+        found.takes(impact::of_interface(node, bridge))
     }
 }
 

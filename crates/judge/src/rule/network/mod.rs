@@ -2,7 +2,6 @@
 
 pub(super) mod configured;
 pub(super) mod stack;
-pub(super) mod switch_ports;
 pub(super) mod vlans;
 
 pub mod address_duplicate;

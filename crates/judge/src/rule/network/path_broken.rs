@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::network::stack::{Damage, taken_with_need};
+use crate::rule::network::stack::Damage;
 use crate::rule::network::vlans;
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -14,6 +14,7 @@ use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::impact;
 use health::topology::{Defect, Graph, Need};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -103,7 +104,7 @@ fn finding(node: &FreshNode<'_>, subject: Element, needs: &[(&Need, &Defect)]) -
     let mut missing = vlans::VlanSet::EMPTY;
     let mut takes = Vec::new();
     for (need, defect) in needs {
-        takes.extend(taken_with_need(node, name, need));
+        takes.extend(impact::of_need(node, name, need));
         if let Defect::VlanNotCarried { interface, vlan } = defect {
             missing.insert(*vlan);
             takes.push(Element::Vlan(name.clone(), interface.clone(), vlan.get()));

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::network::stack::{Damage, taken_with_need};
+use crate::rule::network::stack::Damage;
 use crate::rule::network::vlans::VlanSet;
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -12,6 +12,7 @@ use facts::name::{VlanId, enumerated};
 use facts::report::{Facts as _, Family};
 use health::element::Element;
 use health::purpose::Purpose;
+use health::state::impact;
 use health::topology::tested::{End, Loss, Split};
 use health::topology::{Need, PortId, SwitchId, SwitchOf, Topology};
 
@@ -209,7 +210,7 @@ fn of_ports(
         takes.extend(
             needs
                 .iter()
-                .flat_map(|it| taken_with_need(&fresh, node, it)),
+                .flat_map(|it| impact::of_need(&fresh, node, it)),
         );
     }
     damage

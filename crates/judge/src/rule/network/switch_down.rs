@@ -9,18 +9,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::bond::lacp;
-use crate::rule::corosync::membership::{between, counted, listed, nodelist};
 use crate::rule::network::stack;
-use crate::rule::network::switch_ports::{PortSignal, SwitchPort, are_all_up, switches};
 use crate::rule::outage::resets;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::{IfaceName, NodeName};
+use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
+use facts::text::counted;
+use health::cluster::witness::nodelist;
 use health::cluster::{FreshNode, RememberedValue, witness};
 use health::element::Element;
 use health::fleet::Hearing;
+use health::state::knet::between;
+use health::state::membership::lacks_quorum;
+use health::state::switch::{PortSignal, SwitchPort};
+use health::state::{impact, lacp};
 use health::topology::is_nic;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -51,10 +55,11 @@ const MANY: usize = 3;
 const CONNECT_MS: u64 = 10_000;
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    if are_all_up(scene) {
+    let health = scene.health();
+    if health.are_all_ports_up() {
         return Vec::new();
     }
-    let mut switches = switches(scene);
+    let mut switches = health.switches();
     let unknown = switches.remove(&None).unwrap_or_default();
     let is_dark = |port: &SwitchPort<'_>| matches!(port.standing, PortSignal::Dark(_));
     let dark: Vec<SwitchPort<'_>> = unknown.into_iter().filter(is_dark).collect();
@@ -360,8 +365,6 @@ fn finding(
         details = format!("{}; {details}", damage.describe());
     }
     let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let lacks_quorum =
-        |node: &FreshNode<'_>| node.corosync().and_then(|it| it.quorate) == Some(false);
     // A loss of quorum decides the remedy and its urgency.
     let has_no_quorum =
         reporting.iter().any(lacks_quorum) && witness::quorate(&reporting).is_empty();
@@ -454,7 +457,7 @@ pub(crate) fn taken_at<'a>(
     node: &'a FreshNode<'_>,
     ports: impl IntoIterator<Item = &'a IfaceName>,
 ) -> BTreeSet<Element> {
-    let mut taken = stack::taken_with_all(node, ports);
+    let mut taken = impact::of_interfaces(node, ports);
     let thing = |iface: &IfaceName| Element::Iface(node.name().clone(), iface.clone());
     let is_taken = |iface: &IfaceName| taken.contains(&thing(iface));
     let links = node.links().into_iter().flatten();

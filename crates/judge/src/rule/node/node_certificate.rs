@@ -3,11 +3,12 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::{counted, listed};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::certificate::Certificate;
+use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
+use facts::text::counted;
 use health::cluster::FreshNode;
 use health::element::Element;
 

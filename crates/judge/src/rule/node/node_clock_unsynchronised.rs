@@ -3,10 +3,10 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::listed;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
+use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;

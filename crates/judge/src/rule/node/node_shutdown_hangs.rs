@@ -4,9 +4,9 @@
 use crate::finding::{Finding, Severity};
 use crate::lease::clock;
 use crate::rule::NodeThresholds;
-use crate::rule::corosync::membership::listed;
 use crate::rule_spec::*;
 use crate::text::Text;
+use facts::name_list::listed;
 use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
 use facts::tasks::Task;

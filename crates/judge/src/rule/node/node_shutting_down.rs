@@ -6,16 +6,19 @@ use std::collections::BTreeSet;
 use crate::finding::{Finding, Severity};
 use crate::lease::{Lease, clock};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::{all_have, between, listed, names, nodelist};
 use crate::rule::outage::votes_left;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
+use facts::name_list::listed;
 use facts::power::{Power, PowerState, ShutdownKind};
 use facts::report::{Fact, Family};
+use health::cluster::witness::nodelist;
 use health::cluster::{FreshNode, Node, RememberedValue};
 use health::element::Element;
 use health::fleet::Hearing;
+use health::state::knet::between;
+use health::state::membership::{all_have, names};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "node-shutting-down",

@@ -3,15 +3,16 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::{all_have, id_of, nodelist, reforming_ms};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::{IfaceName, NodeName};
 use facts::report::Family;
+use health::cluster::witness::nodelist;
 use health::cluster::{FreshNode, Node};
 use health::element::Element;
 use health::fleet::Hearing;
 use health::purpose::Purpose;
+use health::state::membership::{all_have, id_of, reforming_ms};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "node-silent",

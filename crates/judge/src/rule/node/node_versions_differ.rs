@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::listed;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
+use facts::name_list::listed;
 use facts::packages::Packages;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;

@@ -3,10 +3,10 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::listed;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::enumerated;
+use facts::name_list::listed;
 use health::cluster::FreshNode;
 use health::cluster::witness::{Dispute, Topic};
 use health::element::Element;

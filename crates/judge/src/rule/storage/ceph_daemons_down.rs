@@ -5,9 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::counted;
 use crate::rule::storage::ceph_view::{
-    RETURNS_MS, SETTLES_MS, faults, has_returned, osds_down, place, report_of, symptom,
+    RETURNS_MS, SETTLES_MS, has_returned, place, report_of, symptom,
 };
 use crate::rule_spec::*;
 use crate::scene::{CephDaemons, CephQuestion};
@@ -15,9 +14,11 @@ use crate::text::Text;
 use facts::ceph::{Ceph, DaemonKind};
 use facts::name::{NodeName, enumerated};
 use facts::report::Family;
+use facts::text::counted;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;
+use health::state::ceph::{faults, is_marked_out, osds_down};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ceph-daemons-down",
@@ -78,9 +79,7 @@ fn finding(scene: &Scene<'_>, host: &Element, down: &Down<'_>, ceph: Option<&Cep
         (true, _) => format!("Ceph lost {osds} on {host}"),
     };
     let mut text = Text::new(headline, format!("{names} down"));
-    let all = ceph.and_then(|ceph| ceph.osds_down.as_ref());
-    let mut all = all.into_iter().flatten();
-    if all.any(|osd| osd.is_out && down.osds.contains(&osd.id.to_string())) {
+    if ceph.is_some_and(|ceph| down.osds.iter().any(|id| is_marked_out(ceph, id))) {
         text = text.and("Ceph has stopped waiting, and copies the data elsewhere if it can");
     }
     let is_returning = |node: &&NodeName| has_returned(scene, node, RETURNS_MS);

@@ -4,16 +4,17 @@ use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::listed;
-use crate::rule::storage::ceph_view::{faults, has_returned, place, report_of, symptom};
+use crate::rule::storage::ceph_view::{has_returned, place, report_of, symptom};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::ceph::DaemonKind;
 use facts::name::{NodeName, enumerated};
+use facts::name_list::listed;
 use facts::report::Family;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;
+use health::state::ceph::faults;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ceph-heartbeats-slow",

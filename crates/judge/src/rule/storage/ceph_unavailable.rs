@@ -5,21 +5,20 @@ use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::{counted, listed};
-use crate::rule::ha::ha_view::pmxcfs_failure;
 use crate::rule::storage::ceph_view::{
-    RETURNS_MS, SETTLES_MS, faults, has_returned, osds_down, place, report_of, symptom,
+    RETURNS_MS, SETTLES_MS, has_returned, place, report_of, symptom,
 };
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::ceph::DaemonKind;
 use facts::name::NodeName;
-use facts::read_error::ReadErrorKind;
+use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
-use facts::storage::StorageKind;
+use facts::text::counted;
 use health::cluster::{FreshNode, witness};
 use health::element::Element;
 use health::purpose::Purpose;
+use health::state::ceph::{faults, osds_down, waits_for_ceph};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ceph-unavailable",
@@ -120,21 +119,6 @@ fn silent(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Finding> {
     }))
 }
 
-/// Whether Ceph timed out on a node that has a storage on it. A ceph.conf alone can be left over.
-fn waits_for_ceph(node: &FreshNode<'_>) -> bool {
-    let error = node.fact(Family::Ceph).and_then(|it| it.standing().failed);
-    let storages = node.storage().and_then(|it| it.configured.as_ref());
-    let has_storage = storages.into_iter().flatten().any(|it| {
-        matches!(it.kind, StorageKind::Rbd | StorageKind::Cephfs)
-            && it.server.is_none()
-            && !it.disabled
-    });
-    // ceph.conf and the key are in /etc/pve.
-    error.is_some_and(|error| error.kind == ReadErrorKind::Timeout)
-        && has_storage
-        && pmxcfs_failure(node).is_none()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -145,6 +129,7 @@ mod tests {
     use facts::ceph::PgState;
     use facts::read_error::ReadError;
     use facts::reading::Reading;
+    use facts::storage::StorageKind;
     use health::fleet::Hearing;
 
     fn with_groups(state: &str, osds_down: &[u32]) -> ClusterFixture {

@@ -1,12 +1,12 @@
 //! Reads Ceph's state from its witnesses, and finds the nodes of its daemons.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::scene::Scene;
 use facts::ceph::{Ceph, DaemonKind};
 use facts::name::NodeName;
 use facts::report::Facts as _;
-use health::cluster::{FreshNode, witness};
+use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;
 
@@ -15,28 +15,6 @@ pub(crate) const RETURNS_MS: u64 = 300_000;
 /// Agents read Ceph's state every 15 s after a daemon has gone. This is the fourth such reading, so
 /// a restart is not reported.
 pub(crate) const SETTLES_MS: u64 = 50_000;
-
-/// Returns the faults that `read` finds, each with the witnesses that report it. A fault that two
-/// witnesses deny is left out.
-pub(crate) fn faults<'a, T: Ord>(
-    nodes: &'a [FreshNode<'_>],
-    read: impl Fn(&Ceph) -> Option<Vec<T>>,
-) -> BTreeMap<T, BTreeSet<&'a NodeName>> {
-    let witnesses = witness::of_ceph(nodes, |ceph| read(ceph).is_some());
-    let mut faults: BTreeMap<T, BTreeSet<&NodeName>> = BTreeMap::new();
-    for node in &witnesses {
-        for fault in node.ceph().and_then(&read).unwrap_or_default() {
-            faults.entry(fault).or_default().insert(node.name());
-        }
-    }
-    faults.retain(|_, by| witness::is_fault(by.len(), witnesses.len().saturating_sub(by.len())));
-    faults
-}
-
-/// Returns the ids of the OSDs that are down.
-pub(crate) fn osds_down(ceph: &Ceph) -> Option<Vec<u32>> {
-    Some(ceph.osds_down.as_ref()?.iter().map(|osd| osd.id).collect())
-}
 
 /// Returns the node of a daemon. For one outside the cluster it returns its host or its own name.
 pub(crate) fn place(

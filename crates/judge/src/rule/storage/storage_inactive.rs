@@ -6,16 +6,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::membership::{counted, listed};
 use crate::rule::network::stack::symptom;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
+use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use facts::shell;
+use facts::text::counted;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;
+use health::state::need::failed_neighbour;
 use health::topology::{Graph, Need};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -88,7 +90,7 @@ fn failing<'a>(graph: &'a Graph, node: &'a FreshNode<'_>) -> BTreeSet<&'a str> {
         .flat_map(|it| &it.needs);
     // pvestatd can hang on a dead server, and then reports nothing at all.
     let unreachable = needs.filter_map(|need| match &need.purpose {
-        Purpose::Storage(id) if is_unreachable(node, need) => Some(id),
+        Purpose::Storage(id) if failed_neighbour(node, need).is_some() => Some(id),
         _ => None,
     });
     inactive
@@ -97,12 +99,6 @@ fn failing<'a>(graph: &'a Graph, node: &'a FreshNode<'_>) -> BTreeSet<&'a str> {
         .chain(unreachable)
         .map(String::as_str)
         .collect()
-}
-
-fn is_unreachable(node: &FreshNode<'_>, need: &Need) -> bool {
-    let entries = need.paths.iter().map(|path| path.neighbour(node.routes()?));
-    let mut entries = entries.peekable();
-    entries.peek().is_some() && entries.all(|entry| entry.is_some_and(|it| it.has_failed))
 }
 
 /// Returns `None` if nothing on the node needs the storage.
@@ -117,7 +113,7 @@ fn loss<'a>(graph: &'a Graph, node: &FreshNode<'a>, id: &str) -> Option<Loss<'a>
         node: name,
         need: traced.or(ceph),
         running_guests: own.guests.len(),
-        is_unreachable: is_unreachable(node, own),
+        is_unreachable: failed_neighbour(node, own).is_some(),
     })
 }
 

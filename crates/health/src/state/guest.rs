@@ -1,0 +1,224 @@
+//! The guests that depend on an element, and the health of a guest.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use facts::guests::GuestKind;
+use facts::name::NodeName;
+use facts::report::{Facts as _, Family};
+use serde::{Deserialize, Serialize};
+
+use super::{Health, State, Status};
+use crate::cluster::FreshNode;
+use crate::element::Element;
+use crate::purpose::Purpose;
+use crate::topology::Need;
+
+/// A guest, as messages name it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Guest {
+    pub id: u32,
+    pub kind: GuestKind,
+    pub name: Option<String>,
+    pub node: NodeName,
+}
+
+impl Guest {
+    pub fn new(node: &NodeName, guest: &facts::guests::Guest) -> Self {
+        Self {
+            id: guest.id,
+            kind: guest.kind.clone(),
+            name: guest.config.as_ref().and_then(|config| config.name.clone()),
+            node: node.clone(),
+        }
+    }
+}
+
+/// Formats the guest as `VM 402 "db"`.
+impl fmt::Display for Guest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kind = match self.kind {
+            GuestKind::Machine => "VM",
+            GuestKind::Container => "CT",
+            GuestKind::Other(_) => "guest",
+        };
+        write!(f, "{kind} {}", self.id)?;
+
+        match &self.name {
+            Some(name) => write!(f, " \"{name}\""),
+            None => Ok(()),
+        }
+    }
+}
+
+impl Health<'_> {
+    /// Finds a guest, running or not. A reporting node counts before a silent one's last report.
+    pub fn guest(&self, id: u32) -> Option<Guest> {
+        let reporting = self.nodes.iter().map(|node| node.node);
+        for node in reporting.chain(self.enrolled()) {
+            let mut here = node
+                .seen
+                .guests()
+                .into_iter()
+                .flat_map(|guests| &guests.here);
+            if let Some(guest) = here.find(|guest| guest.id == id) {
+                return Some(Guest::new(&node.name, guest));
+            }
+        }
+        None
+    }
+
+    /// Returns the running guests that depend on an element, also if it is redundant, ordered by id.
+    pub fn guests_on(&self, element: &Element) -> Vec<Guest> {
+        let mut guests = match element {
+            Element::Node(name) => self.guests_of(name),
+            Element::Guest(id) => Vec::from_iter(self.guest(*id)),
+            Element::Service(id) => Vec::from_iter(guest_id(id).and_then(|id| self.guest(id))),
+
+            // Guests outside HA keep running without quorum.
+            Element::Membership(name)
+            | Element::Pmxcfs(name)
+            | Element::Lrm(name)
+            | Element::Knet { from: name, .. } => self.managed_guests_of(name),
+            Element::Cluster
+            | Element::Margin
+            | Element::Network(_)
+            | Element::Qdevice
+            | Element::Ha => self
+                .enrolled()
+                .flat_map(|node| self.managed_guests_of(&node.name))
+                .collect(),
+
+            Element::Need(name, purpose) => self.users(name, |need| need.purpose == *purpose),
+            Element::Iface(name, interface) => self.users(name, |need| {
+                need.stacks().any(|stack| stack.uses(interface))
+            }),
+            Element::Vlan(name, interface, vlan) => {
+                let needs = self.needs_in_vlan(name, interface, *vlan);
+                self.users(name, |need| needs.contains(&need))
+            }
+            Element::Switch(name) => self
+                .ports_at(name)
+                .into_iter()
+                .flat_map(|(node, port)| self.guests_on(&Element::Iface(node, port)))
+                .collect(),
+            Element::Gateway(address) => self.all_users(|need| {
+                let address = address.parse().ok();
+                address.is_some() && need.paths.iter().any(|path| path.gateway == address)
+            }),
+            Element::Storage(id) => {
+                let purpose = Purpose::Storage(id.clone());
+                self.all_users(|need| need.purpose == purpose)
+            }
+            Element::CephCluster | Element::Ceph(_) => {
+                self.all_users(|need| need.purpose == Purpose::CephPublic)
+            }
+        };
+
+        guests.sort();
+        guests.dedup_by_key(|guest| guest.id);
+        guests
+    }
+
+    /// Returns the guests that run on a node, or that ran there when it last reported.
+    pub(super) fn guests_of(&self, name: &NodeName) -> Vec<Guest> {
+        let Some(guests) = self
+            .cluster
+            .nodes
+            .get(name)
+            .and_then(|node| node.seen.guests())
+        else {
+            return Vec::new();
+        };
+
+        guests
+            .here
+            .iter()
+            .filter(|guest| guest.running != Some(false))
+            .map(|guest| Guest::new(name, guest))
+            .collect()
+    }
+
+    fn managed_guests_of(&self, name: &NodeName) -> Vec<Guest> {
+        let Some(ha) = self.cluster.nodes.get(name).and_then(|node| node.seen.ha()) else {
+            return Vec::new();
+        };
+        let managed: BTreeSet<u32> = ha.services().filter_map(|(id, _)| guest_id(id)).collect();
+
+        let mut guests = self.guests_of(name);
+        guests.retain(|guest| managed.contains(&guest.id));
+        guests
+    }
+
+    /// Returns the guests of a node that have one of the selected needs.
+    fn users(&self, name: &NodeName, is_selected: impl Fn(&Need) -> bool) -> Vec<Guest> {
+        let mut ids: BTreeSet<u32> = BTreeSet::new();
+        for need in self.needs_of(name) {
+            if is_selected(need) {
+                ids.extend(&need.guests);
+            }
+        }
+
+        let mut guests = self.guests_of(name);
+        guests.retain(|guest| ids.contains(&guest.id));
+        guests
+    }
+
+    fn all_users(&self, is_selected: impl Fn(&Need) -> bool) -> Vec<Guest> {
+        self.enrolled()
+            .flat_map(|node| self.users(&node.name, &is_selected))
+            .collect()
+    }
+
+    pub(super) fn guest_status(&self, id: u32) -> Status {
+        if let Some(guest) = self.guest(id) {
+            return self.on_node(&guest.node, |node| self.status_at_home(node, &guest));
+        }
+
+        let listing = self.nodes.iter().filter_map(|node| node.guests());
+        let complete = listing.filter(|guests| guests.left_out == 0).count();
+        if complete < self.enrolled().count().max(1) {
+            return Status::new(State::Unknown, format!("no node reports guest {id}"));
+        }
+        Status::absent()
+    }
+
+    /// A running guest is as healthy as its networks and storages.
+    fn status_at_home(&self, node: &FreshNode<'_>, guest: &Guest) -> Status {
+        let mut here = node.guests().into_iter().flat_map(|guests| &guests.here);
+        let Some(report) = here.find(|report| report.id == guest.id) else {
+            return Status::unread(node, Family::Guests);
+        };
+
+        let (state, words) = match report.running {
+            Some(true) if report.config.is_some() => (State::Working, "runs"),
+            Some(true) => (State::Unknown, "runs, but its configuration is unknown"),
+            Some(false) => (State::Broken, "is stopped"),
+            None => (State::Unknown, "may be stopped"),
+        };
+        let mut status = Status::seen(state, node, Family::Guests, format!("{guest} {words}"));
+
+        if node.links().is_none() {
+            status.include(Status::unread(node, Family::Links));
+        }
+        if node.storage().is_none() {
+            status.include(Status::unread(node, Family::Storage));
+        }
+        for need in self.needs_of(node.name()) {
+            if !need.guests.contains(&guest.id) {
+                continue;
+            }
+            status.include(self.need_status(node, need));
+            if need.purpose == Purpose::CephPublic {
+                status.include(self.ceph_status());
+            }
+        }
+
+        status
+    }
+}
+
+/// Returns the number in the id of an HA service, such as `vm:100`.
+fn guest_id(service: &str) -> Option<u32> {
+    service.split_once(':')?.1.parse().ok()
+}

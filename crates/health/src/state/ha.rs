@@ -1,0 +1,244 @@
+//! The health of pmxcfs and the HA stack. The nodes of the quorate partition are its witnesses.
+
+use std::collections::BTreeMap;
+
+use facts::ha::{Armed, Ha, HaNodeState, HaService, LrmMode, LrmState, ServiceState};
+use facts::journal::Meaning;
+use facts::name::NodeName;
+use facts::name_list::listed;
+use facts::power::PowerState;
+use facts::read_error::{ReadError, ReadErrorKind};
+use facts::report::{Facts as _, Family};
+use facts::text::counted;
+
+use super::membership::lacks_quorum;
+use super::{Health, State, Status};
+use crate::cluster::{FreshNode, witness};
+
+/// Returns each witness with its report.
+pub fn witnesses<'a>(nodes: &'a [FreshNode<'_>]) -> Vec<(&'a FreshNode<'a>, &'a Ha)> {
+    let quorate = witness::quorate(nodes).into_iter();
+    quorate
+        .filter_map(|node| Some((node, node.ha()?)))
+        .collect()
+}
+
+/// Returns the state that most witnesses report, and one of them. It is for descriptions; use
+/// [`fault`] to decide whether something is wrong.
+pub fn best<'a>(nodes: &'a [FreshNode<'_>]) -> Option<(&'a NodeName, &'a Ha)> {
+    if witness::are_unanimous(nodes, Family::Ha) {
+        let (node, ha) = witnesses(nodes).into_iter().next()?;
+        return Some((node.name(), ha));
+    }
+    let content = |node: &'a FreshNode<'a>| node.ha().map(witness::ha_content);
+    let accounts = witness::accounts(witness::quorate(nodes), content);
+    let node: &'a FreshNode<'a> = accounts.first()?.witnesses.first()?;
+    Some((node.name(), node.ha()?))
+}
+
+/// Returns a witness that reports the fault, unless two others deny it.
+pub fn fault<'a>(
+    nodes: &'a [FreshNode<'_>],
+    has_fault: impl Fn(&Ha) -> bool,
+) -> Option<&'a NodeName> {
+    let all = witnesses(nodes).into_iter();
+    let (reporting, denying): (Vec<_>, Vec<_>) = all.partition(|(_, ha)| has_fault(ha));
+    let (first, _) = reporting.first()?;
+    witness::is_fault(reporting.len(), denying.len()).then(|| first.name())
+}
+
+/// Returns whether the node's watchdog is armed. One report that it is armed is enough.
+pub fn armed(nodes: &[FreshNode<'_>], name: &NodeName) -> Armed {
+    witness::armed(witnesses(nodes).iter().map(|(_, ha)| ha.armed(name)))
+}
+
+/// Returns the error if pmxcfs does not answer on this node.
+///
+/// The member list is the probe, because pmxcfs generates it from memory. It does not exist yet
+/// while the node boots.
+pub fn pmxcfs_failure<'a>(node: &'a FreshNode<'_>) -> Option<&'a ReadError> {
+    if node
+        .power()
+        .is_some_and(|power| power.state == PowerState::Booting)
+    {
+        return None;
+    }
+    node.fact(Family::Members)?.standing().failed
+}
+
+/// Returns whether pmxcfs hangs. A dead pmxcfs has left its peers, but they still wait for one that
+/// hangs.
+pub fn pmxcfs_hangs(node: &FreshNode<'_>) -> bool {
+    pmxcfs_failure(node).is_some_and(|error| error.kind == ReadErrorKind::Timeout)
+}
+
+/// Returns whether no live master leads the cluster according to this report. The master's own node
+/// is the first to know of a hanging pmxcfs.
+pub fn lacks_master(nodes: &[FreshNode<'_>], ha: &Ha) -> bool {
+    let master = ha
+        .manager
+        .as_ref()
+        .and_then(|manager| manager.master_node.as_ref());
+    let own = nodes.iter().find(|node| Some(node.name()) == master);
+    ha.has_master() == Some(false) || own.is_some_and(pmxcfs_hangs)
+}
+
+pub(super) fn pmxcfs_status(node: &FreshNode<'_>) -> Status {
+    let name = node.name();
+    if let Some(line) = node
+        .journal()
+        .and_then(|journal| journal.failure(&Meaning::PmxcfsFailed))
+    {
+        return Status::seen(State::Broken, node, Family::Journal, &line.message);
+    }
+    if let Some(error) = pmxcfs_failure(node) {
+        let words = format!("pmxcfs on {name} does not answer: {}", error.detail);
+        return Status::seen(State::Broken, node, Family::Members, words);
+    }
+    if node.members().is_none() {
+        return Status::unread(node, Family::Members);
+    }
+
+    if lacks_quorum(node) {
+        let words = format!("/etc/pve on {name} is read-only without quorum");
+        return Status::seen(State::Degraded, node, Family::Corosync, words)
+            .since(node.node.past.lost_quorum_ms);
+    }
+    Status::seen(
+        State::Working,
+        node,
+        Family::Members,
+        format!("pmxcfs on {name} answers"),
+    )
+    .since(node.node.past.regained_pmxcfs_ms)
+}
+
+/// Judges the node's local resource manager by the status that it writes.
+pub(super) fn lrm_status(node: &FreshNode<'_>) -> Status {
+    let Some(ha) = node.ha() else {
+        return Status::unread(node, Family::Ha);
+    };
+
+    let (state, words) = match ha.lrm.get(node.name()) {
+        Some(lrm) if lrm.state == Some(LrmState::LostAgentLock) => {
+            (State::Broken, "has lost its lock")
+        }
+        // Many admins disable the service on a cluster without HA guests.
+        Some(lrm) if lrm.is_old == Some(true) && !ha.has_services() => return Status::absent(),
+        Some(lrm) if lrm.is_old == Some(true) => (State::Broken, "has stopped"),
+        Some(lrm) => match &lrm.mode {
+            Some(LrmMode::Active) => (State::Working, "is active"),
+            Some(LrmMode::Maintenance) => (State::Degraded, "is in maintenance mode"),
+            Some(LrmMode::Disarm) => (State::Degraded, "is disarmed"),
+            Some(LrmMode::Restart | LrmMode::Shutdown) => (State::Degraded, "is stopping"),
+            Some(LrmMode::Other(_)) | None => (State::Unknown, "is in an unknown mode"),
+        },
+        None if ha.has_services() => (State::Unknown, "has written no status"),
+        None => return Status::absent(),
+    };
+
+    Status::seen(
+        state,
+        node,
+        Family::Ha,
+        format!("pve-ha-lrm on {} {words}", node.name()),
+    )
+}
+
+impl Health<'_> {
+    pub(super) fn ha_status(&self) -> Status {
+        let Some((witness, ha)) = best(&self.nodes) else {
+            return self.unreported_ha_status();
+        };
+        if !ha.has_services() {
+            return Status::absent();
+        }
+
+        let mut status = Status::new(State::Working, counted(ha.services().count(), "guest"));
+
+        let mut troubled: BTreeMap<&str, usize> = BTreeMap::new();
+        for (_, service) in ha.services() {
+            let (state, words) = service_state(service);
+            if state != State::Working {
+                *troubled.entry(words).or_default() += 1;
+            }
+        }
+        for (words, count) in troubled {
+            status.add(State::Degraded, format!("{count} {words}"));
+        }
+
+        let manager = ha.manager.as_ref();
+        match manager.and_then(|manager| manager.master_node.as_ref()) {
+            _ if ha.is_disarmed() || ha.is_disarming() => status.add(State::Degraded, "disarmed"),
+            Some(master) if !lacks_master(&self.nodes, ha) => {
+                status.add(State::Working, format!("master {master}"));
+            }
+            _ => status.add(State::Broken, "no master"),
+        }
+
+        let mut away: BTreeMap<(State, &str), Vec<&NodeName>> = BTreeMap::new();
+        for (name, state) in manager.iter().flat_map(|manager| &manager.node_status) {
+            let key = match state {
+                HaNodeState::Online | HaNodeState::Gone => continue,
+                HaNodeState::Maintenance => (State::Degraded, "in HA maintenance"),
+                HaNodeState::Unknown => (State::Degraded, "offline"),
+                HaNodeState::Fence => (State::Degraded, "being fenced"),
+                HaNodeState::Other(_) => (State::Unknown, "in an unknown state"),
+            };
+            away.entry(key).or_default().push(name);
+        }
+        for ((state, words), names) in away {
+            status.add(state, format!("{} {words}", listed(names)));
+        }
+
+        status.read_from(witness, Family::Ha)
+    }
+
+    /// HA is absent only if some node's last report says so, and none contradicts it.
+    fn unreported_ha_status(&self) -> Status {
+        let mut has_services = None;
+        for node in self.enrolled() {
+            if let Some(ha) = node.seen.ha() {
+                has_services = has_services.max(Some(ha.has_services()));
+            } else if node.seen.fact(Family::Ha) == Some(&Family::Ha.absent()) {
+                has_services = has_services.max(Some(false));
+            }
+        }
+
+        if has_services == Some(false) {
+            return Status::absent();
+        }
+        Status::new(State::Unknown, "no node with quorum reports it")
+    }
+
+    pub(super) fn service_status(&self, id: &str) -> Status {
+        let Some((witness, ha)) = best(&self.nodes) else {
+            return self.unreported_ha_status();
+        };
+        let Some((_, service)) = ha.services().find(|(name, _)| *name == id) else {
+            return Status::absent();
+        };
+
+        let (state, words) = service_state(service);
+        Status::new(state, format!("{id} is {words}")).read_from(witness, Family::Ha)
+    }
+}
+
+fn service_state(service: &HaService) -> (State, &'static str) {
+    match &service.state {
+        Some(ServiceState::Error) => (State::Broken, "in error"),
+        Some(ServiceState::Fence) => (State::Broken, "waiting for a fence"),
+        Some(ServiceState::Recovery) => (State::Broken, "waiting for a node"),
+        Some(ServiceState::Freeze) => (State::Degraded, "frozen"),
+        Some(ServiceState::Other(_)) | None => (State::Unknown, "in an unknown state"),
+        Some(
+            ServiceState::Started
+            | ServiceState::Stopped
+            | ServiceState::RequestStart
+            | ServiceState::RequestStartBalance
+            | ServiceState::RequestStop
+            | ServiceState::Migrate
+            | ServiceState::Relocate,
+        ) => (State::Working, "managed by HA"),
+    }
+}

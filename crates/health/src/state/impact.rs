@@ -1,0 +1,61 @@
+//! The elements that fail together with an interface or a need.
+
+use std::collections::BTreeSet;
+
+use facts::name::{IfaceName, NodeName};
+
+use super::membership;
+use crate::cluster::{FreshNode, witness};
+use crate::element::Element;
+use crate::purpose::Purpose;
+use crate::topology::{Failures, Need, PathState, interface_stacks};
+
+pub fn of_interface(node: &FreshNode<'_>, interface: &IfaceName) -> BTreeSet<Element> {
+    of_interfaces(node, [interface])
+}
+
+/// Returns the interfaces themselves, those that rest only on them, and the needs without another
+/// path.
+pub fn of_interfaces<'a>(
+    node: &FreshNode<'_>,
+    interfaces: impl IntoIterator<Item = &'a IfaceName>,
+) -> BTreeSet<Element> {
+    let name = node.name();
+    let mut lost: BTreeSet<IfaceName> = interfaces.into_iter().cloned().collect();
+
+    // A bond can be a port of another bond, so repeat until nothing more fails.
+    let mut standing = interface_stacks(node);
+    while let Some(index) = standing.iter().position(|stack| stack.fails_with(&lost)) {
+        lost.extend(standing.swap_remove(index).top().cloned());
+    }
+
+    let mut elements = BTreeSet::new();
+    let graph = node.cluster.graph(node.now);
+    for effect in graph.evaluate(&Failures::dark(name, &lost)) {
+        let is_only_a_peer = effect.node != name && effect.need.purpose.is_between_nodes();
+        if effect.after == PathState::Down && !is_only_a_peer {
+            elements.extend(of_need(node, effect.node, effect.need));
+        }
+    }
+
+    for interface in lost {
+        elements.insert(Element::Iface(name.clone(), interface));
+    }
+    elements
+}
+
+/// Returns a need of the node `name` and its corosync links. `witness` supplies the nodelist.
+pub fn of_need(witness: &FreshNode<'_>, name: &NodeName, need: &Need) -> Vec<Element> {
+    let mut elements = vec![Element::Need(name.clone(), need.purpose.clone())];
+
+    if let Purpose::Corosync(link) = need.purpose
+        && let Some(conf) = witness::local_conf(witness)
+    {
+        for (_, peer) in membership::names(conf).filter(|(_, peer)| peer != name) {
+            elements.push(Element::knet(name, &peer, link));
+            elements.push(Element::knet(&peer, name, link));
+        }
+    }
+
+    elements
+}

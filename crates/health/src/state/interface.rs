@@ -1,0 +1,159 @@
+//! The health of bonds, bridges and VLAN interfaces, which follows from that of their ports.
+
+use std::collections::BTreeSet;
+
+use facts::name::{IfaceName, NodeName};
+use facts::report::{Facts as _, Family};
+
+use super::{Health, State, Status, port};
+use crate::cluster::FreshNode;
+use crate::purpose::Purpose;
+use crate::topology::{Defect, Need, PathState, PortGrouping, Stack, interface_stack, is_port};
+
+impl Health<'_> {
+    /// Returns the interfaces that some need uses, all bonds with their ports, and other ports with a
+    /// link. A spare card without a cable is no element.
+    pub(super) fn interfaces_of(&self, name: &NodeName) -> BTreeSet<IfaceName> {
+        let mut interfaces = BTreeSet::new();
+        let (Some(traced), Some(node)) = (self.graph.nodes.get(name), self.cluster.nodes.get(name))
+        else {
+            return interfaces;
+        };
+
+        for stack in traced.needs.iter().flat_map(Need::stacks) {
+            interfaces.extend(stack.through.iter().cloned());
+            interfaces.extend(stack.ports.iter().map(|port| port.name.clone()));
+        }
+        for bond in node.seen.bonds().into_iter().flatten() {
+            interfaces.insert(bond.name.clone());
+            interfaces.extend(bond.slaves.iter().map(|port| port.name.clone()));
+        }
+        for (name, port) in &traced.ports {
+            if port.state == PathState::Up {
+                interfaces.insert(name.clone());
+            }
+        }
+
+        interfaces
+    }
+
+    pub(super) fn interface_status(&self, node: &FreshNode<'_>, name: &IfaceName) -> Status {
+        if node.links().is_none() {
+            return Status::unread(node, Family::Links);
+        }
+        let link = node.link(name);
+        if link.is_some_and(is_port) {
+            return self.port_status(node, name);
+        }
+        let Some(mut stack) = interface_stack(node, name) else {
+            return missing_status(node, name);
+        };
+
+        // A bridge that lacks one VLAN still carries the others.
+        let lacks_vlan = matches!(
+            stack.defect,
+            Some(Defect::VlanNotCarried { .. } | Defect::VlanTaken { .. })
+        );
+        if lacks_vlan && link.is_some_and(|link| link.kind.as_deref() == Some("bridge")) {
+            stack.defect = None;
+        }
+
+        self.stack_status(node, &stack)
+    }
+
+    /// Judges a VLAN on an interface by the needs that use it there.
+    pub(super) fn vlan_status(&self, node: &FreshNode<'_>, name: &IfaceName, vlan: u16) -> Status {
+        if node.links().is_none() {
+            return Status::unread(node, Family::Links);
+        }
+
+        let needs = self.needs_in_vlan(node.name(), name, vlan);
+        Status::worst(needs.into_iter().map(|need| self.need_status(node, need)))
+    }
+
+    pub(super) fn needs_in_vlan(&self, node: &NodeName, name: &IfaceName, vlan: u16) -> Vec<&Need> {
+        let mut needs = Vec::new();
+        for need in self.needs_of(node) {
+            let is_tagged =
+                matches!(need.purpose, Purpose::Guests { vlan: tag, .. } if tag == Some(vlan));
+            let uses_vlan = need.stacks().any(|stack| {
+                stack.uses(name) && (is_tagged || stack.vlans.iter().any(|id| id.get() == vlan))
+            });
+            if uses_vlan {
+                needs.push(need);
+            }
+        }
+        needs
+    }
+
+    /// Judges the part of a path that lies inside the node.
+    pub(super) fn stack_status(&self, node: &FreshNode<'_>, stack: &Stack) -> Status {
+        if let Some(defect) = &stack.defect {
+            return Status::seen(State::Broken, node, Family::Links, defect.to_string());
+        }
+        if stack.is_internal {
+            return Status::seen(State::Working, node, Family::Links, "stays inside the node");
+        }
+        if stack.ports.is_empty() {
+            let words = "the path cannot be traced to a port";
+            return Status::seen(State::Unknown, node, Family::Links, words);
+        }
+
+        // A further port of a bridge can lead to anything, such as a PC that is switched off.
+        let has_optional_ports = stack.grouping == PortGrouping::Several
+            && stack.ports.iter().any(|port| port.state == PathState::Up);
+        let bonds = node.bonds().map_or(&[][..], Vec::as_slice);
+
+        let mut ports = Vec::new();
+        for port in &stack.ports {
+            let is_optional = has_optional_ports
+                && port.peer.is_none()
+                && port::bond_of(bonds, &port.name).is_none();
+            if !is_optional || port.state != PathState::Down {
+                ports.push(self.port_status(node, &port.name));
+            }
+        }
+
+        let needed = stack.bond().map_or(1, |bond| bond.at_least);
+        Status::redundant(ports, usize::try_from(needed).unwrap_or(usize::MAX))
+    }
+
+    /// Judges a card, or a bond that is itself a port of another bond.
+    fn port_status(&self, node: &FreshNode<'_>, name: &IfaceName) -> Status {
+        let Some(link) = node.link(name) else {
+            return Status::unread(node, Family::Links);
+        };
+        let tuned = self.thresholds.for_node(node.name());
+        let status = port::status(node, link, &tuned);
+        if is_port(link) {
+            return status;
+        }
+
+        let mut inner = Vec::new();
+        for member in node.links().into_iter().flatten() {
+            if member.master.as_ref() == Some(name) {
+                inner.push(port::status(node, member, &tuned));
+            }
+        }
+        Status::worst([status, Status::redundant(inner, 1)])
+    }
+}
+
+/// An interface that does not exist is broken if the node's files bring it up.
+fn missing_status(node: &FreshNode<'_>, name: &IfaceName) -> Status {
+    // The kernel does not list the bonds of Open vSwitch.
+    if node.has_failed(Family::Ovs) {
+        return Status::unread(node, Family::Ovs);
+    }
+    let Some(files) = node.interfaces().and_then(|files| files.current.as_ref()) else {
+        return Status::unread(node, Family::Interfaces);
+    };
+
+    match files.interface(name.as_str()) {
+        Some(interface) if interface.auto => {
+            let words = Defect::Missing(name.clone()).to_string();
+            Status::seen(State::Broken, node, Family::Links, words)
+        }
+        _ => Status::absent(),
+    }
+}

@@ -1,0 +1,430 @@
+//! The health of corosync's links between nodes.
+//!
+//! knet considers a link connected while the other side answers its pings, so both sides usually
+//! agree. If they differ, one direction of the network is down, or one side has not noticed yet.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use facts::corosync::LinkPeer;
+use facts::corosync_conf::CorosyncConf;
+use facts::name::{LinkNumber, NodeName};
+use facts::report::{Facts, Family};
+
+use super::membership::{id_of, name_of, names};
+use super::{Health, State, Status};
+use crate::cluster::witness::nodelist;
+use crate::cluster::{FreshNode, TransitionTimes, witness};
+use crate::element::Element;
+use crate::purpose::Purpose;
+use crate::topology::PathState;
+
+/// The start of the keys of knet's statistics, such as `stats.knet.node2.link0.connected`.
+const STATISTICS: &str = "stats.knet.node";
+/// The minimum number of faulty node pairs in one network that are reported as one group.
+const MANY_PAIRS: usize = 4;
+
+/// One corosync link between two nodes, without direction.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct NodePair {
+    pub link: LinkNumber,
+    /// The node whose name sorts first.
+    pub one: NodeName,
+    pub other: NodeName,
+}
+
+impl NodePair {
+    pub fn new(link: LinkNumber, one: NodeName, other: NodeName) -> Self {
+        let (one, other) = if one < other {
+            (one, other)
+        } else {
+            (other, one)
+        };
+        Self { link, one, other }
+    }
+
+    pub fn element(&self) -> Element {
+        Element::knet(&self.one, &self.other, self.link)
+    }
+
+    pub fn has(&self, node: &NodeName) -> bool {
+        self.one == *node || self.other == *node
+    }
+
+    fn peer_of(&self, node: &NodeName) -> &NodeName {
+        if self.one == *node {
+            &self.other
+        } else {
+            &self.one
+        }
+    }
+}
+
+/// Returns the node's links to other nodes.
+fn peers(node: &impl Facts) -> impl Iterator<Item = (LinkNumber, &LinkPeer)> {
+    let corosync = node.corosync();
+    let own_id = corosync.and_then(|corosync| corosync.node_id);
+
+    corosync
+        .into_iter()
+        .flat_map(|corosync| corosync.links.iter().flatten())
+        .flat_map(|link| link.peers.iter().flatten().map(|peer| (link.link, peer)))
+        .filter(move |(_, peer)| peer.local != Some(true) && Some(peer.node_id) != own_id)
+}
+
+pub fn connected_peers(node: &impl Facts) -> impl Iterator<Item = (LinkNumber, &LinkPeer)> {
+    peers(node).filter(|(_, peer)| peer.connected == Some(true))
+}
+
+/// Returns whether the node reports its link to the node with this id as connected.
+pub fn is_connected(node: &impl Facts, id: u32, link: LinkNumber) -> Option<bool> {
+    let (_, peer) = peers(node).find(|(number, peer)| *number == link && peer.node_id == id)?;
+    peer.connected
+}
+
+/// Whether any node reports a link as down. If not, the rules can skip grouping.
+pub fn is_any_down(nodes: &[FreshNode<'_>]) -> bool {
+    nodes
+        .iter()
+        .flat_map(peers)
+        .any(|(_, peer)| peer.connected == Some(false))
+}
+
+/// Returns every reported link, and whether it is down: neither side reports it as connected.
+pub fn pairs(nodes: &[FreshNode<'_>]) -> BTreeMap<NodePair, bool> {
+    let mut pairs = BTreeMap::new();
+    let Some((_, conf)) = nodelist(nodes) else {
+        return pairs;
+    };
+
+    for node in nodes {
+        for (link, peer) in peers(node) {
+            if let Some(connected) = peer.connected
+                && let Some(name) = name_of(conf, peer.node_id)
+                && name != *node.name()
+            {
+                let pair = NodePair::new(link, node.name().clone(), name);
+                *pairs.entry(pair).or_insert(true) &= !connected;
+            }
+        }
+    }
+    pairs
+}
+
+/// Whether the witnesses report all links to and from the node as disconnected. `false` if corosync
+/// reports no links.
+pub fn is_cut_off(nodes: &[FreshNode<'_>], id: u32, name: &NodeName) -> bool {
+    let (mut reporting, mut isolated, mut denying) = (0, 0, 0);
+    for node in nodes {
+        let is_itself = node.name() == name;
+        let links = Vec::from_iter(peers(node).filter(|(_, peer)| is_itself || peer.node_id == id));
+        if links.iter().any(|(_, peer)| peer.connected != Some(false)) {
+            denying += 1;
+            continue;
+        }
+
+        // The last member has nobody to reach.
+        let is_last = is_itself && witness::member_ids(node).is_some_and(|ids| ids.len() <= 1);
+        if links.is_empty() || is_last {
+            continue;
+        }
+
+        if is_itself || connected_peers(node).next().is_some() {
+            reporting += 1;
+        } else {
+            isolated += 1;
+        }
+    }
+
+    // A witness that reaches nobody may be cut off itself, so it counts only if nobody denies.
+    witness::is_fault(reporting, denying) || (isolated > 0 && denying == 0)
+}
+
+/// Returns both directions of every link between a node in `inside` and a node outside it.
+pub fn between(conf: &CorosyncConf, inside: &BTreeSet<NodeName>) -> BTreeSet<Element> {
+    let (here, there): (Vec<NodeName>, Vec<NodeName>) = names(conf)
+        .map(|(_, name)| name)
+        .partition(|name| inside.contains(name));
+
+    let mut elements = BTreeSet::new();
+    for link in configured_links(conf) {
+        for node in &here {
+            for peer in &there {
+                elements.insert(Element::knet(node, peer, link));
+                elements.insert(Element::knet(peer, node, link));
+            }
+        }
+    }
+    elements
+}
+
+/// Returns the links of one node to these peers, in one direction.
+pub fn elements_of(
+    node: &NodeName,
+    links: &BTreeMap<LinkNumber, BTreeSet<NodeName>>,
+) -> BTreeSet<Element> {
+    let mut elements = BTreeSet::new();
+    for (link, peers) in links {
+        for peer in peers {
+            elements.insert(NodePair::new(*link, node.clone(), peer.clone()).element());
+        }
+    }
+    elements
+}
+
+fn configured_links(conf: &CorosyncConf) -> BTreeSet<LinkNumber> {
+    conf.nodes
+        .iter()
+        .flat_map(|entry| entry.addresses.keys().copied())
+        .collect()
+}
+
+/// Returns one field of knet's statistics for the link to the node with this id.
+pub fn statistic(node: &FreshNode<'_>, id: u32, link: LinkNumber, field: &str) -> Option<u64> {
+    node.cmap()?
+        .count(&format!("{STATISTICS}{id}.link{link}.{field}"))
+}
+
+/// Returns one field of knet's statistics for each of the node's links, with the peer's id.
+pub fn statistics<'a>(
+    node: &'a FreshNode<'_>,
+    field: &'a str,
+) -> impl Iterator<Item = (u32, LinkNumber, u64)> {
+    let entries = node
+        .cmap()
+        .into_iter()
+        .flat_map(|cmap| cmap.below(STATISTICS));
+    entries.filter_map(move |(key, value)| {
+        let (id, link) = key
+            .strip_suffix(field)?
+            .strip_suffix('.')?
+            .split_once(".link")?;
+        Some((id.parse().ok()?, link.parse().ok()?, value.as_count()?))
+    })
+}
+
+/// Returns the times at which the link to the node with this id went down or came up.
+pub fn transitions<'a>(
+    node: &FreshNode<'a>,
+    id: u32,
+    link: LinkNumber,
+) -> Option<&'a TransitionTimes> {
+    node.node
+        .past
+        .knet
+        .get(&format!("{STATISTICS}{id}.link{link}"))
+}
+
+/// Returns the values that the two ends of each connected link report in this field of knet's
+/// statistics. Empty if no value reaches `limit`, so that a healthy cluster costs little.
+pub fn link_measures<'a>(
+    nodes: &[FreshNode<'a>],
+    field: &str,
+    limit: u64,
+) -> BTreeMap<NodePair, BTreeMap<&'a NodeName, u64>> {
+    let mut by_pair: BTreeMap<NodePair, BTreeMap<&NodeName, u64>> = BTreeMap::new();
+    let mut entries = nodes
+        .iter()
+        .filter_map(|node| node.cmap())
+        .flat_map(|cmap| cmap.below(STATISTICS));
+    if !entries.any(|(key, value)| key.ends_with(field) && value.as_count() >= Some(limit)) {
+        return by_pair;
+    }
+    let Some((_, conf)) = nodelist(nodes) else {
+        return by_pair;
+    };
+
+    for node in nodes {
+        for (id, link, value) in statistics(node, field) {
+            if let Some(peer) = name_of(conf, id)
+                && peer != *node.name()
+                && statistic(node, id, link, "connected") != Some(0)
+            {
+                let pair = NodePair::new(link, node.name().clone(), peer);
+                by_pair.entry(pair).or_default().insert(node.name(), value);
+            }
+        }
+    }
+    by_pair
+}
+
+/// A group of faulty corosync links that has one likely cause.
+#[derive(Debug)]
+pub enum FaultGroup {
+    /// All node pairs of a network that has at least three nodes.
+    Network(LinkNumber),
+    /// All links of one node to its peers, on these networks.
+    Node(NodeName, BTreeMap<LinkNumber, BTreeSet<NodeName>>),
+    /// Many node pairs of a network, with no node common to all of them.
+    Part(LinkNumber, Vec<NodePair>),
+    Pair(NodePair),
+}
+
+/// Groups the faulty pairs. `known` has all pairs whose state is known.
+pub fn groups(bad: &BTreeSet<NodePair>, known: &BTreeSet<NodePair>) -> Vec<FaultGroup> {
+    let mut groups = Vec::new();
+    let mut blamed: BTreeMap<&NodeName, BTreeMap<LinkNumber, BTreeSet<NodeName>>> = BTreeMap::new();
+
+    for link in BTreeSet::from_iter(bad.iter().map(|pair| pair.link)) {
+        let known = Vec::from_iter(known.iter().filter(|pair| pair.link == link));
+        let mut rest = Vec::from_iter(bad.iter().filter(|pair| pair.link == link));
+        let nodes = BTreeSet::from_iter(rest.iter().flat_map(|pair| [&pair.one, &pair.other]));
+
+        // If all known pairs share one node, the fault counts as that node's, not the network's.
+        let has_centre = nodes
+            .iter()
+            .any(|node| known.iter().all(|pair| pair.has(node)));
+        if known.len() >= 3 && !has_centre && rest == known {
+            groups.push(FaultGroup::Network(link));
+            continue;
+        }
+
+        for node in nodes {
+            let has_good_pair = known
+                .iter()
+                .any(|pair| pair.has(node) && !bad.contains(pair));
+            let own = rest.iter().filter(|pair| pair.has(node));
+            let peers = BTreeSet::from_iter(own.map(|pair| pair.peer_of(node).clone()));
+            if !has_good_pair && peers.len() >= 2 {
+                blamed.entry(node).or_default().insert(link, peers);
+                rest.retain(|pair| !pair.has(node));
+            }
+        }
+
+        if rest.len() >= MANY_PAIRS {
+            groups.push(FaultGroup::Part(link, rest.into_iter().cloned().collect()));
+        } else {
+            groups.extend(rest.into_iter().cloned().map(FaultGroup::Pair));
+        }
+    }
+
+    for (node, links) in blamed {
+        groups.push(FaultGroup::Node(node.clone(), links));
+    }
+    groups
+}
+
+/// Returns whether the node reaches any peer on this link. `None` if it has no peers there.
+pub(super) fn answer(node: &FreshNode<'_>, link: LinkNumber) -> Option<Status> {
+    if node.corosync().is_none() {
+        return Some(Status::unread(node, Family::Corosync));
+    }
+
+    let on_link = peers(node).filter(|(number, _)| *number == link);
+    let (state, words) = match on_link.map(|(_, peer)| peer.connected).max()? {
+        Some(true) => (State::Working, "is connected"),
+        Some(false) => (State::Broken, "reaches no other node"),
+        None => (State::Unknown, "reports no state"),
+    };
+
+    let words = format!("corosync {words} over link {link}");
+    Some(Status::seen(state, node, Family::Corosync, words))
+}
+
+impl Health<'_> {
+    /// Returns the numbers of the links that are configured or reported.
+    pub fn knet_networks(&self) -> BTreeSet<LinkNumber> {
+        let mut links =
+            BTreeSet::from_iter(self.nodes.iter().flat_map(peers).map(|(link, _)| link));
+        if let Some((_, conf)) = nodelist(&self.nodes) {
+            links.extend(configured_links(conf));
+        }
+        links
+    }
+
+    /// Returns the configured links from a node to its peers.
+    pub(super) fn knet_links_of(&self, name: &NodeName) -> Vec<Element> {
+        let mut elements = Vec::new();
+        let Some((_, conf)) = nodelist(&self.nodes) else {
+            return elements;
+        };
+
+        for link in configured_links(conf) {
+            for (_, peer) in names(conf) {
+                if peer != *name && has_link(conf, name, link) && has_link(conf, &peer, link) {
+                    elements.push(Element::knet(name, &peer, link));
+                }
+            }
+        }
+        elements
+    }
+
+    pub(super) fn knet_status(
+        &self,
+        node: &FreshNode<'_>,
+        to: &NodeName,
+        link: LinkNumber,
+    ) -> Status {
+        let from = node.name();
+        let own_id = self.node(to).and_then(|peer| peer.corosync()?.node_id);
+        let id = own_id.or_else(|| id_of(nodelist(&self.nodes)?.1, to));
+
+        let Some(connected) = id.and_then(|id| is_connected(node, id, link)) else {
+            return match nodelist(&self.nodes) {
+                Some((_, conf)) if !has_link(conf, from, link) || !has_link(conf, to, link) => {
+                    Status::absent()
+                }
+                _ => Status::unread(node, Family::Corosync),
+            };
+        };
+
+        // Corosync needs seconds to notice that all ports of a link are down.
+        let (state, words) = if connected && !self.has_lost_all_ports(from, link) {
+            (State::Working, "connected")
+        } else {
+            (State::Broken, "disconnected")
+        };
+
+        let words = format!("link {link} from {from} to {to} is {words}");
+        let since_ms = id.and_then(|id| transitions(node, id, link)?.latest_ms());
+        Status::seen(state, node, Family::Corosync, words).since(since_ms)
+    }
+
+    fn has_lost_all_ports(&self, name: &NodeName, link: LinkNumber) -> bool {
+        let Some(need) = self.graph.need(name, &Purpose::Corosync(link)) else {
+            return false;
+        };
+
+        let ports = need.stacks().flat_map(|stack| &stack.ports);
+        ports.map(|port| port.state).max() == Some(PathState::Down)
+    }
+
+    /// Judges a corosync network by the links between the nodes whose corosync runs. A node that is
+    /// down is no fault of the network.
+    pub(super) fn knet_network_status(&self, link: LinkNumber) -> Status {
+        if nodelist(&self.nodes).is_some() && !self.knet_networks().contains(&link) {
+            return Status::absent();
+        }
+
+        let running = Vec::from_iter(self.nodes.iter().filter(|node| node.corosync().is_some()));
+        let mut links = Vec::new();
+        for node in &running {
+            for peer in running.iter().filter(|peer| peer.name() != node.name()) {
+                links.push(self.knet_status(node, peer.name(), link));
+            }
+        }
+
+        // A member whose agent says nothing still counts, as far as its peers see it.
+        for peer in self.enrolled() {
+            let is_running = running.iter().any(|node| *node.name() == peer.name);
+            if !is_running && self.membership_status(&peer.name).state != State::Broken {
+                links.extend(
+                    running
+                        .iter()
+                        .map(|node| self.knet_status(node, &peer.name, link)),
+                );
+            }
+        }
+
+        links.retain(|status| !status.is_absent);
+        if links.is_empty() {
+            return Status::new(State::Unknown, format!("no two nodes report link {link}"));
+        }
+        Status::redundant(links, 1)
+    }
+}
+
+fn has_link(conf: &CorosyncConf, name: &NodeName, link: LinkNumber) -> bool {
+    conf.nodes.iter().any(|entry| {
+        entry.name.as_deref() == Some(name.as_str()) && entry.addresses.contains_key(&link)
+    })
+}

@@ -1,0 +1,194 @@
+//! The health of a cluster: the state of each element, its evidence, and the guests that depend on it.
+//!
+//! Only this crate interprets carrier, LACP, knet's links, membership and Ceph's status. Each module
+//! here decides one kind of element, and also offers the typed details that rules put into words.
+
+pub mod ceph;
+mod guest;
+pub mod ha;
+pub mod impact;
+mod interface;
+pub mod knet;
+pub mod lacp;
+pub mod membership;
+pub mod need;
+pub mod port;
+pub mod qdevice;
+mod status;
+pub mod switch;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use facts::name::NodeName;
+use facts::power::PowerState;
+use facts::report::{Facts as _, Family};
+
+use crate::cluster::{Cluster, FreshNode, Node, Now};
+use crate::element::Element;
+use crate::fleet::Hearing;
+use crate::thresholds::Thresholds;
+use crate::topology::{Graph, Site};
+
+pub use guest::Guest;
+pub use status::{Observation, State, Status};
+
+/// The health of one snapshot of a cluster.
+///
+/// It shares the cluster's cached graph, and works out an element only when it is asked for it.
+#[derive(Debug, Clone)]
+pub struct Health<'a> {
+    cluster: &'a Cluster,
+    thresholds: &'a Thresholds,
+    site: &'a Site,
+    /// The nodes that report, ordered by name.
+    nodes: Vec<FreshNode<'a>>,
+    graph: Arc<Graph>,
+}
+
+impl<'a> Health<'a> {
+    pub fn of(cluster: &'a Cluster, now: Now, thresholds: &'a Thresholds, site: &'a Site) -> Self {
+        Self {
+            cluster,
+            thresholds,
+            site,
+            nodes: cluster.fresh(now).collect(),
+            graph: cluster.graph(now),
+        }
+    }
+
+    pub fn state(&self, element: &Element) -> State {
+        self.status(element).state
+    }
+
+    pub fn status(&self, element: &Element) -> Status {
+        match element {
+            Element::Cluster => self.quorum_status(),
+            Element::Margin => self.margin_status(),
+            Element::Node(name) => self.node_status(name),
+            Element::Membership(name) => self.membership_status(name),
+            Element::Network(link) => self.knet_network_status(*link),
+            Element::Knet { from, to, link } => {
+                self.on_node(from, |node| self.knet_status(node, to, *link))
+            }
+            Element::Qdevice => self.qdevice_status(),
+
+            Element::Iface(name, interface) => {
+                self.on_node(name, |node| self.interface_status(node, interface))
+            }
+            Element::Vlan(name, interface, vlan) => {
+                self.on_node(name, |node| self.vlan_status(node, interface, *vlan))
+            }
+            Element::Switch(name) => self.switch_status(name),
+            Element::Need(name, purpose) => {
+                self.on_node(name, |node| self.purpose_status(node, purpose))
+            }
+            Element::Storage(id) => self.storage_status(id),
+            Element::Gateway(address) => self.gateway_status(address),
+
+            Element::Pmxcfs(name) => self.on_node(name, ha::pmxcfs_status),
+            Element::Lrm(name) => self.on_node(name, ha::lrm_status),
+            Element::Ha => self.ha_status(),
+            Element::Service(id) => self.service_status(id),
+            Element::Guest(id) => self.guest_status(*id),
+
+            Element::CephCluster => self.ceph_status(),
+            Element::Ceph(name) => self.ceph_part_status(name),
+        }
+    }
+
+    /// Returns all elements of the cluster, those of its nodes included.
+    pub fn elements(&self) -> Vec<Element> {
+        let mut elements = vec![
+            Element::Cluster,
+            Element::Margin,
+            Element::Qdevice,
+            Element::Ha,
+            Element::CephCluster,
+        ];
+        elements.retain(|element| !self.status(element).is_absent);
+
+        elements.extend(self.knet_networks().into_iter().map(Element::Network));
+        elements.extend(self.switches().into_keys().flatten().map(Element::Switch));
+        for node in self.enrolled() {
+            elements.extend(self.elements_of(&node.name));
+        }
+
+        elements
+    }
+
+    /// Returns the elements of one node, by its last report if it is silent.
+    pub fn elements_of(&self, name: &NodeName) -> Vec<Element> {
+        let mut elements = BTreeSet::from([
+            Element::Node(name.clone()),
+            Element::Membership(name.clone()),
+            Element::Pmxcfs(name.clone()),
+            Element::Lrm(name.clone()),
+        ]);
+        elements.retain(|element| !self.status(element).is_absent);
+
+        for interface in self.interfaces_of(name) {
+            elements.insert(Element::Iface(name.clone(), interface));
+        }
+        for need in self.needs_of(name) {
+            elements.insert(Element::Need(name.clone(), need.purpose.clone()));
+        }
+        for guest in self.guests_of(name) {
+            elements.insert(Element::Guest(guest.id));
+        }
+        elements.extend(self.knet_links_of(name));
+        elements.extend(self.ceph_daemons_of(name));
+
+        elements.into_iter().collect()
+    }
+
+    fn node(&self, name: &NodeName) -> Option<&FreshNode<'a>> {
+        self.nodes.iter().find(|node| node.name() == name)
+    }
+
+    /// Returns the nodes that should report, whether they do or not.
+    fn enrolled(&self) -> impl Iterator<Item = &'a Node> + use<'a> {
+        let nodes = self.cluster.nodes.values().map(Arc::as_ref);
+        nodes.filter(|node| node.seen.hearing != Hearing::Revoked)
+    }
+
+    /// Judges an element that only its own node can see.
+    fn on_node(&self, name: &NodeName, judge: impl FnOnce(&FreshNode<'a>) -> Status) -> Status {
+        if let Some(node) = self.node(name) {
+            return judge(node);
+        }
+        if self.cluster.gone.contains(name) {
+            return Status::absent();
+        }
+
+        let node = self.cluster.nodes.get(name);
+        Status::new(State::Unknown, format!("{name} does not report"))
+            .since(node.and_then(|node| node.past.silent_since_ms))
+    }
+
+    /// Judges whether the machine runs. Its parts have their own states.
+    fn node_status(&self, name: &NodeName) -> Status {
+        if self.node(name).is_none() {
+            let membership = self.membership_status(name);
+            if membership.state == State::Broken {
+                return membership;
+            }
+        }
+
+        self.on_node(name, |node| {
+            let (state, words) = match node.power().map(|power| power.state) {
+                Some(PowerState::Booting) => (State::Degraded, "is booting"),
+                Some(PowerState::ShuttingDown) => (State::Degraded, "is shutting down"),
+                _ => (State::Working, "reports"),
+            };
+            let returned = node.node.past.last_return;
+            Status::seen(state, node, Family::Power, format!("{name} {words}")).since(
+                returned
+                    .filter(|_| state == State::Working)
+                    .map(|at| at.at_ms),
+            )
+        })
+    }
+}

@@ -1,0 +1,241 @@
+//! The health of a need: its paths inside the node, its tests, and whether the far end answers.
+
+use facts::name::{IfaceName, NodeName};
+use facts::report::{Facts as _, Family};
+use facts::routes::NeighbourEntry;
+
+use super::{Health, State, Status, knet};
+use crate::cluster::FreshNode;
+use crate::element::Element;
+use crate::purpose::Purpose;
+use crate::topology::tested::Loss;
+use crate::topology::{Basis, Defect, GraphNode, Need, PathState, Stack, guest_need};
+
+impl Health<'_> {
+    /// Returns the node's needs, with the storages in use that have no path of their own.
+    pub(super) fn needs_of(&self, name: &NodeName) -> impl Iterator<Item = &Need> + use<'_> {
+        let node = self.graph.nodes.get(name);
+        node.into_iter().flat_map(GraphNode::needs_and_storages)
+    }
+
+    /// Judges all of a node's needs with this purpose, also one that it would only get with a guest.
+    pub(super) fn purpose_status(&self, node: &FreshNode<'_>, purpose: &Purpose) -> Status {
+        let Some(traced) = self
+            .graph
+            .nodes
+            .get(node.name())
+            .filter(|node| node.is_current)
+        else {
+            return Status::unread(node, Family::Links);
+        };
+
+        if traced.need(purpose).is_some() {
+            let needs = traced.needs.iter().filter(|need| need.purpose == *purpose);
+            return Status::worst(needs.map(|need| self.need_status(node, need)));
+        }
+
+        match purpose {
+            Purpose::Storage(id) if traced.storage(id).is_some() => storage_answer(node, id),
+            Purpose::Guests { .. } => match guest_need(node, purpose) {
+                Some(need) if !lacks_bridge(&need) => self.need_status(node, &need),
+                _ if traced.is_complete => Status::absent(),
+                _ => Status::new(State::Unknown, "the node's needs are not all known"),
+            },
+            _ if traced.is_complete => Status::absent(),
+            _ => Status::new(State::Unknown, "the node's needs are not all known"),
+        }
+    }
+
+    /// Judges one need of a reporting node.
+    pub fn need_status(&self, node: &FreshNode<'_>, need: &Need) -> Status {
+        let answer = Self::far_end_answer(node, need);
+        if need.basis != Basis::Traced || need.paths.is_empty() {
+            let words = "the path cannot be traced to a port";
+            return answer.unwrap_or_else(|| Status::new(State::Unknown, words));
+        }
+
+        let mut paths = Vec::new();
+        for stack in need.stacks() {
+            let mut path = self.stack_status(node, stack);
+            for words in self.test_problems(node.name(), stack) {
+                path.include(Status::seen(State::Degraded, node, Family::Tests, words));
+            }
+            paths.push(path);
+        }
+        let mut status = Status::redundant(paths, 1);
+
+        if self.graph.tested.breaks_all(node.name(), need, &need.paths) {
+            status.state = State::Broken;
+        }
+        if status.state != State::Broken && self.graph.state(node.name(), need) == PathState::Down {
+            status.add(State::Broken, "no working path is left");
+        }
+        if node.bridges().is_none() && filters_vlans(node, need) {
+            status.add(State::Unknown, "the VLANs of the uplink are unknown");
+        }
+        if let Some(answer) = answer {
+            status.include(answer);
+        }
+
+        status
+    }
+
+    /// Returns what the node's own traffic shows about the far end, if anything.
+    fn far_end_answer(node: &FreshNode<'_>, need: &Need) -> Option<Status> {
+        if let Some(entry) = failed_neighbour(node, need) {
+            let words = format!("{} does not answer", entry.address);
+            return Some(Status::seen(State::Broken, node, Family::Routes, words));
+        }
+
+        match &need.purpose {
+            Purpose::Corosync(link) => knet::answer(node, *link),
+            Purpose::Storage(id) => Some(storage_answer(node, id)),
+            _ => None,
+        }
+    }
+
+    /// Describes where active tests lose the traffic of a stack, also on standby ports.
+    fn test_problems(&self, node: &NodeName, stack: &Stack) -> Vec<String> {
+        let mut problems = Vec::new();
+
+        // A fault of the whole bond stands for those of its ports.
+        problems.extend(
+            stack
+                .card()
+                .and_then(|card| self.test_loss(node, card, stack)),
+        );
+        if problems.is_empty() {
+            for port in &stack.ports {
+                problems.extend(self.test_loss(node, &port.name, stack));
+            }
+        }
+
+        if self.graph.tested.is_split(node, stack) {
+            let vlan = in_vlan(stack);
+            problems.push(format!("some test packets{vlan} are lost between nodes"));
+        }
+        problems
+    }
+
+    fn test_loss(&self, node: &NodeName, port: &IfaceName, stack: &Stack) -> Option<String> {
+        let size = match self.graph.tested.loss(node, port, stack)? {
+            Loss::All => String::new(),
+            Loss::Large(bytes) => format!(" of {bytes} bytes"),
+        };
+        Some(format!(
+            "test packets{size}{} are lost at {port}",
+            in_vlan(stack)
+        ))
+    }
+
+    /// Judges a storage by the answers that the reporting nodes get from it.
+    pub(super) fn storage_status(&self, id: &str) -> Status {
+        let mut answers = Vec::new();
+        for node in &self.nodes {
+            match self
+                .graph
+                .nodes
+                .get(node.name())
+                .and_then(|node| node.storage(id))
+            {
+                Some(need) => answers.extend(Self::far_end_answer(node, need)),
+                None if node.storage().is_none() => {
+                    answers.push(Status::unread(node, Family::Storage));
+                }
+                None => {}
+            }
+        }
+
+        self.shared_status(answers)
+    }
+
+    pub(super) fn gateway_status(&self, address: &str) -> Status {
+        let mut users = Vec::new();
+        for (name, node) in self.graph.current() {
+            let mut paths = node
+                .need(&Purpose::Gateway)
+                .into_iter()
+                .flat_map(|need| &need.paths);
+            if !node.is_complete || paths.any(|path| path.gateway == address.parse().ok()) {
+                users.push(self.status(&Element::Need(name.clone(), Purpose::Gateway)));
+            }
+        }
+
+        self.shared_status(users)
+    }
+
+    /// Combines the nodes' views of one server. It is broken only if no node reaches it.
+    fn shared_status(&self, mut views: Vec<Status>) -> Status {
+        views.retain(|view| !view.is_absent);
+        if views.is_empty() && self.nodes.len() < self.enrolled().count().max(1) {
+            return Status::new(State::Unknown, "no node that uses it reports");
+        }
+
+        Status::redundant(views, 1)
+    }
+}
+
+/// If the first hop of every path to a server fails to answer ARP, returns one of them.
+pub fn failed_neighbour<'a>(node: &'a FreshNode<'_>, need: &Need) -> Option<&'a NeighbourEntry> {
+    if need.purpose.is_between_nodes() {
+        return None;
+    }
+
+    let mut first = None;
+    for path in &need.paths {
+        let entry = path
+            .neighbour(node.routes()?)
+            .filter(|entry| entry.has_failed)?;
+        first.get_or_insert(entry);
+    }
+    first
+}
+
+/// Returns what pvestatd says about a storage.
+fn storage_answer(node: &FreshNode<'_>, id: &str) -> Status {
+    let Some(storage) = node.storage() else {
+        return Status::unread(node, Family::Storage);
+    };
+
+    // `inactive` is unknown for the first minutes of a boot, when only successes are recorded.
+    let booted_at = node.power().and_then(|power| power.booted_at);
+    let mut successes = storage.seen.iter().flatten();
+    let (state, words) = match &storage.inactive {
+        Some(inactive) if inactive.iter().any(|name| name == id) => (State::Broken, "is inactive"),
+        Some(_) => (State::Working, "is active"),
+        None if successes
+            .any(|row| row.node == *node.name() && row.storage == id && row.at >= booted_at) =>
+        {
+            (State::Working, "is active")
+        }
+        None => (State::Assumed, "is not reported active yet"),
+    };
+
+    Status::seen(
+        state,
+        node,
+        Family::Storage,
+        format!("storage {id} {words}"),
+    )
+}
+
+fn lacks_bridge(need: &Need) -> bool {
+    need.stacks()
+        .any(|stack| matches!(stack.defect, Some(Defect::Missing(_))))
+}
+
+/// Whether the need's tagged frames pass a bridge that has a VLAN table.
+fn filters_vlans(node: &FreshNode<'_>, need: &Need) -> bool {
+    need.stacks()
+        .filter(|stack| !stack.vlans.is_empty() && !stack.is_internal)
+        .flat_map(|stack| &stack.through)
+        .filter_map(|name| node.link(name))
+        .any(|link| link.vlan_filtering == Some(true))
+}
+
+fn in_vlan(stack: &Stack) -> String {
+    match stack.vlans.first() {
+        Some(id) => format!(" in VLAN {id}"),
+        None => String::new(),
+    }
+}

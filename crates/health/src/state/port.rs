@@ -1,0 +1,240 @@
+//! The health of a port: its link, its place in a bond, and its recent history.
+
+use std::collections::BTreeMap;
+
+use facts::bond::{Bond, BondPort, MiiStatus};
+use facts::journal::{JournalEvent, Meaning};
+use facts::link::Link;
+use facts::name::IfaceName;
+use facts::ovs::Ovs;
+use facts::report::{Facts as _, Family};
+
+use super::{State, Status, lacp};
+use crate::cluster::FreshNode;
+use crate::thresholds::NodeThresholds;
+use crate::topology::{PathState, is_nic};
+
+/// The time over which a port's errors are counted.
+const ERROR_WINDOW_MS: u64 = 600_000;
+
+/// Whether a port has a link that it can use.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Signal {
+    Up,
+    Disabled,
+    NoCarrier,
+    /// The port has a carrier, but its bond has given up on it or still waits.
+    UnusedByBond,
+    Unknown,
+}
+
+impl Signal {
+    /// Judges an interface alone, without what its bond knows.
+    pub fn of(link: &Link) -> Self {
+        match link.carrier {
+            _ if link.admin_up == Some(false) => Self::Disabled,
+            Some(true) => Self::Up,
+            Some(false) => Self::NoCarrier,
+            None => Self::Unknown,
+        }
+    }
+
+    /// Judges a port as its bond sees it. The bond uses a port until its `downdelay` is over.
+    pub fn in_bond(port: &BondPort) -> Self {
+        match port.mii_status {
+            Some(MiiStatus::Up | MiiStatus::GoingDown) => Self::Up,
+            Some(MiiStatus::Down) => Self::NoCarrier,
+            Some(MiiStatus::GoingBack) => Self::UnusedByBond,
+            _ => Self::Unknown,
+        }
+    }
+
+    /// Judges a port by both its own state and that in its bond.
+    pub(crate) fn combined(link: &Link, bonds: &[Bond], ovs: Option<&Ovs>) -> Self {
+        let own = Self::of(link);
+        if own.is_down() {
+            return own;
+        }
+
+        for bond in ovs.iter().flat_map(|ovs| ovs.bonds.iter().flatten()) {
+            for member in &bond.members {
+                if member.name == link.name.as_str() && member.enabled == Some(false) {
+                    return Self::UnusedByBond;
+                }
+            }
+        }
+
+        match bond_of(bonds, &link.name) {
+            Some((_, port)) if Self::in_bond(port).is_down() => Self::UnusedByBond,
+            Some((_, port)) if port.mii_status.is_some() => Self::in_bond(port),
+            _ => own,
+        }
+    }
+
+    pub fn is_up(self) -> bool {
+        self == Self::Up
+    }
+
+    /// Whether the port is known to carry nothing. An unknown port is neither up nor down.
+    pub fn is_down(self) -> bool {
+        self.path_state() == PathState::Down
+    }
+
+    pub(crate) fn path_state(self) -> PathState {
+        match self {
+            Self::Up => PathState::Up,
+            Self::Disabled | Self::NoCarrier | Self::UnusedByBond => PathState::Down,
+            Self::Unknown => PathState::Unknown,
+        }
+    }
+}
+
+/// Returns the Linux bond that has this port, and its entry there.
+pub fn bond_of<'a>(bonds: &'a [Bond], name: &IfaceName) -> Option<(&'a Bond, &'a BondPort)> {
+    for bond in bonds {
+        if let Some(port) = bond.slaves.iter().find(|port| port.name == *name) {
+            return Some((bond, port));
+        }
+    }
+    None
+}
+
+/// If the port flaps, returns the number of its recent carrier changes. The kernel's counter is used
+/// too, because a port can flap faster than the agent reports.
+pub fn flaps(node: &FreshNode<'_>, port: &IfaceName, tuned: &NodeThresholds<'_>) -> Option<u64> {
+    let tuned = tuned.interface(port);
+    let past = node.node.past.ports.get(port)?;
+    let window_ms = u64::from(tuned.flap_window_s()) * 1_000;
+
+    let observed = u64::try_from(past.carrier.within(window_ms, node.now)).unwrap_or(u64::MAX);
+    let changes = observed.max(past.carrier_changes.rose_within(window_ms, node.now));
+    (changes >= u64::from(tuned.flaps())).then_some(changes)
+}
+
+/// Describes the port's errors of the last ten minutes, if there are too many.
+///
+/// `rx_dropped` is ignored, because frames of unknown protocols raise it on healthy ports.
+pub fn errors(
+    node: &FreshNode<'_>,
+    port: &IfaceName,
+    tuned: &NodeThresholds<'_>,
+) -> Option<String> {
+    let past = node.node.past.ports.get(port)?;
+    let limit = u64::from(tuned.interface(port).port_errors());
+
+    let mut clauses = Vec::new();
+    for (counter, words) in [
+        (&past.damaged, "frames arrived damaged"),
+        (&past.tx_errors, "frames could not be sent"),
+    ] {
+        let count = counter.rose_within(ERROR_WINDOW_MS, node.now);
+        if count >= limit {
+            clauses.push(format!("{count} {words}"));
+        }
+    }
+
+    (!clauses.is_empty()).then(|| clauses.join(" and "))
+}
+
+/// The recent hangs of one card. Its link stays up, so only the kernel's log shows them.
+#[derive(Debug)]
+pub struct Hang<'a> {
+    pub times: u32,
+    pub last: &'a JournalEvent,
+    /// How long ago the card was reset or got its link back. `None` if it still hangs.
+    pub recovered_ago_ms: Option<i64>,
+}
+
+pub fn hangs<'a>(
+    node: &'a FreshNode<'_>,
+    tuned: &NodeThresholds<'_>,
+) -> BTreeMap<&'a IfaceName, Hang<'a>> {
+    let mut hangs: BTreeMap<&IfaceName, Hang<'_>> = BTreeMap::new();
+    let Some(journal) = node.journal() else {
+        return hangs;
+    };
+
+    // The journal uses the node's clock, for which the newest entry is a lower bound.
+    let newest_ms = journal.events.iter().filter_map(time_ms).max();
+    let skew_ms = node.node.seen.skew_ms;
+    let clock_ms = skew_ms.map(|ahead| node.now.unix_ms.saturating_add(ahead));
+    let Some(now_ms) = newest_ms.max(clock_ms) else {
+        return hangs;
+    };
+
+    for event in &journal.events {
+        let (Some(card), Some(at_ms)) = (event.of_hanging_card(), time_ms(event)) else {
+            continue;
+        };
+        let age_ms = now_ms.saturating_sub(at_ms);
+        if age_ms > i64::from(tuned.nic_hang_window_s()) * 1_000 {
+            continue;
+        }
+
+        if event.meaning == Some(Meaning::CardHung) {
+            let earlier = hangs.get(card).map_or(0, |hang| hang.times);
+            let hang = Hang {
+                times: earlier.saturating_add(1),
+                last: event,
+                recovered_ago_ms: None,
+            };
+            hangs.insert(card, hang);
+        } else if let Some(hang) = hangs.get_mut(card) {
+            hang.recovered_ago_ms = Some(age_ms);
+        }
+    }
+
+    hangs
+}
+
+fn time_ms(event: &JournalEvent) -> Option<i64> {
+    Some(event.time?.as_millisecond())
+}
+
+pub(super) fn status(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Status {
+    let name = &link.name;
+    let bonds = node.bonds().map_or(&[][..], Vec::as_slice);
+    let past = node.node.past.ports.get(name);
+
+    let (state, words) = match Signal::combined(link, bonds, node.ovs()) {
+        Signal::Up => (State::Working, "is up"),
+        Signal::Disabled => (State::Broken, "is disabled"),
+        Signal::NoCarrier | Signal::UnusedByBond => (State::Broken, "is down"),
+        Signal::Unknown => (State::Unknown, "does not report its link"),
+    };
+    let status = Status::seen(state, node, Family::Links, format!("{name} {words}"));
+    if state != State::Working {
+        return status.since(past.and_then(|past| past.lost_carrier_ms));
+    }
+
+    let mut status = status.since(past.and_then(|past| past.got_carrier_ms));
+    if let Some((bond, port)) = bond_of(bonds, name) {
+        if let Some(fault) = lacp::status(node, bond, port) {
+            status.include(fault);
+        }
+    } else if node.bonds().is_none() && is_in_bond(node, link) {
+        status.include(Status::unread(node, Family::Bonds));
+    }
+
+    if let Some(hang) = hangs(node, tuned).get(name) {
+        let (state, words) = match hang.recovered_ago_ms {
+            Some(_) => (State::Degraded, format!("{name} hung and was reset")),
+            None => (State::Broken, format!("{name} hangs")),
+        };
+        status.include(Status::seen(state, node, Family::Journal, words));
+    }
+    if is_nic(link) {
+        if flaps(node, name, tuned).is_some() {
+            status.add(State::Degraded, format!("{name} flaps"));
+        } else if let Some(errors) = errors(node, name, tuned) {
+            status.add(State::Degraded, format!("{errors} on {name}"));
+        }
+    }
+
+    status.read_from(node.name(), Family::Links)
+}
+
+fn is_in_bond(node: &FreshNode<'_>, port: &Link) -> bool {
+    let master = port.master.as_ref().and_then(|name| node.link(name));
+    master.is_some_and(|master| master.kind.as_deref() == Some("bond"))
+}

@@ -1,0 +1,195 @@
+//! The five states, and a state together with its evidence.
+
+use std::fmt;
+
+use facts::name::NodeName;
+use facts::report::{Facts as _, Family};
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::FreshNode;
+
+/// How well an element works, from the best to the worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum State {
+    /// Seen working: traffic, a test, or its own daemon says so.
+    Working,
+    /// Configured correctly and nothing speaks against it, but never seen working.
+    Assumed,
+    /// Works, with less redundancy or with loss.
+    Degraded,
+    /// An input failed, is stale, or was not understood. It may be broken.
+    Unknown,
+    Broken,
+}
+
+impl State {
+    /// Whether the element can be expected to do its job now.
+    pub fn is_usable(self) -> bool {
+        self <= Self::Degraded
+    }
+}
+
+impl fmt::Display for State {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Working => "working",
+            Self::Assumed => "assumed",
+            Self::Degraded => "degraded",
+            Self::Unknown => "unknown",
+            Self::Broken => "broken",
+        })
+    }
+}
+
+/// The state of an element, and why.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Status {
+    pub state: State,
+    pub evidence: Vec<Observation>,
+    /// When the state began, on the collector's monotonic clock. `None` if that was not observed.
+    pub since_ms: Option<u64>,
+    /// Whether the cluster is known not to have this element. Its state is then unknown.
+    pub is_absent: bool,
+}
+
+/// One piece of evidence for a state.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Observation {
+    /// The state of the part that was observed, such as one port of a bond.
+    pub state: State,
+    /// The reading, unless several nodes or none are the source.
+    pub source: Option<(NodeName, Family)>,
+    /// A clause for display: `eno2 is down`.
+    pub words: String,
+}
+
+impl Status {
+    /// Creates a status. There is none without evidence.
+    pub(super) fn new(state: State, words: impl Into<String>) -> Self {
+        Self {
+            state,
+            evidence: vec![Observation {
+                state,
+                source: None,
+                words: words.into(),
+            }],
+            since_ms: None,
+            is_absent: false,
+        }
+    }
+
+    /// Creates a status from one reading of a node.
+    pub(super) fn seen(
+        state: State,
+        node: &FreshNode<'_>,
+        family: Family,
+        words: impl Into<String>,
+    ) -> Self {
+        Self::new(state, words).read_from(node.name(), family)
+    }
+
+    pub(super) fn absent() -> Self {
+        Self {
+            is_absent: true,
+            ..Self::new(State::Unknown, "the cluster does not have it")
+        }
+    }
+
+    /// Creates the status of an element whose reading has no value.
+    pub(super) fn unread(node: &FreshNode<'_>, family: Family) -> Self {
+        let reading = node.fact(family);
+        if reading.is_some_and(|fact| *fact == family.absent()) {
+            return Self::absent();
+        }
+
+        let key = family.key();
+        let words = match reading.and_then(|fact| fact.standing().failed) {
+            Some(error) => format!("cannot read {key}: {}", error.detail),
+            None => format!("no recent reading of {key}"),
+        };
+        Self::seen(State::Unknown, node, family, words)
+    }
+
+    /// Combines parts that can replace each other, of which `needed` must be usable.
+    pub(super) fn redundant(parts: Vec<Self>, needed: usize) -> Self {
+        let usable = parts.iter().filter(|part| part.state.is_usable()).count();
+        let unknown = parts
+            .iter()
+            .filter(|part| part.state == State::Unknown)
+            .count();
+
+        let mut status = Self::worst(parts);
+        if status.state == State::Broken && usable >= needed {
+            status.state = State::Degraded;
+        } else if status.state == State::Broken && usable + unknown >= needed {
+            status.state = State::Unknown;
+        }
+
+        status
+    }
+
+    /// Combines parts that are all needed. Without any part, the element is absent.
+    pub(super) fn worst(parts: impl IntoIterator<Item = Self>) -> Self {
+        let mut parts = parts.into_iter().filter(|part| !part.is_absent);
+        let Some(mut status) = parts.next() else {
+            return Self::absent();
+        };
+
+        for part in parts {
+            status.include(part);
+        }
+        status
+    }
+
+    /// Adds a part that is needed too.
+    pub(super) fn include(&mut self, part: Self) {
+        if part.state > self.state {
+            self.state = part.state;
+            self.since_ms = part.since_ms;
+        } else if part.state == self.state {
+            self.since_ms = self.since_ms.max(part.since_ms);
+        }
+
+        self.evidence.extend(part.evidence);
+    }
+
+    pub(super) fn add(&mut self, state: State, words: impl Into<String>) {
+        self.include(Self::new(state, words));
+    }
+
+    pub(super) fn since(self, since_ms: Option<u64>) -> Self {
+        Self { since_ms, ..self }
+    }
+
+    /// Names the source of all evidence that has none.
+    pub(super) fn read_from(mut self, node: &NodeName, family: Family) -> Self {
+        for observation in &mut self.evidence {
+            observation.source.get_or_insert((node.clone(), family));
+        }
+        self
+    }
+
+    /// Returns the evidence that speaks against the element, each clause once.
+    pub fn problems(&self) -> Vec<&str> {
+        let mut problems = Vec::new();
+        for observation in &self.evidence {
+            let words = observation.words.as_str();
+            if observation.state > State::Assumed && !problems.contains(&words) {
+                problems.push(words);
+            }
+        }
+        problems
+    }
+}
+
+/// Formats the state and all its evidence: `degraded, 3 of 3 monitors, 5 of 6 OSDs up`.
+impl fmt::Display for Status {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.state)?;
+        for observation in &self.evidence {
+            write!(f, ", {}", observation.words)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,215 @@
+//! The health of a switch, which follows from the nodes' ports that are plugged into it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use facts::link::Link;
+use facts::name::{IfaceName, NodeName};
+use facts::report::{Facts as _, Family};
+
+use super::port::{self, Signal};
+use super::{Health, State, Status, lacp};
+use crate::cluster::{FreshNode, Node, PortPast};
+use crate::topology::PortId;
+
+/// The time that LACP gets to negotiate after a port regains its link.
+const NEGOTIATES_MS: u64 = 60_000;
+
+/// The state of a switch's port, as the node at the other end sees it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PortSignal {
+    /// No carrier. Holds the time of the loss, if it was observed.
+    Dark(Option<u64>),
+    /// The link is up, but LACP is no longer answered.
+    Mute,
+    Up,
+    /// The port's node is silent.
+    Silent,
+}
+
+#[derive(Debug, Clone)]
+pub struct SwitchPort<'a> {
+    pub node: &'a NodeName,
+    pub fresh: Option<FreshNode<'a>>,
+    pub iface: &'a IfaceName,
+    pub standing: PortSignal,
+    /// The port repeatedly loses its link.
+    pub flaps: bool,
+}
+
+/// Ports by the name of their switch, or `None` if it is unknown.
+pub type Switches<'a> = BTreeMap<Option<String>, Vec<SwitchPort<'a>>>;
+
+impl<'a> Health<'a> {
+    /// Returns all node ports that are plugged into this switch, including those without carrier.
+    pub fn ports_at(&self, switch: &str) -> BTreeSet<PortId> {
+        self.switch_ports(switch)
+            .into_iter()
+            .map(|port| (port.node.clone(), port.iface.clone()))
+            .collect()
+    }
+
+    /// Whether all ports are up and stable. In this common case, callers can skip mapping ports to
+    /// switches.
+    pub fn are_all_ports_up(&self) -> bool {
+        self.plugged_ports()
+            .all(|(_, port)| port.standing == PortSignal::Up && !port.flaps)
+    }
+
+    pub fn switches(&self) -> Switches<'a> {
+        let mut ids_by_name: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+        for port in self.enrolled().flat_map(|node| node.past.ports.values()) {
+            if let Some(chassis) = &port.chassis
+                && let Some(name) = &chassis.name
+            {
+                ids_by_name.entry(name).or_default().insert(&chassis.id);
+            }
+        }
+        ids_by_name.retain(|_, ids| ids.len() == 1);
+
+        // A switch is named as declared, else by LLDP, else by its LACP system.
+        let mut switches = Switches::new();
+        for (past, port) in self.plugged_ports() {
+            let name = match (self.site.switch_of(port.node, port.iface), &past.chassis) {
+                (Some(declared), _) => Some(declared.name.clone()),
+                (None, Some(chassis)) => match &chassis.name {
+                    Some(name) if ids_by_name.contains_key(name.as_str()) => Some(name.clone()),
+                    _ => Some(chassis.id.clone()),
+                },
+                (None, None) => past.lacp_partner.as_ref().map(ToString::to_string),
+            };
+            switches.entry(name).or_default().push(port);
+        }
+        switches
+    }
+
+    /// Returns the ports of a switch, by its name or its chassis id.
+    fn switch_ports(&self, switch: &str) -> Vec<SwitchPort<'a>> {
+        if let Some(ports) = self.switches().remove(&Some(switch.to_owned())) {
+            return ports;
+        }
+
+        self.plugged_ports()
+            .filter(|(past, _)| {
+                past.chassis
+                    .as_ref()
+                    .is_some_and(|chassis| chassis.id == switch)
+            })
+            .map(|(_, port)| port)
+            .collect()
+    }
+
+    pub(super) fn switch_status(&self, switch: &str) -> Status {
+        let ports = self.switch_ports(switch);
+        if ports.is_empty() && !self.nodes.is_empty() && self.are_all_ports_up() {
+            return Status::absent();
+        }
+
+        let mut statuses = Vec::new();
+        for port in ports {
+            let Some(node) = port.fresh else {
+                continue;
+            };
+            let (state, words, since_ms) = match port.standing {
+                _ if node.links().is_none() => (State::Unknown, "is not reported", None),
+                PortSignal::Silent => continue,
+                PortSignal::Dark(since_ms) => (State::Broken, "has no link", since_ms),
+                PortSignal::Mute => (State::Broken, "has lost its LACP partner", None),
+                PortSignal::Up if port.flaps => (State::Degraded, "flaps", None),
+                PortSignal::Up => (State::Working, "is up", None),
+            };
+            let words = format!("{}/{} {words}", port.node, port.iface);
+            statuses.push(Status::seen(state, &node, Family::Links, words).since(since_ms));
+        }
+
+        if statuses.is_empty() {
+            return Status::new(State::Unknown, "no node that is plugged into it reports");
+        }
+        Status::redundant(statuses, 1)
+    }
+
+    /// Returns the ports that have, had or should have a link to a switch.
+    fn plugged_ports(&self) -> impl Iterator<Item = (&'a PortPast, SwitchPort<'a>)> {
+        self.enrolled().flat_map(move |node| {
+            let fresh = self.node(&node.name).copied();
+            let links = node.seen.links().into_iter().flatten();
+            links.filter_map(move |link| self.plugged_port(node, fresh, link))
+        })
+    }
+
+    fn plugged_port(
+        &self,
+        node: &'a Node,
+        fresh: Option<FreshNode<'a>>,
+        link: &'a Link,
+    ) -> Option<(&'a PortPast, SwitchPort<'a>)> {
+        let past = node.past.ports.get(&link.name)?;
+        let is_declared = self.site.switch_of(&node.name, &link.name).is_some();
+        let had_switch = past.chassis.is_some() || past.lacp_partner.is_some();
+
+        let leads_to_switch = match self.graph.nodes.get(&node.name)?.ports.get(&link.name) {
+            Some(port) => port.far_end.node().is_none(),
+            None => had_switch,
+        };
+        if !leads_to_switch && !is_declared {
+            return None;
+        }
+
+        // A collector that starts while a switch is down has never seen its ports up.
+        let signal = Signal::of(link);
+        let is_plugged_in = signal.is_up()
+            || had_switch
+            || past.lost_carrier_ms.is_some()
+            || (is_declared && is_in_use(link, node.seen.links()?));
+        if !is_plugged_in || signal == Signal::Disabled {
+            return None;
+        }
+
+        let standing = match (&fresh, signal) {
+            (None, _) => PortSignal::Silent,
+            (Some(_), Signal::Unknown) => return None,
+            (Some(fresh), Signal::Up) if has_lost_partner(fresh, &link.name, past) => {
+                PortSignal::Mute
+            }
+            (Some(_), Signal::Up) => PortSignal::Up,
+            (Some(_), _) => PortSignal::Dark(past.lost_carrier_ms),
+        };
+
+        let tuned = self.thresholds.for_node(&node.name);
+        let port = SwitchPort {
+            node: &node.name,
+            fresh,
+            iface: &link.name,
+            standing,
+            flaps: fresh.is_some_and(|fresh| port::flaps(&fresh, &link.name, &tuned).is_some()),
+        };
+        Some((past, port))
+    }
+}
+
+/// Whether the port is in a bond or bridge, or carries an address or a VLAN.
+fn is_in_use(port: &Link, links: &[Link]) -> bool {
+    // The kernel adds a link-local address to any port that once had a link.
+    let mut addresses = port.addresses.iter().flatten();
+
+    port.master.is_some()
+        || addresses.any(|address| address.scope.as_deref() != Some("link"))
+        || links
+            .iter()
+            .any(|link| link.vlan.is_some() && link.link.as_ref() == Some(&port.name))
+}
+
+/// Whether the port had an LACP partner and lost it. A port that has just come back gets time to
+/// negotiate.
+fn has_lost_partner(node: &FreshNode<'_>, name: &IfaceName, past: &PortPast) -> bool {
+    let is_new = past
+        .got_carrier_ms
+        .is_some_and(|at_ms| node.now.mono_ms < at_ms.saturating_add(NEGOTIATES_MS));
+    if is_new || past.lacp_partner.is_none() {
+        return false;
+    }
+
+    match node.bonds().and_then(|bonds| port::bond_of(bonds, name)) {
+        Some((bond, port)) => lacp::is_lacp(bond) && port.is_up() && lacp::lacks_partner(port),
+        None => false,
+    }
+}
