@@ -153,7 +153,7 @@ impl Health<'_> {
     /// Judges the cluster as a whole by its quorum.
     pub(super) fn quorum_status(&self) -> Status {
         if let Some(votes) = VoteMargin::smallest(&self.nodes) {
-            let state = if votes.total < votes.expected {
+            let state = if votes.total < votes.expected || self.lacks_a_member() {
                 State::Degraded
             } else {
                 State::Working
@@ -181,6 +181,14 @@ impl Health<'_> {
             status.state = State::Unknown;
         }
         status
+    }
+
+    /// Whether a node of the nodelist is missing. After `pvecm expected`, the votes do not show that.
+    fn lacks_a_member(&self) -> bool {
+        let Some((_, conf)) = nodelist(&self.nodes) else {
+            return false;
+        };
+        names(conf).any(|(id, name)| peers_that_miss(&self.nodes, id, &name).is_some())
     }
 
     /// Judges the spare votes. A cluster that has none by design has a weak point, not a fault.

@@ -34,16 +34,26 @@ impl Health<'_> {
             return Status::worst(needs.map(|need| self.need_status(node, need)));
         }
 
-        match purpose {
-            Purpose::Storage(id) if traced.storage(id).is_some() => storage_answer(node, id),
-            Purpose::Guests { .. } => match guest_need(node, purpose) {
-                Some(need) if !lacks_bridge(&need) => self.need_status(node, &need),
-                _ if traced.is_complete => Status::absent(),
-                _ => Status::new(State::Unknown, "the node's needs are not all known"),
-            },
-            _ if traced.is_complete => Status::absent(),
-            _ => Status::new(State::Unknown, "the node's needs are not all known"),
+        if let Purpose::Storage(id) = purpose
+            && traced.storage(id).is_some()
+        {
+            return storage_answer(node, id);
         }
+        if matches!(purpose, Purpose::Guests { .. })
+            && let Some(need) = guest_need(node, purpose)
+            && !lacks_bridge(&need)
+        {
+            return self.need_status(node, &need);
+        }
+
+        let source = source_of(purpose);
+        if node.fact(source).is_none_or(|fact| !fact.standing().known) {
+            return Status::unread(node, source);
+        }
+        if !traced.is_complete {
+            return Status::new(State::Unknown, "the node's needs are not all known");
+        }
+        Status::absent()
     }
 
     /// Judges one need of a reporting node.
@@ -72,6 +82,9 @@ impl Health<'_> {
         }
         if node.bridges().is_none() && filters_vlans(node, need) {
             status.add(State::Unknown, "the VLANs of the uplink are unknown");
+        }
+        if node.has_failed(Family::Tests) {
+            status.add(State::Assumed, "the results of its tests cannot be read");
         }
         if let Some(answer) = answer {
             status.include(answer);
@@ -217,6 +230,19 @@ fn storage_answer(node: &FreshNode<'_>, id: &str) -> Status {
         Family::Storage,
         format!("storage {id} {words}"),
     )
+}
+
+/// Returns the reading that says whether a node has a need with this purpose.
+fn source_of(purpose: &Purpose) -> Family {
+    match purpose {
+        Purpose::Storage(_) => Family::Storage,
+        Purpose::CephPublic | Purpose::CephCluster => Family::Ceph,
+        Purpose::Guests { .. } | Purpose::ZoneExit(_) => Family::Guests,
+        Purpose::Corosync(_) | Purpose::Qdevice => Family::CorosyncConf,
+        Purpose::Gateway | Purpose::Collector => Family::Routes,
+        Purpose::Management => Family::Members,
+        Purpose::Migration => Family::Ha,
+    }
 }
 
 fn lacks_bridge(need: &Need) -> bool {

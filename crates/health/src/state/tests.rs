@@ -118,10 +118,17 @@ fn bond_is_degraded_until_its_last_port_fails() {
 fn pulled_cable_breaks_the_guests_behind_it() {
     let mut fixture = separate();
     pull(&mut fixture, "pve-01", "nic3");
-    expect![[""]].assert_eq(&troubles(&fixture));
+    expect![[r#"
+        switch sw-g is degraded: pve-01/nic3 has no link
+        pve-01/nic3 is broken: nic3 is down
+        pve-01/vmbr1 is broken: nic3 is down
+        guest 101 is broken: nic3 is down
+        guest network vmbr1 on pve-01 is broken: nic3 is down
+    "#]]
+    .assert_eq(&troubles(&fixture));
 
     let guests = health(&fixture).guests_on(&interface("pve-01", "nic3"));
-    expect![[""]].assert_eq(&facts::name::enumerated(guests));
+    expect![[r#"VM 101 "web-1""#]].assert_eq(&facts::name::enumerated(guests));
     assert_eq!(health(&fixture).guests_on(&interface("pve-01", "nic1")), []);
 }
 
@@ -133,7 +140,12 @@ fn hung_card_is_broken_although_it_has_a_link() {
         "kernel",
         "e1000e 0000:00:1f.6 nic2: Detected Hardware Unit Hang:",
     );
-    expect![[""]].assert_eq(&troubles(&fixture));
+    expect![[r#"
+        pve-01/nic2 is broken: nic2 hangs
+        guest 101 is broken: nic2 hangs
+        storage nas on pve-01 is broken: nic2 hangs
+    "#]]
+    .assert_eq(&troubles(&fixture));
 }
 
 #[test]
@@ -153,7 +165,11 @@ fn storage_is_broken_only_if_no_node_reaches_it() {
 fn one_way_link_degrades_its_network() {
     let mut fixture = separate();
     disconnect(&mut fixture, 0, |from, to| (from, to) == (1, 2));
-    expect![[""]].assert_eq(&troubles(&fixture));
+    expect![[r#"
+        corosync network 0 is degraded: link 0 from pve-01 to pve-02 is disconnected
+        pve-01 to pve-02 over link 0 is broken: link 0 from pve-01 to pve-02 is disconnected
+    "#]]
+    .assert_eq(&troubles(&fixture));
 }
 
 #[test]
@@ -172,6 +188,8 @@ fn silent_node_is_unknown_until_its_peers_miss_it() {
     fixture.leave(3);
     assert_eq!(health(&fixture).state(&node), State::Broken);
     assert_eq!(health(&fixture).state(&Element::Cluster), State::Degraded);
+
+    fixture.edit_all(|_, report| value(&mut report.corosync).total_votes = Some(2));
     assert_eq!(health(&fixture).state(&Element::Margin), State::Broken);
 }
 
