@@ -18,6 +18,7 @@ mod graph;
 mod need;
 mod pattern;
 mod place;
+pub(crate) mod signal;
 mod site;
 mod stack;
 mod switch;

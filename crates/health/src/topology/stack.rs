@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use super::PathState;
+use super::signal::Signal;
 use super::view::NodeView;
-use crate::state::port::Signal;
 use facts::bond::{BondMode, LacpRate};
 use facts::bridge::VlanRange;
 use facts::link::{BridgePortState, Link};
