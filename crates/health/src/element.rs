@@ -1,6 +1,7 @@
 //! Elements: the parts of a cluster that can fail or be needed.
 
 use std::fmt;
+use std::mem::discriminant;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -116,6 +117,24 @@ impl Element {
             | Self::Ceph(_)
             | Self::Storage(_)
             | Self::Gateway(_) => Vec::new(),
+        }
+    }
+
+    /// The node that this element belongs to, if there is exactly one.
+    pub fn node(&self) -> Option<&NodeName> {
+        match self.nodes().as_slice() {
+            [node] => Some(*node),
+            _ => None,
+        }
+    }
+
+    /// Whether both are the same part of a node, such as `pve-01/bond0` and `pve-02/bond0`.
+    pub fn is_counterpart_of(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Iface(_, own), Self::Iface(_, other)) => own == other,
+            (Self::Vlan(_, own, own_id), Self::Vlan(_, other, id)) => (own, own_id) == (other, id),
+            (Self::Need(_, own), Self::Need(_, other)) => own == other,
+            _ => self.node().is_some() && discriminant(self) == discriminant(other),
         }
     }
 

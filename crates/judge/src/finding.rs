@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::merge;
 use crate::rule_spec::{InMaintenance, RuleId};
 use crate::text::Text;
 use facts::name::NodeName;
@@ -251,6 +252,52 @@ impl Finding {
     pub fn key(&self) -> (RuleId, &Element) {
         (self.rule, &self.subject)
     }
+
+    /// Whether `other` is this fault on another node.
+    pub fn is_same_fault(&self, other: &Self) -> bool {
+        self.rule == other.rule
+            && self.subject.is_counterpart_of(&other.subject)
+            && self.severity == other.severity
+            && self.values == other.values
+    }
+
+    /// Combines findings into one for display, with the rule and the subject of the first.
+    pub fn merged(all: &[&Self]) -> Option<Self> {
+        let (first, others) = all.split_first()?;
+        let mut merged = (*first).clone();
+        for other in others {
+            merged.severity = merged.severity.max(other.severity);
+            merged.nodes.extend(other.nodes.iter().cloned());
+            merged.evidence.extend(other.evidence.iter().cloned());
+            merged.symptoms.extend(other.symptoms.iter().cloned());
+            merged.takes.extend(other.takes.iter().cloned());
+        }
+
+        let (mut texts, mut remedies) = (Vec::new(), Vec::new());
+        let (mut undos, mut recoveries) = (Vec::new(), Vec::new());
+        for finding in all {
+            let Some(node) = finding.subject.node().or(finding.nodes.first()) else {
+                return Some(merged.with_texts_of(others));
+            };
+            texts.push((node, &finding.text));
+            remedies.push((node, finding.remedy.as_slice()));
+            undos.push((node, finding.undo.as_str()));
+            recoveries.push((node, finding.recovery.as_str()));
+        }
+
+        merged.text = merge::texts(&texts);
+        merged.remedy = merge::steps(&remedies);
+        merged.undo = merge::sentences(&undos);
+        merged.recovery = merge::sentences(&recoveries);
+        Some(merged)
+    }
+
+    fn with_texts_of(mut self, others: &[&Self]) -> Self {
+        for other in others {
+            self.text = self.text.and(&other.text.to_string());
+        }
+        self
+    }
 }
 
 #[cfg(test)]
@@ -280,6 +327,26 @@ mod tests {
         assert!(!switch.explains(&other));
         assert!(!bond.explains(&switch));
         assert!(!switch.explains(&switch));
+    }
+
+    #[test]
+    fn same_fault_on_two_nodes_is_merged() {
+        let degraded = |node: &str, bond: &str| {
+            let text = format!("{bond} of {node} is degraded");
+            Finding::new(Severity::Warning, iface(node, bond), text)
+                .affects([&self::node(node)])
+                .remedy(format!("Check the cables of {node}."))
+        };
+        let (first, second) = (degraded("pve-01", "bond0"), degraded("pve-02", "bond0"));
+        assert!(first.is_same_fault(&second));
+        assert!(!first.is_same_fault(&degraded("pve-02", "bond1")));
+        assert!(!first.is_same_fault(&second.clone().identified_by([30])));
+
+        let merged = Finding::merged(&[&first, &second]).unwrap();
+        assert_eq!(merged.text.headline, "bond0 of pve-01, pve-02 is degraded");
+        assert_eq!(merged.remedy, ["Check the cables of pve-01, pve-02."]);
+        assert_eq!(merged.nodes.len(), 2);
+        assert_eq!(Finding::merged(&[&first]), Some(first));
     }
 
     #[test]

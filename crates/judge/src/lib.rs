@@ -10,6 +10,7 @@ pub mod scene;
 
 pub mod cause;
 pub mod finding;
+pub mod merge;
 pub mod rule;
 mod rule_spec;
 pub mod text;
