@@ -104,7 +104,7 @@ fn section_lines(
         if !body.is_empty() {
             text.push_str(&styled(PLAIN, &format!("    {body}"), 4, width));
         }
-        if is_replayed || reason.weight() != v1::Weight::Note {
+        if is_replayed || reason.answer() != v1::Answer::Go {
             text.push_str(&evidence(reason, width));
         }
         if row.shows_remedy {
@@ -117,14 +117,14 @@ fn section_lines(
 }
 
 fn row_line(answer: v1::Answer, row: &Row<'_>, width: Option<usize>) -> String {
-    let style = match row.state {
-        None | Some(v1::PromiseState::Ok | v1::PromiseState::NotChecked) => PLAIN,
-        Some(v1::PromiseState::Warning) => DOUBTFUL,
+    let style = match row.answer {
+        None | Some(v1::Answer::Go) => PLAIN,
+        Some(v1::Answer::Warn) => DOUBTFUL,
         Some(_) => BAD,
     };
     let line = match row.text {
         // Below a GO, "ok" on each line would be noise.
-        text if answer == v1::Answer::Go && row.state == Some(v1::PromiseState::Ok) => {
+        text if answer == v1::Answer::Go && row.answer == Some(v1::Answer::Go) => {
             format!("  {text}")
         }
         "" => format!("  {}", row.word()),

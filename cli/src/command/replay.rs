@@ -159,14 +159,14 @@ fn again(args: &Args, id: &str) -> Result<(u8, String), ReplayError> {
 }
 
 /// Extracts the parts of a verdict that a replay compares: the answer, and each reason's kind,
-/// weight and subject. The wording is left out.
+/// answer and subject. The wording is left out.
 fn judgement(verdict: &Value) -> (&Value, Vec<[String; 3]>) {
     let key = |reason: &Value| {
         let mut subject = reason["subject"].clone();
         if let Some(fields) = subject.as_object_mut() {
             fields.remove("label");
         }
-        [&reason["kind"], &reason["weight"], &subject].map(ToString::to_string)
+        [&reason["kind"], &reason["answer"], &subject].map(ToString::to_string)
     };
     let reasons = verdict["reasons"].as_array().into_iter().flatten();
     let mut reasons: Vec<_> = reasons.map(key).collect();
@@ -215,7 +215,7 @@ fn then(given: &Value, width: Option<usize>) -> String {
     let reasons = given["reasons"].as_array().into_iter().flatten();
     let reasons = reasons.map(|reason| {
         let text = Text::new(of(reason, "headline"), of(reason, "detail"));
-        format!("  {}: {text}", of(reason, "weight"))
+        format!("  {}: {text}", of(reason, "answer"))
     });
     let lines = std::iter::once(of(given, "sentence")).chain(reasons);
     let lines = lines.map(|line| terminal::wrap(&terminal::foreign(&line), 4, width));
@@ -230,14 +230,14 @@ mod tests {
 
     #[test]
     fn verdict_comparison_ignores_wording() {
-        let reason = json!({"kind": "a", "weight": "note", "subject": {"label": "b", "node": "b"}, "headline": "c"});
+        let reason = json!({"kind": "a", "answer": "GO", "subject": {"label": "b", "node": "b"}, "headline": "c"});
         let then = json!({"answer": "GO", "sentence": "d", "reasons": [reason]});
         for (changed, is_same) in [
             ("/sentence", true),
             ("/reasons/0/headline", true),
             ("/answer", false),
             ("/reasons/0/kind", false),
-            ("/reasons/0/weight", false),
+            ("/reasons/0/answer", false),
             ("/reasons/0/subject/label", true),
             ("/reasons/0/subject/node", false),
         ] {

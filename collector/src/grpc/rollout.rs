@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use facts::name::NodeName;
-use judge::gate::{Action, CephAnswer, Reason, ReasonKind, Request, Verdict, Weight};
+use judge::gate::{Action, Answer, CephAnswer, Reason, ReasonKind, Request, Verdict};
 use judge::lease::rollout::Decision;
 use judge::lease::{Leases, clock};
 use judge::placement::Fate;
@@ -177,7 +177,7 @@ fn node(
     };
     // While a node is in maintenance, its absence would be listed for all others.
     let is_obstacle = |reason: &&Reason| {
-        reason.weight > Weight::Note
+        reason.answer > Answer::Go
             && (leases.current().is_none() || reason.kind == ReasonKind::CanaryFailed)
     };
     let reasons = verdict.into_iter().flat_map(|it| &it.reasons);

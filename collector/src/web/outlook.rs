@@ -14,9 +14,7 @@ use std::time::{Duration, Instant};
 use facts::identity::ClusterId;
 use health::topology::Topology;
 use health::whatif::Part;
-use judge::gate::{
-    Action, Answer, Reason, ReasonKind, Request, Unavailable, VALID_MS, Verdict, Weight,
-};
+use judge::gate::{Action, Answer, Reason, ReasonKind, Request, Unavailable, VALID_MS, Verdict};
 use proto::v1;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -259,7 +257,7 @@ impl VerdictOutlook {
 
 fn answer(verdict: Verdict) -> TakeDownAnswer {
     let is_of_ceph = |reason: &Reason| reason.kind == ReasonKind::CephNotAsked;
-    let has_only_cephs = verdict.of_weight(Weight::Missing).all(is_of_ceph);
+    let has_only_cephs = verdict.reasons_for(Answer::Unknown).all(is_of_ceph);
     // `all` is also true for an empty list, so check that there is at least one Ceph reason.
     let is_any = verdict.reasons.iter().any(is_of_ceph);
     if verdict.answer == Answer::Unknown && has_only_cephs && is_any {

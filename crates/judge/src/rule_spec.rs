@@ -136,9 +136,9 @@ pub enum GateEffect {
     Note(ReasonKind),
     Counts {
         kind: ReasonKind,
-        /// The weight if the finding is about a node that the action targets.
+        /// The policy if the finding is about a node that the action targets.
         on_target: GatePolicy,
-        /// The weight if the finding is about anything else: another node, a switch, a network.
+        /// The policy if the finding is about anything else: another node, a switch, a network.
         elsewhere: GatePolicy,
     },
     /// For one finding that several nodes share, such as a bad corosync.conf. It counts if it affects

@@ -99,8 +99,8 @@ fn judged(state: &Path) -> String {
         writeln!(out, "  {line}").unwrap();
     }
     for reason in &verdict.reasons {
-        let (weight, kind) = (reason.weight, reason.kind.name());
-        writeln!(out, "  {weight:?} {kind}: {}", reason.text).unwrap();
+        let (answer, kind) = (reason.answer, reason.kind.name());
+        writeln!(out, "  {answer:?} {kind}: {}", reason.text).unwrap();
     }
     out.push('\n');
     out

@@ -10,7 +10,7 @@ use crate::convert::HasText;
 use crate::convert::RolloutExt;
 use crate::convert::RolloutNodeExt;
 use crate::form_target::FormTarget;
-use crate::now::{TakeDownTarget, symbol_of};
+use crate::now::TakeDownTarget;
 use crate::parts::{self, Symbol};
 use crate::region::{Layout, Page, PageContext, Region, Tab};
 use crate::text;

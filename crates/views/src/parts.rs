@@ -7,7 +7,7 @@ use askama::filters::Safe;
 use facts::name_list::group_by_words;
 use jiff::Timestamp;
 pub(crate) use proto::json::word as severity_word;
-use proto::v1::{Answer, Incident, PromiseState, Rank, Reason, Severity};
+use proto::v1::{Answer, Incident, Rank, Reason, Severity};
 
 use crate::text;
 
@@ -59,12 +59,14 @@ impl Symbol {
     }
 
     pub(crate) fn of_row(row: &Row<'_>) -> Self {
-        match row.state {
-            Some(PromiseState::Ok) => Self::Good,
-            Some(PromiseState::NotChecked) | None => Self::Plain,
-            Some(PromiseState::Warning) => Self::Doubtful,
-            Some(PromiseState::Unknown | PromiseState::Unspecified) => Self::Unknown,
-            Some(PromiseState::NoGo) => Self::Bad,
+        row.answer.map_or(Self::Plain, Self::of_answer)
+    }
+
+    /// A note is neither good nor bad.
+    pub(crate) fn of_reason(reason: &Reason) -> Self {
+        match reason.answer() {
+            Answer::Go => Self::Plain,
+            answer => Self::of_answer(answer),
         }
     }
 

@@ -1,6 +1,6 @@
 //! The order of a verdict's lines, shared by the terminal and the web page.
 
-use proto::v1::{Promise, PromiseLine, PromiseState, Reason, Verdict, Visibility, Weight};
+use proto::v1::{Answer, Promise, PromiseLine, Reason, Verdict, Visibility};
 
 /// A promise with its reasons, or reasons that belong to no promise.
 #[derive(Debug)]
@@ -13,8 +13,8 @@ pub struct Section<'a> {
 /// The line of a promise, or a reason. The first reason against a promise is also its line.
 #[derive(Debug)]
 pub struct Row<'a> {
-    /// `None` for a note.
-    pub state: Option<PromiseState>,
+    /// `None` for a note, and for a promise that was not checked.
+    pub answer: Option<Answer>,
     pub text: &'a str,
     pub reason: Option<&'a Reason>,
     /// Whether to show the reason's remedy. One that several reasons share is shown once.
@@ -24,13 +24,7 @@ pub struct Row<'a> {
 impl<'a> Row<'a> {
     fn of_reason(reason: &'a Reason) -> Self {
         Self {
-            state: match reason.weight() {
-                Weight::Note => None,
-                // An unknown weight from a newer collector counts as a warning.
-                Weight::Warning | Weight::Unspecified => Some(PromiseState::Warning),
-                Weight::Missing => Some(PromiseState::Unknown),
-                Weight::Blocker => Some(PromiseState::NoGo),
-            },
+            answer: Some(reason.answer()).filter(|answer| *answer != Answer::Go),
             text: &reason.headline,
             reason: Some(reason),
             shows_remedy: true,
@@ -38,13 +32,13 @@ impl<'a> Row<'a> {
     }
 
     pub fn word(&self) -> &'static str {
-        match self.state {
-            None => "note",
-            Some(PromiseState::Ok) => "ok",
-            Some(PromiseState::NotChecked) => "not checked",
-            Some(PromiseState::Warning) => "warning",
-            Some(PromiseState::Unknown | PromiseState::Unspecified) => "unknown",
-            Some(PromiseState::NoGo) => "no-go",
+        match self.answer {
+            None if self.reason.is_some() => "note",
+            None => "not checked",
+            Some(Answer::Go) => "ok",
+            Some(Answer::Warn) => "warning",
+            Some(Answer::Unknown | Answer::Unspecified) => "unknown",
+            Some(Answer::NoGo) => "no-go",
         }
     }
 
@@ -70,7 +64,7 @@ impl VerdictLayout for Verdict {
             let (place, mut rows) = rows(self, |reason| is_of(reason, line));
             if place == usize::MAX {
                 let own = Row {
-                    state: Some(line.state()),
+                    answer: line.answer.is_some().then(|| line.answer()),
                     text: &line.text,
                     reason: None,
                     shows_remedy: false,
@@ -104,7 +98,7 @@ impl VerdictLayout for Verdict {
 /// rows of the selected reasons.
 fn rows(verdict: &Verdict, select: impl Fn(&Reason) -> bool) -> (usize, Vec<Row<'_>>) {
     let mut reasons = verdict.reasons.iter();
-    let place = reasons.position(|it| select(it) && it.weight() != Weight::Note);
+    let place = reasons.position(|it| select(it) && it.answer() != Answer::Go);
     let shown = verdict.reasons.iter().filter(|it| {
         select(it) && !is_note(it, Visibility::Detail) && !is_note(it, Visibility::Covered)
     });
@@ -113,7 +107,7 @@ fn rows(verdict: &Verdict, select: impl Fn(&Reason) -> bool) -> (usize, Vec<Row<
 }
 
 fn is_note(reason: &Reason, visibility: Visibility) -> bool {
-    reason.weight() == Weight::Note && reason.visibility() == visibility
+    reason.answer() == Answer::Go && reason.visibility() == visibility
 }
 
 fn name(promise: Promise) -> &'static str {
@@ -146,9 +140,9 @@ mod tests {
 
     use super::*;
 
-    fn reason(weight: Weight, promise: Option<i32>, headline: &str, remedy: &str) -> Reason {
+    fn reason(answer: Answer, promise: Option<i32>, headline: &str, remedy: &str) -> Reason {
         Reason {
-            weight: weight.into(),
+            answer: answer.into(),
             promise,
             headline: headline.to_owned(),
             remedy: vec![remedy.to_owned()],
@@ -160,25 +154,25 @@ mod tests {
 
     #[test]
     fn every_objection_is_shown_and_each_remedy_once() {
-        let line = |promise: Promise, state: PromiseState| PromiseLine {
+        let line = |promise: Promise, answer: Answer| PromiseLine {
             promise: promise.into(),
-            state: state.into(),
+            answer: Some(answer.into()),
             text: "line".to_owned(),
         };
         let network = Some(Promise::Network.into());
         let verdict = Verdict {
             promises: vec![
-                line(Promise::Quorum, PromiseState::Ok),
-                line(Promise::Network, PromiseState::Warning),
-                line(Promise::Guests, PromiseState::Unspecified),
+                line(Promise::Quorum, Answer::Go),
+                line(Promise::Network, Answer::Warn),
+                line(Promise::Guests, Answer::Unspecified),
             ],
             reasons: vec![
-                reason(Weight::Blocker, None, "maintenance", "wait"),
-                reason(Weight::Warning, network, "port a", "test"),
-                reason(Weight::Warning, network, "port b", "test"),
-                reason(Weight::Warning, network, "port c", "wait"),
-                reason(Weight::Warning, Some(99), "newer promise", "upgrade"),
-                reason(Weight::Note, network, "covered", "none"),
+                reason(Answer::NoGo, None, "maintenance", "wait"),
+                reason(Answer::Warn, network, "port a", "test"),
+                reason(Answer::Warn, network, "port b", "test"),
+                reason(Answer::Warn, network, "port c", "wait"),
+                reason(Answer::Warn, Some(99), "newer promise", "upgrade"),
+                reason(Answer::Go, network, "covered", "none"),
             ],
             ..Verdict::default()
         };

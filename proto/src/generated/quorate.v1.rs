@@ -586,14 +586,16 @@ pub struct PromiseLine {
     )]
     #[schemars(with = "crate::v1::Promise")]
     pub promise: i32,
-    #[prost(enumeration = "PromiseState", tag = "2")]
+    /// The answer as far as this promise goes. Only `Verdict.answer` says whether to go ahead.
+    /// Not set if no reason speaks against the promise, but its evidence is incomplete.
+    #[prost(enumeration = "Answer", optional, tag = "2")]
     #[serde(
-        rename = "state",
-        serialize_with = "crate::json::field::word::<crate::v1::PromiseState, _>"
+        rename = "answer",
+        serialize_with = "crate::json::field::word::<crate::v1::Answer, _>"
     )]
-    #[schemars(with = "crate::v1::PromiseState")]
-    pub state: i32,
-    /// For OK, what was checked. For NOT_CHECKED, why not, or empty. Otherwise the headline of the promise's first reason.
+    #[schemars(with = "Option<crate::v1::Answer>")]
+    pub answer: ::core::option::Option<i32>,
+    /// For GO, what was checked. Without an answer, why it was not, or empty. Otherwise the headline of the promise's first reason.
     #[prost(string, tag = "3")]
     pub text: ::prost::alloc::string::String,
 }
@@ -620,13 +622,14 @@ pub struct Reason {
     /// How to undo the remedy; empty if it changes nothing.
     #[prost(string, tag = "7")]
     pub undo: ::prost::alloc::string::String,
-    #[prost(enumeration = "Weight", tag = "8")]
+    /// The best answer that this reason allows. That of a note is GO.
+    #[prost(enumeration = "Answer", tag = "8")]
     #[serde(
-        rename = "weight",
-        serialize_with = "crate::json::field::word::<crate::v1::Weight, _>"
+        rename = "answer",
+        serialize_with = "crate::json::field::word::<crate::v1::Answer, _>"
     )]
-    #[schemars(with = "crate::v1::Weight")]
-    pub weight: i32,
+    #[schemars(with = "crate::v1::Answer")]
+    pub answer: i32,
     #[prost(message, repeated, tag = "9")]
     pub evidence: ::prost::alloc::vec::Vec<Evidence>,
     /// The rule that found the problem, if a rule did.
@@ -1287,54 +1290,6 @@ impl Promise {
         }
     }
 }
-/// Only `Verdict.answer` says whether to go ahead. Clients treat a state that they do not know as UNKNOWN.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum PromiseState {
-    #[schemars(skip)]
-    #[serde(rename = "unknown")]
-    Unspecified = 0,
-    #[serde(rename = "ok")]
-    Ok = 1,
-    /// No reason speaks against the promise, but its evidence is incomplete.
-    #[serde(rename = "not_checked")]
-    NotChecked = 2,
-    #[serde(rename = "warning")]
-    Warning = 3,
-    #[serde(rename = "unknown")]
-    Unknown = 4,
-    #[serde(rename = "no_go")]
-    NoGo = 5,
-}
-impl PromiseState {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "PROMISE_STATE_UNSPECIFIED",
-            Self::Ok => "PROMISE_STATE_OK",
-            Self::NotChecked => "PROMISE_STATE_NOT_CHECKED",
-            Self::Warning => "PROMISE_STATE_WARNING",
-            Self::Unknown => "PROMISE_STATE_UNKNOWN",
-            Self::NoGo => "PROMISE_STATE_NO_GO",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "PROMISE_STATE_UNSPECIFIED" => Some(Self::Unspecified),
-            "PROMISE_STATE_OK" => Some(Self::Ok),
-            "PROMISE_STATE_NOT_CHECKED" => Some(Self::NotChecked),
-            "PROMISE_STATE_WARNING" => Some(Self::Warning),
-            "PROMISE_STATE_UNKNOWN" => Some(Self::Unknown),
-            "PROMISE_STATE_NO_GO" => Some(Self::NoGo),
-            _ => None,
-        }
-    }
-}
 /// Whether to show a reason below the lines of the promises. Only notes are ever left out.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -1371,52 +1326,6 @@ impl Visibility {
             "VISIBILITY_SHOWN" => Some(Self::Shown),
             "VISIBILITY_DETAIL" => Some(Self::Detail),
             "VISIBILITY_COVERED" => Some(Self::Covered),
-            _ => None,
-        }
-    }
-}
-/// The effect of a reason on the answer.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum Weight {
-    #[serde(rename = "unknown")]
-    Unspecified = 0,
-    /// Information that does not change the answer.
-    #[serde(rename = "note")]
-    Note = 1,
-    /// A higher risk than usual: WARN.
-    #[serde(rename = "warning")]
-    Warning = 2,
-    /// Required data is missing: UNKNOWN.
-    #[serde(rename = "missing")]
-    Missing = 3,
-    /// The action is not safe: NO-GO.
-    #[serde(rename = "blocker")]
-    Blocker = 4,
-}
-impl Weight {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "WEIGHT_UNSPECIFIED",
-            Self::Note => "WEIGHT_NOTE",
-            Self::Warning => "WEIGHT_WARNING",
-            Self::Missing => "WEIGHT_MISSING",
-            Self::Blocker => "WEIGHT_BLOCKER",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "WEIGHT_UNSPECIFIED" => Some(Self::Unspecified),
-            "WEIGHT_NOTE" => Some(Self::Note),
-            "WEIGHT_WARNING" => Some(Self::Warning),
-            "WEIGHT_MISSING" => Some(Self::Missing),
-            "WEIGHT_BLOCKER" => Some(Self::Blocker),
             _ => None,
         }
     }

@@ -37,10 +37,10 @@ for command; do case "$command" in
 esac; done
 "#;
 
-fn kinds(verdict: &Value, weight: &str) -> Vec<String> {
+fn kinds(verdict: &Value, answer: &str) -> Vec<String> {
     let reasons = verdict["reasons"].as_array().unwrap().iter();
-    let of_weight = reasons.filter(|reason| reason["weight"] == weight);
-    of_weight
+    let selected = reasons.filter(|reason| reason["answer"] == answer);
+    selected
         .map(|reason| reason["kind"].as_str().unwrap().to_owned())
         .collect()
 }
@@ -106,7 +106,7 @@ fn pve_01_cannot_lift_the_refusal(cluster: &TestCluster) {
         );
         // Answers are in the order of the nodes, so the evidence is from pve-01 if it refuses.
         let is_from_pve_02 = verdict["reasons"][0]["evidence"][0]["node"] == "pve-02";
-        Ok((is_from_pve_02 && kinds(&verdict, "blocker") == ["ceph-not-ok"]).then_some(()))
+        Ok((is_from_pve_02 && kinds(&verdict, "NO-GO") == ["ceph-not-ok"]).then_some(()))
     })
     .unwrap();
 }
@@ -148,7 +148,7 @@ fn reboot_verdict_depends_on_the_answer_from_ceph() {
 
     wait_until("Ceph's no to be reported", TIMEOUT, || {
         let verdict = check(&cluster);
-        let is_reported = kinds(&verdict, "blocker") == ["ceph-not-ok"];
+        let is_reported = kinds(&verdict, "NO-GO") == ["ceph-not-ok"];
         Ok(is_reported.then_some(()))
     })
     .unwrap();
@@ -161,7 +161,7 @@ fn reboot_verdict_depends_on_the_answer_from_ceph() {
     );
     let refused = begin(&cluster);
     assert_eq!(refused["outcome"]["status"], "refused", "{refused:#}");
-    assert_eq!(kinds(&refused["verdict"], "blocker"), ["ceph-not-ok"]);
+    assert_eq!(kinds(&refused["verdict"], "NO-GO"), ["ceph-not-ok"]);
     the_page_asks_ceph_only_for_who_opens_the_node(&cluster);
 
     pve_01_cannot_lift_the_refusal(&cluster);
@@ -171,7 +171,7 @@ fn reboot_verdict_depends_on_the_answer_from_ceph() {
     cluster.collector.command(&cluster.rack, &revoke).unwrap();
     wait_until("Ceph's yes to be reported", TIMEOUT, || {
         let verdict = check(&cluster);
-        let notes = kinds(&verdict, "note");
+        let notes = kinds(&verdict, "GO");
         let yes = notes.iter().filter(|kind| *kind == "ceph-ok").count();
         let may = ["GO", "WARN"].map(Value::from).contains(&verdict["answer"]);
         Ok((yes == 2 && may).then_some(()))

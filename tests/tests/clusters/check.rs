@@ -18,10 +18,10 @@ fn text(output: &Output) -> String {
     String::from_utf8(output.stdout.clone()).unwrap()
 }
 
-fn kinds(verdict: &Value, weight: &str) -> Vec<String> {
+fn kinds(verdict: &Value, answer: &str) -> Vec<String> {
     let reasons = verdict["reasons"].as_array().unwrap().iter();
     reasons
-        .filter(|reason| reason["weight"] == weight)
+        .filter(|reason| reason["answer"] == answer)
         .map(|reason| reason["kind"].as_str().unwrap().to_owned())
         .collect()
 }
@@ -45,18 +45,18 @@ fn check_command_explains_unknown_and_no_go_verdicts() {
     assert_eq!(first, format!("UNKNOWN - {headline}"));
     let promise = &verdict["promises"][3];
     assert_eq!(
-        (&promise["promise"], &promise["state"]),
-        (&"return".into(), &"unknown".into())
+        (&promise["promise"], &promise["answer"]),
+        (&"return".into(), &"UNKNOWN".into())
     );
     assert_eq!(
         (&verdict["action"], &verdict["targets"][0]["node"]),
         (&"reboot".into(), &"pve-03".into())
     );
     // Two of three votes suffice. Nothing blocks, but some data is missing.
-    assert_eq!(kinds(&verdict, "blocker"), Vec::<String>::new());
-    assert!(kinds(&verdict, "missing").contains(&"return-unknown".to_owned()));
+    assert_eq!(kinds(&verdict, "NO-GO"), Vec::<String>::new());
+    assert!(kinds(&verdict, "UNKNOWN").contains(&"return-unknown".to_owned()));
     assert!(
-        kinds(&verdict, "note").contains(&"votes".to_owned()),
+        kinds(&verdict, "GO").contains(&"votes".to_owned()),
         "{verdict:#}"
     );
 
@@ -70,7 +70,7 @@ fn check_command_explains_unknown_and_no_go_verdicts() {
     wait_until("the loss of a node to be seen", TIMEOUT, || {
         let verdict: Value =
             serde_json::from_slice(&check(&cluster, &["pve-03", "--json"]).stdout)?;
-        let blockers = kinds(&verdict, "blocker");
+        let blockers = kinds(&verdict, "NO-GO");
         let is_reported = |kind: &str| blockers.iter().any(|blocker| blocker == kind);
         Ok((is_reported("votes-short") && is_reported("node-down")).then_some(()))
     })

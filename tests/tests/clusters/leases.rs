@@ -348,14 +348,14 @@ fn warning_about_a_missing_node_can_be_accepted_until_it_returns() {
     let early = accept("pve-03");
     assert_eq!(early.status.code(), Some(2), "{}", text(&early));
     cluster.rack.stop_node("pve-03").unwrap();
-    let weight = |cluster: &TestCluster| {
+    let answer = |cluster: &TestCluster| {
         let verdict = json(&ask(cluster, &["check", "pve-02", "--json"]));
         let reasons = verdict["reasons"].as_array().unwrap().iter();
         let mut down = reasons.filter(|reason| reason["kind"] == "node-down");
-        down.next().map(|reason| reason["weight"].clone())
+        down.next().map(|reason| reason["answer"].clone())
     };
     wait_until("the node to be missed", TIMEOUT, || {
-        Ok(weight(&cluster).filter(|weight| *weight == "blocker"))
+        Ok(answer(&cluster).filter(|answer| *answer == "NO-GO"))
     })
     .unwrap();
     let args = [
@@ -375,7 +375,7 @@ fn warning_about_a_missing_node_can_be_accepted_until_it_returns() {
     cluster.collector.kill().unwrap();
     cluster.collector.run(&cluster.rack).unwrap();
     wait_until("what is accepted to be a note", TIMEOUT, || {
-        Ok(weight(&cluster).filter(|weight| *weight == "note"))
+        Ok(answer(&cluster).filter(|answer| *answer == "GO"))
     })
     .unwrap();
 

@@ -195,18 +195,9 @@ pub(crate) enum Answer {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Reason {
-    pub(crate) weight: Weight,
+    pub(crate) answer: Answer,
     pub(crate) subject: Option<Subject>,
     pub(crate) headline: String,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Weight {
-    Blocker,
-    Missing,
-    Warning,
-    Note,
 }
 
 /// The subject of an incident or a reason. At most one of the optional fields is set.

@@ -9,7 +9,7 @@ use crate::action::Action;
 use crate::plan::FailureKind;
 use crate::record::{
     Answer, Forecast, Incident, Message, MessageKind, Need, Phase, Record, Severity, Subject,
-    Truth, Verdict, Weight,
+    Truth, Verdict,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -123,7 +123,7 @@ pub(crate) fn score_verdict(record: &Record, verdict: &Verdict) -> Option<Failur
     let warnings = verdict
         .reasons
         .iter()
-        .filter(|reason| reason.weight == Weight::Warning);
+        .filter(|reason| reason.answer == Answer::Warn);
     let warned_of = Vec::from_iter(warnings.filter_map(|reason| reason.subject.as_ref()));
     let warns_of = |event: &Event| {
         warned_of

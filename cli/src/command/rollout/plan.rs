@@ -28,7 +28,7 @@ pub(super) fn render(rollout: &v1::Rollout, width: Option<usize>) -> String {
         text += "\nIn the way of later nodes:\n";
     }
     for (nodes, reason) in obstacles {
-        let style = if reason.weight() == v1::Weight::Warning {
+        let style = if reason.answer() == v1::Answer::Warn {
             DOUBTFUL
         } else {
             BAD

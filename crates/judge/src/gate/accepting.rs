@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::case::Case;
 use super::outcome::RequestOutcome;
-use super::verdict::{Reason, Weight};
+use super::verdict::Reason;
+use crate::answer::Answer;
 use crate::cause::Causes;
 use crate::finding::Finding;
 use crate::kind::ReasonKind;
@@ -23,7 +24,7 @@ use health::topology::{SharedService, claims};
 /// Downgrades the warnings and blockers that an operator has accepted to notes.
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut [Reason]) {
     for reason in reasons {
-        if reason.weight != Weight::Warning && reason.weight != Weight::Blocker {
+        if reason.answer != Answer::Warn && reason.answer != Answer::NoGo {
             continue;
         }
         if let Some(acceptance) = case.accepted(&reason.key()) {
@@ -34,7 +35,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut [Reason]) {
 
 /// Downgrades a reason to a note, and adds the acceptance's details to its text.
 pub(super) fn apply(acceptance: &Acceptance, reason: &mut Reason) {
-    reason.weight = Weight::Note;
+    reason.answer = Answer::Go;
     reason.text = acceptance.annotate(reason.text.clone());
 }
 

@@ -6,7 +6,8 @@
 use super::case::Case;
 use super::ceph::ceph_asking;
 use super::promises::Promise;
-use super::verdict::{Reason, Weight};
+use super::verdict::Reason;
+use crate::answer::Answer;
 use crate::kind::ReasonKind;
 use crate::scene::{CephDaemons, CephQuestion};
 use facts::name::{NodeName, enumerated};
@@ -110,7 +111,7 @@ fn network(case: &Case<'_>, reasons: &[Reason]) -> Claim {
 
 fn guests(case: &Case<'_>, reasons: &[Reason]) -> Claim {
     let request = case.request;
-    let is_lost = |it: &Reason| it.kind == ReasonKind::NetworkLost && it.weight == Weight::Blocker;
+    let is_lost = |it: &Reason| it.kind == ReasonKind::NetworkLost && it.answer == Answer::NoGo;
     if reasons.iter().any(is_lost) {
         return Claim::Unchecked("guests may depend on what the nodes would lose".to_owned());
     }

@@ -4,7 +4,8 @@
 //! improves a verdict. Grouping under a cause only shortens the list of reasons.
 
 use super::case::Case;
-use super::verdict::{Reason, Weight};
+use super::verdict::Reason;
+use crate::answer::Answer;
 use crate::cause::Causes;
 use crate::finding::{Finding, Severity};
 use crate::kind::ReasonKind;
@@ -18,24 +19,24 @@ use health::element::Element;
 struct WeighedFinding<'a> {
     finding: &'a Finding,
     kind: ReasonKind,
-    weight: Weight,
+    answer: Answer,
     acceptance: Option<&'a Acceptance>,
 }
 
 pub(super) fn evaluate(case: &Case<'_>, found: &[Finding], reasons: &mut Vec<Reason>) {
     let weighed: Vec<_> = found.iter().filter_map(|one| weigh(case, one)).collect();
     let causes = Causes::among(weighed.iter().map(|one| one.finding));
-    // Omit a finding if its cause is listed with at least the same weight. Blockers are always
+    // Omit a finding if its cause is listed with an answer at least as bad. Blockers are always
     // listed.
     let is_represented = |effect: &WeighedFinding<'_>| {
         let cause = causes.cause_of(effect.finding);
         let cause = cause.and_then(|cause| weighed.iter().find(|one| one.finding == cause));
-        effect.weight < Weight::Blocker && cause.is_some_and(|cause| cause.weight >= effect.weight)
+        effect.answer < Answer::NoGo && cause.is_some_and(|cause| cause.answer >= effect.answer)
     };
     for one in weighed.iter().filter(|one| !is_represented(one)) {
         let (subject, text) = (one.finding.subject.clone(), one.finding.text.clone());
         let mut reason = case.reason_from(
-            Reason::new(one.weight, one.kind, subject, text),
+            Reason::new(one.answer, one.kind, subject, text),
             one.finding,
         );
         if let Some(acceptance) = one.acceptance {
@@ -73,18 +74,16 @@ fn weigh<'a>(case: &Case<'a>, finding: &'a Finding) -> Option<WeighedFinding<'a>
             )
         }
     };
-    let (kind, weight, when) = match weigh {
+    let (kind, answer, when) = match weigh {
         GatePolicy::BlockIfCritical(when) if finding.severity < Severity::Critical => {
-            (ReasonKind::Fault, Weight::Warning, when)
+            (ReasonKind::Fault, Answer::Warn, when)
         }
-        GatePolicy::Block(when) | GatePolicy::BlockIfCritical(when) => {
-            (kind, Weight::Blocker, when)
-        }
+        GatePolicy::Block(when) | GatePolicy::BlockIfCritical(when) => (kind, Answer::NoGo, when),
         GatePolicy::WarnIfItLasts(_) if finding.is_settling => return None,
-        GatePolicy::Warn(when) | GatePolicy::WarnIfItLasts(when) => (kind, Weight::Warning, when),
-        GatePolicy::Note => (kind, Weight::Note, When::Always),
+        GatePolicy::Warn(when) | GatePolicy::WarnIfItLasts(when) => (kind, Answer::Warn, when),
+        GatePolicy::Note => (kind, Answer::Go, When::Always),
     };
-    let counts = weight > Weight::Note && applies(case, when);
+    let counts = answer > Answer::Go && applies(case, when);
     let accepted = case
         .scene
         .leases
@@ -94,10 +93,10 @@ fn weigh<'a>(case: &Case<'a>, finding: &'a Finding) -> Option<WeighedFinding<'a>
     Some(WeighedFinding {
         finding,
         kind,
-        weight: if counts && acceptance.is_none() {
-            weight
+        answer: if counts && acceptance.is_none() {
+            answer
         } else {
-            Weight::Note
+            Answer::Go
         },
         acceptance,
     })

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::mem::discriminant;
 
 use super::case::Case;
-use super::verdict::{Reason, Weight};
+use super::verdict::Reason;
 use super::witnesses::worst;
+use crate::answer::Answer;
 use crate::kind::ReasonKind;
 use crate::placement::{Cause, Fate, GuestOutcome, Impact, Obstacle, Placement, Transfer};
 use crate::request::Action;
@@ -51,7 +52,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
         let mut found = problems(case, &outcomes);
         // The gaps in an incomplete report are no cause for a warning.
         if witness.ha().is_some() && !case.is_whole(witness, Family::Ha) {
-            found.retain(|reason| reason.weight == Weight::Blocker);
+            found.retain(|reason| reason.answer == Answer::NoGo);
         }
         results.extend(group.iter().map(|it| (it.name(), found.clone())));
     }
@@ -210,27 +211,27 @@ fn problems(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
 fn problem(case: &Case<'_>, outcome: &GuestOutcome, obstacle: &Obstacle) -> Reason {
     let GuestOutcome { id, node, fate, .. } = outcome;
     let (to, purpose) = (&obstacle.node, obstacle.cause.purpose());
-    let (weight, headline) = match fate {
+    let (answer, headline) = match fate {
         Fate::Stuck => (
-            Weight::Blocker,
+            Answer::NoGo,
             format!("the shutdown would hang, because {id} cannot leave {node}"),
         ),
-        Fate::Fails(None) => (Weight::Blocker, format!("{id} would not start again")),
+        Fate::Fails(None) => (Answer::NoGo, format!("{id} would not start again")),
         Fate::Fails(_) if purpose.is_some() => {
-            (Weight::Blocker, format!("HA would move {id} to {to}"))
+            (Answer::NoGo, format!("HA would move {id} to {to}"))
         }
         // A node that reboots can be back before HA takes its services over.
         Fate::Fails(Some(Transfer::Recovery)) if case.request.action != Action::Shutdown => {
-            (Weight::Warning, format!("{id} would not start on {to}"))
+            (Answer::Warn, format!("{id} would not start on {to}"))
         }
-        Fate::Fails(_) => (Weight::Blocker, format!("{id} would not start on {to}")),
+        Fate::Fails(_) => (Answer::NoGo, format!("{id} would not start on {to}")),
         Fate::Frozen if obstacle.impact == Impact::Refused => {
-            (Weight::Warning, format!("no other node can run {id}"))
+            (Answer::Warn, format!("no other node can run {id}"))
         }
         Fate::Migrates(_) | Fate::RestartsOn(_) => {
-            (Weight::Warning, format!("{id} might not work on {to}"))
+            (Answer::Warn, format!("{id} might not work on {to}"))
         }
-        _ => (Weight::Warning, format!("{id} might not start again")),
+        _ => (Answer::Warn, format!("{id} might not start again")),
     };
     let (kind, subject) = match (purpose, fate) {
         (Some(purpose), _) => (
@@ -247,7 +248,7 @@ fn problem(case: &Case<'_>, outcome: &GuestOutcome, obstacle: &Obstacle) -> Reas
     if matches!(fate, Fate::Migrates(_)) {
         text = text.and("a failed migration holds up the shutdown");
     }
-    let reason = Reason::new(weight, kind, subject, text).seen(seen);
+    let reason = Reason::new(answer, kind, subject, text).seen(seen);
     if to == node && purpose.is_some() {
         return reason.remedy("Enable or repair the storage, or remove the drive from the guest.");
     }

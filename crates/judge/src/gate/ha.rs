@@ -2,8 +2,9 @@
 //! where they go.
 
 use super::case::Case;
-use super::verdict::{Reason, Weight};
+use super::verdict::Reason;
 use super::witnesses::worst;
+use crate::answer::Answer;
 use crate::finding::{Finding, Severity};
 use crate::kind::ReasonKind;
 use crate::placement::migrates_first;
@@ -52,7 +53,7 @@ pub(super) fn evaluate(
     let unread = case.targets();
     let unread = unread.filter(|node| !is_reported(node) && !case.is_absent(node, Family::Ha));
     results.extend(unread.map(|node| unknown(case, node)));
-    let is_clear = results.iter().all(|it| it.weight < Weight::Missing);
+    let is_clear = results.iter().all(|it| it.answer < Answer::Unknown);
     reasons.extend(results);
     is_clear.then_some(NothingStuck(()))
 }
@@ -80,7 +81,7 @@ fn according_to(case: &Case<'_>, report: HaReport<'_>, found: &[Finding]) -> Vec
     reasons.extend(in_maintenance(case, report));
     reasons.extend(stalled_elsewhere(case, report, found));
     if !case.is_whole(report.witness, Family::Ha) {
-        reasons.retain(|reason| reason.weight == Weight::Blocker);
+        reasons.retain(|reason| reason.answer == Answer::NoGo);
     }
     reasons
 }

@@ -4,8 +4,9 @@
 //! of facts is declared here, and a new one does not compile until it is.
 
 use super::case::Case;
-use super::verdict::{Reason, Weight};
+use super::verdict::Reason;
 use super::votes;
+use crate::answer::Answer;
 use crate::kind::ReasonKind;
 use crate::text::Text;
 use facts::name::enumerated;
@@ -69,7 +70,7 @@ pub(super) fn missing_on_target(case: &Case<'_>, node: &FreshNode<'_>) -> Vec<Re
             let text = case.gap(node, family);
             reasons.push(unread(
                 node,
-                Weight::Missing,
+                Answer::Unknown,
                 ReasonKind::ReturnUnknown,
                 text,
             ));
@@ -92,12 +93,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
             };
             if is_doubtful {
                 let text = case.gap(node, family);
-                reasons.push(unread(
-                    node,
-                    Weight::Warning,
-                    ReasonKind::ReadingMissing,
-                    text,
-                ));
+                reasons.push(unread(node, Answer::Warn, ReasonKind::ReadingMissing, text));
             }
         }
     }
@@ -118,16 +114,16 @@ fn missing_on_other(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
         return None;
     }
 
-    let weight = if has_quorum_without(case, node) {
-        Weight::Warning
+    let answer = if has_quorum_without(case, node) {
+        Answer::Warn
     } else {
-        Weight::Missing
+        Answer::Unknown
     };
     let text = Text::new(
         format!("{} cannot be checked fully", node.name()),
         format!("it has sent no recent data on its {}", enumerated(topics)),
     );
-    Some(unread(node, weight, ReasonKind::ReadingMissing, text))
+    Some(unread(node, answer, ReasonKind::ReadingMissing, text))
 }
 
 /// Whether the cluster keeps its quorum if this node goes down during the action.
@@ -171,9 +167,9 @@ fn lacks_a_file(node: &FreshNode<'_>, family: Family) -> bool {
     problems.iter().any(|problem| problem.line_number.is_none())
 }
 
-pub(super) fn unread(node: &FreshNode<'_>, weight: Weight, kind: ReasonKind, text: Text) -> Reason {
+pub(super) fn unread(node: &FreshNode<'_>, answer: Answer, kind: ReasonKind, text: Text) -> Reason {
     let name = node.name();
-    Reason::new(weight, kind, Element::Node(name.clone()), text).remedy(format!(
+    Reason::new(answer, kind, Element::Node(name.clone()), text).remedy(format!(
         "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
     ))
 }

@@ -1,8 +1,9 @@
 //! Checks that all other nodes are members, and that none is shutting down or booting.
 
 use super::case::Case;
-use super::verdict::{Reason, ReasonEvidence, Weight};
+use super::verdict::{Reason, ReasonEvidence};
 use super::witnesses::disputed;
+use crate::answer::Answer;
 use crate::kind::ReasonKind;
 use crate::text::Text;
 use facts::name::NodeName;
@@ -180,16 +181,16 @@ fn uncertain(name: &NodeName) -> Reason {
 }
 
 fn down(case: &Case<'_>, name: &NodeName) -> Reason {
-    let (weight, detail) = match (case.request.nodes.is_empty(), case.node(name)) {
-        (false, _) => (Weight::Blocker, "this would be the second node down"),
+    let (answer, detail) = match (case.request.nodes.is_empty(), case.node(name)) {
+        (false, _) => (Answer::NoGo, "this would be the second node down"),
         // The simulation covers its guests, and the switch can be what needs the repair.
-        (true, Some(_)) => (Weight::Warning, "this would be a second fault at once"),
+        (true, Some(_)) => (Answer::Warn, "this would be a second fault at once"),
         (true, None) if is_spared(case, name) => (
-            Weight::Warning,
+            Answer::Warn,
             "this would be a second fault at once, but its guests last used other switches",
         ),
         (true, None) => (
-            Weight::Blocker,
+            Answer::NoGo,
             "guests that still run there could lose their network",
         ),
     };
@@ -200,7 +201,7 @@ fn down(case: &Case<'_>, name: &NodeName) -> Reason {
         case.evidence(node, Family::Corosync, words)
     });
     Reason::new(
-        weight,
+        answer,
         ReasonKind::NodeDown,
         Element::Node(name.clone()),
         text,

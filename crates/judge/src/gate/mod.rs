@@ -53,8 +53,8 @@ pub use ceph::{CephQuestions, MAX_DAEMONS, OLDEST_ANSWER_MS, ceph_asking};
 pub use lease_end::{LeaseEnding, add_note, break_lease, end};
 pub use local::check_local;
 pub use outcome::{OutcomeStatus, RequestOutcome};
-pub use promises::{Promise, PromiseLine, PromiseState, Visibility};
-pub use verdict::{Reason, ReasonEvidence, Unavailable, VALID_MS, Verdict, Weight};
+pub use promises::{Promise, PromiseLine, Visibility};
+pub use verdict::{Reason, ReasonEvidence, Unavailable, VALID_MS, Verdict};
 
 /// Judges a request, without side effects. The caller passes the rules' findings as `found`,
 /// because some rules need history that a snapshot of the cluster lacks.

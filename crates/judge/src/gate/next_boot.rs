@@ -2,8 +2,9 @@
 //! unchanged.
 
 use super::case::Case;
-use super::verdict::{Reason, Weight};
+use super::verdict::Reason;
 use super::{Action, inputs};
+use crate::answer::Answer;
 use crate::kind::ReasonKind;
 use crate::text::Text;
 use facts::power::PowerState;
@@ -77,7 +78,7 @@ fn corosync_unknown(node: &FreshNode<'_>) -> Option<Reason> {
     let text = Text::new(headline, why);
     Some(inputs::unread(
         node,
-        Weight::Missing,
+        Answer::Unknown,
         ReasonKind::ReturnUnknown,
         text,
     ))
@@ -88,7 +89,7 @@ fn state(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
     let Some(power) = node.power() else {
         return;
     };
-    let (weight, kind, text) = match power.state {
+    let (new_reason, kind, text) = match power.state {
         PowerState::Running => return,
         PowerState::ShutdownScheduled => (
             Reason::blocker as fn(ReasonKind, Element, String) -> Reason,
@@ -112,7 +113,7 @@ fn state(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
         ),
     };
     let seen = case.evidence(node, Family::Power, power.state.to_string());
-    reasons.push(weight(kind, Element::Node(name.clone()), text).seen(seen));
+    reasons.push(new_reason(kind, Element::Node(name.clone()), text).seen(seen));
 }
 
 /// Objects to a reload of files that use the names which the cards get only at the next boot.
@@ -124,9 +125,9 @@ fn early_reload(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
         .change_by_reload
         .as_ref()
         .filter(|it| case.request.action == Action::Network && Some(*it) != own.change.as_ref())?;
-    let (weight, harms) = match change.describe(true) {
-        fatal if fatal.is_empty() => (Weight::Warning, change.describe(false)),
-        fatal => (Weight::Blocker, fatal),
+    let (answer, harms) = match change.describe(true) {
+        fatal if fatal.is_empty() => (Answer::Warn, change.describe(false)),
+        fatal => (Answer::NoGo, fatal),
     };
     harms.first()?;
     let text = Text::new(
@@ -134,7 +135,7 @@ fn early_reload(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
         harms.join("; "),
     );
     let subject = Element::Node(name.clone());
-    let reason = Reason::new(weight, ReasonKind::NetworkWaits, subject, text);
+    let reason = Reason::new(answer, ReasonKind::NetworkWaits, subject, text);
     Some(reason.remedy(format!("Reboot {name} instead of applying the files.")))
 }
 
@@ -153,15 +154,12 @@ fn network(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
         .filter(|_| is_pending);
     risks.extend(missing.map(|(owner, port)| format!("port {port} of {owner} does not exist")));
     let is_fatal = change.is_some_and(|change| !change.describe(true).is_empty());
-    let (weight, detail) = match change {
+    let (answer, detail) = match change {
         _ if is_fatal => return None,
-        _ if !risks.is_empty() => (Weight::Warning, risks.join("; ")),
+        _ if !risks.is_empty() => (Answer::Warn, risks.join("; ")),
         _ if !is_pending => return None,
-        Some(_) => (Weight::Note, "no path that is in use changes".to_owned()),
-        None => (
-            Weight::Warning,
-            "their effect cannot be predicted".to_owned(),
-        ),
+        Some(_) => (Answer::Go, "no path that is in use changes".to_owned()),
+        None => (Answer::Warn, "their effect cannot be predicted".to_owned()),
     };
     let (what, file) = match is_pending {
         true => ("the pending network changes", "interfaces.new"),
@@ -169,7 +167,7 @@ fn network(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     };
     let text = Text::new(format!("this applies {what} on {name}"), detail);
     let reason = Reason::new(
-        weight,
+        answer,
         ReasonKind::NetworkWaits,
         Element::Node(name.clone()),
         text,

@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::case::Case;
 use super::ha::{is_migrated_first, moves_first};
-use super::verdict::{Reason, Weight};
+use super::verdict::Reason;
+use crate::answer::Answer;
 use crate::kind::ReasonKind;
 use crate::request::Action;
 use crate::text::Text;
@@ -28,7 +29,7 @@ pub(super) fn evaluate(
     dark: &Outcome,
     reasons: &mut Vec<Reason>,
 ) {
-    let groups = LossGroup::of(&dark.needs, |loss| weight(case, loss));
+    let groups = LossGroup::of(&dark.needs, |loss| answer(case, loss));
     reasons.extend(groups.iter().map(|group| lost(case, group, dark)));
     let unread = unread(case, what_if);
     reasons.extend(kept(case, &groups).filter(|_| unread.is_none()));
@@ -52,7 +53,7 @@ pub(super) fn evaluate(
 
 /// Returns the note that the network promise rests on, unless a loss counts against the request.
 fn kept(case: &Case<'_>, losses: &[LossGroup<'_>]) -> Option<Reason> {
-    let is_harmless = |group: &LossGroup<'_>| weight(case, group.first) == Weight::Note;
+    let is_harmless = |group: &LossGroup<'_>| answer(case, group.first) == Answer::Go;
     let text = match losses {
         [] if case.request.things.is_empty() => {
             format!("no other node depends on {}", case.request.names())
@@ -90,14 +91,14 @@ fn blocked_migration(case: &Case<'_>, graph: &Graph, target: &NodeName) -> Optio
         }
         None => return None,
     };
-    let (weight, verb, outlook) = match is_certain {
+    let (answer, verb, outlook) = match is_certain {
         true => (
-            Weight::Blocker,
+            Answer::NoGo,
             "cannot",
             "so the shutdown would wait forever".to_owned(),
         ),
         false => (
-            Weight::Missing,
+            Answer::Unknown,
             "might fail to",
             format!("and unknown on {}", listed(&silent)),
         ),
@@ -107,25 +108,25 @@ fn blocked_migration(case: &Case<'_>, graph: &Graph, target: &NodeName) -> Optio
         format!("{purpose} is down on {}, {outlook}", listed(&nodes)),
     );
     let subject = Element::Need(target.clone(), purpose);
-    let reason = Reason::new(weight, ReasonKind::GuestStranded, subject, text)
+    let reason = Reason::new(answer, ReasonKind::GuestStranded, subject, text)
         .remedy("Repair that network first, or stop the HA guests: `ha-manager set SERVICE --state stopped`.");
     moves_first(case, |_, node| node == Some(target)).then_some(reason)
 }
 
-fn weight(case: &Case<'_>, loss: &NeedLoss) -> Weight {
+fn answer(case: &Case<'_>, loss: &NeedLoss) -> Answer {
     let is_of_nodes = case.request.things.is_empty();
     let guest = loss.host.as_ref().and_then(|host| host.guest.as_ref());
     let is_of_ceph = matches!(loss.purpose, Purpose::CephPublic | Purpose::CephCluster);
     match (loss.is_vital || loss.has_job, loss.is_certain) {
-        _ if guest.is_some_and(|(id, _)| is_migrated_first(case, *id)) => Weight::Note,
+        _ if guest.is_some_and(|(id, _)| is_migrated_first(case, *id)) => Answer::Go,
         // A network change takes the node's traffic down only if it goes wrong.
-        (true, _) if is_of_nodes && case.request.action == Action::Network => Weight::Warning,
-        (true, true) => Weight::Blocker,
+        (true, _) if is_of_nodes && case.request.action == Action::Network => Answer::Warn,
+        (true, true) => Answer::NoGo,
         // No declaration helps with an overlay, or with a storage that was mounted by hand.
-        (true, false) if !is_of_ceph && !loss.is_traced => Weight::Warning,
-        (true, false) => Weight::Missing,
-        (false, true) if loss.host.is_none() => Weight::Warning,
-        (false, _) => Weight::Note,
+        (true, false) if !is_of_ceph && !loss.is_traced => Answer::Warn,
+        (true, false) => Answer::Unknown,
+        (false, true) if loss.host.is_none() => Answer::Warn,
+        (false, _) => Answer::Go,
     }
 }
 
@@ -187,7 +188,7 @@ fn lost(case: &Case<'_>, group: &LossGroup<'_>, outcome: &Outcome) -> Reason {
         (purpose, Some(node)) => Element::Need(node.clone(), purpose.clone()),
         (_, None) => Element::Cluster,
     };
-    Reason::new(weight(case, first), kind, subject, text.and(&why)).remedy_in_steps(remedy)
+    Reason::new(answer(case, first), kind, subject, text.and(&why)).remedy_in_steps(remedy)
 }
 
 /// Returns a reason if some member's needs are not all known. Any of them can use the switch.

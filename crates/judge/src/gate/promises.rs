@@ -5,7 +5,8 @@
 use std::fmt;
 
 use super::claims::{Claim, Claims};
-use super::verdict::{Reason, Weight};
+use super::verdict::Reason;
+use crate::answer::Answer;
 use crate::kind::{NoteStyle, Scope};
 use health::element::Element;
 use health::purpose::Purpose;
@@ -22,29 +23,24 @@ pub enum Promise {
     Return,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PromiseState {
-    Ok,
-    /// No reason speaks against the promise, but its evidence is incomplete.
-    NotChecked,
-    Warning,
-    Unknown,
-    NoGo,
-}
-
 /// What a verdict says about one promise.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PromiseLine {
     pub promise: Promise,
-    pub state: PromiseState,
+    /// The answer as far as this promise goes. `None` if no reason speaks against the promise, but
+    /// its evidence is incomplete.
+    pub answer: Option<Answer>,
     /// What was checked, why it was not, or the headline of the promise's first reason.
     pub text: String,
 }
 
-/// Formats the line for snapshots: `Quorum Ok: 7 of 8 votes remain, 5 needed`.
+/// Formats the line for snapshots: `Quorum Go: 7 of 8 votes remain, 5 needed`.
 impl fmt::Display for PromiseLine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?} {:?}", self.promise, self.state)?;
+        match self.answer {
+            Some(answer) => write!(f, "{:?} {answer:?}", self.promise)?,
+            None => write!(f, "{:?} NotChecked", self.promise)?,
+        }
         match self.text.as_str() {
             "" => Ok(()),
             text => write!(f, ": {text}"),
@@ -92,7 +88,7 @@ impl Reason {
     }
 
     fn is_note_of(&self, style: NoteStyle) -> bool {
-        self.weight == Weight::Note && self.kind.note_style() == style
+        self.answer == Answer::Go && self.kind.note_style() == style
     }
 
     /// Whether an earlier reason already says what this note says.
@@ -100,7 +96,7 @@ impl Reason {
         let says_it = earlier.text == self.text
             || (self.text.detail.is_empty()
                 && [&earlier.text.headline, &earlier.text.detail].contains(&&self.text.headline));
-        self.weight == Weight::Note && says_it
+        self.answer == Answer::Go && says_it
     }
 }
 
@@ -156,34 +152,32 @@ pub(super) fn summarize(claims: &Claims, reasons: &mut [Reason]) -> Vec<PromiseL
 fn line(promise: Promise, claim: &Claim, reasons: &mut [Reason]) -> PromiseLine {
     let is_own = |it: &Reason| it.promise() == Some(promise) && it.visibility == Visibility::Shown;
     let first = reasons.iter().find(|it| is_own(it));
-    let first = first.map(|it| (it.weight, it.text.headline.clone()));
+    let first = first.map(|it| (it.answer, it.text.headline.clone()));
     let notes = reasons
         .iter_mut()
         .filter(|it| is_own(it) && it.is_for_line());
     let notes = Vec::from_iter(notes);
-    let (state, text) = match (first, claim) {
-        (Some((Weight::Blocker, text)), _) => (PromiseState::NoGo, text),
-        (Some((Weight::Missing, text)), _) => (PromiseState::Unknown, text),
-        (Some((Weight::Warning, text)), _) => (PromiseState::Warning, text),
-        (_, Claim::Unchecked(why)) => (PromiseState::NotChecked, why.clone()),
+    let (answer, text) = match (first, claim) {
+        (Some((answer, text)), _) if answer > Answer::Go => (Some(answer), text),
+        (_, Claim::Unchecked(why)) => (None, why.clone()),
         (_, Claim::Checked(more)) => {
             let parts = notes.iter().map(|it| it.text.to_string());
             let parts = Vec::from_iter(parts.chain(more.clone()));
-            (PromiseState::Ok, parts.join("; "))
+            (Some(Answer::Go), parts.join("; "))
         }
     };
     for note in notes {
-        note.visibility = match (state, claim) {
-            (PromiseState::Ok, _) => note.beside_line(),
+        note.visibility = match (answer, claim) {
+            (Some(Answer::Go), _) => note.beside_line(),
             // Somebody who goes ahead still needs to know the votes, and what the guests do.
-            (PromiseState::Warning, Claim::Checked(_)) => Visibility::Shown,
+            (Some(Answer::Warn), Claim::Checked(_)) => Visibility::Shown,
             // A reassuring note would contradict the line.
             _ => Visibility::Detail,
         };
     }
     PromiseLine {
         promise,
-        state,
+        answer,
         text,
     }
 }

@@ -2,7 +2,8 @@
 
 use super::case::Case;
 use super::inputs;
-use super::verdict::{Reason, Weight};
+use super::verdict::Reason;
+use crate::answer::Answer;
 use crate::kind::ReasonKind;
 use crate::text::Text;
 use facts::guests::{Guest, GuestLock};
@@ -40,7 +41,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Not
 
 fn unknown(case: &Case<'_>, node: &FreshNode<'_>, family: Family) -> Reason {
     let text = case.gap(node, family);
-    inputs::unread(node, Weight::Missing, ReasonKind::TasksUnknown, text)
+    inputs::unread(node, Answer::Unknown, ReasonKind::TasksUnknown, text)
 }
 
 /// Whether a reboot would interrupt this task. A killed task stays listed as running, and only its

@@ -79,7 +79,7 @@ fn judged(fixture: &ClusterFixture, nodes: &[&str], action: Action) -> Verdict {
 /// the first three nodes.
 fn assert_refusal_survives_a_lost_reading(fixture: &ClusterFixture, verdict: &Verdict) {
     let mut readings = BTreeSet::new();
-    for reason in verdict.of_weight(Weight::Blocker) {
+    for reason in verdict.reasons_for(Answer::NoGo) {
         readings.extend(reason.evidence.iter().map(|seen| (&seen.node, seen.family)));
     }
     if verdict.answer == Answer::NoGo && std::env::var_os("QUORATE_LONG").is_some() {

@@ -17,18 +17,6 @@ use health::element::Element;
 /// The time for which a verdict is valid.
 pub const VALID_MS: u32 = 30_000;
 
-/// How strongly a reason affects the verdict's answer. The weakest variant comes first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Weight {
-    /// Information only: normal for this action on a healthy cluster.
-    Note,
-    /// The risk is higher than usual for this action.
-    Warning,
-    /// Required evidence is missing.
-    Missing,
-    Blocker,
-}
-
 /// A piece of data from one node that a reason is based on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReasonEvidence {
@@ -42,7 +30,8 @@ pub struct ReasonEvidence {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reason {
     pub kind: ReasonKind,
-    pub weight: Weight,
+    /// The best answer that this reason allows. That of a note is GO.
+    pub answer: Answer,
     pub subject: Element,
     /// The rule that found the problem, if any. Its page is `docs/rules/RULE.md`.
     pub rule: Option<RuleId>,
@@ -58,14 +47,14 @@ pub struct Reason {
 
 impl Reason {
     pub(super) fn new(
-        weight: Weight,
+        answer: Answer,
         kind: ReasonKind,
         subject: Element,
         text: impl Into<Text>,
     ) -> Self {
         Self {
             kind,
-            weight,
+            answer,
             subject,
             rule: None,
             text: text.into(),
@@ -77,19 +66,19 @@ impl Reason {
     }
 
     pub(super) fn note(kind: ReasonKind, subject: Element, text: impl Into<Text>) -> Self {
-        Self::new(Weight::Note, kind, subject, text)
+        Self::new(Answer::Go, kind, subject, text)
     }
 
     pub(super) fn warning(kind: ReasonKind, subject: Element, text: impl Into<Text>) -> Self {
-        Self::new(Weight::Warning, kind, subject, text)
+        Self::new(Answer::Warn, kind, subject, text)
     }
 
     pub(super) fn missing(kind: ReasonKind, subject: Element, text: impl Into<Text>) -> Self {
-        Self::new(Weight::Missing, kind, subject, text)
+        Self::new(Answer::Unknown, kind, subject, text)
     }
 
     pub(super) fn blocker(kind: ReasonKind, subject: Element, text: impl Into<Text>) -> Self {
-        Self::new(Weight::Blocker, kind, subject, text)
+        Self::new(Answer::NoGo, kind, subject, text)
     }
 
     /// The identity of the reason. It does not depend on the numbers in the text.
@@ -113,7 +102,7 @@ impl Reason {
                 | ReasonKind::NodeGoing
                 | ReasonKind::NodeComing
         );
-        self.weight == Weight::Blocker && can_be && !is_theirs
+        self.answer == Answer::NoGo && can_be && !is_theirs
     }
 
     pub(super) fn remedy(mut self, what_to_do: impl Into<String>) -> Self {
@@ -249,7 +238,7 @@ impl Verdict {
         mut reasons: Vec<Reason>,
     ) -> Self {
         reasons.push(Reason {
-            weight: Weight::Warning,
+            answer: Answer::Warn,
             ..whose
         });
         Self::weighed(request, evidence.map(|it| &it.votes), claims, reasons)
@@ -263,14 +252,16 @@ impl Verdict {
         claims: &Claims,
         mut reasons: Vec<Reason>,
     ) -> Self {
-        reasons.sort_by_key(|it| (std::cmp::Reverse(it.weight), breadth(it), it.kind));
-        let heaviest = reasons.iter().map(|reason| reason.weight).max();
-        let answer = match (heaviest, votes) {
-            (Some(Weight::Blocker), _) => Answer::NoGo,
-            (Some(Weight::Missing), _) | (_, None) => Answer::Unknown,
-            (Some(Weight::Warning), Some(_)) => Answer::Warn,
-            (Some(Weight::Note) | None, Some(_)) => Answer::Go,
+        reasons.sort_by_key(|it| (std::cmp::Reverse(it.answer), breadth(it), it.kind));
+        let best = match votes {
+            Some(_) => Answer::Go,
+            None => Answer::Unknown,
         };
+        let answer = reasons
+            .iter()
+            .map(|reason| reason.answer)
+            .fold(best, Ord::max);
+
         Self {
             id: None,
             answer,
@@ -307,19 +298,20 @@ impl Verdict {
             .push(Reason::note(kind, Element::Cluster, sentence));
     }
 
-    pub fn of_weight(&self, weight: Weight) -> impl Iterator<Item = &Reason> {
+    /// Returns the reasons that lead to this answer. Those for GO are the notes.
+    pub fn reasons_for(&self, answer: Answer) -> impl Iterator<Item = &Reason> {
         self.reasons
             .iter()
-            .filter(move |reason| reason.weight == weight)
+            .filter(move |reason| reason.answer == answer)
     }
 }
 
 /// Ranks warnings by how much their subject covers. A named port says what to look at, so it comes
 /// before its node, and that before the whole cluster.
 fn breadth(reason: &Reason) -> u8 {
-    match (reason.weight, &reason.subject) {
-        (Weight::Warning, Element::Cluster | Element::Margin) => 2,
-        (Weight::Warning, Element::Node(_)) => 1,
+    match (reason.answer, &reason.subject) {
+        (Answer::Warn, Element::Cluster | Element::Margin) => 2,
+        (Answer::Warn, Element::Node(_)) => 1,
         _ => 0,
     }
 }
@@ -337,13 +329,11 @@ fn headline(request: &Request, answer: Answer) -> String {
 /// Returns the verdict's summary: the remaining votes for a GO, else the first of the reasons that
 /// decide the answer.
 fn summary(answer: Answer, votes: Option<&votes::EnoughVotes>, reasons: &[Reason]) -> String {
-    let weight = match answer {
-        Answer::Go => return votes.map_or_else(String::new, ToString::to_string),
-        Answer::Warn => Weight::Warning,
-        Answer::NoGo => Weight::Blocker,
-        Answer::Unknown => Weight::Missing,
-    };
-    let mut deciding = reasons.iter().filter(|reason| reason.weight == weight);
+    if answer == Answer::Go {
+        return votes.map_or_else(String::new, ToString::to_string);
+    }
+
+    let mut deciding = reasons.iter().filter(|reason| reason.answer == answer);
     let Some(first) = deciding.next() else {
         return String::new();
     };

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use super::verdict::{Reason, Weight};
+use super::verdict::Reason;
+use crate::answer::Answer;
 use facts::name::NodeName;
 use health::cluster::witness::Dispute;
 
@@ -18,7 +19,7 @@ pub(super) fn worst<'a>(
     for (witness, reasons) in results {
         witnesses.push(witness);
         for reason in reasons {
-            let key = (reason.key(), reason.weight, reason.text.headline.clone());
+            let key = (reason.key(), reason.answer, reason.text.headline.clone());
             let position = *positions.entry(key).or_insert(merged.len());
             match merged.get_mut(position) {
                 Some((_, supporters)) if supporters.contains(&witness) => {}
@@ -28,7 +29,7 @@ pub(super) fn worst<'a>(
         }
     }
     let attribute = |(reason, supporters): (Reason, Vec<&'a NodeName>)| {
-        if reason.weight < Weight::Missing || supporters.len() > 1 || witnesses.len() == 1 {
+        if reason.answer < Answer::Unknown || supporters.len() > 1 || witnesses.len() == 1 {
             return reason;
         }
         let others = witnesses.iter().filter(|node| !supporters.contains(node));

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::work::Work;
 use crate::finding::{Finding, Severity};
-use crate::gate::{Answer, ReasonKind, Verdict, Weight};
+use crate::gate::{Answer, ReasonKind, Verdict};
 use crate::lease::rollout::{Decision, Finish, Rollout, RolloutNode};
 use crate::lease::{Lease, LeaseState, Leases};
 use crate::recovery::{Reboot, is_member, missing};
@@ -126,7 +126,7 @@ const SILENT: &str = "its agent does not report";
 
 /// Whether the answer is UNKNOWN only because nobody has asked Ceph.
 pub(super) fn lacks_only_ceph(verdict: &Verdict) -> bool {
-    let mut missing = verdict.of_weight(Weight::Missing).peekable();
+    let mut missing = verdict.reasons_for(Answer::Unknown).peekable();
     verdict.answer == Answer::Unknown
         && missing.peek().is_some()
         && missing.all(|reason| reason.kind == ReasonKind::CephNotAsked)

@@ -146,7 +146,7 @@ impl Site {
     fn canary(&self, node: &str) -> Option<Reason> {
         let request = Request::of_nodes([name(node)], Action::Upgrade);
         let verdict = gate::check(&self.fixture.scene(), &[], &request);
-        let mut reasons = verdict.of_weight(gate::Weight::Blocker);
+        let mut reasons = verdict.reasons_for(gate::Answer::NoGo);
         let reason = reasons.find(|it| it.kind == ReasonKind::CanaryFailed)?;
         assert_eq!(verdict.answer, Answer::NoGo);
         Some(reason.clone())

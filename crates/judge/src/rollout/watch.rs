@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::progress::{Progress, Status, ending, lacks_only_ceph, unfinished};
 use crate::finding::Finding;
-use crate::gate::{self, Action, Answer, Request, Weight};
+use crate::gate::{self, Action, Answer, Request};
 use crate::lease::Leases;
 use crate::lease::rollout::{Finish, Rollout, RolloutStep};
 use crate::recovery::has_rebooted;
@@ -70,7 +70,7 @@ fn news(scene: &Scene<'_>, found: &[Finding], leases: &Leases, rollout: &Rollout
         Some(verdict) if verdict.answer == Answer::Go => None,
         // The headline already says that Ceph was not asked.
         Some(verdict) if lacks_only_ceph(verdict) => {
-            let warning = verdict.of_weight(Weight::Warning).next();
+            let warning = verdict.reasons_for(Answer::Warn).next();
             warning.map(|it| it.text.headline.clone())
         }
         Some(verdict) => Some(verdict.summary.clone()),

@@ -3,8 +3,8 @@
 use health::element::Element;
 use health::whatif::Part;
 use judge::gate::{
-    Action, Answer, OutcomeStatus, Promise, PromiseLine, PromiseState, Reason, ReasonEvidence,
-    ReasonKind, Request, RequestOutcome, Verdict, Visibility, Weight,
+    Action, Answer, OutcomeStatus, Promise, PromiseLine, Reason, ReasonEvidence, ReasonKind,
+    Request, RequestOutcome, Verdict, Visibility,
 };
 
 use super::FromModel;
@@ -49,16 +49,11 @@ impl FromModel<Promise> for v1::Promise {
 
 impl FromModel<PromiseLine> for v1::PromiseLine {
     fn from_model(line: PromiseLine) -> Self {
-        let state = match line.state {
-            PromiseState::Ok => v1::PromiseState::Ok,
-            PromiseState::NotChecked => v1::PromiseState::NotChecked,
-            PromiseState::Warning => v1::PromiseState::Warning,
-            PromiseState::Unknown => v1::PromiseState::Unknown,
-            PromiseState::NoGo => v1::PromiseState::NoGo,
-        };
         Self {
             promise: v1::Promise::from_model(line.promise).into(),
-            state: state.into(),
+            answer: line
+                .answer
+                .map(|answer| v1::Answer::from_model(answer).into()),
             text: line.text,
         }
     }
@@ -118,12 +113,6 @@ impl FromModel<Action> for v1::Action {
 
 impl FromModel<Reason> for v1::Reason {
     fn from_model(reason: Reason) -> Self {
-        let weight = match reason.weight {
-            Weight::Note => v1::Weight::Note,
-            Weight::Warning => v1::Weight::Warning,
-            Weight::Missing => v1::Weight::Missing,
-            Weight::Blocker => v1::Weight::Blocker,
-        };
         let visibility = match reason.visibility {
             Visibility::Shown => v1::Visibility::Shown,
             Visibility::Detail => v1::Visibility::Detail,
@@ -141,7 +130,7 @@ impl FromModel<Reason> for v1::Reason {
             detail: reason.text.detail,
             remedy: reason.remedy,
             undo: reason.undo,
-            weight: weight.into(),
+            answer: v1::Answer::from_model(reason.answer).into(),
             evidence: reason.evidence.into_iter().map(evidence).collect(),
             rule: reason.rule.map(|rule| rule.to_string()),
         }

@@ -18,7 +18,6 @@ use crate::matrix::{self, LinkPicture};
 use crate::parts::{self, Symbol};
 use crate::region::{Layout, Page, PageContext, Region, Tab};
 
-pub(crate) use take_down::symbol_of;
 pub use take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
 
 #[derive(Debug, Template)]

@@ -1,6 +1,6 @@
 //! The verdicts on taking down each node and switch, with each reason listed once.
 
-use proto::v1::{Answer, Reason, Verdict, Weight};
+use proto::v1::{Answer, Reason, Verdict};
 
 use super::NowPage;
 use crate::causes;
@@ -173,9 +173,9 @@ impl NowPage<'_> {
             for reason in verdict
                 .reasons
                 .iter()
-                .filter(|it| it.weight() != Weight::Note)
+                .filter(|it| it.answer() != Answer::Go)
             {
-                let symbol = symbol_of(reason.weight());
+                let symbol = Symbol::of_reason(reason);
                 match shared
                     .iter_mut()
                     .find(|it| it.first.headline == reason.headline)
@@ -214,15 +214,5 @@ impl NowPage<'_> {
             });
         }
         reasons
-    }
-}
-
-pub(crate) fn symbol_of(weight: Weight) -> Symbol {
-    match weight {
-        Weight::Blocker => Symbol::Bad,
-        Weight::Missing => Symbol::Unknown,
-        // An unknown weight from a newer collector counts as a warning.
-        Weight::Warning | Weight::Unspecified => Symbol::Doubtful,
-        Weight::Note => Symbol::Plain,
     }
 }

@@ -141,14 +141,14 @@ fn parts(sample: &str) -> (String, String) {
     (headline.to_owned(), detail.to_owned())
 }
 
-fn reason(weight: v1::Weight, sentence: &str, remedy: &str) -> v1::Reason {
+fn reason(answer: v1::Answer, sentence: &str, remedy: &str) -> v1::Reason {
     let (headline, detail) = parts(sentence);
     v1::Reason {
         kind: "redundancy".to_owned(),
         headline,
         detail,
         remedy: remedy.lines().map(str::to_owned).collect(),
-        weight: weight.into(),
+        answer: answer.into(),
         ..v1::Reason::default()
     }
 }
@@ -278,14 +278,14 @@ fn take_downs(nodes: &[String], switches: &[&str]) -> Vec<TakeDown> {
     let of_node = |name: &String| {
         if count > 2 {
             let headline = format!("safe to reboot {name}");
-            let reasons = vec![reason(v1::Weight::Note, &remain, "")];
+            let reasons = vec![reason(v1::Answer::Go, &remain, "")];
             return verdict(v1::Answer::Go, &headline, reasons);
         }
         let why =
             format!("{remain}: guests on the other node keep running, but cannot start or change");
         let headline = format!("do not reboot {name}");
         let to_do = "A QDevice gives the cluster the vote that it lacks.";
-        let reasons = vec![reason(v1::Weight::Blocker, &why, to_do)];
+        let reasons = vec![reason(v1::Answer::NoGo, &why, to_do)];
         verdict(v1::Answer::NoGo, &headline, reasons)
     };
     let of_switch = |name: &str| {
@@ -295,7 +295,7 @@ fn take_downs(nodes: &[String], switches: &[&str]) -> Vec<TakeDown> {
         }
         let why = "corosync has no other way";
         let headline = format!("do not take down switch {name}");
-        let reasons = vec![reason(v1::Weight::Blocker, why, "")];
+        let reasons = vec![reason(v1::Answer::NoGo, why, "")];
         verdict(v1::Answer::NoGo, &headline, reasons)
     };
     let nodes = nodes.iter().map(|name| TakeDown {
@@ -414,11 +414,7 @@ pub(crate) fn rollout(sample: &Sample) -> v1::Rollout {
             _ => v1::RolloutNodeState::Waiting.into(),
         },
         detail: "12 updates".to_owned(),
-        obstacles: vec![reason(
-            v1::Weight::Warning,
-            "vm:100 has no recent backup",
-            "",
-        )],
+        obstacles: vec![reason(v1::Answer::Warn, "vm:100 has no recent backup", "")],
         guests: vec![v1::RolloutGuest {
             id: "vm:100".to_owned(),
             sentence: "stops and starts again at boot".to_owned(),
@@ -667,14 +663,14 @@ fn doubtful(place: usize, name: &str) -> TakeDownAnswer {
     let one_path = v1::Reason {
         rule: Some("switch-down".to_owned()),
         subject: Some((&Element::Switch("sw-b".to_owned())).into()),
-        ..reason(v1::Weight::Warning, SWITCH_DOWN, "")
+        ..reason(v1::Answer::Warn, SWITCH_DOWN, "")
     };
-    let note = reason(v1::Weight::Note, "7 of 8 votes remain, 5 needed", "");
+    let note = reason(v1::Answer::Go, "7 of 8 votes remain, 5 needed", "");
     match place {
         4 => {
             let why = "pve-05 would not come back: /etc/network/interfaces names eno9, which is not there";
             let fix = "Put the name of the card that is there into /etc/network/interfaces: eno3.";
-            let reasons = vec![reason(v1::Weight::Blocker, why, fix), one_path, note];
+            let reasons = vec![reason(v1::Answer::NoGo, why, fix), one_path, note];
             verdict(v1::Answer::NoGo, &format!("do not reboot {name}"), reasons)
         }
         6 => {
@@ -683,7 +679,7 @@ fn doubtful(place: usize, name: &str) -> TakeDownAnswer {
             verdict(
                 v1::Answer::Unknown,
                 &headline,
-                vec![reason(v1::Weight::Missing, why, "")],
+                vec![reason(v1::Answer::Unknown, why, "")],
             )
         }
         8 => {
@@ -692,7 +688,7 @@ fn doubtful(place: usize, name: &str) -> TakeDownAnswer {
             verdict(
                 v1::Answer::NoGo,
                 &headline,
-                vec![reason(v1::Weight::Blocker, why, "")],
+                vec![reason(v1::Answer::NoGo, why, "")],
             )
         }
         _ => {
@@ -799,7 +795,7 @@ fn troubled_three() -> Sample {
         take_down.answer = verdict(
             v1::Answer::NoGo,
             &format!("do not reboot {name}"),
-            vec![reason(v1::Weight::Blocker, why, "")],
+            vec![reason(v1::Answer::NoGo, why, "")],
         );
     }
     sample.leases.leases.insert(

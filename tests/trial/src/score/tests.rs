@@ -23,7 +23,7 @@ fn everything_works(site: &Site) -> Truth {
 
 fn verdict(answer: Answer, warned_of: &[Subject]) -> Verdict {
     let reason = |subject: &Subject| Reason {
-        weight: Weight::Warning,
+        answer: Answer::Warn,
         subject: Some(subject.clone()),
         headline: String::new(),
     };

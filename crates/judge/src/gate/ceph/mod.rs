@@ -19,8 +19,9 @@ pub use answers::{CephQuestions, MAX_DAEMONS, OLDEST_ANSWER_MS, ceph_asking};
 use daemons::DaemonList;
 
 use super::case::Case;
-use super::verdict::{Reason, ReasonEvidence, Weight};
+use super::verdict::{Reason, ReasonEvidence};
 use super::witnesses::{disputed, worst};
+use crate::answer::Answer;
 use crate::kind::ReasonKind;
 use ::health::cluster::witness::{self, Topic};
 use ::health::element::Element;
@@ -49,11 +50,11 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<May
 
     against.extend(all.flat_map(|question| judged(case, question)));
     against.extend(stopped::evaluate(case, &listing, &questions));
-    let is_enough = against.iter().all(|it| it.weight < Weight::Missing);
+    let is_enough = against.iter().all(|it| it.answer < Answer::Unknown);
     // The questions cover the daemons of all lists, so one wrong list can leave them unanswered.
     let dispute = || Topic::CephDaemons.dispute(&case.fresh_nodes);
     reasons.extend(against.into_iter().map(|reason| {
-        match (reason.weight == Weight::Missing).then(dispute).flatten() {
+        match (reason.answer == Answer::Unknown).then(dispute).flatten() {
             Some(dispute) => disputed(reason, &dispute),
             None => reason,
         }
@@ -143,8 +144,8 @@ fn judged(case: &Case<'_>, question: &CephQuestion) -> Vec<Reason> {
             .iter()
             .map(|it| (&it.node, vec![judged_answer(case, it)])),
     );
-    if reasons.iter().any(|reason| reason.weight > Weight::Note) {
-        reasons.retain(|reason| reason.weight > Weight::Note);
+    if reasons.iter().any(|reason| reason.answer > Answer::Go) {
+        reasons.retain(|reason| reason.answer > Answer::Go);
         return reasons;
     }
     let alone = replies.first().filter(|_| replies.len() < witness::NEEDED);
@@ -166,7 +167,7 @@ fn judged(case: &Case<'_>, question: &CephQuestion) -> Vec<Reason> {
     {
         let why = format!("only {alone} reaches Ceph, so no second node confirms its yes");
         reasons.push(Reason {
-            weight: Weight::Warning,
+            answer: Answer::Warn,
             ..unconfirmed(case, question, ReasonKind::CephNoAnswer, why)
         });
     }

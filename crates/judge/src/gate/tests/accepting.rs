@@ -61,7 +61,7 @@ fn accepted_node_outage_does_not_block_a_reboot() {
     accepted(&mut fixture, "node-down", "pve-08");
     let verdict = reboot(&fixture, "pve-03");
     expect(&verdict, Answer::Go, ReasonKind::NodeDown);
-    let note = verdict.of_weight(Weight::Note);
+    let note = verdict.reasons_for(Answer::Go);
     let mut of_kind = note.filter(|note| note.kind == ReasonKind::NodeDown);
     expect!["pve-08 is already down or cut off: this would be the second node down; accepted until 2027-02-14 08:00 UTC; accepted by operator anna (a spare, switched off)"].assert_eq(&of_kind.next().unwrap().text.attributed());
     // The acceptance does not cover a second node.
@@ -176,7 +176,7 @@ fn dead_switch(rule: rule::RuleId, ports: u32) -> Finding {
 fn heavy(fixture: &ClusterFixture, found: &Finding) -> bool {
     let request = request(&["pve-03"], Action::Reboot);
     let verdict = check(&fixture.scene(), std::slice::from_ref(found), &request);
-    let mut heavy = verdict.of_weight(Weight::Warning);
+    let mut heavy = verdict.reasons_for(Answer::Warn);
     heavy.any(|reason| reason.rule == Some(found.rule))
 }
 
@@ -248,7 +248,7 @@ fn accepted_guest_is_omitted_from_backup_warning() {
     });
     let warned = |fixture: &ClusterFixture| {
         let verdict = judged(fixture, &["pve-02"], Action::Upgrade);
-        let of = verdict.of_weight(Weight::Warning);
+        let of = verdict.reasons_for(Answer::Warn);
         let of = of.filter(|reason| reason.kind == ReasonKind::NoBackupSeen);
         of.map(|reason| reason.text.attributed())
             .collect::<Vec<_>>()

@@ -122,7 +122,7 @@ fn go_requires_ceph_to_approve_every_daemon_kind() {
         Ceph keeps its own quorum without monitor pve-03
         Ceph I/O goes on without OSDs 4 and 5 on pve-03: redundancy is lower meanwhile"#]]
     .assert_eq(&sentences(&verdict, ReasonKind::CephOk).join("\n"));
-    expect!["Network Ok: no other node depends on pve-03; Ceph can spare 1 monitor and 2 OSDs"]
+    expect!["Network Go: no other node depends on pve-03; Ceph can spare 1 monitor and 2 OSDs"]
         .assert_eq(&verdict.promises[1].to_string());
     // A yes for each node alone is not a yes for both together.
     yes(&mut fixture, CephDaemons::Osd, &["6", "7"]);
@@ -148,7 +148,7 @@ fn ceph_refusal_gives_no_go_with_its_explanation() {
     let verdict = reboot(&fixture, "pve-03");
     expect(&verdict, Answer::NoGo, ReasonKind::CephNotOk);
     expect!["Ceph says that OSDs 4 and 5 on pve-03 cannot stop now: Error EBUSY: unsafe to stop osd(s) at this time; placement groups that would block I/O: 1.0, 1.1, 1.2, 1.3, 1.4 and 2 more"].assert_eq(&sentences(&verdict, ReasonKind::CephNotOk).join("\n"));
-    let blocker = verdict.of_weight(Weight::Blocker).next().unwrap();
+    let blocker = verdict.reasons_for(Answer::NoGo).next().unwrap();
     assert!(!blocker.remedy.is_empty() && blocker.undo.is_empty());
     assert_eq!(blocker.evidence[0].age_ms, 1_000);
     // Ceph's refusal counts even if it names no daemons.

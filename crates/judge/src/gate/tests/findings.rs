@@ -297,7 +297,7 @@ fn effect_of_every_rule_on_verdicts_matches_snapshot() {
                 let own = reasons.iter().find(|reason| reason.rule == Some(*rule));
                 format!(
                     "{:8}",
-                    own.map_or("-".to_owned(), |reason| format!("{:?}", reason.weight))
+                    own.map_or("-".to_owned(), |reason| format!("{:?}", reason.answer))
                 )
             };
             columns.iter().map(cell).collect()

@@ -49,13 +49,13 @@ fn local_verdict_for_a_healthy_node_is_warn_not_go() {
 #[test]
 fn local_verdict_does_not_vouch_for_other_nodes_paths() {
     let verdict = alone(&ordinary(8));
-    assert_eq!(verdict.promises[1].state, PromiseState::NotChecked);
+    assert_eq!(verdict.promises[1].answer, None);
     expect![[r#"
-        Quorum Ok: 7 of 8 votes remain, 5 needed
+        Quorum Go: 7 of 8 votes remain, 5 needed
         Network NotChecked: the paths of some nodes are not known
-        Guests Ok: 1 stops and will not start again by itself (vm:100)
-        Return Ok: kernel, network files, corosync files, packages and disk space are in order
-          Warning None: only pve-03 itself was asked
+        Guests Go: 1 stops and will not start again by itself (vm:100)
+        Return Go: kernel, network files, corosync files, packages and disk space are in order
+          Warn None: only pve-03 itself was asked
         not checked: firmware; services that guests provide to other guests; the guests and storages of pve-01, pve-02, pve-04..08, which are not all known"#]].assert_eq(&promises::lines(&verdict));
 }
 

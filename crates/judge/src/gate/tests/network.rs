@@ -166,7 +166,7 @@ fn standby_port_warns_until_it_has_carried_the_traffic() {
     let mut fixture = trunk(ACTIVE_BACKUP);
     let untested = |fixture: &ClusterFixture| {
         let mut reasons = take_down(fixture, "sw-a").reasons;
-        reasons.retain(|it| it.kind == ReasonKind::StandbyUntested && it.weight == Weight::Warning);
+        reasons.retain(|it| it.kind == ReasonKind::StandbyUntested && it.answer == Answer::Warn);
         Vec::from_iter(
             reasons
                 .iter()
@@ -488,7 +488,7 @@ fn silent_member_might_still_take_the_guests() {
     let subject = Element::Need(name("pve-01"), health::purpose::Purpose::Migration);
     let reason = verdict.reasons.iter().find(|it| it.subject == subject);
     let reason = reason.unwrap();
-    assert_eq!(reason.weight, Weight::Missing);
+    assert_eq!(reason.answer, Answer::Unknown);
     expect!["HA might fail to migrate the guests of pve-01: the migration network is down on pve-02, and unknown on pve-03"].assert_eq(&reason.text.to_string());
 }
 
@@ -600,7 +600,7 @@ fn node_that_is_out_blocks_a_switch_only_if_its_guests_may_need_it() {
         .reasons
         .iter()
         .find(|it| it.kind == ReasonKind::NodeDown);
-    assert_eq!(down.unwrap().weight, crate::gate::Weight::Warning);
+    assert_eq!(down.unwrap().answer, crate::gate::Answer::Warn);
 }
 
 #[test]

@@ -10,18 +10,13 @@ pub(super) fn assert_consistent(verdict: &Verdict) {
     for line in &verdict.promises {
         let own = verdict.reasons.iter();
         let own = own.filter(|it| it.promise() == Some(line.promise));
-        let is_opposed = own.map(|it| it.weight).max() > Some(Weight::Note);
-        let least = match line.state {
-            PromiseState::Ok | PromiseState::NotChecked => Answer::Go,
-            PromiseState::Warning => Answer::Warn,
-            PromiseState::Unknown => Answer::Unknown,
-            PromiseState::NoGo => Answer::NoGo,
-        };
+        let is_opposed = own.map(|it| it.answer).max() > Some(Answer::Go);
+        let least = line.answer.unwrap_or(Answer::Go);
         assert_eq!(is_opposed, least != Answer::Go, "{verdict:#?}");
         assert!(verdict.answer >= least, "{verdict:#?}");
-        assert!(line.state == PromiseState::NotChecked || !line.text.is_empty());
+        assert!(line.answer.is_none() || !line.text.is_empty());
     }
-    let mut heavy = verdict.reasons.iter().filter(|it| it.weight > Weight::Note);
+    let mut heavy = verdict.reasons.iter().filter(|it| it.answer > Answer::Go);
     assert!(heavy.all(|it| it.visibility == Visibility::Shown));
 }
 
@@ -32,7 +27,7 @@ pub(super) fn lines(verdict: &Verdict) -> String {
     let shown = verdict.reasons.iter();
     let shown = shown.filter(|it| it.visibility == Visibility::Shown);
     lines.extend(
-        shown.map(|it| format!("  {:?} {:?}: {}", it.weight, it.promise(), it.text.headline)),
+        shown.map(|it| format!("  {:?} {:?}: {}", it.answer, it.promise(), it.text.headline)),
     );
     lines.push(format!("not checked: {}", verdict.not_checked));
     lines.join("\n")
@@ -40,17 +35,17 @@ pub(super) fn lines(verdict: &Verdict) -> String {
 
 fn good(verdict: &Verdict) -> Vec<Promise> {
     let lines = verdict.promises.iter();
-    let good = lines.filter(|line| line.state == PromiseState::Ok);
+    let good = lines.filter(|line| line.answer == Some(Answer::Go));
     good.map(|line| line.promise).collect()
 }
 
 #[test]
 fn healthy_go_has_only_the_four_lines() {
     expect![[r#"
-        Quorum Ok: 2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
-        Network Ok: no other node depends on pve-02
-        Guests Ok: 1 stops and starts again at boot (vm:102)
-        Return Ok: kernel, network files, corosync files, packages and disk space are in order
+        Quorum Go: 2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
+        Network Go: no other node depends on pve-02
+        Guests Go: 1 stops and starts again at boot (vm:102)
+        Return Go: kernel, network files, corosync files, packages and disk space are in order
         not checked: firmware; whether quorate-collector runs on pve-02; services that guests provide to other guests"#]].assert_eq(&lines(&reboot(&stock(3), "pve-02")));
 }
 
@@ -99,7 +94,7 @@ fn return_line_claims_only_what_was_tested() {
     };
     expect!["Return NotChecked: too little is known about the kernel and corosync files; nothing is wrong with the network files, packages and disk space"]
         .assert_eq(&line(Action::Reboot));
-    expect!["Return Ok: network files are in order"].assert_eq(&line(Action::Network));
+    expect!["Return Go: network files are in order"].assert_eq(&line(Action::Network));
 }
 
 #[test]
@@ -111,7 +106,7 @@ fn guest_of_unknown_state_is_not_reported_as_stopped() {
         });
         reboot(&fixture, "pve-02").promises[2].to_string()
     };
-    expect!["Guests Ok: no guest runs on pve-02"].assert_eq(&line(Some(false)));
+    expect!["Guests Go: no guest runs on pve-02"].assert_eq(&line(Some(false)));
     expect!["Guests NotChecked: it is not known which guests run"].assert_eq(&line(None));
 }
 
@@ -133,11 +128,11 @@ fn reason_without_a_promise_stays_visible() {
         on: ServicePlace::Node(name("pve-02")),
     }];
     expect![[r#"
-        Quorum Ok: 2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
-        Network Ok: no other node depends on pve-02
-        Guests Ok: 1 stops and starts again at boot (vm:102)
-        Return Ok: kernel, network files, corosync files, packages and disk space are in order
-          Blocker None: this collector runs on pve-02
+        Quorum Go: 2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
+        Network Go: no other node depends on pve-02
+        Guests Go: 1 stops and starts again at boot (vm:102)
+        Return Go: kernel, network files, corosync files, packages and disk space are in order
+          NoGo None: this collector runs on pve-02
         not checked: firmware; services that guests provide to other guests"#]]
     .assert_eq(&lines(&reboot(&fixture, "pve-02")));
 }
@@ -147,11 +142,11 @@ fn warning_does_not_repeat_the_votes() {
     let nodes = ["pve-01", "pve-02", "pve-03"];
     let verdict = judged(&stock(8), &nodes, Action::Shutdown);
     expect![[r#"
-        Quorum Warning: if another node fails meanwhile, quorum is lost
-        Network Ok: no other node depends on pve-01, pve-02 and pve-03
-        Guests Ok: 3 stop and start again at boot (vm:101, vm:102, vm:103)
-        Return Ok: kernel, network files, corosync files, packages and disk space are in order
-          Warning Some(Quorum): if another node fails meanwhile, quorum is lost
+        Quorum Warn: if another node fails meanwhile, quorum is lost
+        Network Go: no other node depends on pve-01, pve-02 and pve-03
+        Guests Go: 3 stop and start again at boot (vm:101, vm:102, vm:103)
+        Return Go: kernel, network files, corosync files, packages and disk space are in order
+          Warn Some(Quorum): if another node fails meanwhile, quorum is lost
         not checked: firmware; whether quorate-collector runs on pve-01, pve-02 and pve-03; services that guests provide to other guests"#]].assert_eq(&lines(&verdict));
 }
 
@@ -161,16 +156,16 @@ fn untested_standby_port_leads_the_warning_about_its_switch() {
     let verdict = without_these(&trunk(ACTIVE_BACKUP), &switch);
     assert_eq!(verdict.reasons[0].kind, ReasonKind::StandbyUntested);
     expect![[r#"
-        Quorum Warning: switch sw-a can keep its links up and drop all traffic
-        Network Warning: pve-01 would fail over to nic1, which is untested
-        Guests Ok: no guest is stopped or moved
-        Return Ok: no node restarts
-          Warning Some(Network): pve-01 would fail over to nic1, which is untested
-          Warning Some(Network): pve-02 would fail over to nic1, which is untested
-          Warning Some(Network): pve-03 would fail over to nic1, which is untested
-          Warning Some(Quorum): switch sw-a can keep its links up and drop all traffic
-          Note Some(Quorum): 3 of 3 votes remain, 2 needed
-          Note Some(Network): every node keeps a path to its storages and networks
+        Quorum Warn: switch sw-a can keep its links up and drop all traffic
+        Network Warn: pve-01 would fail over to nic1, which is untested
+        Guests Go: no guest is stopped or moved
+        Return Go: no node restarts
+          Warn Some(Network): pve-01 would fail over to nic1, which is untested
+          Warn Some(Network): pve-02 would fail over to nic1, which is untested
+          Warn Some(Network): pve-03 would fail over to nic1, which is untested
+          Warn Some(Quorum): switch sw-a can keep its links up and drop all traffic
+          Go Some(Quorum): 3 of 3 votes remain, 2 needed
+          Go Some(Network): every node keeps a path to its storages and networks
         not checked: the return of switch sw-a; whether quorate-collector depends on switch sw-a; servers, routers and other switches that are plugged into a failed switch; traffic that no setting of Proxmox VE names, such as a manual mount"#]].assert_eq(&lines(&verdict));
 }
 
@@ -185,21 +180,21 @@ fn dead_port_leads_when_it_explains_a_silent_agent() {
         assert_eq!(first, "pve-03 is unreachable over nic0");
     }
     expect![[r#"
-        Quorum Warning: the agent on pve-03 does not report
-        Network Warning: pve-03 is unreachable over nic0
-        Guests Ok: 1 stops and starts again at boot (vm:101)
-        Return Ok: kernel, network files, corosync files, packages and disk space are in order
-          Warning Some(Network): pve-03 is unreachable over nic0
-          Warning Some(Quorum): the agent on pve-03 does not report
-          Note Some(Quorum): 2 of 3 votes remain, 2 needed
-          Note Some(Quorum): if another node fails meanwhile, quorum is lost
+        Quorum Warn: the agent on pve-03 does not report
+        Network Warn: pve-03 is unreachable over nic0
+        Guests Go: 1 stops and starts again at boot (vm:101)
+        Return Go: kernel, network files, corosync files, packages and disk space are in order
+          Warn Some(Network): pve-03 is unreachable over nic0
+          Warn Some(Quorum): the agent on pve-03 does not report
+          Go Some(Quorum): 2 of 3 votes remain, 2 needed
+          Go Some(Quorum): if another node fails meanwhile, quorum is lost
         not checked: firmware; whether quorate-collector runs on pve-01; services that guests provide to other guests; the guests and storages of pve-03, which are not all known"#]].assert_eq(&lines(&other));
     expect![[r#"
-        Quorum Ok: 2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
+        Quorum Go: 2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
         Network NotChecked
         Guests NotChecked
         Return Unknown: pve-03 is unreachable over nic0
-          Missing Some(Return): pve-03 is unreachable over nic0
+          Unknown Some(Return): pve-03 is unreachable over nic0
         not checked: firmware; whether quorate-collector runs on pve-03; services that guests provide to other guests; the guests and storages of pve-03, which are not all known"#]].assert_eq(&lines(&own));
 
     fixture.hearing("pve-02", Hearing::Silent).advance_s(60);
@@ -214,6 +209,6 @@ fn dead_port_leads_when_it_explains_a_silent_agent() {
 #[test]
 fn guests_are_not_fine_without_their_storage() {
     let verdict = without_these(&separate(), &[Part::Switch("sw-s".to_owned())]);
-    assert_eq!(verdict.promises[1].state, PromiseState::NoGo);
-    assert_ne!(verdict.promises[2].state, PromiseState::Ok);
+    assert_eq!(verdict.promises[1].answer, Some(Answer::NoGo));
+    assert_ne!(verdict.promises[2].answer, Some(Answer::Go));
 }

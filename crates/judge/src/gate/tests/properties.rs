@@ -82,7 +82,7 @@ fn as_warned(mut situation: Situation, verdict: &Verdict) -> Situation {
 /// Returns the kinds of the verdict's reasons that are more serious than a note.
 fn against(verdict: &Verdict) -> BTreeSet<ReasonKind> {
     let reasons = verdict.reasons.iter();
-    let weighs = reasons.filter(|reason| reason.weight > Weight::Note);
+    let weighs = reasons.filter(|reason| reason.answer > Answer::Go);
     weighs.map(|reason| reason.kind).collect()
 }
 
@@ -221,8 +221,8 @@ fn renaming_nodes_does_not_change_verdicts() {
         let two = judge(&Names::random(&mut random, situation.nodes));
         let weighed = |verdict: &Verdict| {
             let reasons = verdict.reasons.iter();
-            let mut all: Vec<(ReasonKind, Weight)> =
-                reasons.map(|it| (it.kind, it.weight)).collect();
+            let mut all: Vec<(ReasonKind, Answer)> =
+                reasons.map(|it| (it.kind, it.answer)).collect();
             all.sort_unstable();
             (verdict.answer, all)
         };
@@ -292,7 +292,7 @@ fn only_harmless_requests_are_allowed() {
         } else if by_hand::gap(&situation, &question).is_none() {
             *harmless.entry(verdict.answer).or_default() += 1;
             let heavy = verdict.reasons.iter();
-            let heavy = heavy.filter(|reason| reason.weight > Weight::Warning);
+            let heavy = heavy.filter(|reason| reason.answer > Answer::Warn);
             for reason in heavy {
                 let row = format!("{}, {}", verdict.answer, reason.kind.name());
                 refused.add(row, case());

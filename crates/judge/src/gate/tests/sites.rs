@@ -72,7 +72,7 @@ fn complete_reports_prove_every_promise() {
         let verdict = reboot(&fixture, "pve-02");
         assert_eq!(verdict.answer, Answer::Go, "{name}: {:#?}", verdict.reasons);
         for line in &verdict.promises {
-            assert_eq!(line.state, crate::gate::PromiseState::Ok, "{name}: {line}");
+            assert_eq!(line.answer, Some(Answer::Go), "{name}: {line}");
         }
     }
 }

@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 
 use crate::gate::tests::{judged, reboot};
-use crate::gate::{Action, Answer, Weight};
+use crate::gate::{Action, Answer};
 use crate::rule::boot::boot_problems::testing::*;
 use crate::testing::{iface, value};
 use facts::boot::{FileSystem, RequiredMount};
@@ -13,13 +13,13 @@ use facts::report::NodeReport;
 use facts::routes::{Route, RouteOrigin};
 use facts::units::UnitStart;
 
-/// Checks the answer, and that a reason of more weight than a note has these words.
+/// Checks the answer, and that a reason other than a note has these words.
 #[track_caller]
 fn check(answer: Answer, words: &str, change: impl FnOnce(&mut NodeReport)) {
     let fixture = updated(change);
     let verdict = reboot(&fixture, TARGET);
     assert_eq!(verdict.answer, answer, "{:#?}", verdict.reasons);
-    let mut reasons = verdict.reasons.iter().filter(|it| it.weight > Weight::Note);
+    let mut reasons = verdict.reasons.iter().filter(|it| it.answer > Answer::Go);
     let is_named = reasons.any(|it| it.text.detail.contains(words));
     assert!(is_named || answer == Answer::Go, "{:#?}", verdict.reasons);
     // The problem concerns only this node's next boot.
