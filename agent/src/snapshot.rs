@@ -39,7 +39,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     if let Reading::Known { value, .. } = &mut report.agent
         && let Ok(config) = Config::read(None)
     {
-        value.last_working = last_working::load(&host, &config.state_dir);
+        last_working::load_into(value, &host, &config.state_dir);
     }
     let whole = FamilySummary::from_report(&report);
     if !whole.anything_there {

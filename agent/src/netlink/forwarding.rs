@@ -7,6 +7,8 @@
 
 use std::collections::BTreeMap;
 
+use facts::bridge::Silence;
+use facts::proof::Traffic;
 use netlink_packet_core::{parse_u16, parse_u32};
 use nix::libc;
 
@@ -18,6 +20,9 @@ const MAX_COUNTS: usize = 16_384;
 const HEADER_BYTES: usize = 12;
 const NDA_MASTER: u16 = 9;
 const NTF_EXT_LEARNED: u8 = 0x10;
+/// The place of `ndm_updated` in `struct nda_cacheinfo`: the time since the last frame, in hundredths
+/// of a second.
+const UPDATED: std::ops::Range<usize> = 8..12;
 
 /// The place where an address was learnt: bridge and port by index, and the VLAN if the bridge is
 /// VLAN-aware.
@@ -28,7 +33,7 @@ pub(crate) struct LearntPort {
     pub(crate) vlan: Option<u16>,
 }
 
-pub(crate) type Learnt = BTreeMap<LearntPort, u32>;
+pub(crate) type Learnt = BTreeMap<LearntPort, Traffic>;
 
 pub(super) struct ForwardingDump {
     /// The number of counts that earlier dumps have left for this one.
@@ -48,16 +53,16 @@ impl ForwardingDump {
     }
 
     pub(super) fn take(&mut self, message: &[u8]) {
-        let Some((place, is_learnt)) = self.place(message) else {
+        let Some((place, silence)) = self.entry(message) else {
             return;
         };
-        if !is_learnt {
-            return;
-        }
-        if let Some(count) = self.learnt.get_mut(&place) {
-            *count = count.saturating_add(1);
+
+        if let Some(traffic) = self.learnt.get_mut(&place) {
+            traffic.addresses = traffic.addresses.saturating_add(1);
+            traffic.silence = traffic.silence.min(silence);
         } else if self.learnt.len() < self.room {
-            self.learnt.insert(place, 1);
+            let addresses = 1;
+            self.learnt.insert(place, Traffic { addresses, silence });
         } else {
             let port = place.port;
             self.unread.add(format!(
@@ -66,9 +71,9 @@ impl ForwardingDump {
         }
     }
 
-    /// Returns the entry's port and whether it was learnt. Returns `None` for entries that belong
-    /// to a device's own table instead of a bridge.
-    fn place(&mut self, message: &[u8]) -> Option<(LearntPort, bool)> {
+    /// Returns the port and the age of a learnt entry. Returns `None` for other entries, and for those
+    /// that belong to a device's own table instead of a bridge.
+    fn entry(&mut self, message: &[u8]) -> Option<(LearntPort, Silence)> {
         let (Some(Ok(port)), Some(Ok(state)), Some(flags), Some(attributes)) = (
             message.get(4..8).map(parse_u32),
             message.get(8..10).map(parse_u16),
@@ -79,11 +84,15 @@ impl ForwardingDump {
                 .add("a message on a learnt address is too short".to_owned());
             return None;
         };
-        let (mut bridge, mut vlan) = (None, None);
+        let (mut bridge, mut vlan, mut silence) = (None, None, Silence::Long);
         let take = |attribute: Attribute<'_>| {
             match attribute.kind {
                 NDA_MASTER => bridge = Some(attribute.u32()?),
                 libc::NDA_VLAN => vlan = Some(attribute.u16()?),
+                libc::NDA_CACHEINFO => {
+                    let ticks = parse_u32(attribute.bytes.get(UPDATED).unwrap_or_default())?;
+                    silence = Silence::of(u64::from(ticks / 100));
+                }
                 _ => {}
             }
             Ok(())
@@ -95,6 +104,6 @@ impl ForwardingDump {
         let is_learnt =
             state & (libc::NUD_PERMANENT | libc::NUD_NOARP) == 0 && flags & NTF_EXT_LEARNED == 0;
         let bridge = bridge?;
-        Some((LearntPort { bridge, port, vlan }, is_learnt))
+        is_learnt.then_some((LearntPort { bridge, port, vlan }, silence))
     }
 }

@@ -16,6 +16,7 @@ use nix::libc::EMSGSIZE;
 
 use super::profile::{PARTNERS, Profile};
 use super::socket;
+use crate::source::routes::is_neighbour;
 
 const MAX_TARGETS: usize = 64;
 /// The number of full-size packets that must get lost. Linux answers only six packets in a burst.
@@ -109,7 +110,10 @@ impl Echoes {
                 .answered
                 .contains(&echo.destination)
                 .then_some(delivery);
-            self.results.push(Echo { delivery, ..echo });
+            let mut echo = Echo { delivery, ..echo };
+            echo.is_filtered =
+                !echo.is_answered() && is_neighbour(echo.destination).unwrap_or(false);
+            self.results.push(echo);
         }
     }
 }
@@ -154,6 +158,7 @@ impl Path {
             destination,
             bytes: mtu.min(u16::MAX.into()),
             delivery: None,
+            is_filtered: false,
         };
         let count = Count::default();
         Ok(Self {

@@ -35,6 +35,7 @@ use tokio::sync::oneshot;
 
 use crate::host::{Host, HostError, Timeouts};
 use crate::latest_facts::LatestFacts;
+use crate::source::SOURCES;
 use echo::Echoes;
 use profile::{FrameProfile, Profile, Profiles};
 use session::Session;
@@ -179,6 +180,7 @@ pub(crate) struct Tester {
     profiles_read: Option<Instant>,
     echoes: Echoes,
     last_round: Option<Instant>,
+    traffic_read: Option<Instant>,
     setting: Option<Setting>,
     record: Record,
     endpoints: Vec<Endpoint>,
@@ -198,6 +200,7 @@ impl Tester {
             profiles_read: None,
             echoes: Echoes::default(),
             last_round: None,
+            traffic_read: None,
             setting: None,
             record: record.unwrap_or_default(),
             endpoints: Vec::new(),
@@ -229,6 +232,9 @@ impl Tester {
             };
             match self.requests.recv_timeout(wait) {
                 Ok((step, answer)) => {
+                    if step == Step::Echo {
+                        self.read_traffic(&publish);
+                    }
                     let result = self.step(step);
                     publish(self.fact());
                     // The stream that asked may have ended.
@@ -244,6 +250,28 @@ impl Tester {
                     publish(self.fact());
                 }
                 Err(RecvTimeoutError::Disconnected) => return,
+            }
+        }
+    }
+
+    /// Reads the learnt addresses again. A verdict compares what the nodes hear, so they must all look
+    /// at the same moment.
+    fn read_traffic(&mut self, publish: &impl Fn(Fact)) {
+        if self
+            .traffic_read
+            .is_some_and(|at| at.elapsed() < MIN_INTERVAL)
+        {
+            return;
+        }
+        self.traffic_read = Some(Instant::now());
+
+        // A source that is disabled, absent or failing is left to its own schedule.
+        for source in SOURCES {
+            let newest = self.options.latest_facts.newest(source.family);
+            if matches!(source.family, Family::Bridges | Family::Ovs)
+                && newest.is_some_and(|read| read.fact.standing().known)
+            {
+                publish(source.ask(&self.host()));
             }
         }
     }

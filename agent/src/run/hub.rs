@@ -36,6 +36,16 @@ pub(crate) enum HubEvent {
     },
 }
 
+impl HubEvent {
+    /// Returns the kind of a reading, or `None` for a journal entry.
+    pub(crate) fn family(&self) -> Option<Family> {
+        match self {
+            Self::Fact { fact, .. } => Some(fact.family()),
+            Self::Event { .. } => None,
+        }
+    }
+}
+
 /// A change, and when it was noticed.
 #[derive(Debug)]
 pub(crate) struct TimedChange {

@@ -167,10 +167,10 @@ async fn main_loop(
             news = sources.next() => {
                 let Some(mut news) = news else { break };
                 own.complete(&mut news);
-                let is_fact = matches!(news, HubEvent::Fact { .. });
+                let family = news.family();
                 own.publish(news, &mut hub, transitions.as_mut());
-                if is_fact {
-                    own.last_working.update(hub.report());
+                if let Some(family) = family {
+                    own.last_working.update(family, hub.report());
                 }
                 if !is_ready && hub.missing().next().is_none() {
                     is_ready = true;
@@ -272,7 +272,7 @@ impl AgentStatus {
             return;
         };
         value.limits_hit = self.limits.all();
-        value.last_working = self.last_working.cards().to_vec();
+        self.last_working.copy_into(value);
         match &self.spool {
             Ok(spool) => value.spool = spool.try_lock().ok().map(|spool| spool.state()),
             Err(why) => value.blind_spots.push(why.clone()),

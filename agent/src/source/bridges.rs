@@ -7,7 +7,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use facts::bridge::{Bridge, BridgePort, LearntAddresses, PortVlans, VlanRange};
+use facts::bridge::{Bridge, BridgePort, LearntAddresses, PortVlans, Silence, VlanRange};
 use facts::link::Link;
 use facts::name::{IfaceName, VlanId, is_guest_interface};
 use facts::parse::bridge_vlan;
@@ -78,6 +78,7 @@ fn live(host: &Host) -> Reading<Vec<Bridge>> {
                 .into_iter()
                 .for_each(|why| builder.remark(SOURCE, why));
             add_seen(&mut bridges, &answer.value, &names);
+            add_tunnels(host, &mut bridges, &links);
         }
         Err(error) => builder.remark(SOURCE, error_chain(&error)),
     }
@@ -89,7 +90,7 @@ fn live(host: &Host) -> Reading<Vec<Bridge>> {
 /// no traffic.
 fn add_seen(bridges: &mut [Bridge], learnt: &netlink::Learnt, names: &netlink::Names) {
     let mut rows: HashMap<&IfaceName, Vec<LearntAddresses>> = HashMap::new();
-    for (place, addresses) in learnt {
+    for (place, traffic) in learnt {
         let (Some(bridge), Some(port)) = (names.get(&place.bridge), names.get(&place.port)) else {
             continue;
         };
@@ -97,7 +98,8 @@ fn add_seen(bridges: &mut [Bridge], learnt: &netlink::Learnt, names: &netlink::N
         rows.entry(bridge).or_default().push(LearntAddresses {
             port: port.clone(),
             vlan,
-            addresses: *addresses,
+            addresses: traffic.addresses,
+            silence: traffic.silence,
         });
     }
     for bridge in bridges {
@@ -105,6 +107,33 @@ fn add_seen(bridges: &mut [Bridge], learnt: &netlink::Learnt, names: &netlink::N
             bridge.seen = Some(rows.remove(name).unwrap_or_default());
         }
     }
+}
+
+/// Adds a row for each tunnel that has received frames, but knows no address. EVPN turns learning off.
+fn add_tunnels(host: &Host, bridges: &mut [Bridge], links: &[Link]) {
+    for link in links {
+        if link.kind.as_deref() != Some("vxlan") || link.master.is_none() {
+            continue;
+        }
+
+        let bridge = bridges.iter_mut().find(|bridge| bridge.name == link.master);
+        if let Some(rows) = bridge.and_then(|bridge| bridge.seen.as_mut())
+            && rows.iter().all(|row| row.port != link.name)
+            && has_received(host, &link.name)
+        {
+            rows.push(LearntAddresses {
+                port: link.name.clone(),
+                vlan: None,
+                addresses: 0,
+                silence: Silence::Long,
+            });
+        }
+    }
+}
+
+fn has_received(host: &Host, name: &IfaceName) -> bool {
+    let counter = host.read(&format!("sys/class/net/{name}/statistics/rx_packets"));
+    matches!(counter, Ok(Some(packets)) if packets.text.trim() != "0")
 }
 
 fn captured(host: &Host) -> Reading<Vec<Bridge>> {

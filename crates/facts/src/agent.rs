@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::hardware_address::HardwareAddress;
 use crate::name::IfaceName;
+use crate::proof::PortProof;
 use crate::spool::SpoolState;
 
 use serde::{Deserialize, Serialize};
@@ -23,6 +24,9 @@ pub struct Agent {
     /// The cards as they were when they last worked, also before this boot.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub last_working: Vec<WorkingCard>,
+    /// The VLANs that the ports have carried, also before this boot.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub proofs: Vec<PortProof>,
 }
 
 /// A card that had a link while its node had quorum.

@@ -1,6 +1,7 @@
 //! A bridge and the VLANs of its ports: `bridge vlan show`, joined with the links' masters and
 //! settings.
 
+use jiff::SignedDuration;
 use serde::{Deserialize, Serialize};
 
 use crate::link::{BridgePortState, OperState};
@@ -24,13 +25,69 @@ pub struct Bridge {
     pub seen: Option<Vec<LearntAddresses>>,
 }
 
+impl Bridge {
+    /// The default time after which a bridge forgets an address.
+    pub const AGEING: SignedDuration = SignedDuration::from_secs(300);
+
+    /// Whether the two differ in nothing but their learnt addresses.
+    pub fn has_same_settings(&self, other: &Self) -> bool {
+        let Self {
+            name,
+            operstate,
+            vlan_filtering,
+            vlans,
+            ports,
+            seen: _,
+        } = self;
+        (name, operstate, vlan_filtering) == (&other.name, &other.operstate, &other.vlan_filtering)
+            && (vlans, ports) == (&other.vlans, &other.ports)
+    }
+
+    /// Returns the tag with which the frames of a row have arrived at the bridge's port.
+    pub fn tag_of(&self, row: &LearntAddresses) -> Option<VlanId> {
+        let vlan = row.vlan?;
+        let port = self.ports.iter().find(|port| port.name == row.port);
+        let mut ranges = port.into_iter().flat_map(|port| &port.vlans).flatten();
+
+        let is_untagged = ranges.any(|range| range.untagged && range.contains(vlan));
+        (!is_untagged).then_some(vlan)
+    }
+}
+
 /// The hardware addresses that a bridge currently knows on one port in one VLAN.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LearntAddresses {
     pub port: IfaceName,
     /// The VLAN in which the addresses were learnt. `None` if the bridge is not VLAN-aware.
     pub vlan: Option<VlanId>,
+    /// It is 0 for a tunnel that has received frames at some time, but knows no address.
     pub addresses: u32,
+    #[serde(default)]
+    pub silence: Silence,
+}
+
+/// The time since the last frame. It has few steps, so that the fact rarely changes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Silence {
+    #[default]
+    None,
+    /// It separates the other two, so that two nodes do not get them for the same frame.
+    Short,
+    Long,
+}
+
+impl Silence {
+    pub const SHORT_S: u64 = 45;
+    pub const LONG_S: u64 = 90;
+
+    pub fn of(seconds: u64) -> Self {
+        match seconds {
+            ..Self::SHORT_S => Self::None,
+            Self::SHORT_S..Self::LONG_S => Self::Short,
+            Self::LONG_S.. => Self::Long,
+        }
+    }
 }
 
 impl LearntAddresses {
@@ -61,6 +118,10 @@ pub struct VlanRange {
 }
 
 impl VlanRange {
+    pub fn contains(&self, vlan: VlanId) -> bool {
+        (self.first..=self.last).contains(&vlan)
+    }
+
     /// Appends this range, or merges it into the last one if they are adjacent and have the same
     /// flags.
     pub fn join(self, ranges: &mut Vec<Self>) {

@@ -15,12 +15,7 @@ const MAX_CARDS: usize = 64;
 ///
 /// A node without quorum changes nothing: cards that have swapped names still have a link.
 pub fn remember(cards: &mut Vec<WorkingCard>, report: &NodeReport) {
-    let is_well = match &report.corosync {
-        Reading::Known { value, .. } => value.quorate == Some(true),
-        Reading::Absent => true,
-        Reading::Failed(_) | Reading::NeverHeard => false,
-    };
-    let Some(links) = report.links.known().filter(|_| is_well) else {
+    let Some(links) = report.links.known().filter(|_| has_quorum(report)) else {
         return;
     };
     for link in physical(links).filter(|link| link.carrier == Some(true)) {
@@ -38,6 +33,15 @@ pub fn remember(cards: &mut Vec<WorkingCard>, report: &NodeReport) {
         } else if cards.len() < MAX_CARDS {
             cards.push(card);
         }
+    }
+}
+
+/// Whether the node has quorum, or needs none.
+pub(crate) fn has_quorum(report: &NodeReport) -> bool {
+    match &report.corosync {
+        Reading::Known { value, .. } => value.quorate == Some(true),
+        Reading::Absent => true,
+        Reading::Failed(_) | Reading::NeverHeard => false,
     }
 }
 

@@ -41,6 +41,7 @@ pub mod ovs;
 pub mod packages;
 pub mod planned;
 pub mod power;
+pub mod proof;
 pub mod pve_version;
 pub mod routes;
 pub mod spool;

@@ -7,7 +7,7 @@
 
 use serde_json::Value;
 
-use crate::bridge::{Bridge, LearntAddresses};
+use crate::bridge::{LearntAddresses, Silence};
 use crate::cmap::{RECENT_LATENCY, RECENT_LOSS};
 use crate::name::{IfaceName, VlanId};
 use crate::reading::Reading;
@@ -31,7 +31,11 @@ type Row = (
 /// rules or plots use: they are sent within a minute once they differ by the given amount. The
 /// second list has all others. Keys of corosync's map are matched by their last segment.
 const MEASURES: &[Row] = &[
-    (Family::Agent, &[], &["cost", "bytes", "first", "last"]),
+    (
+        Family::Agent,
+        &[],
+        &["cost", "bytes", "first", "last", "at"],
+    ),
     (Family::Boot, &[("used_percent", 1.0)], &[]),
     (Family::Bridges, &[], &["seen"]),
     (Family::Ceph, &[("pgs_by_state", 0.0)], &[]),
@@ -78,6 +82,7 @@ const MEASURES: &[Row] = &[
         ],
     ),
     (Family::Members, &[], &["version"]),
+    (Family::Ovs, &[], &["seen"]),
     (Family::Power, &[], &["queued_jobs"]),
     (Family::Storage, &[], &["at"]),
 ];
@@ -136,10 +141,7 @@ fn delay_of_change(before: &Fact, now: &Fact) -> Option<SendDelay> {
     if !MEASURES.iter().any(|(of, ..)| *of == family) {
         return Some(SendDelay::AtOnce);
     }
-    if let (Fact::Bridges(was), Fact::Bridges(is)) = (before, now)
-        && let Some((was, is)) = was.known().zip(is.known())
-        && !traffic(was).eq(traffic(is))
-    {
+    if traffic(before) != traffic(now) {
         return Some(SendDelay::AtOnce);
     }
     let (was, is) = (before.to_json(), now.to_json());
@@ -147,13 +149,28 @@ fn delay_of_change(before: &Fact, now: &Fact) -> Option<SendDelay> {
     both.and_then(|(was, is)| difference(family, was, is))
 }
 
-/// Returns what rules use of the learnt addresses: each port and VLAN that has any, and whether it
-/// is busy. A change needs no delay, because an idle node reads its bridges only once a minute.
-fn traffic(bridges: &[Bridge]) -> impl Iterator<Item = (&IfaceName, Option<VlanId>, bool)> {
-    let rows = bridges
-        .iter()
-        .flat_map(|bridge| bridge.seen.iter().flatten());
-    rows.map(|row| (&row.port, row.vlan, row.addresses >= LearntAddresses::BUSY))
+/// Returns what rules use of the learnt addresses: each port and VLAN that has any, whether it is busy,
+/// and its silence. A change needs no delay, because an idle node reads its bridges only once a minute.
+fn traffic(fact: &Fact) -> Vec<(&IfaceName, Option<VlanId>, bool, Silence)> {
+    let mut rows: Vec<&LearntAddresses> = Vec::new();
+    match fact {
+        Fact::Bridges(Reading::Known { value, .. }) => {
+            rows.extend(value.iter().flat_map(|bridge| &bridge.seen).flatten());
+        }
+        Fact::Ovs(Reading::Known { value, .. }) => rows.extend(&value.seen),
+        _ => {}
+    }
+
+    rows.into_iter()
+        .map(|row| {
+            (
+                &row.port,
+                row.vlan,
+                row.addresses >= LearntAddresses::BUSY,
+                row.silence,
+            )
+        })
+        .collect()
 }
 
 fn difference(family: Family, was: &Value, is: &Value) -> Option<SendDelay> {

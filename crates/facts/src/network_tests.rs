@@ -37,6 +37,17 @@ pub struct Echo {
     pub bytes: u32,
     /// `None` if the address has never answered, or if this node's firewall stops the packets.
     pub delivery: Option<Delivery>,
+    /// Whether the test got no answer, although the destination answers ARP or neighbour discovery. A
+    /// firewall lets those pass.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_filtered: bool,
+}
+
+impl Echo {
+    pub fn is_answered(&self) -> bool {
+        self.delivery
+            .is_some_and(|delivery| delivery != Delivery::Lost)
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,7 +130,7 @@ impl Arrival {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Step {
-    /// Runs the echo tests now.
+    /// Reads the learnt addresses and runs the echo tests now.
     Echo,
     /// Runs the first test of one port.
     Try { port: IfaceName },

@@ -5,6 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::bridge::LearntAddresses;
 use crate::word::words;
 
 /// One Open vSwitch instance.
@@ -14,6 +15,20 @@ pub struct Ovs {
     /// The run-time state of the bonds. `None` if ovs-vswitchd was not queried or did not answer.
     #[serde(default)]
     pub bonds: Option<Vec<OvsBond>>,
+    /// The addresses that the bridges have learnt, by interface. Those of guests have no rows.
+    #[serde(default)]
+    pub seen: Vec<LearntAddresses>,
+}
+
+impl Ovs {
+    /// Returns the port that has this interface.
+    pub fn port_with(&self, interface: &str) -> Option<&OvsPort> {
+        let mut ports = self.bridges.iter().flat_map(|bridge| &bridge.ports);
+        ports.find(|port| {
+            let mut members = port.interfaces.iter();
+            members.any(|member| member.name.as_deref() == Some(interface))
+        })
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use crate::hardware_address::HardwareAddress;
-use crate::name::{IfaceName, NodeName};
+use crate::name::{IfaceName, NodeName, is_guest_interface};
 
 /// The maximum number of routes in [`Routes::table`].
 pub const MAX_ROUTES: usize = 1_024;
@@ -104,4 +104,13 @@ pub struct NeighbourEntry {
     /// The port on which the bridge has learnt `mac`, if `interface` is a bridge or a VLAN of one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bridge_port: Option<IfaceName>,
+}
+
+impl NeighbourEntry {
+    /// Whether the address answered when it was last asked, and not from a guest of this node.
+    pub fn has_answered(&self) -> bool {
+        let port = self.bridge_port.as_ref();
+        let is_guest = port.is_some_and(|port| is_guest_interface(port.as_str()));
+        self.mac.is_some() && !self.has_failed && !is_guest
+    }
 }

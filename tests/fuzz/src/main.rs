@@ -219,8 +219,13 @@ const PARSERS: &[(&str, Parser)] = &[
     ("ovs_bond", |text| {
         let _ = parse::ovs_bond::parse(text);
     }),
+    ("ovs_fdb", |text| {
+        let ports = IfaceName::new("eno1").map(|name| (1, name));
+        let _ = parse::ovs_fdb::parse(text, &ports.into_iter().collect());
+    }),
     ("ovsdb", |text| {
         let _ = parse::ovsdb::parse(text);
+        let _ = parse::ovsdb::port_numbers(text);
     }),
     ("proc", |text| {
         let _ = parse::proc::uptime(text);

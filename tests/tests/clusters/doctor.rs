@@ -151,7 +151,8 @@ fn cut_off_node_names_its_renamed_card() {
     let saved = "/var/lib/quorate/agent/last-working.json";
     let saved = cluster.rack.path("pve-02", saved).unwrap();
     wait_until("the card to be saved", TIMEOUT, || {
-        Ok(saved.exists().then_some(()))
+        let text = std::fs::read_to_string(&saved).unwrap_or_default();
+        Ok(text.contains("nic7").then_some(()))
     })
     .unwrap();
 

@@ -137,7 +137,9 @@ fn learnt_addresses_are_counted_for_the_given_ports() {
         let rows: Vec<String> = learnt
             .value
             .iter()
-            .map(|(place, count)| {
+            .map(|(place, traffic)| {
+                assert!(traffic.silence < facts::bridge::Silence::Long);
+                let count = traffic.addresses;
                 format!("{} {} {count}", names[&place.bridge], names[&place.port])
             })
             .collect();

@@ -1,15 +1,19 @@
-//! Open vSwitch, if it runs: its configuration database (OVSDB over `db.sock`) and its bonds. The
-//! bonds come from the control socket of ovs-vswitchd, which `ovs-appctl` also uses.
+//! Open vSwitch, if it runs: its configuration database (OVSDB over `db.sock`) and its state. Bonds
+//! and learnt addresses come from the control socket of ovs-vswitchd, which `ovs-appctl` also uses.
 
 mod monitor;
 #[cfg(test)]
 mod tests;
 
-use facts::ovs::{Ovs, OvsBond};
-use facts::parse::{ovs_bond, ovsdb};
+use std::collections::BTreeMap;
+
+use facts::bridge::LearntAddresses;
+use facts::name::{IfaceName, is_guest_interface};
+use facts::ovs::{Ovs, OvsBond, OvsBridge};
+use facts::parse::{ovs_bond, ovs_fdb, ovsdb};
 use facts::reading::Reading;
 use facts::text::Parsed;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::host::Host;
 use crate::source::reading_builder::ReadingBuilder;
@@ -44,7 +48,41 @@ fn database(host: &Host, builder: &mut ReadingBuilder) -> Option<Ovs> {
     let text = builder.found(DATABASE_SOCKET, found)?;
     let mut ovs = builder.take(&text, ovsdb::parse(&text.text).map(Parsed::whole))?;
     ovs.bonds = bonds(host, builder, &ovs);
+
+    if ovs.bonds.is_some() && !host.is_captured() {
+        let numbers = ovsdb::port_numbers(&text.text);
+        for bridge in &ovs.bridges {
+            let rows = learnt(host, bridge, &numbers);
+            ovs.seen.extend(rows.unwrap_or_default());
+        }
+    }
     Some(ovs)
+}
+
+/// Returns the addresses that a bridge has learnt from the node's own cards. A failure is no problem of
+/// the reading: the bridge's VLANs only stay unproven.
+fn learnt(
+    host: &Host,
+    bridge: &OvsBridge,
+    numbers: &BTreeMap<String, u32>,
+) -> Option<Vec<LearntAddresses>> {
+    let mut cards = BTreeMap::new();
+    for interface in bridge.ports.iter().flat_map(|port| &port.interfaces) {
+        if let Some(name) = interface
+            .name
+            .as_ref()
+            .filter(|name| !is_guest_interface(name))
+            && let Some(number) = numbers.get(name)
+            && let Ok(name) = IfaceName::new(name.clone())
+        {
+            cards.insert(*number, name);
+        }
+    }
+
+    let socket = control_socket(host, &mut ReadingBuilder::default())?;
+    let request = json!({ "method": "fdb/show", "params": [bridge.name.as_ref()?], "id": 0 });
+    let answer = host.call(&socket, &request.to_string()).ok()??;
+    ovs_fdb::parse(&result_of(&answer.text).ok()?, &cards).ok()
 }
 
 fn control_socket(host: &Host, builder: &mut ReadingBuilder) -> Option<String> {

@@ -205,3 +205,30 @@ fn configuration_change_triggers_a_notification() {
     );
     drop(listener);
 }
+
+/// Needs the Debian package openvswitch-switch.
+#[test]
+#[ignore = "needs Open vSwitch"]
+fn frames_from_cards_are_learnt_but_not_those_of_guests() {
+    let switch = Switch::begin();
+    let host = switch.host(MINUTE);
+    switch.vsctl(&["add-br", "vmbr0"]);
+
+    let socket = control_socket(&host, &mut ReadingBuilder::default()).unwrap();
+    for (port, vlan) in [("tap100i0", 31), ("eno1", 30)] {
+        switch.vsctl(&["add-port", "vmbr0", port]);
+        let frame = format!(
+            "eth(src=50:54:00:00:00:{vlan},dst=ff:ff:ff:ff:ff:ff),eth_type(0x8100),\
+             vlan(vid={vlan},pcp=0),encap(eth_type(0x1234))"
+        );
+        let request = json!({ "method": "netdev-dummy/receive", "params": [port, frame], "id": 0 });
+        host.call(&socket, &request.to_string()).unwrap();
+    }
+
+    wait_until(|| !collect(&host).known().unwrap().seen.is_empty());
+    let seen = collect(&host).known().unwrap().seen.clone();
+    let rows = seen
+        .iter()
+        .map(|row| (row.port.as_str(), row.vlan.unwrap().get()));
+    assert_eq!(Vec::from_iter(rows), [("eno1", 30)]);
+}

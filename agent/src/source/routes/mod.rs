@@ -19,7 +19,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use facts::hardware_address::HardwareAddress;
-use facts::name::IfaceName;
+use facts::name::{IfaceName, is_guest_interface};
 use facts::read_error::ReadError;
 use facts::reading::Reading;
 use facts::routes::{Lookup, MAX_ROUTES, NeighbourEntry, NextHop, Route, Routes};
@@ -28,7 +28,7 @@ use ipnet::IpNet;
 use jiff::Timestamp;
 
 use crate::host::Host;
-use crate::netlink::routing::{Hop, Kernel, KernelLink, KernelRoute};
+use crate::netlink::routing::{Hop, Kernel, KernelLink, KernelRoute, NeighbourState};
 use crate::source::reading_builder::ReadingBuilder;
 use destinations::{Destinations, Files};
 use resolver::Resolver;
@@ -90,6 +90,29 @@ pub(crate) fn note_connection(address: IpAddr) {
     if let Some(wake) = STATE.wake.get().filter(|_| before != Some(address)) {
         wake(Instant::now());
     }
+}
+
+/// Whether an address in one of the node's own networks answers ARP or neighbour discovery, and not
+/// from a guest of this node.
+pub(crate) fn is_neighbour(address: IpAddr) -> io::Result<bool> {
+    let mut links = Links {
+        kernel: Kernel::open()?,
+        by_index: BTreeMap::new(),
+    };
+    let route = links.kernel.lookup(address, None)?;
+    let Some(hop) = route.as_ref().and_then(first_hop) else {
+        return Ok(false);
+    };
+
+    let entry = links.kernel.neighbour(address, hop.interface)?;
+    let Some(NeighbourState::Valid(mac)) = entry.map(|entry| entry.state) else {
+        return Ok(false);
+    };
+    let Some(port) = links.bridge_port(hop.interface, &mac)? else {
+        return Ok(true);
+    };
+    let port = links.name(port)?;
+    Ok(port.is_some_and(|name| !is_guest_interface(name.as_str())))
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -26,6 +26,7 @@ pub mod mounts;
 pub mod net_class;
 pub mod openssl_x509;
 pub mod ovs_bond;
+pub mod ovs_fdb;
 pub mod ovsdb;
 pub mod own_cost;
 pub mod pkgupdates;

@@ -20,7 +20,7 @@ pub const TABLES: &[(&str, &[&str])] = &[
         "Port",
         &["name", "tag", "trunks", "vlan_mode", "interfaces"],
     ),
-    ("Interface", &["name", "type"]),
+    ("Interface", &["name", "type", "ofport"]),
 ];
 
 /// The request whose answer [`parse`] reads.
@@ -98,8 +98,25 @@ pub fn parse(text: &str) -> Result<Ovs, Unreadable> {
     });
     Ok(Ovs {
         bridges: bridges.collect(),
-        bonds: None,
+        ..Ovs::default()
     })
+}
+
+/// Reads the OpenFlow number of each interface from the answer to [`request`].
+pub fn port_numbers(text: &str) -> BTreeMap<String, u32> {
+    let answer = serde_json::from_str::<OvsdbAnswer>(text).ok();
+    let tables = answer.and_then(|answer| answer.result).unwrap_or_default();
+
+    let mut numbers = BTreeMap::new();
+    for row in tables.into_iter().flatten().flat_map(|table| table.rows) {
+        let number = first(&row.columns, "ofport").and_then(Value::as_u64);
+        if let Some(name) = word(&row.columns, "name")
+            && let Some(number) = number.and_then(|number| u32::try_from(number).ok())
+        {
+            numbers.insert(name, number);
+        }
+    }
+    numbers
 }
 
 type Columns = Map<String, Value>;

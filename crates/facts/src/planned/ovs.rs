@@ -61,7 +61,11 @@ pub(super) fn plan(change: &Change<'_>, running: Option<&Ovs>) -> Option<Ovs> {
         None => Some(&[][..]),
     };
     let bonds = bonds.map(|before| self::bonds(change, &bridges, before));
-    Some(Ovs { bridges, bonds })
+    Some(Ovs {
+        bridges,
+        bonds,
+        seen: Vec::new(),
+    })
 }
 
 fn bridge<'a>(

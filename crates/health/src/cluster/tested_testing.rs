@@ -84,6 +84,7 @@ pub fn test_echoes(fixture: &mut ClusterFixture, delivery: impl Fn(u32, u32) -> 
             destination: ip(&format!("10.40.0.{peer}")),
             bytes: 9_000,
             delivery: delivery(own, peer),
+            is_filtered: delivery(own, peer).is_none(),
         };
         let mut tests = report.tests.known().cloned().unwrap_or_default();
         tests.echoes = (1..=3).filter(|peer| *peer != own).map(echo).collect();

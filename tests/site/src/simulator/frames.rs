@@ -347,6 +347,21 @@ fn range_of(table: &[VlanRange], id: u16) -> Option<&VlanRange> {
     ranges.find(|range| (range.first.get()..=range.last.get()).contains(&id))
 }
 
+/// Returns the cards through which Open vSwitch receives frames.
+pub(super) fn ovs_cards(machine: &Machine) -> Vec<&str> {
+    let bridges = machine
+        .network
+        .state
+        .ovs
+        .iter()
+        .flat_map(|ovs| &ovs.bridges);
+    bridges
+        .flat_map(|bridge| &bridge.ports)
+        .filter_map(|port| active_interface(machine, port))
+        .filter(|name| machine.card_named(name).is_some())
+        .collect()
+}
+
 /// Returns the Open vSwitch port that sends and receives through this interface.
 fn ovs_port<'a>(machine: &'a Machine, name: &str) -> Option<(&'a OvsBridge, &'a OvsPort)> {
     for bridge in &machine.network.state.ovs.as_ref()?.bridges {

@@ -37,7 +37,23 @@ impl Simulator {
     fn apply(&mut self, event: &Event) -> Result<()> {
         match event {
             Event::Port(fault, port) => self.break_port(*fault, port)?,
-            Event::VlanOffTrunk(port, vlan) => drop(self.switch_port(port)?.vlans.remove(vlan)),
+            Event::VlanOffTrunk(port, vlan) => {
+                // A switch has one list of VLANs for all ports of an LACP group.
+                let bond = self
+                    .site
+                    .cards
+                    .get(&port.card)
+                    .and_then(|card| card.bond.clone());
+                let mut ports = vec![port.clone()];
+                for (other, card) in self.site.ports() {
+                    if other.node == port.node && card.bond == bond && self.site.has_lacp(&other) {
+                        ports.push(other);
+                    }
+                }
+                for port in ports {
+                    self.switch_port(&port)?.vlans.remove(vlan);
+                }
+            }
             Event::Switch(fault, name) => self.break_switch(*fault, name)?,
             Event::SwitchLinkCut(one, other) => {
                 self.fabric.links.remove(&(one.clone(), other.clone()));

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use anyhow::Result;
 use facts::journal::JournalEvent;
+use facts::proof::ProofMemory;
 
 use super::clock::{Clock, Delayed};
+use super::learning::Learnt;
 use super::network::Network;
 use crate::description::{Node, Port, Site};
 
@@ -35,6 +37,9 @@ pub(super) struct Machine {
     /// The cards, by the names that the description gives them.
     pub(super) cards: BTreeMap<String, Card>,
     pub(super) network: Network,
+    pub(super) learnt: Learnt,
+    /// The agent's memory, which outlasts a reboot.
+    pub(super) proofs: ProofMemory,
     pub(super) journal: Vec<JournalEvent>,
     pub(super) upgrade: Upgrade,
 }
@@ -126,6 +131,8 @@ impl Machine {
             retransmits: 0,
             cards,
             network: Network::new(site, node)?,
+            learnt: Learnt::default(),
+            proofs: ProofMemory::default(),
             journal: Vec::new(),
             upgrade: Upgrade::None,
         })

@@ -10,6 +10,7 @@ mod corosync;
 mod frames;
 mod ha;
 mod inject;
+mod learning;
 mod machine;
 mod network;
 mod paths;
@@ -49,6 +50,8 @@ pub struct Simulator {
     ha: Ha,
     /// Whether something has changed that can affect which packets arrive.
     is_rewired: bool,
+    /// When a port that has taken over has been active for long enough to be proven.
+    proofs_due_ms: Option<u64>,
     revision: u64,
 }
 
@@ -79,11 +82,13 @@ impl Simulator {
             ring: Ring::new(&site, &files.corosync_conf)?,
             ha: Ha::new(&site),
             is_rewired: true,
+            proofs_due_ms: None,
             revision: 0,
             files,
             site,
         };
         simulator.settle()?;
+        simulator.remember_earlier_proofs()?;
         Ok(simulator)
     }
 
@@ -156,6 +161,7 @@ impl Simulator {
 
     /// Applies all that is due now, and its consequences.
     fn settle(&mut self) -> Result<()> {
+        let mut was_rewired = false;
         loop {
             self.clock.next_ms = u64::MAX;
             self.is_rewired |= self.fabric.update(&mut self.clock);
@@ -167,6 +173,7 @@ impl Simulator {
             if std::mem::take(&mut self.is_rewired) {
                 self.update_networks()?;
                 self.find_paths();
+                was_rewired = true;
             }
             self.paths.notice(&mut self.clock);
             self.update_ring()?;
@@ -175,7 +182,7 @@ impl Simulator {
             // A watchdog may have reset a node, or HA may have moved a guest.
             if !self.is_rewired {
                 self.revision += 1;
-                return Ok(());
+                return self.update_proofs(was_rewired);
             }
         }
     }

@@ -6,6 +6,8 @@ use std::net::IpAddr;
 use super::Simulator;
 use super::clock::{Clock, Delayed};
 use super::frames::{self, Hop, Receivers, Station, Tag};
+use super::learning::Senders;
+use super::machine::Machine;
 use crate::description::{Node, without_prefix};
 
 /// The time until neighbour entries, echo tests and pvestatd show that a path has changed.
@@ -23,8 +25,6 @@ pub(super) struct Paths {
     /// The nodes whose packets to an address are dropped, for a reason outside the simulation.
     pub(super) blocked: BTreeSet<(Node, IpAddr)>,
     paths: BTreeMap<(Node, IpAddr), Path>,
-    /// The number of stations whose frames arrive on a bridge port in a VLAN.
-    pub(super) learnt: BTreeMap<Node, BTreeMap<(String, Tag), u32>>,
 }
 
 /// The largest packet to which a node gets an answer, or 0.
@@ -75,16 +75,24 @@ impl Simulator {
         };
 
         let mut found = Vec::new();
-        let mut learnt = BTreeMap::new();
+        let mut senders = BTreeMap::new();
         for node in self.site.nodes() {
             for address in self.paths.owners.keys() {
                 let bytes = router.round_trip(node, *address).unwrap_or_default();
                 found.push(((node, *address), bytes));
             }
-            learnt.insert(node, router.learnt_addresses(node));
+            senders.insert(node, router.senders(node));
         }
 
-        self.paths.learnt = learnt;
+        for (node, machine) in &mut self.machines {
+            let (network, is_up) = (&machine.network, machine.is_up());
+            let has_link = |port: &str| {
+                let link = network.link(port);
+                is_up && link.is_some_and(|link| link.carrier == Some(true))
+            };
+            let heard = senders.remove(node).unwrap_or_default();
+            machine.learnt.hear(heard, has_link, &self.clock);
+        }
         for path in self.paths.paths.values_mut() {
             path.bytes = 0;
         }
@@ -189,30 +197,53 @@ impl<'a> Router<'a> {
     }
 
     /// Counts the stations behind each port of the node's bridges, in each VLAN of its switch ports.
-    fn learnt_addresses(&mut self, node: Node) -> BTreeMap<(String, Tag), u32> {
+    fn senders(&mut self, node: Node) -> Senders {
         let simulator = self.simulator;
-        let mut learnt = BTreeMap::new();
+        let mut senders = Senders::new();
         let Some(machine) = simulator.machines.get(&node) else {
-            return learnt;
+            return senders;
         };
 
         let tags = Vec::from_iter(simulator.site.vlans().into_iter().map(Some).chain([None]));
         for bridge in &machine.network.state.bridges {
             for port in &bridge.ports {
+                let name = port.name.as_str();
                 for &tag in &tags {
-                    if !frames::learns(&machine.network, bridge, port, tag) {
-                        continue;
+                    if frames::learns(&machine.network, bridge, port, tag) {
+                        senders.insert((name.to_owned(), tag), self.stations(node, name, tag));
                     }
-                    let stations = self.flood(Hop::Down(node, port.name.as_str(), tag), 0);
-                    let others = stations.keys().filter(|one| !simulator.is_on(one, node));
-                    let count = u32::try_from(others.count()).unwrap_or(u32::MAX);
-                    if count > 0 {
-                        learnt.insert((port.name.to_string(), tag), count);
-                    }
+                }
+                if let Some(count) = self.tunnel_ends(node, machine, name) {
+                    senders.insert((name.to_owned(), None), count);
                 }
             }
         }
-        learnt
+        for card in frames::ovs_cards(machine) {
+            for &tag in &tags {
+                senders.insert((card.to_owned(), tag), self.stations(node, card, tag));
+            }
+        }
+
+        senders.retain(|_, count| *count > 0);
+        senders
+    }
+
+    fn stations(&mut self, node: Node, port: &'a str, tag: Tag) -> u32 {
+        let simulator = self.simulator;
+        let stations = self.flood(Hop::Down(node, port, tag), 0).keys();
+        let others = stations.filter(|station| !simulator.is_on(station, node));
+        u32::try_from(others.count()).unwrap_or(u32::MAX)
+    }
+
+    /// Frames do not enter tunnels here. Each far end that the node reaches stands for one station.
+    fn tunnel_ends(&mut self, node: Node, machine: &Machine, port: &str) -> Option<u32> {
+        let ends = &machine.network.applied.interface(port)?.tunnel_peers;
+        let reached = ends
+            .iter()
+            .filter(|end| self.round_trip(node, **end).is_some());
+        u32::try_from(reached.count())
+            .ok()
+            .filter(|count| *count > 0)
     }
 }
 

@@ -278,6 +278,7 @@ mod tests {
             port: iface("bond0"),
             vlan: Some(VlanId::new(*vlan).unwrap()),
             addresses: *addresses,
+            silence: Default::default(),
         };
         value(&mut report.bridges)[0].seen = Some(vlans.iter().map(seen).collect());
     }
@@ -308,6 +309,7 @@ mod tests {
             port: port.clone(),
             vlan: None,
             addresses,
+            silence: Default::default(),
         });
         value(&mut report.bridges).push(Bridge {
             name: Some(iface("vmbr0v30")),

@@ -114,7 +114,7 @@ impl Sources<'_> {
             Family::Links => Fact::Links(self.known(self.links())),
             Family::Bonds => Fact::Bonds(self.optional(self.bonds()?)),
             Family::Bridges => Fact::Bridges(self.known(self.bridges()?)),
-            Family::Ovs => Fact::Ovs(self.optional(self.machine.network.state.ovs.clone())),
+            Family::Ovs => Fact::Ovs(self.optional(self.ovs()?)),
             Family::Routes => Fact::Routes(self.known(self.routes()?)),
             Family::Interfaces => Fact::Interfaces(self.known(self.interfaces())),
             Family::Lldp => Fact::Lldp(self.optional(self.lldp()?)),
@@ -133,7 +133,7 @@ impl Sources<'_> {
             Family::Boot => Fact::Boot(self.known(self.boot()?)),
             Family::Time => Fact::Time(self.known(system::clock())),
             Family::Host => Fact::Host(self.known(self.host()?)),
-            Family::Agent => Fact::Agent(self.known(system::agent())),
+            Family::Agent => Fact::Agent(self.known(system::agent(self.machine))),
         })
     }
 

@@ -5,17 +5,18 @@ use std::net::IpAddr;
 
 use anyhow::Result;
 use facts::bond::{Bond, BondPort, Churn};
-use facts::bridge::{Bridge, LearntAddresses};
+use facts::bridge::{Bridge, LearntAddresses, Silence};
 use facts::hardware_address::HardwareAddress;
 use facts::interfaces::Interfaces;
 use facts::link::{Link, Statistics};
 use facts::lldp::{Chassis, Neighbour};
 use facts::name::{IfaceName, VlanId};
 use facts::network_tests::{Delivery, Echo, NetworkTests};
+use facts::ovs::Ovs;
 use facts::routes::{Lookup, NeighbourEntry, NextHop, Routes};
 
 use super::{Sources, node_name};
-use crate::simulator::frames::Station;
+use crate::simulator::frames::{Station, Tag};
 use crate::simulator::machine::{Card, Machine};
 
 const NO_PARTNER: &str = "00:00:00:00:00:00";
@@ -97,30 +98,54 @@ impl Sources<'_> {
     }
 
     pub(super) fn bridges(&self) -> Result<Vec<Bridge>> {
-        let learnt = self.simulator.paths.learnt.get(&self.node);
         let mut bridges = self.machine.network.state.bridges.clone();
         for bridge in &mut bridges {
             // A bridge that ignores tags counts all frames together.
             let is_aware = bridge.vlan_filtering == Some(true);
-            let mut counts: BTreeMap<(&IfaceName, Option<u16>), u32> = BTreeMap::new();
-            for ((name, tag), count) in learnt.into_iter().flatten() {
-                if let Some(port) = bridge.ports.iter().find(|port| port.name.as_str() == name) {
-                    let vlan = is_aware.then_some(tag.unwrap_or(1));
-                    *counts.entry((&port.name, vlan)).or_default() += count;
-                }
-            }
-
             let mut seen = Vec::new();
-            for ((port, vlan), addresses) in counts {
-                seen.push(LearntAddresses {
-                    port: port.clone(),
-                    vlan: vlan.map(|id| VlanId::new(id.into())).transpose()?,
-                    addresses,
-                });
+            for port in &bridge.ports {
+                let vlan_of = |tag: Tag| is_aware.then_some(tag.unwrap_or(1));
+                seen.extend(self.learnt(port.name.as_str(), vlan_of)?);
             }
             bridge.seen = Some(seen);
         }
         Ok(bridges)
+    }
+
+    pub(super) fn ovs(&self) -> Result<Option<Ovs>> {
+        let Some(mut ovs) = self.machine.network.state.ovs.clone() else {
+            return Ok(None);
+        };
+
+        for port in ovs.bridges.iter().flat_map(|bridge| &bridge.ports) {
+            for name in port.interfaces.iter().flat_map(|interface| &interface.name) {
+                ovs.seen.extend(self.learnt(name, |tag| tag.or(port.tag))?);
+            }
+        }
+        Ok(Some(ovs))
+    }
+
+    /// Returns the addresses that were learnt on a port, by the VLAN that their frames enter.
+    fn learnt(&self, port: &str, vlan_of: impl Fn(Tag) -> Tag) -> Result<Vec<LearntAddresses>> {
+        let mut vlans: BTreeMap<Tag, (u32, Silence)> = BTreeMap::new();
+        for ((name, tag), row) in &self.machine.learnt.rows {
+            if name == port {
+                let (addresses, silence) = vlans.entry(vlan_of(*tag)).or_insert((0, row.silence));
+                *addresses += row.addresses;
+                *silence = row.silence.min(*silence);
+            }
+        }
+
+        let mut rows = Vec::new();
+        for (vlan, (addresses, silence)) in vlans {
+            rows.push(LearntAddresses {
+                port: IfaceName::new(port)?,
+                vlan: vlan.map(|id| VlanId::new(id.into())).transpose()?,
+                addresses,
+                silence,
+            });
+        }
+        Ok(rows)
     }
 
     pub(super) fn interfaces(&self) -> Interfaces {
@@ -316,6 +341,7 @@ impl Sources<'_> {
                     destination,
                     bytes,
                     delivery: Some(delivery),
+                    is_filtered: false,
                 };
                 echoes.insert((peer, destination), echo);
             }

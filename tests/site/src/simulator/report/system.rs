@@ -195,9 +195,10 @@ pub(super) fn clock() -> Clock {
     }
 }
 
-pub(super) fn agent() -> Agent {
+pub(super) fn agent(machine: &machine::Machine) -> Agent {
     Agent {
         version: env!("CARGO_PKG_VERSION").to_owned(),
+        proofs: machine.proofs.ports().to_vec(),
         ..Agent::default()
     }
 }

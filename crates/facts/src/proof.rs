@@ -1,0 +1,503 @@
+//! Proof that a port carries a VLAN. No node can read the settings of its switch port, so only frames
+//! that arrive there show it.
+//!
+//! Only frames from a cable or a tunnel count. A guest cannot prove a VLAN on its own node.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::{SignedDuration, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use crate::bond::{Bond, BondMode};
+use crate::boot::Boot;
+use crate::bridge::{Bridge, LearntAddresses, Silence};
+use crate::hardware_address::HardwareAddress;
+use crate::last_working::{has_quorum, own_mac};
+use crate::link::Link;
+use crate::lldp::{Neighbour, chassis_on};
+use crate::name::{IfaceName, VlanId};
+use crate::network_tests::{Delivery, NetworkTests};
+use crate::ovs::{Ovs, OvsBondMode};
+use crate::power::{Power, PowerState};
+use crate::report::{Facts, NodeReport};
+use crate::routes::Routes;
+
+const MAX_PORTS: usize = 64;
+/// The maximum number of VLANs remembered for one port, and the age from which one makes room.
+const MAX_VLANS: usize = 512;
+const MAKES_ROOM_AFTER: SignedDuration = SignedDuration::from_hours(24);
+/// The maximum number of VLAN interfaces on top of each other.
+const MAX_TAGS: usize = 4;
+
+/// How long a port of an active-backup bond must be active before traffic counts as its own. By then
+/// a bridge has forgotten the addresses that it learnt through the other port.
+pub const TAKEOVER: SignedDuration = SignedDuration::from_secs(330);
+
+/// A port or a tunnel, and a VLAN tag on its cable.
+pub type PortVlan<'a> = (&'a IfaceName, Option<VlanId>);
+
+/// What the bridges have learnt in one VLAN on one port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Traffic {
+    pub addresses: u32,
+    pub silence: Silence,
+}
+
+impl Traffic {
+    /// Combines two views of the same VLAN.
+    #[must_use]
+    pub fn best(self, other: Self) -> Self {
+        Self {
+            addresses: self.addresses.max(other.addresses),
+            silence: self.silence.min(other.silence),
+        }
+    }
+}
+
+/// The VLANs that one port has carried since its cable or configuration last changed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PortProof {
+    pub name: IfaceName,
+    pub cable: Cable,
+    /// When the port was last in use.
+    pub at: Timestamp,
+    /// Ordered by VLAN.
+    pub vlans: Vec<VlanProof>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VlanProof {
+    /// The tag on the cable.
+    pub vlan: Option<VlanId>,
+    /// When the port last carried it.
+    pub at: Timestamp,
+}
+
+impl PortProof {
+    /// Returns when the port last carried this VLAN.
+    pub fn carried_at(&self, vlan: Option<VlanId>) -> Option<Timestamp> {
+        let proof = self.vlans.iter().find(|proof| proof.vlan == vlan)?;
+        Some(proof.at)
+    }
+
+    /// Whether the two differ in nothing but their times.
+    pub fn is_same_but_times(&self, other: &Self) -> bool {
+        let own = self.vlans.iter().map(|proof| proof.vlan);
+        let theirs = other.vlans.iter().map(|proof| proof.vlan);
+        self.name == other.name && self.cable == other.cable && own.eq(theirs)
+    }
+
+    fn add(&mut self, vlan: Option<VlanId>, at: Timestamp) {
+        if self.vlans.len() >= MAX_VLANS {
+            self.vlans
+                .retain(|proof| at.duration_since(proof.at) < MAKES_ROOM_AFTER);
+        }
+
+        let proof = VlanProof { vlan, at };
+        match self.vlans.binary_search_by_key(&vlan, |known| known.vlan) {
+            Ok(index) => drop(self.vlans.splice(index..=index, [proof])),
+            Err(index) if self.vlans.len() < MAX_VLANS => self.vlans.insert(index, proof),
+            Err(_) => {}
+        }
+    }
+}
+
+/// All that identifies a port's connection. An unknown value is no change.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cable {
+    card: Option<HardwareAddress>,
+    master: Option<IfaceName>,
+    /// The chassis and its port, from LLDP.
+    switch_port: Option<(String, String)>,
+    lacp_partner: Option<HardwareAddress>,
+    /// The boot id, and the port's number of carrier changes in that boot. After a loss of the link,
+    /// the cable may be in another port, or the switch may have lost unsaved settings.
+    carrier_changes: Option<(String, u64)>,
+}
+
+impl Cable {
+    fn is_same(&self, other: &Self) -> bool {
+        let has_lost_link = match (&self.carrier_changes, &other.carrier_changes) {
+            (Some(before), Some(now)) => before.0 == now.0 && before.1 != now.1,
+            _ => false,
+        };
+
+        !has_lost_link
+            && self.master == other.master
+            && can_be_equal(self.card.as_ref(), other.card.as_ref())
+            && can_be_equal(self.switch_port.as_ref(), other.switch_port.as_ref())
+            && can_be_equal(self.lacp_partner.as_ref(), other.lacp_partner.as_ref())
+    }
+
+    /// Takes over the values that are known now.
+    fn update(&mut self, now: Self) {
+        self.card = now.card.or(self.card.take());
+        self.switch_port = now.switch_port.or(self.switch_port.take());
+        self.lacp_partner = now.lacp_partner.or(self.lacp_partner.take());
+        self.carrier_changes = now.carrier_changes.or(self.carrier_changes.take());
+    }
+}
+
+fn can_be_equal<T: PartialEq>(one: Option<&T>, other: Option<&T>) -> bool {
+    one.is_none() || other.is_none() || one == other
+}
+
+/// The readings of one node that proof comes from.
+#[derive(Debug, Clone, Copy)]
+pub struct Readings<'a> {
+    links: &'a [Link],
+    bonds: &'a [Bond],
+    bridges: &'a [Bridge],
+    lldp: &'a [Neighbour],
+    ovs: Option<&'a Ovs>,
+    routes: Option<&'a Routes>,
+    tests: Option<&'a NetworkTests>,
+    power: Option<&'a Power>,
+    boot: Option<&'a Boot>,
+}
+
+impl<'a> Readings<'a> {
+    pub fn of(facts: &'a impl Facts) -> Self {
+        Self {
+            links: facts.links().map_or(&[], Vec::as_slice),
+            bonds: facts.bonds().map_or(&[], Vec::as_slice),
+            bridges: facts.bridges().map_or(&[], Vec::as_slice),
+            lldp: facts.lldp().map_or(&[], Vec::as_slice),
+            ovs: facts.ovs(),
+            routes: facts.routes(),
+            tests: facts.tests(),
+            power: facts.power(),
+            boot: facts.boot(),
+        }
+    }
+
+    fn of_report(report: &'a NodeReport) -> Self {
+        Self {
+            links: report.links.known().map_or(&[], Vec::as_slice),
+            bonds: report.bonds.known().map_or(&[], Vec::as_slice),
+            bridges: report.bridges.known().map_or(&[], Vec::as_slice),
+            lldp: report.lldp.known().map_or(&[], Vec::as_slice),
+            ovs: report.ovs.known(),
+            routes: report.routes.known(),
+            tests: report.tests.known(),
+            power: report.power.known(),
+            boot: report.boot.known(),
+        }
+    }
+
+    /// Returns the traffic that the bridges have learnt, by the ports that receive it now.
+    pub fn traffic(&self) -> BTreeMap<PortVlan<'a>, Traffic> {
+        let mut rows = Vec::new();
+        for bridge in self.bridges {
+            for row in bridge.seen.iter().flatten() {
+                rows.push((row, self.receivers(row.port.as_str(), bridge.tag_of(row))));
+            }
+        }
+        for row in self.ovs.into_iter().flat_map(|ovs| &ovs.seen) {
+            rows.push((row, self.ovs_receivers(row).unwrap_or_default()));
+        }
+
+        let mut all: BTreeMap<PortVlan<'a>, Traffic> = BTreeMap::new();
+        for (row, ports) in rows {
+            let traffic = Traffic {
+                addresses: row.addresses,
+                silence: row.silence,
+            };
+            for port in ports {
+                let known = all.entry(port).or_insert(traffic);
+                *known = known.best(traffic);
+            }
+        }
+        all
+    }
+
+    /// Whether the port still has the cable and the configuration that it had for this proof.
+    pub fn confirms(&self, proof: &PortProof) -> bool {
+        let link = self.link(proof.name.as_str());
+        link.is_some_and(|link| proof.cable.is_same(&self.cable(link)))
+    }
+
+    fn link(&self, name: &str) -> Option<&'a Link> {
+        self.links.iter().find(|link| link.name.as_str() == name)
+    }
+
+    /// Returns the ports that can have received a frame that reached this interface with this tag.
+    fn receivers(&self, interface: &str, mut tag: Option<VlanId>) -> Vec<PortVlan<'a>> {
+        let mut next = self.link(interface);
+        for _ in 0..=MAX_TAGS {
+            let Some(link) = next else {
+                break;
+            };
+
+            match (link.kind.as_deref(), &link.link) {
+                (Some("vlan"), Some(lower)) => (next, tag) = (self.link(lower.as_str()), link.vlan),
+                (Some("bond"), _) => return self.bond_receivers(&link.name, tag),
+                (Some("vxlan"), _) => return vec![(&link.name, None)],
+                // The card of a node that is itself a container is a veth without a peer here.
+                (None | Some("ipoib" | "dsa"), _) | (Some("veth"), None) => {
+                    return vec![(&link.name, tag)];
+                }
+                // The frame came from another bridge, and so perhaps from a guest.
+                _ => break,
+            }
+        }
+        Vec::new()
+    }
+
+    fn bond_receivers(&self, name: &IfaceName, tag: Option<VlanId>) -> Vec<PortVlan<'a>> {
+        let mut ports = Vec::new();
+        for bond in self.bonds.iter().filter(|bond| bond.name == *name) {
+            for port in &bond.slaves {
+                let is_standby = bond.mode == Some(BondMode::ActiveBackup)
+                    && bond.active_slave.as_ref() != Some(&port.name);
+                if port.is_up() && !is_standby {
+                    ports.push((&port.name, tag));
+                }
+            }
+        }
+        ports
+    }
+
+    fn ovs_receivers(&self, row: &LearntAddresses) -> Option<Vec<PortVlan<'a>>> {
+        let ovs = self.ovs?;
+        let port = ovs.port_with(row.port.as_str())?;
+        let tag = row.vlan.filter(|vlan| port.tag != Some(vlan.get()));
+        if port.interfaces.len() == 1 {
+            return Some(self.receivers(row.port.as_str(), tag));
+        }
+
+        let mut bonds = ovs.bonds.iter().flatten();
+        let bond = bonds.find(|bond| Some(&bond.name) == port.name.as_ref())?;
+        let mut ports = Vec::new();
+        for member in &bond.members {
+            let is_standby = bond.mode == Some(OvsBondMode::ActiveBackup)
+                && bond.active_member.as_ref() != Some(&member.name);
+            if member.enabled != Some(false) && !is_standby {
+                ports.extend(self.receivers(&member.name, tag));
+            }
+        }
+        Some(ports)
+    }
+
+    /// Returns the ports of all active-backup bonds, and whether each is the active one.
+    fn failover_ports(&self) -> BTreeMap<&'a str, bool> {
+        let mut ports = BTreeMap::new();
+        for bond in self.bonds {
+            if bond.mode == Some(BondMode::ActiveBackup) {
+                for port in &bond.slaves {
+                    let is_active = bond.active_slave.as_ref() == Some(&port.name);
+                    ports.insert(port.name.as_str(), is_active);
+                }
+            }
+        }
+
+        let ovs_bonds = self.ovs.and_then(|ovs| ovs.bonds.as_ref());
+        for bond in ovs_bonds.into_iter().flatten() {
+            if bond.mode == Some(OvsBondMode::ActiveBackup) {
+                for member in &bond.members {
+                    let is_active = bond.active_member.as_ref() == Some(&member.name);
+                    ports.insert(member.name.as_str(), is_active);
+                }
+            }
+        }
+        ports
+    }
+
+    /// Returns the ports on which neighbours answer, or on which test frames have just arrived.
+    fn answering(&self) -> BTreeSet<PortVlan<'a>> {
+        let mut interfaces = BTreeSet::new();
+        for entry in self
+            .routes
+            .into_iter()
+            .flat_map(|routes| &routes.neighbours)
+        {
+            if entry.has_answered() {
+                interfaces.insert(entry.interface.as_str());
+            }
+        }
+
+        let mut ports = BTreeSet::new();
+        for interface in interfaces {
+            ports.extend(self.receivers(interface, None));
+        }
+
+        let frames = self.tests.and_then(|tests| tests.frames.as_ref());
+        for arrival in frames.into_iter().flat_map(|frames| &frames.arrivals) {
+            if arrival.is_recent && arrival.delivery == Delivery::Passed {
+                let (_, port) = &arrival.flow.to;
+                ports.extend(arrival.flow.vlans.iter().map(|vlan| (port, *vlan)));
+            }
+        }
+        ports
+    }
+
+    fn cable(&self, link: &Link) -> Cable {
+        let mut bond_ports = self.bonds.iter().flat_map(|bond| &bond.slaves);
+        let bond_port = bond_ports.find(|port| port.name == link.name);
+        let partner = bond_port.and_then(|port| port.partner_mac.clone());
+
+        let boot_id = self.power.and_then(|power| power.boot_id.clone());
+        let statistics = link.statistics.as_ref();
+        Cable {
+            // A tunnel gets a random address.
+            card: own_mac(link, self.links, self.boot)
+                .filter(|_| link.kind.as_deref() != Some("vxlan"))
+                .cloned(),
+            master: link.master.clone(),
+            switch_port: self.switch_port(&link.name),
+            lacp_partner: partner.filter(|mac| !mac.is_zero()),
+            carrier_changes: boot_id.zip(statistics.and_then(|counters| counters.carrier_changes)),
+        }
+    }
+
+    fn switch_port(&self, port: &IfaceName) -> Option<(String, String)> {
+        let (chassis, _) = chassis_on(self.lldp, port)?;
+        let neighbour = self.lldp.iter().find(|neighbour| {
+            neighbour.interface.as_ref() == Some(port) && neighbour.chassis.is_switch
+        })?;
+        Some((chassis, neighbour.port.clone()?))
+    }
+}
+
+/// The proofs that an agent collects, and keeps across restarts.
+#[derive(Debug, Clone, Default)]
+pub struct ProofMemory {
+    ports: Vec<PortProof>,
+    /// When each active port of an active-backup bond was first seen active.
+    active_since: BTreeMap<String, Timestamp>,
+}
+
+impl ProofMemory {
+    pub fn new(ports: Vec<PortProof>) -> Self {
+        Self {
+            ports,
+            active_since: BTreeMap::new(),
+        }
+    }
+
+    pub fn ports(&self) -> &[PortProof] {
+        &self.ports
+    }
+
+    /// Forgets the ports that have changed, and adds what the others carry now.
+    ///
+    /// Links go down and up while a node stops and starts, so such a node changes nothing.
+    pub fn update(&mut self, report: &NodeReport, now: Timestamp) {
+        let readings = Readings::of_report(report);
+        let state = readings.power.map(|power| power.state);
+        if !has_quorum(report) || state == Some(PowerState::ShuttingDown) {
+            return;
+        }
+
+        self.forget_changed(&readings);
+        let waiting = self.follow_failovers(&readings, now);
+
+        let mut carried = readings.answering();
+        let mut quiet = Vec::new();
+        for (place, traffic) in readings.traffic() {
+            match traffic.silence {
+                Silence::None | Silence::Short => drop(carried.insert(place)),
+                Silence::Long => quiet.push(place),
+            }
+        }
+
+        for proof in &mut self.ports {
+            if !waiting.contains(proof.name.as_str()) {
+                proof.at = now;
+            }
+        }
+        for (port, vlan) in carried {
+            if !waiting.contains(port.as_str())
+                && let Some(proof) = self.port(&readings, port, now)
+            {
+                proof.add(vlan, now);
+            }
+        }
+
+        // The bridge heard these before the agent started, or between two of its readings.
+        let earlier = now.checked_sub(Bridge::AGEING).unwrap_or(now);
+        for (port, vlan) in quiet {
+            if !waiting.contains(port.as_str())
+                && let Some(proof) = self.port(&readings, port, now)
+                && proof.carried_at(vlan).is_none()
+            {
+                proof.add(vlan, earlier);
+            }
+        }
+    }
+
+    fn forget_changed(&mut self, readings: &Readings<'_>) {
+        self.ports.retain_mut(|proof| {
+            // A card can appear late in a boot.
+            let Some(link) = readings.link(proof.name.as_str()) else {
+                return true;
+            };
+
+            let cable = readings.cable(link);
+            if !proof.cable.is_same(&cable) {
+                return false;
+            }
+            if link.carrier == Some(true) {
+                proof.cable.update(cable);
+            }
+            true
+        });
+    }
+
+    /// Returns the ports of active-backup bonds that are on standby, or have only just taken over.
+    fn follow_failovers<'a>(
+        &mut self,
+        readings: &Readings<'a>,
+        now: Timestamp,
+    ) -> BTreeSet<&'a str> {
+        let ports = readings.failover_ports();
+        self.active_since
+            .retain(|port, _| ports.get(port.as_str()) == Some(&true));
+
+        // A standby port cannot contradict its proofs. So it keeps only the VLANs that it still carried
+        // when it was last in use.
+        for proof in &mut self.ports {
+            if ports.get(proof.name.as_str()) == Some(&false) {
+                let last_used = proof.at;
+                proof.vlans.retain(|vlan| vlan.at >= last_used);
+            }
+        }
+
+        let mut waiting = BTreeSet::new();
+        for (port, is_active) in ports {
+            if is_active {
+                let since = self.active_since.entry(port.to_owned()).or_insert(now);
+                if now.duration_since(*since) >= TAKEOVER {
+                    continue;
+                }
+            }
+            waiting.insert(port);
+        }
+        waiting
+    }
+
+    /// Returns the entry of a port, and creates it if there is room.
+    fn port(
+        &mut self,
+        readings: &Readings<'_>,
+        name: &IfaceName,
+        now: Timestamp,
+    ) -> Option<&mut PortProof> {
+        if self.ports.iter().all(|proof| proof.name != *name) {
+            let link = readings.link(name.as_str())?;
+            if self.ports.len() >= MAX_PORTS {
+                self.ports.retain(|proof| readings.confirms(proof));
+            }
+            if self.ports.len() < MAX_PORTS && link.carrier != Some(false) {
+                self.ports.push(PortProof {
+                    name: name.clone(),
+                    cable: readings.cable(link),
+                    at: now,
+                    vlans: Vec::new(),
+                });
+            }
+        }
+
+        self.ports.iter_mut().find(|proof| proof.name == *name)
+    }
+}
