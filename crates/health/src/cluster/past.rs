@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::port_use::ActiveDuty;
 use super::{NodeFacts, Now};
 use crate::fleet::Hearing;
 use facts::bond::Bond;
@@ -28,7 +27,7 @@ use facts::report::{Fact, Family};
 
 /// The maximum number of interfaces, of bonds and of corosync keys in a node's history. A limit is
 /// needed because guest interfaces come and go.
-pub(super) const MAX_REMEMBERED: usize = 1_024;
+const MAX_REMEMBERED: usize = 1_024;
 /// The maximum number of state changes stored per port, bond or link.
 pub(super) const MAX_TRANSITIONS: usize = 32;
 /// The maximum number of samples stored per counter.
@@ -141,9 +140,6 @@ pub struct PortPast {
     /// When a routing daemon last used the port. Its routes vanish with the carrier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routed_ms: Option<u64>,
-    /// Set for the ports of an active-backup bond that have been active.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub duty: Option<ActiveDuty>,
 }
 
 /// A value from a node's history that a rule compared the current state with, such as a port's best

@@ -43,7 +43,13 @@ impl Health<'_> {
         }
         let link = node.link(name);
         if link.is_some_and(is_port) {
-            return self.port_status(node, name);
+            let mut status = self.port_status(node, name);
+            if status.state.is_usable()
+                && let Some(proof) = self.standby_proof(node, name)
+            {
+                status.include(proof.status(node));
+            }
+            return status;
         }
         let Some(mut stack) = interface_stack(node, name) else {
             return missing_status(node, name);

@@ -13,6 +13,7 @@ pub mod lacp;
 pub mod membership;
 pub mod need;
 pub mod port;
+pub mod proof;
 pub mod qdevice;
 mod status;
 pub mod switch;
@@ -20,7 +21,7 @@ pub mod switch;
 mod tests;
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use facts::name::NodeName;
 use facts::power::PowerState;
@@ -45,16 +46,20 @@ pub struct Health<'a> {
     site: &'a Site,
     /// The nodes that report, ordered by name.
     nodes: Vec<FreshNode<'a>>,
+    /// For each of `nodes`, what its bridges have learnt.
+    traffic: Vec<OnceLock<proof::NodeTraffic>>,
     graph: Arc<Graph>,
 }
 
 impl<'a> Health<'a> {
     pub fn of(cluster: &'a Cluster, now: Now, thresholds: &'a Thresholds, site: &'a Site) -> Self {
+        let nodes = Vec::from_iter(cluster.fresh(now));
         Self {
             cluster,
             thresholds,
             site,
-            nodes: cluster.fresh(now).collect(),
+            traffic: vec![OnceLock::new(); nodes.len()],
+            nodes,
             graph: cluster.graph(now),
         }
     }

@@ -89,6 +89,11 @@ impl Health<'_> {
         if let Some(answer) = answer {
             status.include(answer);
         }
+        if status.state.is_usable()
+            && let Some(proof) = self.proof(node, need)
+        {
+            status.include(proof.status(node));
+        }
 
         status
     }

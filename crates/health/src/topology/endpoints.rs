@@ -126,7 +126,7 @@ pub fn endpoints(facts: &impl Facts, guest_networks: &GuestNetworks) -> Vec<Endp
     found.into_values().take(MAX_ENDPOINTS).collect()
 }
 
-fn is_testable(stack: &Stack) -> bool {
+pub(crate) fn is_testable(stack: &Stack) -> bool {
     let failover = stack.bond().map(|bond| bond.failover);
     let is_mesh = stack.is_bridged() || failover == Some(Failover::Broadcast);
     !is_mesh && stack.defect.is_none() && stack.vlans.len() <= 1 && stack.mtu_bytes().is_some()

@@ -571,6 +571,12 @@ fn have_same_structure(one: &Fact, other: &Fact) -> bool {
     }
     match (one, other) {
         (Fact::Ha(one), Fact::Ha(other)) => both(one, other, |a, b| a.config == b.config),
+        (Fact::Bridges(one), Fact::Bridges(other)) => both(one, other, |a, b| {
+            a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.has_same_settings(b))
+        }),
+        (Fact::Ovs(one), Fact::Ovs(other)) => both(one, other, |a, b| {
+            (&a.bridges, &a.bonds) == (&b.bridges, &b.bonds)
+        }),
         (Fact::Boot(one), Fact::Boot(other)) => both(one, other, |a, b| renames(a).eq(renames(b))),
         (Fact::Packages(one), Fact::Packages(other)) => both(one, other, |a, b| {
             a.resolves_altnames() == b.resolves_altnames()

@@ -220,6 +220,11 @@ impl Stack {
         }
     }
 
+    /// The tag that the switch sees.
+    pub fn outer_vlan(&self) -> Option<VlanId> {
+        self.vlans.last().copied()
+    }
+
     pub fn has_port(&self, name: &IfaceName) -> bool {
         self.ports.iter().any(|port| port.name == *name)
     }
@@ -695,9 +700,7 @@ fn fork(runs_stp: bool) -> PortGrouping {
 }
 
 fn range_with(ranges: &[VlanRange], vlan: VlanId) -> Option<&VlanRange> {
-    ranges
-        .iter()
-        .find(|it| (it.first..=it.last).contains(&vlan))
+    ranges.iter().find(|range| range.contains(vlan))
 }
 
 fn ovs_name(port: &OvsPort) -> Option<IfaceName> {

@@ -17,6 +17,7 @@ use facts::name_list::listed;
 use facts::text::counted;
 use health::element::Element;
 use health::purpose::{self, Purpose};
+use health::state::proof::has_carried;
 use health::topology::tested::End;
 use health::topology::{Failures, Graph, Host, PathState, Stack};
 use health::whatif::{
@@ -304,11 +305,12 @@ fn is_proven(
         .iter()
         .any(|it| it.name == *port && it.is_standby);
     let tested = graph.tested.carries(node, port, stack, stays);
-    tested.filter(|_| is_standby).unwrap_or_else(|| {
-        let past = case.node(node).and_then(|it| it.node.past.ports.get(port));
-        past.and_then(|it| it.duty.as_ref())
-            .is_some_and(|it| it.has_carried(&stack.through, stack.vlans.first().copied()))
-    })
+
+    is_standby
+        && tested.unwrap_or_else(|| {
+            let node = case.node(node).filter(|_| stack.bond().is_some());
+            node.is_some_and(|node| has_carried(node, port, stack))
+        })
 }
 
 /// Warns if quorum or a node is at risk when the requested switches keep their links up but drop

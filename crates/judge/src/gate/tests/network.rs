@@ -179,34 +179,25 @@ fn standby_port_warns_until_it_has_carried_the_traffic() {
         pve-03/nic1: pve-03 would fail over to nic1, which is untested: it was never seen carrying untagged traffic or VLAN 20, 30 and 40, for storage nas, guest VLAN 30 on vmbr0, corosync link 0 and the gateway"#]].assert_eq(&untested(&fixture).join("\n"));
     assert_eq!(take_down(&fixture, "sw-b").answer, Answer::Go);
 
-    let activate = |fixture: &mut ClusterFixture, port: &str, seconds| {
-        fixture.edit("pve-01", |report| {
-            value(&mut report.bonds)[0].active_slave = Some(iface(port))
-        });
-        fixture.advance_s(seconds);
-        fixture.edit("pve-01", |report| {
-            value(&mut report.host).uptime_s = seconds
-        });
+    // Each step is a port that is active on pve-01 for some seconds, as the node's agent sees it.
+    let mut memory = facts::proof::ProofMemory::default();
+    let mut activate = |fixture: &mut ClusterFixture, port: &str, seconds| {
+        for seconds in [0, seconds] {
+            let now = jiff::Timestamp::from_millisecond(fixture.advance_s(seconds).now.unix_ms);
+            fixture.edit("pve-01", |report| {
+                value(&mut report.bonds)[0].active_slave = Some(iface(port));
+                memory.update(report, now.unwrap());
+                value(&mut report.agent).proofs = memory.ports().to_vec();
+            });
+        }
     };
-    fixture.edit("pve-01", |report| {
-        value(&mut report.routes).neighbours = vec![
-            neighbour(GATEWAY, "vmbr0", OUTSIDE),
-            neighbour(NAS, "bond0.40", OUTSIDE),
-            neighbour("10.20.0.2", "bond0.20", OUTSIDE),
-        ];
-        let (port, vlan) = (iface("bond0"), Some(vlan(30)));
-        value(&mut report.bridges)[0].seen = Some(vec![facts::bridge::LearntAddresses {
-            port,
-            vlan,
-            addresses: 4,
-        }]);
-    });
     activate(&mut fixture, "nic1", 20);
     activate(&mut fixture, "nic0", 1);
     assert_eq!(untested(&fixture).len(), 3);
     activate(&mut fixture, "nic1", 400);
     activate(&mut fixture, "nic0", 2);
     assert_eq!(untested(&fixture).len(), 2);
+    assert_eq!(untested(fixture.restart_collector()).len(), 2);
 }
 
 #[test]

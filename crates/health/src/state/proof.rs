@@ -1,0 +1,426 @@
+//! Whether a need was ever seen working. Its configuration can be right while the switch is wrong.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use facts::bridge::{Bridge, LearntAddresses, Silence};
+use facts::name::{IfaceName, VlanId};
+use facts::network_tests::{Delivery, Echo};
+use facts::proof::{Readings, Traffic};
+use facts::report::{Facts as _, Family};
+use jiff::{SignedDuration, Timestamp};
+
+use super::{Health, State, Status, knet};
+use crate::cluster::FreshNode;
+use crate::purpose::Purpose;
+use crate::topology::{Need, PathState, Stack, endpoints};
+
+/// A VLAN that other nodes hear needs new proof after this time. Until then it can just be that no frame
+/// was addressed to this node.
+const MAX_SILENCE: SignedDuration = SignedDuration::from_hours(1);
+/// Every switch passes packets of this size.
+const STANDARD_MTU: u32 = 1_500;
+
+/// What the bridges of one node have learnt, by port and by the tag on its cable.
+pub(super) type NodeTraffic = BTreeMap<(IfaceName, Option<VlanId>), Traffic>;
+
+/// The evidence that a need works beyond the node's own ports, or the reason why there is none.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Proof {
+    Traffic,
+    Answer,
+    Test,
+    /// There was traffic earlier, and nothing speaks against it since.
+    Remembered,
+    NeverSeen,
+    /// There was traffic earlier, but now only other nodes have it.
+    FellSilent,
+    Unanswered,
+    /// Only a test shows that a switch passes jumbo frames, and a firewall stops the tests.
+    SizeUntested(u32),
+}
+
+impl Proof {
+    pub fn is_proven(self) -> bool {
+        matches!(
+            self,
+            Self::Traffic | Self::Answer | Self::Test | Self::Remembered
+        )
+    }
+
+    pub fn family(self) -> Family {
+        match self {
+            Self::Traffic | Self::NeverSeen | Self::FellSilent => Family::Bridges,
+            Self::Answer => Family::Routes,
+            Self::Test | Self::Unanswered | Self::SizeUntested(_) => Family::Tests,
+            Self::Remembered => Family::Agent,
+        }
+    }
+
+    pub(super) fn status(self, node: &FreshNode<'_>) -> Status {
+        let state = match self.is_proven() {
+            true => State::Working,
+            false => State::Assumed,
+        };
+        Status::seen(state, node, self.family(), self.to_string())
+    }
+}
+
+impl fmt::Display for Proof {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Traffic => f.write_str("traffic arrives"),
+            Self::Answer => f.write_str("neighbours answer"),
+            Self::Test => f.write_str("test frames pass"),
+            Self::Remembered => f.write_str("traffic has arrived before"),
+            Self::NeverSeen => f.write_str("no traffic was ever seen"),
+            Self::FellSilent => f.write_str("traffic has stopped, but not on other nodes"),
+            Self::Unanswered => f.write_str("no neighbour has answered"),
+            Self::SizeUntested(bytes) => write!(f, "packets of {bytes} bytes are untested"),
+        }
+    }
+}
+
+impl Health<'_> {
+    /// Returns `None` if there is nothing to prove: the need stays inside the node, has no known port,
+    /// or has a daemon that reports on it.
+    pub fn proof(&self, node: &FreshNode<'_>, need: &Need) -> Option<Proof> {
+        let stack = need.stacks().find(|stack| !stack.ports.is_empty())?;
+
+        match need.purpose {
+            Purpose::Corosync(_) | Purpose::ZoneExit(_) => None,
+            Purpose::Guests { .. } => Some(self.guest_proof(node, need, stack)),
+            Purpose::Storage(_) => self.size_proof(node, stack),
+            Purpose::Gateway | Purpose::Qdevice | Purpose::Collector => server_proof(node, need),
+            Purpose::Management
+            | Purpose::Migration
+            | Purpose::CephPublic
+            | Purpose::CephCluster => Some(self.peer_proof(node, need)),
+        }
+    }
+
+    /// Returns the proof of a standby port: it must be known to carry all that it would take over.
+    pub(super) fn standby_proof(&self, node: &FreshNode<'_>, port: &IfaceName) -> Option<Proof> {
+        let mut weakest = None;
+        for stack in self.needs_of(node.name()).flat_map(Need::stacks) {
+            let mut ports = stack.ports.iter();
+            if stack.bond().is_none() || !ports.any(|own| own.name == *port && own.is_standby) {
+                continue;
+            }
+
+            let proof = if self.passes_frames(node, port, stack) {
+                Proof::Test
+            } else if has_carried(node, port, stack) {
+                Proof::Remembered
+            } else {
+                Proof::NeverSeen
+            };
+            weakest = weakest.max(Some(proof));
+        }
+        weakest
+    }
+
+    fn guest_proof(&self, node: &FreshNode<'_>, need: &Need, stack: &Stack) -> Proof {
+        let traffic = self.traffic_on(node, stack);
+        if traffic.is_some_and(|traffic| traffic.silence < Silence::Long) {
+            return Proof::Traffic;
+        }
+        if self.is_tested(node, stack) {
+            return Proof::Test;
+        }
+        if self.carries_corosync(node, stack) {
+            return Proof::Answer;
+        }
+
+        let last = last_carried(node, stack);
+        if traffic.is_none() && last.is_none() {
+            return match self.is_used_as_trunk(node, need, stack) {
+                true => Proof::Traffic,
+                false => Proof::NeverSeen,
+            };
+        }
+
+        match self.is_contradicted(node, need, stack, last) {
+            true => Proof::FellSilent,
+            false => Proof::Remembered,
+        }
+    }
+
+    /// Whether other nodes hear what this node, which is silent, should hear too.
+    fn is_contradicted(
+        &self,
+        node: &FreshNode<'_>,
+        need: &Need,
+        stack: &Stack,
+        last: Option<Timestamp>,
+    ) -> bool {
+        let traffic = self.traffic_on(node, stack);
+        let knows_addresses = traffic.is_some_and(|traffic| traffic.addresses > 0);
+        let has_listened = |time| receivers(node, stack).all(|(port, _)| listens(node, port, time));
+
+        let is_silent = knows_addresses
+            || has_listened(SignedDuration::from_secs(Silence::LONG_S.cast_signed()));
+        let has_forgotten = !knows_addresses && has_listened(Bridge::AGEING);
+        let is_old = !knows_addresses && last.is_some_and(|at| age(node, at) > MAX_SILENCE);
+        let expects_answers = self.has_stations(node, stack);
+
+        for peer in self.nodes.iter().filter(|peer| peer.name() != node.name()) {
+            let Some(theirs) = self.graph.need(peer.name(), &need.purpose) else {
+                continue;
+            };
+            let Some(theirs) = theirs.only_stack() else {
+                continue;
+            };
+            let heard = self.traffic_on(peer, theirs);
+            let Some(heard) = heard.filter(|heard| heard.addresses > 0) else {
+                continue;
+            };
+
+            // A node without stations gets only the frames that go to all ports.
+            let is_missed = heard.silence == Silence::None
+                && (expects_answers || !self.has_stations(peer, theirs));
+            let is_busy = heard.addresses >= LearntAddresses::BUSY;
+            if (is_silent && is_missed) || (has_forgotten && is_busy) || is_old {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Whether the node has an address or a running guest in the stack's network.
+    fn has_stations(&self, node: &FreshNode<'_>, stack: &Stack) -> bool {
+        self.needs_of(node.name()).any(|need| {
+            let is_unused =
+                matches!(need.purpose, Purpose::Guests { .. }) && need.guests.is_empty();
+            !is_unused
+                && need
+                    .stacks()
+                    .any(|other| is_same_network(node, other, stack))
+        })
+    }
+
+    fn carries_corosync(&self, node: &FreshNode<'_>, stack: &Stack) -> bool {
+        self.needs_of(node.name()).any(|need| {
+            let Purpose::Corosync(link) = need.purpose else {
+                return false;
+            };
+            need.only_stack()
+                .is_some_and(|other| is_same_network(node, other, stack))
+                && knet::answer(node, link).is_some_and(|answer| answer.state == State::Working)
+        })
+    }
+
+    /// A card without a tag can be a trunk, as that of a firewall. That shows if no node hears untagged
+    /// frames, and this one hears tagged ones.
+    fn is_used_as_trunk(&self, node: &FreshNode<'_>, need: &Need, stack: &Stack) -> bool {
+        if !matches!(need.purpose, Purpose::Guests { vlan: None, .. }) || !stack.vlans.is_empty() {
+            return false;
+        }
+
+        let hears_tags = receivers(node, stack).any(|(port, _)| {
+            let mut heard = self.traffic_of(node).into_iter().flat_map(BTreeMap::keys);
+            heard.any(|(other, _)| other == port)
+        });
+        let hears_untagged = self.nodes.iter().any(|peer| {
+            let theirs = self.graph.need(peer.name(), &need.purpose);
+            let theirs = theirs.and_then(Need::only_stack);
+            theirs.is_some_and(|theirs| self.traffic_on(peer, theirs).is_some())
+        });
+        hears_tags && !hears_untagged
+    }
+
+    /// Returns the proof of a network between nodes.
+    fn peer_proof(&self, node: &FreshNode<'_>, need: &Need) -> Proof {
+        let mut is_unanswered = false;
+        for echo in echoes(node).filter(|echo| Some(echo.source) == need.address) {
+            if echo.is_answered() || echo.is_filtered {
+                return Proof::Answer;
+            }
+            is_unanswered = true;
+        }
+
+        if need.stacks().any(|stack| self.is_tested(node, stack)) {
+            return Proof::Test;
+        }
+        if is_unanswered {
+            return Proof::Unanswered;
+        }
+
+        // Echo tests are off, or have not run yet.
+        for stack in need.stacks() {
+            let mut neighbours = node.routes().into_iter().flat_map(|all| &all.neighbours);
+            if neighbours.any(|entry| Some(&entry.interface) == stack.top() && entry.has_answered())
+                || self.carries_corosync(node, stack)
+            {
+                return Proof::Answer;
+            }
+            if self.traffic_on(node, stack).is_some() {
+                return Proof::Traffic;
+            }
+            if last_carried(node, stack).is_some() {
+                return Proof::Remembered;
+            }
+        }
+        Proof::NeverSeen
+    }
+
+    /// A storage is active as soon as small packets pass. Returns the proof for jumbo frames, if echo
+    /// tests try to find it.
+    fn size_proof(&self, node: &FreshNode<'_>, stack: &Stack) -> Option<Proof> {
+        let bytes = stack.mtu_bytes().filter(|mtu| *mtu > STANDARD_MTU)?;
+        let addresses = node.link(stack.top()?)?.addresses.as_ref()?;
+        let is_own = |address| addresses.iter().any(|own| own.address == address);
+
+        let mut is_filtered = false;
+        for echo in echoes(node).filter(|echo| is_own(echo.source)) {
+            if echo.delivery == Some(Delivery::Passed) {
+                return None;
+            }
+            is_filtered |= echo.is_filtered;
+        }
+
+        match self.is_tested(node, stack) {
+            true => Some(Proof::Test),
+            false => is_filtered.then_some(Proof::SizeUntested(bytes)),
+        }
+    }
+
+    /// Whether a port in use has just passed frame tests. They do not enter tunnels.
+    fn is_tested(&self, node: &FreshNode<'_>, stack: &Stack) -> bool {
+        tunnel_of(node, stack).is_none()
+            && receivers(node, stack).any(|(port, _)| self.passes_frames(node, port, stack))
+    }
+
+    fn passes_frames(&self, node: &FreshNode<'_>, port: &IfaceName, stack: &Stack) -> bool {
+        let tested = &self.graph.tested;
+        tested.carries(node.name(), port, stack, |_| true) == Some(true)
+    }
+
+    fn traffic_on(&self, node: &FreshNode<'_>, stack: &Stack) -> Option<Traffic> {
+        let all = self.traffic_of(node)?;
+        receivers(node, stack)
+            .filter_map(|(port, vlan)| all.get(&(port.clone(), vlan)).copied())
+            .reduce(Traffic::best)
+    }
+
+    fn traffic_of(&self, node: &FreshNode<'_>) -> Option<&NodeTraffic> {
+        let index = self
+            .nodes
+            .iter()
+            .position(|own| own.name() == node.name())?;
+        Some(self.traffic.get(index)?.get_or_init(|| {
+            let traffic = Readings::of(node).traffic().into_iter();
+            traffic
+                .map(|((port, vlan), traffic)| ((port.clone(), vlan), traffic))
+                .collect()
+        }))
+    }
+}
+
+/// Whether a standby port carried the stack's VLAN when it was last in use.
+pub fn has_carried(node: &FreshNode<'_>, port: &IfaceName, stack: &Stack) -> bool {
+    carried_at(node, port, stack.outer_vlan()).is_some()
+}
+
+/// Whether frame tests can prove the stack.
+pub fn is_testable(node: &FreshNode<'_>, stack: &Stack) -> bool {
+    endpoints::is_testable(stack) && tunnel_of(node, stack).is_none()
+}
+
+/// Returns the tunnel that the stack's frames enter, if there is one.
+fn tunnel_of<'s>(node: &FreshNode<'_>, stack: &'s Stack) -> Option<&'s IfaceName> {
+    stack.through.iter().find(|name| {
+        let link = node.link(name);
+        link.is_some_and(|link| link.kind.as_deref() == Some("vxlan"))
+    })
+}
+
+/// Returns the places at which the stack's frames arrive now: its tunnel, or else its active ports.
+fn receivers<'s>(
+    node: &FreshNode<'_>,
+    stack: &'s Stack,
+) -> impl Iterator<Item = (&'s IfaceName, Option<VlanId>)> + use<'s> {
+    let mut places = Vec::new();
+    if let Some(tunnel) = tunnel_of(node, stack) {
+        places.push((tunnel, None));
+        return places.into_iter();
+    }
+
+    for port in &stack.ports {
+        if port.state != PathState::Down && !port.is_standby {
+            places.push((&port.name, stack.outer_vlan()));
+        }
+    }
+    places.into_iter()
+}
+
+fn is_same_network(node: &FreshNode<'_>, one: &Stack, other: &Stack) -> bool {
+    one.vlans == other.vlans
+        && one.shares_a_port_with(other)
+        && tunnel_of(node, one) == tunnel_of(node, other)
+}
+
+fn server_proof(node: &FreshNode<'_>, need: &Need) -> Option<Proof> {
+    let routes = node.routes()?;
+    let has_answer = need.paths.iter().any(|path| {
+        let entry = path.neighbour(routes);
+        path.stack.is_internal || entry.is_some_and(|entry| entry.has_answered())
+    });
+    Some(match has_answer {
+        true => Proof::Answer,
+        false => Proof::Unanswered,
+    })
+}
+
+fn echoes<'n>(node: &'n FreshNode<'_>) -> impl Iterator<Item = &'n Echo> {
+    node.tests().into_iter().flat_map(|tests| &tests.echoes)
+}
+
+fn last_carried(node: &FreshNode<'_>, stack: &Stack) -> Option<Timestamp> {
+    receivers(node, stack)
+        .filter_map(|(port, vlan)| carried_at(node, port, vlan))
+        .max()
+}
+
+/// Returns when the agent last saw a port carry a VLAN. The port is checked again, because the agent
+/// reports its memory only once a minute, and a snapshot reads it from a file.
+pub(super) fn carried_at(
+    node: &FreshNode<'_>,
+    port: &IfaceName,
+    vlan: Option<VlanId>,
+) -> Option<Timestamp> {
+    let mut proofs = node.agent()?.proofs.iter();
+    let proof = proofs.find(|proof| proof.name == *port)?;
+    let at = proof.carried_at(vlan)?;
+    Readings::of(node).confirms(proof).then_some(at)
+}
+
+/// Returns the age of a time on the node's own clock.
+fn age(node: &FreshNode<'_>, at: Timestamp) -> SignedDuration {
+    let skew_ms = node.node.seen.skew_ms.unwrap_or_default();
+    let now_ms = node.now.unix_ms.saturating_add(skew_ms);
+    SignedDuration::from_millis(now_ms.saturating_sub(at.as_millisecond()))
+}
+
+/// Whether the port has been able to learn addresses for this long. Only then its silence means anything.
+pub(super) fn listens(node: &FreshNode<'_>, port: &IfaceName, time: SignedDuration) -> bool {
+    let (past, now) = (&node.node.past, node.now);
+    let time_ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+
+    let booted_at = node.power().and_then(|power| power.booted_at);
+    if past.boots.within(time_ms, now) > 0 || booted_at.is_some_and(|at| age(node, at) < time) {
+        return false;
+    }
+
+    let Some(port) = past.ports.get(port) else {
+        return false;
+    };
+    // The counter also shows a loss of carrier between two reports.
+    port.carrier_changes.rose_within(time_ms, now) == 0
+        && port
+            .learns_since_ms
+            .is_none_or(|since_ms| now.mono_ms.saturating_sub(since_ms) > time_ms)
+}
+
+#[cfg(test)]
+mod tests;
