@@ -8,12 +8,12 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
 use facts::name::{IfaceName, NodeName};
-use facts::network_tests::{Step, StepAnswer};
+use facts::network_tests::{NetworkTests, Step, StepAnswer};
 use facts::report::Facts as _;
 use facts::text::counted;
 use health::topology::PortId;
 use health::whatif::Part;
-use judge::gate::Request;
+use judge::gate::{Action, Request};
 use judge::network_test::{self, PlannedPort, PortState};
 use proto::v1::{NetworkTestStep, probe::Question};
 use tokio::task::{JoinSet, spawn_blocking};
@@ -23,7 +23,7 @@ use crate::clusters::keepers::Keepers;
 use crate::declarations::Declarations;
 use crate::keeper::handle::Keeper;
 
-const ECHO_TIMEOUT: Duration = Duration::from_secs(2);
+const ECHO_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a verdict waits for all its tests. The client waits 10 s.
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(7);
 /// The time for a step that sends frames, and for one that does not.
@@ -62,12 +62,13 @@ pub(crate) fn start(keeper: &Keeper, declared: &Declarations) {
     });
 }
 
-/// Runs the echo tests, and for a switch also the frame tests. A run that takes too long goes on, and
-/// the verdict uses earlier results.
+/// Runs the echo tests. Also runs the frame tests for a switch, or if a guest's network needs proof. A run
+/// that takes too long goes on, and the verdict uses earlier results.
 pub(crate) async fn before_verdict(keeper: &Keeper, declared: &Declarations, request: &Request) {
     let runner = Runner::new(keeper, declared, false);
     let is_switch = |part: &Part| matches!(part, Part::Switch(_) | Part::System(_));
     let (has_switch, came_ms) = (request.things.iter().any(is_switch), keeper.now().mono_ms);
+    let can_move_guests = !request.nodes.is_empty() && request.action != Action::Network;
     let run = tokio::spawn(async move {
         let mut echoed_ms = runner.keeper.answer_cache().tests.echoed_ms.lock().await;
         if echoed_ms.is_none_or(|ms| ms + REUSE_ECHOES_MS <= came_ms) {
@@ -75,7 +76,7 @@ pub(crate) async fn before_verdict(keeper: &Keeper, declared: &Declarations, req
             runner.echoes().await;
         }
         drop(echoed_ms);
-        if has_switch {
+        if has_switch || (can_move_guests && runner.can_prove_a_move().await) {
             let since_ms = came_ms.saturating_sub(REUSE_FRAMES_MS);
             runner.frames_unless_run_since(since_ms).await;
         }
@@ -152,13 +153,43 @@ impl Runner {
         }
     }
 
-    /// Returns the number of nodes that ran their echo tests.
+    /// Lets the nodes read their learnt addresses and run their echo tests. Returns the number of nodes
+    /// that ran any.
     async fn echoes(&self) -> usize {
         let (view, now) = (self.keeper.view(), self.keeper.now());
-        let nodes = view.seen.fresh(now);
-        let testing = nodes.filter(|node| node.tests().is_some_and(|it| !it.echoes.is_empty()));
-        let steps = Vec::from_iter(testing.map(|node| (node.name().clone(), Step::Echo)));
-        self.ask_all(steps, ECHO_TIMEOUT).await.len()
+        let (mut steps, mut with_echoes) = (Vec::new(), Vec::new());
+        for node in view.seen.fresh(now) {
+            let Some(tests) = node.tests() else {
+                continue;
+            };
+            steps.push((node.name().clone(), Step::Echo));
+            if !tests.echoes.is_empty() {
+                with_echoes.push(node.name().clone());
+            }
+        }
+
+        let answers = self.ask_all(steps, ECHO_TIMEOUT).await;
+        with_echoes.retain(|node| answers.contains_key(node));
+        with_echoes.len()
+    }
+
+    async fn can_prove_a_move(&self) -> bool {
+        let (view, now) = (self.keeper.view(), self.keeper.now());
+        let has_frames = |tests: &NetworkTests| tests.frames.is_some();
+        if !view
+            .seen
+            .fresh(now)
+            .any(|node| node.tests().is_some_and(has_frames))
+        {
+            return false;
+        }
+
+        // The view must have the addresses that the nodes have just read.
+        self.keeper.refresh().await;
+        let (view, now) = (self.keeper.view(), self.keeper.now());
+        let declared = self.declared.clone();
+        let asked = move || network_test::can_prove_a_move(&declared.scene(&view.seen, now));
+        spawn_blocking(asked).await.unwrap_or(false)
     }
 
     async fn ports(&self, state: PortState) -> Vec<PlannedPort> {

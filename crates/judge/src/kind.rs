@@ -106,6 +106,8 @@ kinds! {
     StandbyUntested = "standby-untested" => Network,
     /// HA could move a guest to a node that lacks its network or storage.
     GuestStranded = "guest-stranded" => Guests,
+    /// HA could move a guest to a node on which its network was never seen working.
+    PathUnproven = "path-unproven" => Guests,
     NodeDown = "node-down" => Quorum,
     NodeGoing = "node-going" => Quorum,
     NodeComing = "node-coming" => Quorum,

@@ -13,6 +13,7 @@ use facts::network_tests::{Delivery, FrameTests};
 use facts::report::{Facts as _, Family};
 use health::cluster::{Cache, Cluster};
 use health::purpose::Purpose;
+use health::state::proof::is_testable;
 use health::topology::PortId;
 use health::whatif::{Certainty, Hypothesis, Outcome, Part, WhatIf};
 
@@ -79,6 +80,29 @@ fn frame_tests(scene: &Scene<'_>) -> Vec<(NodeName, FrameTests)> {
 pub fn period_s(scene: &Scene<'_>) -> Option<u32> {
     let periods = frame_tests(scene).into_iter().map(|(_, it)| it.every_s);
     periods.collect::<Option<Vec<u32>>>()?.into_iter().max()
+}
+
+/// Whether frame tests are on, and could prove a path that HA would move a guest onto.
+pub fn can_prove_a_move(scene: &Scene<'_>) -> bool {
+    let (health, graph) = (scene.health(), scene.cluster.graph(scene.now));
+    for node in scene.nodes() {
+        let has_frames = node.tests().is_some_and(|tests| tests.frames.is_some());
+        let Some(traced) = graph.nodes.get(node.name()).filter(|_| has_frames) else {
+            continue;
+        };
+
+        for need in &traced.needs {
+            if (need.arriving_guest.is_some() || need.purpose == Purpose::Migration)
+                && need.stacks().any(|stack| is_testable(&node, stack))
+                && health
+                    .proof(&node, need)
+                    .is_some_and(|proof| !proof.is_proven())
+            {
+                return true;
+            }
+        }
+    }
+    false
 }
 
 /// Lists the ports of the nodes that have frame tests. Standby ports come first, so that they are the

@@ -75,6 +75,7 @@ impl Story {
             ["expect", "a", "message", "within", duration] => self.expect_messages(1, duration)?,
             ["expect", "no", "message", "for", duration] => self.expect_messages(0, duration)?,
             ["collector", "restarts"] => self.restart_collector(),
+            ["check", node] => self.check(node)?,
             ["lease", nodes] => {
                 let nodes = site.parse_nodes(nodes)?;
                 self.begin_maintenance(nodes)?;
@@ -178,6 +179,25 @@ impl Story {
             }
             _ => bail!("a key cannot do that"),
         }
+        Ok(())
+    }
+
+    /// Asks whether a node is safe to reboot.
+    fn check(&mut self, node: &str) -> Result<()> {
+        let collector = &self.simulation.collector;
+        let (view, now) = collector.ask(async |keeper| {
+            keeper.refresh().await;
+            (keeper.view(), keeper.now())
+        });
+        let declared = collector.declarations();
+        let scene = declared
+            .scene(&view.seen, now)
+            .with_leases(view.leases.as_deref());
+
+        let request = Request::of_nodes([facts::name::NodeName::new(node)?], Action::Reboot);
+        let verdict = judge::gate::check(&scene, &judge::rule::findings(&scene), &request);
+        let now_ms = self.simulation.now_ms();
+        self.transcript.write_at(now_ms, &verdict.sentence());
         Ok(())
     }
 

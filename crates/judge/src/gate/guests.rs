@@ -50,6 +50,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
             reasons.extend(tied(case, &placement));
         }
         let mut found = problems(case, &outcomes);
+        found.extend(super::unproven::reasons(case, &outcomes));
         // The gaps in an incomplete report are no cause for a warning.
         if witness.ha().is_some() && !case.is_whole(witness, Family::Ha) {
             found.retain(|reason| reason.answer == Answer::NoGo);
@@ -284,6 +285,7 @@ fn remedy(id: &str, Obstacle { node, cause, .. }: &Obstacle) -> String {
         Cause::Unmapped(_) | Cause::Absent(_) | Cause::Broken(_) | Cause::Mtu { .. } => {
             format!("Repair that on {node}, or {elsewhere}.")
         }
+        Cause::Unproven(_) => "Run `quorate network test`.".to_owned(),
         Cause::Threads { .. } | Cause::Processor => {
             format!("Change the guest's processor, or {elsewhere}.")
         }

@@ -29,6 +29,7 @@ mod qdevice;
 mod tasks;
 #[cfg(test)]
 pub(crate) mod tests;
+mod unproven;
 mod verdict;
 mod votes;
 mod witnesses;

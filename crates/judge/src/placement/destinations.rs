@@ -83,7 +83,14 @@ impl<'a> Placement<'a> {
             };
             // Memory can be overcommitted, so a lack of it is never a certain failure.
             let other = self.obstacle(from, guest, to, Transfer::of(guest));
-            other.or(memory.map(|cause| cause.on(to, Impact::Possible)))
+            other.or_else(|| {
+                let mut paths = self.unproven(from, guest, to, Transfer::of(guest));
+                let unproven = paths
+                    .pop()
+                    .map(|path| (Cause::Unproven(path.purpose), path.node));
+                let (cause, node) = unproven.or(memory.map(|cause| (cause, to.clone())))?;
+                Some(cause.on(&node, Impact::Possible))
+            })
         };
         let impact = |it: &Option<Obstacle>| it.as_ref().map(|it| it.impact);
         let mut all = Vec::from_iter(allowed.into_iter().map(|to| (to, obstacle(to))));

@@ -1,10 +1,10 @@
 //! Simulates what Proxmox VE does with the guests of nodes that shut down.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::affinity::Rules;
-use super::{Cause, Impact, Obstacle, Placement, Transfer};
+use super::{Cause, Impact, Obstacle, Placement, Transfer, Unproven};
 use crate::request::{Action, Request};
 use facts::guests::Guest;
 use facts::ha::{Ha, HaNodeState, HaService, ServiceState};
@@ -26,6 +26,8 @@ pub struct GuestOutcome {
     pub fate: Fate,
     /// The cause of a bad fate, or a risk to a good one.
     pub obstacle: Option<Obstacle>,
+    /// The unproven paths on all nodes that HA can move it to.
+    pub unproven: Vec<Unproven>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -108,6 +110,7 @@ impl Leaving<'_> {
             node: self.from.name().clone(),
             fate,
             obstacle,
+            unproven: Vec::new(),
         }
     }
 }
@@ -185,6 +188,7 @@ impl<'a> Placement<'a> {
             node: node.name().clone(),
             fate: if fails { Fate::Fails(None) } else { fate },
             obstacle,
+            unproven: Vec::new(),
         }
     }
 
@@ -356,6 +360,7 @@ impl<'p, 'a> Scheduler<'p, 'a> {
             }
             (Some(_), transfer) => return one.outcome(Fate::Fails(Some(transfer)), obstacle),
         };
+        let unproven = self.unproven_anywhere(one, to);
         let risks = if self.is_basic {
             let memory = self.take_memory(one, to, 1);
             // The loads can change before the shutdown, and HA's choice with them.
@@ -365,7 +370,28 @@ impl<'p, 'a> Scheduler<'p, 'a> {
             self.risks_of_any_choice(one, to)
         };
         let risk = risks.into_iter().min_by_key(|it| Reverse(it.impact));
-        one.outcome(fate, risk.map(|it| it.cause.on(&it.node, Impact::Possible)))
+        GuestOutcome {
+            unproven,
+            ..one.outcome(fate, risk.map(|it| it.cause.on(&it.node, Impact::Possible)))
+        }
+    }
+
+    /// Returns the unproven paths on `to`, and on all other nodes that HA can choose instead.
+    fn unproven_anywhere(&self, one: Leaving<'a>, to: &'a NodeName) -> Vec<Unproven> {
+        let Some(guest) = one.guest else {
+            return Vec::new();
+        };
+
+        let mut nodes = BTreeSet::from([to]);
+        for placed in [&self.placed, &self.certain] {
+            let candidates = self.rules.candidates(one.id, &self.online, placed);
+            nodes.extend(candidates.unwrap_or_default());
+        }
+
+        nodes
+            .into_iter()
+            .flat_map(|node| self.placement.unproven(one.from, guest, node, one.transfer))
+            .collect()
     }
 
     /// Returns the obstacles on all nodes that HA can choose, wherever the earlier services go.

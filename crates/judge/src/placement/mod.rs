@@ -9,6 +9,7 @@ mod destinations;
 mod evacuation;
 mod fit;
 mod obstacle;
+mod unproven;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,12 +21,14 @@ use facts::report::{Facts as _, Family};
 use facts::storage::StorageConfig;
 use health::cluster::FreshNode;
 use health::purpose::Purpose;
+use health::state::Health;
 use health::topology::Graph;
 
 pub use destinations::Destinations;
 pub(crate) use evacuation::migrates_first;
 pub use evacuation::{Fate, GuestOutcome};
 pub use obstacle::{Cause, Impact, Obstacle};
+pub use unproven::Unproven;
 
 /// The way in which a guest gets to another node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,6 +46,7 @@ pub enum Transfer {
 pub struct Placement<'a> {
     nodes: &'a [FreshNode<'a>],
     graph: Arc<Graph>,
+    health: Health<'a>,
     ha: Option<&'a Ha>,
     /// `None` if the witness could not read all of it. The guest's own node is asked then.
     storages: Option<&'a [StorageConfig]>,
@@ -52,13 +56,14 @@ pub struct Placement<'a> {
 
 impl<'a> Placement<'a> {
     /// `nodes` are the reporting nodes. `witness` provides the cluster-wide configuration.
-    pub fn new(scene: &Scene<'_>, nodes: &'a [FreshNode<'a>], witness: &'a FreshNode<'a>) -> Self {
+    pub fn new(scene: &Scene<'a>, nodes: &'a [FreshNode<'a>], witness: &'a FreshNode<'a>) -> Self {
         let fact = witness.fact(Family::Storage);
         let is_whole = fact.is_some_and(|it| it.standing().problems.is_empty());
         let storage = witness.storage().filter(|_| is_whole);
         Self {
             nodes,
             graph: scene.cluster.graph(scene.now),
+            health: scene.health(),
             ha: witness.ha(),
             storages: storage.and_then(|it| it.configured.as_deref()),
             lost: BTreeSet::new(),

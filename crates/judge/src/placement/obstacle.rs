@@ -46,6 +46,8 @@ pub enum Cause {
     /// The node does not have this bridge, VLAN or storage.
     Absent(Purpose),
     Broken(Purpose),
+    /// It is configured, but was never seen working.
+    Unproven(Purpose),
     Mtu {
         purpose: Purpose,
         wanted: u32,
@@ -82,9 +84,10 @@ impl Cause {
     /// The network or storage that is at fault.
     pub fn purpose(&self) -> Option<&Purpose> {
         match self {
-            Self::Absent(purpose) | Self::Broken(purpose) | Self::Mtu { purpose, .. } => {
-                Some(purpose)
-            }
+            Self::Absent(purpose)
+            | Self::Broken(purpose)
+            | Self::Unproven(purpose)
+            | Self::Mtu { purpose, .. } => Some(purpose),
             _ => None,
         }
     }
@@ -117,6 +120,7 @@ impl fmt::Display for Obstacle {
             ),
             Cause::Absent(purpose) => write!(f, "{node} does not have {purpose}"),
             Cause::Broken(purpose) => write!(f, "{purpose} would not work on {node}"),
+            Cause::Unproven(purpose) => write!(f, "{purpose} is not known to work on {node}"),
             Cause::Mtu {
                 purpose,
                 wanted,

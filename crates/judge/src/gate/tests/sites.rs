@@ -1,14 +1,17 @@
 //! The sites of the trials, simulated: each is quiet while healthy, and each fault that a node can read
 //! raises an alarm.
 
+use expect_test::expect;
 use site::{Event, NotSimulated, Simulator, Site};
 
 use super::reboot;
 use crate::finding::Severity;
-use crate::gate::Answer;
+use crate::gate::{Answer, Reason, ReasonKind};
 use crate::rule;
-use crate::testing::{ClusterFixture, START_UNIX_MS};
+use crate::testing::{ClusterFixture, START_UNIX_MS, mac, value};
+use facts::network_tests::{Arrival, Delivery, Flow, FrameTests, TestPort};
 use health::fleet::Hearing;
+use health::topology::endpoints::{self, GuestNetworks};
 use health::topology::{DeclaredSwitch, PortPattern};
 
 /// Long enough for every source to have noticed a fault, and too short for a node to reboot.
@@ -74,6 +77,152 @@ fn complete_reports_prove_every_promise() {
         for line in &verdict.promises {
             assert_eq!(line.answer, Some(Answer::Go), "{name}: {line}");
         }
+    }
+}
+
+/// Gives the nodes the results of one run of frame tests, in which all frames pass.
+fn pass_frame_tests(fixture: &mut ClusterFixture) {
+    let scene = fixture.scene();
+    let mut in_use = GuestNetworks::new();
+    for node in scene.nodes() {
+        in_use.extend(endpoints::guest_networks(&node));
+    }
+    let mut all = Vec::new();
+    for node in scene.nodes() {
+        let own = endpoints::endpoints(&node, &in_use).into_iter();
+        all.extend(own.map(|endpoint| (node.name().clone(), endpoint)));
+    }
+
+    fixture.edit_all(|name, report| {
+        let frames = value(&mut report.tests)
+            .frames
+            .insert(FrameTests::default());
+        for (_, to) in all.iter().filter(|(node, _)| node == name) {
+            frames.ports.push(TestPort {
+                name: to.port.clone(),
+                mac: mac("0e:71:00:00:00:01"),
+                aggregate: to.aggregate.clone(),
+                is_tried: true,
+                is_named: false,
+                has_received: true,
+            });
+            for (sender, from) in all.iter().filter(|(_, from)| from.should_reach(to)) {
+                frames.arrivals.push(Arrival {
+                    flow: Flow {
+                        from: (sender.clone(), from.port.clone()),
+                        to: (name.clone(), to.port.clone()),
+                        bytes: from.mtu_bytes.min(to.mtu_bytes),
+                        vlans: vec![to.vlan],
+                    },
+                    delivery: Delivery::Passed,
+                    is_recent: true,
+                });
+            }
+        }
+    });
+}
+
+fn unproven(fixture: &ClusterFixture, node: &str) -> Vec<Reason> {
+    let mut reasons = reboot(fixture, node).reasons;
+    reasons.retain(|reason| reason.kind == ReasonKind::PathUnproven);
+    reasons
+}
+
+/// All guests are put under HA, so that each reboot moves some.
+#[test]
+fn healthy_sites_get_go_at_once_or_after_one_test() {
+    let (mut at_once, mut after_test, mut refused) = (0, Vec::new(), Vec::new());
+    for mut site in Site::load_all().unwrap() {
+        for group in site.guests.values_mut() {
+            group.ha = !group.stopped;
+        }
+        let (name, (_, mut fixture)) = (site.name.clone(), start(site));
+        if reboot(&fixture, "pve-02").answer == Answer::Go {
+            at_once += 1;
+            continue;
+        }
+
+        pass_frame_tests(&mut fixture);
+        assert_eq!(unproven(&fixture, "pve-02"), [], "{name}");
+        let verdict = reboot(&fixture, "pve-02");
+        match verdict.answer {
+            Answer::Go => after_test.push(name),
+            _ => refused.push(format!("{name} ({})", verdict.reasons[0].kind.name())),
+        }
+    }
+
+    let counts =
+        format!("at once: {at_once}\nafter one test: {after_test:?}\nother reasons: {refused:?}");
+    expect![[r#"
+        at once: 22
+        after one test: ["on-demand"]
+        other reasons: ["ceph (ceph-not-asked)", "inside (votes-short)", "sdn (guest-stranded)"]"#]]
+    .assert_eq(&counts);
+}
+
+#[test]
+fn stock_cluster_behind_a_firewall_gets_go() {
+    let mut site = Site::load("stock").unwrap();
+    site.guests.get_mut("web").unwrap().ha = true;
+    let (_, mut fixture) = start(site);
+
+    // The agents are new, and have not read any learnt address yet.
+    fixture.edit_all(|_, report| {
+        value(&mut report.agent).proofs.clear();
+        value(&mut report.bridges)[0].seen = Some(Vec::new());
+        for echo in &mut value(&mut report.tests).echoes {
+            (echo.delivery, echo.is_filtered) = (None, true);
+        }
+    });
+    assert_eq!(reboot(&fixture, "pve-02").answer, Answer::Go);
+}
+
+/// A trial asks 130 s after its fault. The bridge still knows the VLAN's addresses then.
+#[test]
+fn vlan_that_was_taken_off_a_trunk_warns() {
+    let expected = expect![[r#"
+        CT 101 "web-1" might lose its network if HA moves it to pve-03: bond0 is not known to carry guest VLAN 30 on vmbr0 (traffic has stopped, but not on other nodes)
+        Run `quorate-agent frame-tests enable` once on each node, then `quorate network test`."#]];
+    for site in ["mlag-no-lldp", "ovs"] {
+        let (mut simulator, mut fixture) = start(Site::load(site).unwrap());
+        let mut events = Event::all(simulator.site()).into_iter();
+        let event = events.find(|event| event.to_string() == "vlan-off-trunk pve-03/nic0 30");
+        simulator.inject(&event.unwrap()).unwrap();
+
+        for seconds in [130, 86_400] {
+            advance(&mut simulator, &mut fixture, seconds);
+            let [reason] = &unproven(&fixture, "pve-01")[..] else {
+                panic!("{site}: {}", reboot(&fixture, "pve-01").sentence());
+            };
+            assert_eq!(reason.subject.to_string(), "pve-03/bond0");
+            expected.assert_eq(&format!("{}\n{}", reason.text, reason.remedy.join("\n")));
+            assert_eq!(reboot(&fixture, "pve-01").answer, Answer::Warn);
+            assert_eq!(unproven(&fixture, "pve-03"), []);
+        }
+    }
+}
+
+#[test]
+fn proof_survives_the_reboot_of_a_node_but_not_a_pulled_cable() {
+    let site = Site::load("separate").unwrap();
+    for (events, is_proven) in [
+        (["node pve-03 reboots", "node pve-03 reboots"], true),
+        (["cable pve-03/nic3 cut", "cable pve-03/nic3 mended"], false),
+    ] {
+        let (mut simulator, mut fixture) = start(site.clone());
+        // The switch keeps its links, so the guests' network only falls silent.
+        simulator.play("switch sw-g goes mute").unwrap();
+        for event in events {
+            advance(&mut simulator, &mut fixture, 400);
+            simulator.play(event).unwrap();
+        }
+
+        advance(&mut simulator, &mut fixture, 400);
+        assert_eq!(
+            unproven(&fixture, "pve-01").is_empty(),
+            is_proven,
+            "{events:?}"
+        );
     }
 }
 

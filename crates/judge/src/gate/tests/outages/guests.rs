@@ -107,7 +107,8 @@ fn tagged_vm_cannot_start_where_the_bridge_is_not_vlan_aware() {
     };
     expect!["NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: pve-02 does not have guest VLAN 300 on vmbr1"].assert_eq(&judge(None));
     assert_eq!(judge(Some("enp129s0f0np0")), judge(None));
-    assert_eq!(judge(Some("nic1")), "GO 1 moves by HA");
+    // The guest can start there, but such a bridge cannot show that the switch passes its VLAN.
+    assert_eq!(judge(Some("nic1")), "WARN 1 moves by HA");
 }
 
 #[test]

@@ -1,0 +1,141 @@
+//! Warns if HA can move a guest to a node on which one of its networks was never seen working.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::case::Case;
+use super::verdict::Reason;
+use crate::kind::ReasonKind;
+use crate::placement::{GuestOutcome, Unproven};
+use crate::text::Text;
+use facts::name::{IfaceName, NodeName, enumerated};
+use facts::report::Facts as _;
+use facts::shell;
+use health::cluster::FreshNode;
+use health::element::Element;
+use health::purpose::{self, Purpose};
+use health::state::Guest;
+use health::state::proof::Proof;
+use health::topology::Stack;
+
+/// The maximum number of further guests that a reason names.
+const MAX_NAMED: usize = 8;
+
+/// Returns one reason for each card or bond, because its switch ports are the place to look at.
+pub(super) fn reasons(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
+    let mut by_card: BTreeMap<(&NodeName, &IfaceName), Vec<&Unproven>> = BTreeMap::new();
+    for path in outcomes.iter().flat_map(|outcome| &outcome.unproven) {
+        if let Some(card) = path.stack.card() {
+            by_card.entry((&path.node, card)).or_default().push(path);
+        }
+    }
+
+    by_card
+        .into_iter()
+        .filter_map(|((node, card), paths)| reason(case, case.node(node)?, card, &paths))
+        .collect()
+}
+
+fn reason(
+    case: &Case<'_>,
+    node: &FreshNode<'_>,
+    card: &IfaceName,
+    paths: &[&Unproven],
+) -> Option<Reason> {
+    let first = paths
+        .iter()
+        .min_by_key(|path| (&path.guest, &path.purpose))?;
+    let (name, guest) = (node.name(), &first.guest);
+    let headline = match &first.purpose {
+        Purpose::Migration if guest.node == *name => format!("{guest} might fail to leave {name}"),
+        Purpose::Migration => format!("{guest} might fail to migrate to {name}"),
+        Purpose::Storage(_) => format!("{guest} might lose its disks if HA moves it to {name}"),
+        _ => format!("{guest} might lose its network if HA moves it to {name}"),
+    };
+
+    let mut by_proof: BTreeMap<Proof, BTreeSet<&Purpose>> = BTreeMap::new();
+    for path in paths {
+        by_proof
+            .entry(path.proof)
+            .or_default()
+            .insert(&path.purpose);
+    }
+    let (mut text, mut evidence) = (Text::from(headline), Vec::new());
+    for (proof, purposes) in by_proof {
+        let networks = purpose::listed(purposes);
+        text = text.and(&format!(
+            "{card} is not known to carry {networks} ({proof})"
+        ));
+        evidence.extend(case.evidence(node, proof.family(), format!("{networks}: {proof}")));
+    }
+
+    let others = paths.iter().map(|path| &path.guest);
+    let text = text.and(&likewise(others.filter(|other| *other != guest).collect()));
+
+    let mut steps = Vec::new();
+    for step in paths.iter().map(|path| remedy(node, path)) {
+        if !steps.contains(&step) {
+            steps.push(step);
+        }
+    }
+
+    let subject = Element::Iface(name.clone(), card.clone());
+    let reason = Reason::warning(ReasonKind::PathUnproven, subject, text);
+    Some(reason.seen(evidence).remedy_in_steps(steps))
+}
+
+fn likewise(guests: BTreeSet<&Guest>) -> String {
+    if guests.is_empty() {
+        return String::new();
+    }
+
+    let more = guests.len().saturating_sub(MAX_NAMED);
+    let mut names = Vec::from_iter(guests.into_iter().take(MAX_NAMED).map(Guest::to_string));
+    if more > 0 {
+        names.push(format!("{more} more"));
+    }
+    format!("likewise {}", enumerated(names))
+}
+
+/// Returns the step after which the path is either proven or known to be broken.
+fn remedy(node: &FreshNode<'_>, path: &Unproven) -> String {
+    let name = node.name();
+    if let Proof::SizeUntested(_) = path.proof {
+        return "Allow UDP port 9 between the nodes in the firewall, then run `quorate network test`."
+            .to_owned();
+    }
+    if path.proof == Proof::Unanswered {
+        return format!(
+            "Find out why {name} reaches no other node in {}. `quorate network test` tries again.",
+            path.purpose
+        );
+    }
+    if !path.is_testable {
+        return format!(
+            "No test covers {}. Let {name} or a guest on it ping another node or its guest there, then check again.",
+            path.purpose
+        );
+    }
+
+    let frames = node.tests().and_then(|tests| tests.frames.as_ref());
+    let mut tested = frames.into_iter().flat_map(|frames| &frames.ports);
+    match only_port(&path.stack) {
+        Some(port) if !tested.any(|known| known.name == *port && known.is_named) => format!(
+            "If the switches allow one more MAC address on {port}, run `{}` once on each node. Then run \
+             `quorate network test`.",
+            shell!("quorate-agent frame-tests enable --port {}", port)
+        ),
+        None if frames.is_none() => {
+            "Run `quorate-agent frame-tests enable` once on each node, then `quorate network test`."
+                .to_owned()
+        }
+        _ => "Run `quorate network test`.".to_owned(),
+    }
+}
+
+/// Frame tests skip a port without a partner, unless root names it.
+fn only_port(stack: &Stack) -> Option<&IfaceName> {
+    match stack.ports.as_slice() {
+        [port] => Some(&port.name),
+        _ => None,
+    }
+}
