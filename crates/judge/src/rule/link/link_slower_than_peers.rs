@@ -8,14 +8,14 @@ use std::collections::BTreeMap;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::peers::{self, Difference, Peer, Ties, Voters};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::link::Link;
-use facts::name::IfaceName;
+use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::element::Element;
+use health::fleet::Hearing;
 use health::state::port::Signal;
 use health::topology::is_nic;
 
@@ -42,36 +42,46 @@ const MIN_AGREE: usize = 3;
 /// port is in.
 type Kin<'a> = (&'a IfaceName, &'a str, Option<&'a IfaceName>);
 
+/// One node's port. It keeps its speed while it or its node is down, so that the result stays the same.
+struct Port<'a> {
+    node: &'a NodeName,
+    best_mbps: u32,
+    /// Whether the port is known to run at that speed now.
+    is_live: bool,
+}
+
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    let voters = Voters::of(scene);
-    let (mut found, mut ties, mut values) = (Vec::new(), Ties::default(), Vec::new());
-    for ((iface, ..), ports) in comparable(&voters) {
-        match voters.compare(&ports, |mbps| *mbps) {
-            Some(Difference::Majority { value, agree }) => {
-                let is_slow =
-                    |mbps| mbps < value && (agree >= MIN_AGREE || is_fallback(mbps, value));
-                let slow = peers::live(&ports).filter(|port| is_slow(port.value));
-                found.extend(slow.map(|port| finding(port, value, agree, &ports)));
+    // A node whose ports are unknown could be as slow.
+    let nodes = scene.cluster.nodes.values();
+    let unknown = nodes
+        .filter(|node| node.seen.hearing != Hearing::Revoked && node.seen.links().is_none())
+        .count();
+
+    let mut found = Vec::new();
+    for ((name, ..), ports) in comparable(scene) {
+        let mut counts: BTreeMap<u32, usize> = BTreeMap::new();
+        for port in &ports {
+            *counts.entry(port.best_mbps).or_default() += 1;
+        }
+        // Among equally common speeds, this is the highest.
+        let Some((usual, agree)) = counts.into_iter().max_by_key(|(_, count)| *count) else {
+            continue;
+        };
+        if !ports
+            .iter()
+            .any(|port| port.is_live && port.best_mbps == usual)
+        {
+            continue;
+        }
+
+        let total = ports.len() + unknown;
+        for port in ports.iter().filter(|port| port.is_live) {
+            let is_outvoted = port.best_mbps < usual && agree >= MIN_AGREE && agree * 2 > total;
+            if is_outvoted || (is_fallback(port.best_mbps, usual) && agree * 2 >= total) {
+                found.push(finding(name, port, usual, agree, &ports));
             }
-            Some(Difference::Tie) => {
-                let speeds = || peers::live(&ports).map(|port| port.value);
-                let range = speeds().min().zip(speeds().max());
-                if range.is_some_and(|(slow, fast)| is_fallback(slow, fast)) {
-                    ties.add(iface.as_str(), &ports, |mbps| format!("{mbps} Mbps"));
-                    values.extend(ports.iter().map(|port| port.value));
-                }
-            }
-            None => {}
         }
     }
-    let tie = ties.finding("port speeds differ between nodes", Family::Links);
-    found.extend(tie.map(|tie| {
-        tie.identified_by(values)
-            .remedy(
-                "Check the cables and switch ports; `ethtool PORT` shows what both sides offer.",
-            )
-            .recovers_as("the port speeds match again")
-    }));
     found
 }
 
@@ -80,28 +90,35 @@ fn is_fallback(slow_mbps: u32, fast_mbps: u32) -> bool {
     slow_mbps <= 100 && fast_mbps >= 1_000
 }
 
-fn comparable<'a>(voters: &'a Voters<'_>) -> BTreeMap<Kin<'a>, Vec<Peer<'a, u32>>> {
-    let mut kin: BTreeMap<Kin<'a>, Vec<Peer<'a, u32>>> = BTreeMap::new();
-    for node in &voters.nodes {
-        let links = node.links().map_or(&[][..], Vec::as_slice);
+fn comparable<'a>(scene: &Scene<'a>) -> BTreeMap<Kin<'a>, Vec<Port<'a>>> {
+    let mut kin: BTreeMap<Kin<'a>, Vec<Port<'a>>> = BTreeMap::new();
+    for (name, node) in &scene.cluster.nodes {
+        let Some(links) = node
+            .seen
+            .links()
+            .filter(|_| node.seen.hearing != Hearing::Revoked)
+        else {
+            continue;
+        };
+        let is_fresh = scene.node(name).is_some_and(|node| node.links().is_some());
+
         for link in links
             .iter()
             .filter(|link| is_nic(link) && is_in_use(link, links))
         {
-            let past = node.node.past.ports.get(&link.name);
+            let past = node.past.ports.get(&link.name);
             let best = past
                 .and_then(|past| past.best_speed_mbps)
                 .max(link.speed_mbps);
-            let Some((mbps, driver)) = best.zip(link.driver.as_deref()) else {
+            let (Some(best_mbps), Some(driver)) = (best, link.driver.as_deref()) else {
                 continue;
             };
-            let runs_at_best = Signal::of(link).is_up() && link.speed_mbps == best;
+
             let key = (&link.name, driver, link.master.as_ref());
-            kin.entry(key).or_default().push(Peer {
-                node: &node.node.name,
-                iface: &link.name,
-                value: mbps,
-                is_live: node.is_fresh(Family::Links) && runs_at_best,
+            kin.entry(key).or_default().push(Port {
+                node: name,
+                best_mbps,
+                is_live: is_fresh && Signal::of(link).is_up() && link.speed_mbps == best,
             });
         }
     }
@@ -117,26 +134,45 @@ fn is_in_use(port: &Link, links: &[Link]) -> bool {
             .any(|link| link.link.as_ref() == Some(&port.name))
 }
 
-fn finding(port: &Peer<'_, u32>, usual: u32, agree: usize, ports: &[Peer<'_, u32>]) -> Finding {
-    let (name, iface) = (port.node, port.iface);
+fn finding(
+    name: &IfaceName,
+    slow: &Port<'_>,
+    usual: u32,
+    agree: usize,
+    ports: &[Port<'_>],
+) -> Finding {
+    let (node, mbps) = (slow.node, slow.best_mbps);
     let text = Text::new(
-        format!("{iface} of {name} runs at {} Mbps", port.value),
+        format!("{name} of {node} runs at {mbps} Mbps"),
         format!(
-            "on {agree} of {} other nodes {iface} runs at {usual} Mbps",
+            "on {agree} of {} other nodes {name} runs at {usual} Mbps",
             ports.len() - 1
         ),
     );
-    let thing = Element::Iface(name.clone(), iface.clone());
-    let found = Finding::new(Severity::Warning, thing.clone(), text)
-        .takes([thing])
-        .identified_by([port.value])
+
+    let subject = Element::Iface(node.clone(), name.clone());
+    let mut found = Finding::new(Severity::Warning, subject.clone(), text)
+        .takes([subject])
+        .identified_by([mbps])
+        .seen_in(node, Family::Links, format!("{name}: {mbps} Mbps"))
         .remedy(format!(
-            "Replace the cable of {iface} and check its switch port; `{}` on {name} shows what both \
+            "Replace the cable of {name} and check its switch port; `{}` on {node} shows what both \
              sides offer.",
-            shell!("ethtool {}", iface)
+            shell!("ethtool {}", name)
         ))
         .undo("Put the old cable back, or restore the switch port's settings.");
-    peers::with_evidence(found, Family::Links, ports, |mbps| format!("{mbps} Mbps"))
+
+    for port in ports
+        .iter()
+        .filter(|port| port.is_live && port.node != node)
+    {
+        found = found.seen_in(
+            port.node,
+            Family::Links,
+            format!("{name}: {} Mbps", port.best_mbps),
+        );
+    }
+    found
 }
 
 #[cfg(test)]
@@ -172,12 +208,16 @@ mod tests {
         edit(&mut fixture, "pve-01", |port| {
             (port.carrier, port.speed_mbps) = (Some(false), None)
         });
-        assert_eq!(fixture.found(RULE), ["warning pve-03/eno3"], "still no tie");
+        assert_eq!(fixture.found(RULE), ["warning pve-03/eno3"]);
     }
 
     #[test]
-    fn tie_blames_nobody() {
-        expect!["warning the cluster: port speeds differ between nodes: eno3 has 1000 Mbps on pve-01, but 100 Mbps on pve-02"].assert_eq(&with_speeds(&[1_000, 100]).sentences(RULE));
+    fn fallback_speed_needs_no_majority() {
+        assert_eq!(
+            with_speeds(&[1_000, 100]).found(RULE),
+            ["warning pve-02/eno3"]
+        );
+        assert!(with_speeds(&[1_000, 100, 100]).found(RULE).is_empty());
     }
 
     #[test]
