@@ -6,7 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::merge;
-use crate::rule_spec::{InMaintenance, RuleId};
+use crate::rule_spec::{GatePolicy, InMaintenance, RuleId};
 use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::Family;
@@ -82,6 +82,9 @@ pub struct Finding {
     /// Whether a question to the node found this, which its reported facts may not show yet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_from_probe: bool,
+    /// Replaces the rule's policy for actions on other nodes, if its kinds of evidence differ in weight.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub policy_elsewhere: Option<GatePolicy>,
     /// Whether the incident can close once any one of the facts in `evidence` is read again. If
     /// `false`, all of them must be.
     pub is_over_by_any: bool,
@@ -103,6 +106,7 @@ impl Finding {
             values: Vec::new(),
             is_settling: false,
             is_from_probe: false,
+            policy_elsewhere: None,
             severity,
             symptoms: BTreeSet::from([subject.clone()]),
             subject,
@@ -122,6 +126,13 @@ impl Finding {
     #[must_use]
     pub fn settles_in(mut self, settles_ms: u64) -> Self {
         self.settles_ms = settles_ms;
+        self
+    }
+
+    /// Sets [`Self::policy_elsewhere`].
+    #[must_use]
+    pub fn counts_elsewhere(mut self, policy: GatePolicy) -> Self {
+        self.policy_elsewhere = Some(policy);
         self
     }
 

@@ -9,7 +9,7 @@ use std::fmt;
 use std::ops::Deref;
 
 use facts::shell;
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Serialize, Serializer};
 
 pub(crate) use crate::kind::ReasonKind;
 
@@ -161,7 +161,8 @@ impl GateEffect {
 
 /// How much a finding counts in a verdict. If the action does not match the variant's [`When`], the
 /// finding is only a note.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum GatePolicy {
     Note,
     Warn(When),
@@ -197,7 +198,8 @@ impl fmt::Display for GatePolicy {
 
 /// The actions for which a finding matters, because they depend on the faulty part or make the
 /// fault worse.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum When {
     Always,
     /// A reboot, shutdown or upgrade. Corosync starts again from its files.

@@ -58,10 +58,11 @@ fn weigh<'a>(case: &Case<'a>, finding: &'a Finding) -> Option<WeighedFinding<'a>
         _ if is_absence_of_nodes(case, finding) => return None,
         GateEffect::Note(kind) => (kind, GatePolicy::Note),
         GateEffect::Counts {
-            kind,
-            on_target,
-            elsewhere,
-        } => (kind, if is_subject { on_target } else { elsewhere }),
+            kind, on_target, ..
+        } if is_subject => (kind, on_target),
+        GateEffect::Counts {
+            kind, elsewhere, ..
+        } => (kind, finding.policy_elsewhere.unwrap_or(elsewhere)),
         GateEffect::CountsOnAffected { kind, on_target } => {
             let is_affected = is_subject || finding.nodes.iter().any(|it| case.is_target(it));
             (
