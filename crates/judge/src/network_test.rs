@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::finding::Finding;
 use crate::rule;
-use crate::rule::network::{frame_tests_stopped, path_test_failed};
+use crate::rule::network::{frame_tests_stopped, mtu_mismatch, path_test_failed};
 use crate::scene::Scene;
 use facts::hardware_address::HardwareAddress;
 use facts::name::NodeName;
@@ -186,9 +186,21 @@ impl Simulator {
 }
 
 pub fn summary(scene: &Scene<'_>) -> Summary {
+    let mut faults = rule::findings_of(path_test_failed::RULE, scene);
+    faults.extend(rule::findings_of(mtu_mismatch::RULE, scene));
+    faults.retain(|found| {
+        found
+            .evidence
+            .iter()
+            .any(|evidence| evidence.family == Family::Tests)
+    });
+
+    let mut unneeded = path_test_failed::faults(scene, false);
+    unneeded.extend(mtu_mismatch::unneeded(scene));
+
     let mut summary = Summary {
-        faults: rule::findings_of(path_test_failed::RULE, scene),
-        unneeded: path_test_failed::faults(scene, false),
+        faults,
+        unneeded,
         stops: rule::findings_of(frame_tests_stopped::RULE, scene),
         ports: plan(scene),
         ..Summary::default()

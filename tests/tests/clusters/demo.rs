@@ -65,7 +65,7 @@ fn each_mistake_is_shown_and_a_repair_resolves_it() {
     }
     let news = [
         "VLAN 102",
-        "MTU of 1500",
+        "drops jumbo frames",
         "pve-07 would fail",
         "sw-b is down",
     ];

@@ -103,7 +103,7 @@ fn echo_tests_locate_the_switch_port_that_drops_jumbo_frames() {
     }
     let is_located = |results: &Value| results["faults"][0]["subject"]["label"] == "pve-03/eth1";
     test_until(&cluster, &[], 2, is_located);
-    let opened = cluster.wait_for_incident("path-test-failed", "pve-03/eth1");
+    let opened = cluster.wait_for_incident("mtu-mismatch", "pve-03/eth1");
     opened.unwrap();
 
     allow_jumbo("p3-1");

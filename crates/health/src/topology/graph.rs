@@ -447,6 +447,14 @@ impl Graph {
         })
     }
 
+    /// Returns the members of each network that joins nodes, with their needs.
+    pub fn peer_networks(&self) -> impl Iterator<Item = Vec<(&NodeName, &Need)>> {
+        self.networks.iter().map(|network| {
+            let members = self.members(network);
+            members.map(|(name, _, need)| (name, need)).collect()
+        })
+    }
+
     pub fn need(&self, node: &NodeName, purpose: &Purpose) -> Option<&Need> {
         self.nodes.get(node)?.need(purpose)
     }

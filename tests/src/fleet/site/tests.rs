@@ -88,7 +88,7 @@ fn each_fault_is_found_by_its_rule() {
         (Fault::CablePulled, rule::link::port_down::RULE),
         (Fault::NodeOff, rule::corosync::corosync_node_left::RULE),
         (Fault::VlanMissing, rule::network::path_broken::RULE),
-        (Fault::MtuWrong, rule::network::mtu_peers_differ::RULE),
+        (Fault::MtuWrong, rule::network::mtu_mismatch::RULE),
         (Fault::BootBroken, rule::boot::boot_would_fail::RULE),
     ] {
         let (mut found, _) = judge(&demo(Some(fault)), "pve-01");

@@ -129,7 +129,10 @@ fn with_disturbances(rig: &mut Rig, quorate: &Quorate) -> Result<[Figure; 3]> {
             rig.idle(MINUTE / 6)?;
         }
         let incidents = quorate.incidents(rig)?.into_iter();
-        Ok(alarms + incidents.filter(|it| it.rule == "path-test-failed").count())
+        let from_tests = incidents.filter(|incident| {
+            matches!(incident.rule.as_str(), "path-test-failed" | "mtu-mismatch")
+        });
+        Ok(alarms + from_tests.count())
     };
     // Loss takes corosync's links down now and then, which must stop the tests. So it spares corosync
     // at first.

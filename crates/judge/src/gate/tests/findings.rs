@@ -91,6 +91,21 @@ fn try_to_accept(
 }
 
 #[test]
+fn finding_can_replace_the_policy_for_other_nodes() {
+    let fixture = ordinary(5);
+    let network_change = request(&[TARGET], Action::Network);
+    let always = rule::GatePolicy::Warn(rule::When::Always);
+
+    for (node, expected) in [("pve-02", Answer::Warn), (TARGET, Answer::Go)] {
+        let rule = rule::network::mtu_mismatch::RULE;
+        let found = finding_of(rule, Severity::Warning, bond(node), "a fault");
+        let stricter = found.clone().counts_elsewhere(always);
+        assert_eq!(answer(&fixture, &[found], &network_change), Answer::Go);
+        assert_eq!(answer(&fixture, &[stricter], &network_change), expected);
+    }
+}
+
+#[test]
 fn adding_a_finding_never_improves_a_verdict() {
     let mut random = Rng::with_seed(40);
     let (requests, mut explained) = (requests(), 0);

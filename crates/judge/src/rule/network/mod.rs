@@ -2,6 +2,7 @@
 
 pub(super) mod configured;
 pub(super) mod stack;
+mod test_places;
 pub(super) mod vlans;
 
 pub mod address_duplicate;
@@ -10,9 +11,7 @@ pub mod bridge_missing;
 pub mod bridge_without_port;
 pub mod frame_tests_stopped;
 pub mod gateway_down;
-pub mod mtu_path_smaller;
-pub mod mtu_peers_differ;
-pub mod mtu_stack_mismatch;
+pub mod mtu_mismatch;
 pub mod path_broken;
 pub mod path_test_failed;
 pub mod switch_contradicted;

@@ -1,15 +1,15 @@
-//! Finds settings that break a needed path although its cables are fine: a VLAN or an MTU that an
-//! uplink does not carry, a missing bridge, a disabled interface, a missing address or route.
+//! Finds settings that break a needed path although its cables are fine: a VLAN that an uplink
+//! does not carry, a missing bridge, a disabled interface, a missing address or route.
 
 use std::collections::BTreeMap;
 
-use crate::finding::{Finding, Severity};
+use crate::finding::Finding;
 use crate::rule::Scene;
 use crate::rule::network::stack::Damage;
 use crate::rule::network::vlans;
 use crate::rule_spec::*;
 use crate::text::Text;
-use facts::name::{IfaceName, NodeName};
+use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::FreshNode;
@@ -54,13 +54,9 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
                 .or_default()
                 .push((need, defect));
         }
-        let too_small = needs().filter_map(|need| small_mtu(name, need));
-        let mut own: BTreeMap<Element, Finding> =
-            too_small.map(|it| (it.subject.clone(), it)).collect();
         for (subject, needs) in broken {
-            own.extend(finding(&node, subject.clone(), &needs).map(|it| (subject, it)));
+            found.extend(finding(&node, subject, &needs));
         }
-        found.extend(own.into_values());
     }
     found
 }
@@ -163,37 +159,13 @@ fn remedy(node: &NodeName, defect: &Defect) -> String {
     }
 }
 
-fn small_mtu(node: &NodeName, need: &Need) -> Option<Finding> {
-    let (wanted, guest) = need.guest_mtu?;
-    let stack = need.only_stack().filter(|stack| !stack.is_internal)?;
-    let (interface, mtu): &(IfaceName, u32) =
-        stack.narrowest.as_ref().filter(|(_, it)| *it < wanted)?;
-    let whose = match need.guests.contains(&guest) {
-        true => format!("guest {guest}"),
-        false => format!("guest {guest}, which HA could move there,"),
-    };
-    let text = Text::new(
-        format!("{node} {interface} has too small an MTU for a guest"),
-        format!(
-            "it passes {mtu} bytes, and {whose} sends {wanted} in {}",
-            need.purpose
-        ),
-    );
-    let found = Finding::new(Severity::Warning, Element::Iface(node.clone(), interface.clone()), text)
-        .identified_by([*mtu, wanted])
-        .settles_in(SETTLES_MS)
-        .seen_in(node, Family::Links, format!("{interface}: mtu {mtu}"))
-        .remedy(format!("Give {interface} and its switch ports an MTU of {wanted}, or lower the MTU of the guest's card."));
-    Some(found)
-}
-
 #[cfg(test)]
 mod tests {
     use crate::network_testing::*;
     use expect_test::expect;
 
     #[test]
-    fn guest_vlan_and_mtu_must_fit_the_uplink() {
+    fn guest_vlan_must_fit_the_uplink() {
         let with = |change: fn(&mut facts::guests::GuestNet)| {
             let mut fixture = trunk(LACP);
             fixture.edit("pve-03", |report| change(card(report)));
@@ -201,7 +173,6 @@ mod tests {
         };
         expect!["critical pve-03/bond0: pve-03 bond0 does not carry VLAN 99: no path to guest VLAN 99 on vmbr0, 1 guest affected"].assert_eq(&with(|card| card.vlan = Some(vlan(99))));
         expect!["critical pve-03/bond0: on pve-03, bond0.20 takes VLAN 20 from the bridge: no path to guest VLAN 20 on vmbr0, 1 guest affected"].assert_eq(&with(|card| card.vlan = Some(vlan(20))));
-        expect!["warning pve-03/vmbr0: pve-03 vmbr0 has too small an MTU for a guest: it passes 1500 bytes, and guest 103 sends 9000 in guest VLAN 30 on vmbr0"].assert_eq(&with(|card| card.mtu_bytes = Some(9000)));
         expect!["critical pve-03/vmbr7: on pve-03, vmbr7 is missing: no path to guest VLAN 30 on vmbr7, 1 guest affected"].assert_eq(&with(|card| card.bridge = Some("vmbr7".to_owned())));
         assert_eq!(
             with(|card| (card.vlan, card.is_unplugged) = (Some(vlan(99)), true)),

@@ -171,5 +171,5 @@ fn dropped_jumbo_frames_are_one_finding() {
             peer.mtu_bytes = Some(1_397);
         }
     });
-    check(&fixture, &["mtu-path-smaller"], &[]);
+    check(&fixture, &["mtu-mismatch"], &[]);
 }

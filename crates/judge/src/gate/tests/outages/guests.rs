@@ -163,7 +163,7 @@ fn guests_send_1500_bytes_into_a_tunnel_that_passes_1450() {
         "vm:110",
         "net0: virtio,bridge=vmbr1,mtu=1500",
     );
-    expect!["warning pve-01/vmbr1: pve-01 vmbr1 has too small an MTU for a guest: it passes 1450 bytes, and guest 110 sends 1500 in guest network vmbr1"].assert_eq(&network::alarms(&fixture));
+    expect!["warning pve-01/vmbr1: pve-01 vmbr1 drops large frames: MTU 1450, but guest 110 sends 1500 in guest network vmbr1"].assert_eq(&network::alarms(&fixture));
 }
 
 #[test]

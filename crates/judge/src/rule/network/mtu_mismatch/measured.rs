@@ -1,0 +1,217 @@
+//! Evidence from measurements: a switch drops frames that the interfaces at both ends allow.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::settings::PING_HEADERS_BYTES;
+use super::{Faults, drops};
+use crate::finding::{Finding, Severity};
+use crate::rule::Scene;
+use crate::rule::network::test_places::{self, Place, Selection};
+use crate::rule_spec::{GatePolicy, When};
+use crate::text::Text;
+use facts::name::{LinkNumber, NodeName};
+use facts::report::{Facts as _, Family};
+use facts::shell;
+use health::cluster::FreshNode;
+use health::element::Element;
+use health::purpose::Purpose;
+use health::topology::tested::Loss;
+use health::topology::{Graph, Stack};
+
+/// An upper bound for the overhead of knet's headers, its encryption and IPv6. With Proxmox VE's
+/// encryption it is 103 of 1500 bytes.
+const KNET_HEADERS_BYTES: u32 = 200;
+/// The MTU that knet assumes for a path it has not measured yet, before subtracting its headers. No
+/// real IP path is this narrow. knet measures one path at a time, which can take minutes.
+const UNMEASURED_BYTES: u32 = 522;
+
+/// One direction of a corosync link that passes less than its interfaces allow.
+struct NarrowPath<'a> {
+    from: &'a NodeName,
+    to: Option<&'a NodeName>,
+    passes: u32,
+    allowed: u32,
+}
+
+pub(super) fn check(scene: &Scene<'_>, graph: &Graph, faults: &mut Faults) {
+    let mut narrow = narrow_paths(scene, graph);
+
+    for place in places(scene, true) {
+        faults.add(of_tests(scene, graph, &place), |_| false);
+
+        let needs = place.needs(graph);
+        for (link, paths) in &mut narrow {
+            let mut behind = BTreeSet::new();
+            for ((node, _), need) in &needs {
+                if need.purpose == Purpose::Corosync(*link) {
+                    behind.insert(node);
+                }
+            }
+
+            let explained = Vec::from_iter(paths.extract_if(.., |path| {
+                behind.contains(path.from) || path.to.is_some_and(|to| behind.contains(to))
+            }));
+            if let Some(found) = of_corosync(place.subject.clone(), *link, &explained) {
+                faults.add(found, |_| false);
+            }
+        }
+    }
+
+    for (link, paths) in narrow {
+        if let Some(found) = of_corosync(Element::Network(link), link, &paths) {
+            faults.add(found, |_| false);
+        }
+    }
+}
+
+/// Returns the failed tests in VLANs that only other nodes use.
+pub(crate) fn unneeded(scene: &Scene<'_>) -> Vec<Finding> {
+    let graph = scene.cluster.graph(scene.now);
+    let places = places(scene, false);
+    Vec::from_iter(places.iter().map(|place| of_tests(scene, &graph, place)))
+}
+
+fn places(scene: &Scene<'_>, is_needed: bool) -> Vec<Place> {
+    let selection = Selection {
+        is_large: true,
+        is_needed,
+    };
+    test_places::find(scene, selection)
+}
+
+fn of_tests(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
+    let bytes = match place.losses().first() {
+        Some((Loss::Large(bytes), _)) => *bytes,
+        _ => 0,
+    };
+    let (traffic, _) = place.traffic();
+
+    let mut text = Text::new(drops(&place.name, bytes), &place.detail).and(&format!(
+        "small frames pass in {traffic}, but not {bytes} bytes"
+    ));
+    if place.is_standby(graph) {
+        text = text.and("a failover would break that traffic");
+    }
+
+    let remedy = if place.is_at_ports {
+        "On the switch, compare the port's frame size with that of another node's port."
+    } else {
+        "Check the frame size of these switch ports, and of the links between the switches."
+    };
+    let found = Finding::new(Severity::Warning, place.subject.clone(), text);
+    place.complete(found.takes(place.impact(scene, graph)), remedy)
+}
+
+fn narrow_paths<'a>(scene: &Scene<'a>, graph: &Graph) -> BTreeMap<LinkNumber, Vec<NarrowPath<'a>>> {
+    let mut names = BTreeMap::new();
+    for (name, node) in &scene.cluster.nodes {
+        if let Some(id) = node.seen.corosync().and_then(|corosync| corosync.node_id) {
+            names.insert(id, name);
+        }
+    }
+
+    let mut narrow: BTreeMap<LinkNumber, Vec<NarrowPath<'a>>> = BTreeMap::new();
+    for node in scene.nodes().filter(measures_path_mtu) {
+        let from = node.name();
+        let links = node.corosync().and_then(|corosync| corosync.links.as_ref());
+        for link in links.into_iter().flatten() {
+            let Some(here) = link_mtu(graph, from, link.link) else {
+                continue;
+            };
+
+            for peer in link.peers.iter().flatten() {
+                let to = names.get(&peer.node_id).copied();
+                let Some(passes) = peer.mtu_bytes.filter(|mtu| *mtu > UNMEASURED_BYTES) else {
+                    continue;
+                };
+                let is_own = peer.local == Some(true) || to == Some(from);
+                let with_headers = passes.saturating_add(KNET_HEADERS_BYTES);
+                if is_own || peer.connected != Some(true) || with_headers >= here {
+                    continue;
+                }
+
+                let there = to.and_then(|to| link_mtu(graph, to, link.link));
+                let allowed = there.map_or(here, |there| there.min(here));
+                if with_headers < allowed {
+                    let path = NarrowPath {
+                        from,
+                        to,
+                        passes,
+                        allowed,
+                    };
+                    narrow.entry(link.link).or_default().push(path);
+                }
+            }
+        }
+    }
+    narrow
+}
+
+/// Whether `totem.knet_mtu` is unset. If it is set, knet's MTU says nothing about the path.
+fn measures_path_mtu(node: &FreshNode<'_>) -> bool {
+    let Some(cmap) = node.cmap() else {
+        return false;
+    };
+
+    let keys = ["runtime.config.totem.knet_mtu", "totem.knet_mtu"];
+    keys.into_iter()
+        .all(|key| cmap.count(key).unwrap_or(0) == 0)
+}
+
+/// Returns the smallest MTU on the node's paths for a link. The address itself can be on `lo`.
+fn link_mtu(graph: &Graph, node: &NodeName, link: LinkNumber) -> Option<u32> {
+    let need = graph.need(node, &Purpose::Corosync(link))?;
+    need.stacks().filter_map(Stack::mtu_bytes).min()
+}
+
+fn of_corosync(subject: Element, link: LinkNumber, paths: &[NarrowPath<'_>]) -> Option<Finding> {
+    let &NarrowPath {
+        passes, allowed, ..
+    } = paths.iter().min_by_key(|path| path.passes)?;
+
+    let shared = shared_end(paths).map_or_else(String::new, |node| format!(" from or to {node}"));
+    let text = Text::new(
+        drops(&format!("corosync network {link}"), allowed),
+        format!(
+            "corosync measures {passes} bytes{shared}, though the interfaces have MTU {allowed}"
+        ),
+    );
+
+    // knet probes a changed path in steps, which takes up to a minute.
+    let mut found = Finding::new(Severity::Warning, subject, text)
+        .identified_by([passes, allowed])
+        .settles_in(90_000)
+        .counts_elsewhere(GatePolicy::WarnIfItLasts(When::Always))
+        .remedy(format!(
+            "Allow frames of {allowed} bytes on every switch port of this network, or set the interfaces to \
+             1500. `{}` between two nodes shows whether it passes.",
+            shell!("ping -M do -s {} ADDRESS", allowed.saturating_sub(PING_HEADERS_BYTES))
+        ))
+        .undo("Restore the MTU of the switch ports or interfaces.");
+
+    // One path per node is enough evidence.
+    let mut named = BTreeSet::new();
+    for path in paths.iter().filter(|path| named.insert(path.from)) {
+        let to = path.to.map_or("another node", NodeName::as_str);
+        let measured = format!("link {link} to {to}: {} bytes pass", path.passes);
+        found = found
+            .seen_in(path.from, Family::Corosync, measured)
+            .seen_in(
+                path.from,
+                Family::Links,
+                format!("link {link}: mtu {}", path.allowed),
+            );
+    }
+    Some(found)
+}
+
+/// Returns the node that is at one end of all paths. Between two nodes, that says nothing.
+fn shared_end<'a>(paths: &[NarrowPath<'a>]) -> Option<&'a NodeName> {
+    let first = paths.first().filter(|_| paths.len() > 2)?;
+    let mut ends = [Some(first.from), first.to].into_iter().flatten();
+    ends.find(|end| {
+        paths
+            .iter()
+            .all(|path| path.from == *end || path.to == Some(*end))
+    })
+}

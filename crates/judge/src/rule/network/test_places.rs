@@ -1,0 +1,364 @@
+//! Groups the failed echo tests and frame tests by the place that is to blame.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::finding::Finding;
+use crate::rule::Scene;
+use crate::rule::network::vlans::VlanSet;
+use facts::name::{NodeName, VlanId, enumerated};
+use facts::report::{Facts as _, Family};
+use health::element::Element;
+use health::state::impact;
+use health::topology::tested::{End, Loss, Split};
+use health::topology::{Graph, Need, PortId, SwitchId, SwitchOf, Topology};
+
+/// The maximum number of ports in a list.
+const MAX_NAMED: usize = 3;
+
+/// The frames that a port drops in each VLAN.
+pub(super) type Losses = BTreeSet<(Loss, Option<VlanId>)>;
+
+/// Selects the failed tests to look at.
+#[derive(Clone, Copy)]
+pub(super) struct Selection {
+    /// Tests in which small frames pass, or else those in which nothing does.
+    pub(super) is_large: bool,
+    /// Faults that harm a need, or else those in VLANs that only other nodes use.
+    pub(super) is_needed: bool,
+}
+
+/// A port, a switch or a link between switches at which test packets are lost.
+pub(super) struct Place {
+    pub(super) subject: Element,
+    /// The subject of a sentence: `sw-b port 7 (pve-03 eno2, standby)`.
+    pub(super) name: String,
+    /// A clause that lists the ports, unless `name` does.
+    pub(super) detail: String,
+    pub(super) ports: BTreeMap<PortId, Losses>,
+    /// Whether the ports themselves are to blame, and not something between them.
+    pub(super) is_at_ports: bool,
+}
+
+impl Selection {
+    fn has_size(self, loss: Loss) -> bool {
+        (loss != Loss::All) == self.is_large
+    }
+}
+
+impl Place {
+    pub(super) fn losses(&self) -> Losses {
+        self.ports.values().flatten().copied().collect()
+    }
+
+    /// Names the VLANs in which tests fail, and counts them.
+    pub(super) fn traffic(&self) -> (String, usize) {
+        let mut tagged = VlanSet::EMPTY;
+        let mut words = Vec::new();
+        for (_, vlan) in self.losses() {
+            match vlan {
+                Some(vlan) => tagged.insert(vlan),
+                None => words = vec!["untagged traffic".to_owned()],
+            }
+        }
+
+        let count = words.len() + tagged.iter().count();
+        if !tagged.is_empty() {
+            words.push(tagged.to_string());
+        }
+        (words.join(" and "), count)
+    }
+
+    /// Whether nothing is broken until the next failover.
+    pub(super) fn is_standby(&self, graph: &Graph) -> bool {
+        self.is_at_ports && self.ports.keys().all(|port| graph.is_standby_port(port))
+    }
+
+    /// Returns the needs whose frames are lost now, each with the port that it uses.
+    pub(super) fn needs<'a>(&'a self, graph: &'a Graph) -> Vec<(&'a PortId, &'a Need)> {
+        let mut needs = Vec::new();
+        for (id, losses) in &self.ports {
+            if graph.is_standby_port(id) {
+                continue;
+            }
+
+            for (loss, vlan) in losses {
+                let (node, port, vlan) = (id.0.clone(), id.1.clone(), *vlan);
+                for need in graph.needs_at(&End { node, port, vlan }, *loss) {
+                    needs.push((id, need));
+                }
+            }
+        }
+        needs
+    }
+
+    /// Returns the elements that fail with the ports.
+    pub(super) fn impact(&self, scene: &Scene<'_>, graph: &Graph) -> Vec<Element> {
+        let mut elements = Vec::new();
+        if !self.is_at_ports {
+            return elements;
+        }
+
+        for ((node, _), need) in self.needs(graph) {
+            elements.extend(impact_of(scene, node, need));
+        }
+        for (port, losses) in &self.ports {
+            elements.extend(vlans_at(port, losses));
+            for member in graph.tested.members(port) {
+                elements.extend(vlans_at(&member, losses));
+            }
+        }
+        elements
+    }
+
+    /// Adds the evidence, the values and the steps that all findings from tests have.
+    pub(super) fn complete(&self, mut found: Finding, remedy: &str) -> Finding {
+        for (node, port) in self.ports.keys() {
+            let words = format!("{port}: test packets are lost");
+            found = found.seen_in(node, Family::Tests, words);
+        }
+
+        let mut values = Vec::new();
+        for (loss, vlan) in self.losses() {
+            values.push(vlan.map_or(0, |vlan| vlan.get().into()));
+            if let Loss::Large(bytes) = loss {
+                values.push(bytes);
+            }
+        }
+
+        found
+            .identified_by(values)
+            .settles_in(15_000)
+            .remedy_in_steps([remedy, "Then run `quorate network test` again."].map(str::to_owned))
+            .undo("Restore the settings of the switch.")
+    }
+}
+
+/// Returns the places at which the selected tests fail.
+pub(super) fn find(scene: &Scene<'_>, selection: Selection) -> Vec<Place> {
+    let graph = scene.cluster.graph(scene.now);
+    let (ports, splits) = (bad_ports(&graph, selection), splits(&graph, selection));
+    if ports.is_empty() && splits.is_empty() {
+        return Vec::new();
+    }
+    let topology = Topology::from_cluster(scene.cluster, scene.now, scene.site);
+
+    let mut by_subject: BTreeMap<Element, BTreeMap<PortId, Losses>> = BTreeMap::new();
+    for (port, losses) in &ports {
+        let group = by_subject.entry(subject(&topology, &ports, port, losses));
+        group.or_default().insert(port.clone(), losses.clone());
+    }
+
+    let between = between_ports(&topology, &splits);
+    let between = between.filter(|place| !by_subject.contains_key(&place.subject));
+
+    let mut places = Vec::new();
+    for (subject, ports) in by_subject {
+        places.extend(at_ports(scene, &topology, subject, ports));
+    }
+    places.extend(between);
+    places
+}
+
+pub(super) fn impact_of(scene: &Scene<'_>, name: &NodeName, need: &Need) -> Vec<Element> {
+    match scene.node(name) {
+        Some(node) => impact::of_need(&node, name, need),
+        None => Vec::new(),
+    }
+}
+
+fn bad_ports(graph: &Graph, selection: Selection) -> BTreeMap<PortId, Losses> {
+    let mut ports: BTreeMap<PortId, Losses> = BTreeMap::new();
+    for (end, loss) in &graph.tested.drops {
+        let bond = graph.tested.receiver(end);
+        let is_bond_blamed = bond != *end && graph.tested.drops.contains_key(&bond);
+        if is_bond_blamed || !selection.has_size(*loss) {
+            continue;
+        }
+
+        if has_need(graph, end, *loss) == selection.is_needed {
+            let losses = ports.entry(end.port_id()).or_default();
+            losses.insert((*loss, end.vlan));
+        }
+    }
+    ports
+}
+
+fn splits(graph: &Graph, selection: Selection) -> Vec<&Split> {
+    let mut splits = Vec::new();
+    for split in &graph.tested.splits {
+        let mut sides = split.sides.iter();
+        let is_needed = sides.all(|side| side.iter().any(|end| has_need(graph, end, split.loss)));
+        if selection.has_size(split.loss) && is_needed == selection.is_needed {
+            splits.push(split);
+        }
+    }
+    splits
+}
+
+fn has_need(graph: &Graph, end: &End, loss: Loss) -> bool {
+    !graph.needs_at(end, loss).is_empty()
+}
+
+/// Several ports of one switch with the same fault are one fault of that switch.
+fn subject(
+    topology: &Topology,
+    all: &BTreeMap<PortId, Losses>,
+    port: &PortId,
+    losses: &Losses,
+) -> Element {
+    let switch = switch_of(topology, port);
+    let mut alike = Vec::new();
+    for (other, other_losses) in all {
+        if other_losses == losses && switch_of(topology, other) == switch {
+            alike.push(other);
+        }
+    }
+
+    let tested = &topology.graph.tested;
+    let (node, name) = match switch {
+        Some(switch) if alike.len() > 1 => {
+            return Element::Switch(label(topology, switch).to_owned());
+        }
+        // Without LLDP, ports that pass nothing any more count as one switch. The first stands for it.
+        None if !tested.works(port) => {
+            let mut silent = alike.into_iter().filter(|other| !tested.works(other));
+            silent.next().unwrap_or(port)
+        }
+        _ => port,
+    };
+    Element::Iface(node.clone(), name.clone())
+}
+
+fn at_ports(
+    scene: &Scene<'_>,
+    topology: &Topology,
+    subject: Element,
+    ports: BTreeMap<PortId, Losses>,
+) -> Option<Place> {
+    let first = ports.keys().next()?;
+    let (name, detail) = if ports.len() == 1 {
+        (port_name(scene, topology, first), String::new())
+    } else {
+        let name = match switch_of(topology, first) {
+            Some(switch) => format!("switch {}", label(topology, switch)),
+            None => "an unknown switch".to_owned(),
+        };
+        (name, format!("at {}", some_of(ports.keys())))
+    };
+
+    Some(Place {
+        subject,
+        name,
+        detail,
+        ports,
+        is_at_ports: true,
+    })
+}
+
+/// Returns one place for all splits: one link between two switches usually explains them.
+fn between_ports(topology: &Topology, splits: &[&Split]) -> Option<Place> {
+    let [from, to] = splits.first()?.sides.each_ref().map(ports_of);
+
+    let mut ports: BTreeMap<PortId, Losses> = BTreeMap::new();
+    let mut switches = BTreeSet::new();
+    let mut is_by_switch = true;
+    for split in splits {
+        for side in &split.sides {
+            let mut own_switches = BTreeSet::new();
+            for end in side {
+                own_switches.insert(switch_of(topology, &end.port_id()));
+                let losses = ports.entry(end.port_id()).or_default();
+                losses.insert((split.loss, end.vlan));
+            }
+            is_by_switch &= own_switches.len() == 1;
+            switches.extend(own_switches);
+        }
+    }
+
+    let (subject, name) = match Vec::from_iter(switches).as_slice() {
+        [Some(first), Some(second)] if is_by_switch && ports.len() > 2 => {
+            let (first, second) = (label(topology, first), label(topology, second));
+            let name = format!("the link between {first} and {second}");
+            (Element::Switch(first.to_owned()), name)
+        }
+        _ => (Element::Cluster, "the network between nodes".to_owned()),
+    };
+
+    let (from, to) = (some_of(from.iter()), some_of(to.iter()));
+    Some(Place {
+        subject,
+        name,
+        detail: format!("tests fail from {from} to {to}"),
+        ports,
+        is_at_ports: false,
+    })
+}
+
+fn ports_of(ends: &BTreeSet<End>) -> BTreeSet<PortId> {
+    ends.iter().map(End::port_id).collect()
+}
+
+pub(super) fn switch_of<'a>(topology: &'a Topology, (node, port): &PortId) -> Option<&'a SwitchId> {
+    match topology.switch_of(node, port) {
+        SwitchOf::Known(switch) => Some(switch),
+        _ => None,
+    }
+}
+
+fn label<'a>(topology: &'a Topology, id: &'a SwitchId) -> &'a str {
+    let known = topology.switches.get(id);
+    known.map_or(id.0.as_str(), |switch| switch.label.as_str())
+}
+
+/// Returns `sw-b port 7 (pve-03 eno2, standby)`, as far as it is known.
+fn port_name(scene: &Scene<'_>, topology: &Topology, id: &PortId) -> String {
+    let (node, port) = id;
+    let is_standby = topology.graph.is_standby_port(id);
+    let Some(switch) = switch_of(topology, id) else {
+        let role = if is_standby { " (standby)" } else { "" };
+        return format!("the switch at {node} {port}{role}");
+    };
+
+    let switch = label(topology, switch);
+    let role = if is_standby { ", standby" } else { "" };
+    match switch_port(scene, id) {
+        Some(switch_port) => format!("{switch} port {switch_port} ({node} {port}{role})"),
+        None => format!("{switch} ({node} {port}{role})"),
+    }
+}
+
+/// Returns the switch's own name for the other end of a port's cable.
+fn switch_port(scene: &Scene<'_>, (node, port): &PortId) -> Option<String> {
+    let node = scene.node(node)?;
+    for neighbour in node.lldp()? {
+        if neighbour.chassis.is_switch && neighbour.interface.as_ref() == Some(port) {
+            return neighbour.port.clone();
+        }
+    }
+    None
+}
+
+/// Returns `pve-01 eno2, pve-02 eno2 and 4 more`.
+fn some_of<'a>(ports: impl ExactSizeIterator<Item = &'a PortId>) -> String {
+    let more = ports.len().saturating_sub(MAX_NAMED);
+    let mut names = Vec::new();
+    for (node, port) in ports.take(MAX_NAMED) {
+        names.push(format!("{node} {port}"));
+    }
+    if more > 0 {
+        names.push(format!("{more} more"));
+    }
+    enumerated(names)
+}
+
+/// Returns the VLANs to which the fault of a port is limited. None if it also loses untagged traffic.
+fn vlans_at((node, port): &PortId, losses: &Losses) -> Vec<Element> {
+    let mut vlans = Vec::new();
+    for (_, vlan) in losses {
+        let Some(vlan) = vlan else {
+            return Vec::new();
+        };
+        vlans.push(Element::Vlan(node.clone(), port.clone(), vlan.get()));
+    }
+    vlans
+}
