@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::delay::Delay;
 use crate::merge;
 use crate::rule_spec::{GatePolicy, InMaintenance, RuleId};
 use crate::text::Text;
@@ -72,10 +73,9 @@ pub struct Finding {
     /// The text for when the problem is over: `switch sw-b is back`.
     #[serde(default)]
     pub recovery: String,
-    /// The time for which the finding must persist before it is reported. This hides transient
-    /// states.
-    pub settles_ms: u64,
-    /// Whether the finding is known to be younger than `settles_ms`, and so may be transient. Set
+    #[serde(rename = "delay_ms")]
+    pub delay: Delay,
+    /// Whether the finding is known to be younger than its delay, and so may be transient. Set
     /// by `alerts::incident::IncidentWatch`, which has the history.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_settling: bool,
@@ -92,10 +92,6 @@ pub struct Finding {
     /// speed.
     pub recalls: BTreeSet<(NodeName, RememberedValue)>,
 }
-
-/// The default time that a finding must persist before it is reported. Nodes report one event at
-/// different moments, and faults spread: one node loses a link before the other.
-pub const SETTLES_MS: u64 = 3_000;
 
 impl Finding {
     /// Creates a finding. `rule` is filled in later, when the rule returns it.
@@ -116,16 +112,16 @@ impl Finding {
             remedy: Vec::new(),
             undo: String::new(),
             recovery: String::new(),
-            settles_ms: SETTLES_MS,
+            delay: Delay::CONFIRM,
             is_over_by_any: false,
             recalls: BTreeSet::new(),
         }
     }
 
-    /// Sets how long the finding must persist before it is reported. The default is [`SETTLES_MS`].
+    /// Replaces the default delay, [`Delay::CONFIRM`].
     #[must_use]
-    pub fn settles_in(mut self, settles_ms: u64) -> Self {
-        self.settles_ms = settles_ms;
+    pub fn delay(mut self, delay: Delay) -> Self {
+        self.delay = delay;
         self
     }
 

@@ -34,6 +34,7 @@ pub mod rollout;
 pub mod network_test;
 
 // Views for display.
+pub mod delay;
 pub mod diagnosis;
 pub mod glance;
 pub mod network;

@@ -11,6 +11,7 @@ use std::ops::Deref;
 use facts::shell;
 use serde::{Deserialize, Serialize, Serializer};
 
+pub(crate) use crate::delay::Delay;
 pub(crate) use crate::kind::ReasonKind;
 
 /// Everything about a rule except the function that evaluates it.

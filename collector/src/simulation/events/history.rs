@@ -7,7 +7,7 @@ use facts::bond::MiiStatus;
 use facts::report::{Fact, Family};
 use health::element::Element;
 use health::fleet::Hearing;
-use judge::finding::SETTLES_MS;
+use judge::delay::Delay;
 use judge::rule::RuleId;
 use judge::rule::bond::bond_degraded::RULE;
 use site::{Node, Simulator};
@@ -174,7 +174,7 @@ impl History {
                 .entry(thing.clone())
                 .or_insert(now_ms);
             assert!(
-                now_ms - since_ms <= SETTLES_MS + URGENT_RULE_INTERVAL_MS + 1_000,
+                now_ms - since_ms <= Delay::CONFIRM.ms() + URGENT_RULE_INTERVAL_MS + 1_000,
                 "seed {}: {thing:?} is shown as degraded since {since_ms}, and no incident is open at {now_ms}",
                 self.seed
             );

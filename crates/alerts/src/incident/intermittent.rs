@@ -76,7 +76,7 @@ impl Intermittent {
         let history = self.histories.get(&(finding.rule, finding.subject.clone()));
         history.is_some_and(|history| {
             history.returns >= MIN_RETURNS
-                && history.present_ms >= finding.settles_ms.saturating_add(EXTRA_MS)
+                && history.present_ms >= finding.delay.ms().saturating_add(EXTRA_MS)
         })
     }
 }

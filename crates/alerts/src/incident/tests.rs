@@ -530,7 +530,11 @@ fn finding_that_keeps_returning_opens_an_incident() {
     watched.port(MiiStatus::Down);
     let mut found = rule::findings(&watched.fixture.scene());
     found.retain(|finding| finding.rule.name.starts_with("bond-"));
-    let found = Vec::from_iter(found.into_iter().map(|finding| finding.settles_in(10_000)));
+    let found = Vec::from_iter(
+        found
+            .into_iter()
+            .map(|finding| finding.delay(judge::delay::Delay::SPREAD)),
+    );
     let flap = |watched: &mut Watched, times, absent_s| {
         for _ in 0..times {
             watched.found_for_s(5, &found);

@@ -16,7 +16,8 @@ use health::cluster::{FreshNode, witness};
 use health::element::Element;
 use health::fleet::Hearing;
 use judge::cause::Causes;
-use judge::finding::{Finding, SETTLES_MS, Severity};
+use judge::delay::Delay;
+use judge::finding::{Finding, Severity};
 use judge::rule::{self, InMaintenance, RuleId, RuleInput, Urgency};
 use judge::scene::Scene;
 use judge::text::Text;
@@ -151,7 +152,7 @@ impl IncidentWatch {
         for finding in &mut findings {
             let incident = incidents.about(finding.rule, &finding.subject);
             finding.is_settling = !incident.is_some_and(Incident::is_open)
-                && self.found_for_ms(finding, scene) < finding.settles_ms;
+                && self.found_for_ms(finding, scene) < finding.delay.ms();
         }
         findings
     }
@@ -367,7 +368,7 @@ impl IncidentWatch {
         let unopened = findings.iter().filter(|finding| !is_open(finding));
         self.intermittent.update(unopened, now_ms);
         let found_for_ms = |finding: &Finding| self.found_for_ms(finding, scene);
-        let settles_ms = |finding: &Finding| finding.settles_ms.max(self.window_ms);
+        let settles_ms = |finding: &Finding| finding.delay.ms().max(self.window_ms);
         let is_settled = |finding: &Finding| found_for_ms(finding) >= settles_ms(finding);
         let will_be = findings
             .iter()
@@ -421,7 +422,7 @@ impl IncidentWatch {
             if now_ms < began.saturating_add(CHANGES_EVERY_MS) {
                 return None;
             }
-        } else if now_ms < since.saturating_add(finding.settles_ms.max(SETTLES_MS)) {
+        } else if now_ms < since.saturating_add(finding.delay.max(Delay::CONFIRM).ms()) {
             return None;
         }
         self.pending_text.remove(&open.number);

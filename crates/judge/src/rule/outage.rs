@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::delay::Delay;
 use crate::finding::Finding;
 use facts::ha::{Armed, Ha, LrmMode, ServiceState};
 use facts::journal::Daemon;
@@ -23,8 +24,6 @@ use health::cluster::FreshNode;
 pub(super) const RESETS_AFTER_MS: u64 = 60_000;
 /// A restart or a package upgrade brings corosync back within this time.
 pub(super) const RESTARTS_WITHIN_MS: u64 = 15_000;
-/// Once `/etc/pve` is writable again, the LRM's next round is reported within this time.
-const LRM_RESUMES_WITHIN_MS: u64 = 30_000;
 
 /// Whether the node is known to run without a corosync process, and not because it shuts down.
 pub(super) fn lacks_corosync(node: &FreshNode<'_>) -> bool {
@@ -85,8 +84,8 @@ pub(super) fn is_armed(node: &FreshNode<'_>) -> bool {
 pub(super) fn after_lrm_resumed(found: Finding, node: &FreshNode<'_>) -> Finding {
     let past = &node.node.past;
     let regained_ms = past.regained_quorum_ms.max(past.regained_pmxcfs_ms);
-    if is_within(regained_ms, LRM_RESUMES_WITHIN_MS, node) {
-        found.settles_in(LRM_RESUMES_WITHIN_MS)
+    if is_within(regained_ms, Delay::LASTING.ms(), node) {
+        found.delay(Delay::LASTING)
     } else {
         found
     }

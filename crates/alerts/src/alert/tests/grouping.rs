@@ -117,7 +117,7 @@ fn urgent_finding_is_sent_under_any_cause() {
                 match history {
                     1 => pipeline.silence(cause),
                     2 => pipeline.acknowledge_all(),
-                    3 => both[0].settles_ms = 90_000,
+                    3 => both[0].delay = judge::delay::Delay::timer(90_000),
                     _ => {}
                 }
                 let sent = pipeline.run(&both, &[0, 3, 2]);

@@ -28,15 +28,10 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "LACP is answered again",
 });
 
-/// How long the problem must last before it is reported. A restarted switch answers one bond after
-/// another, and at the slow LACP rate only every 30 s.
-const SETTLES_MS: u64 = 35_000;
-/// Replaces `SETTLES_MS` if the port states are known. They show a timeout from the moment that a
-/// link comes up, so this includes LACP's minute to find a partner.
-const NEW_LINK_SETTLES_MS: u64 = 60_000 + SETTLES_MS;
-/// Replaces both for a port that had a partner and kept its link. LACP has already waited for three
-/// frames.
-const LOST_PARTNER_SETTLES_MS: u64 = 10_000;
+/// The interval of LACP's frames at the slow rate. A restarted switch answers no sooner.
+const SLOW_RATE_MS: u64 = 30_000;
+/// A new link shows a timeout until it has a partner, which LACP gives three frames.
+const FINDS_PARTNER_MS: u64 = 3 * SLOW_RATE_MS;
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let bonds = node.bonds().into_iter().flatten();
@@ -50,29 +45,35 @@ fn unanswered(node: &FreshNode<'_>, bond: &Bond) -> Vec<Finding> {
     let up: Vec<&BondPort> = lacp::up(bond).collect();
     let alone = lacp::unanswered(bond);
 
-    if up.is_empty() {
-        Vec::new()
-    } else if alone.len() == up.len() {
-        let settles_ms = up.iter().map(|port| settles_ms(node, port)).max();
-        vec![bond_alone(node, bond, &up).settles_in(settles_ms.unwrap_or(SETTLES_MS))]
-    } else {
-        alone
-            .into_iter()
-            .map(|port| port_alone(node, bond, port).settles_in(settles_ms(node, port)))
-            .collect()
+    if alone.len() == up.len() {
+        let Some(longest) = up.iter().map(|port| delay(node, port)).max() else {
+            return Vec::new();
+        };
+        return vec![bond_alone(node, bond, &up).delay(longest)];
     }
+
+    alone
+        .into_iter()
+        .map(|port| port_alone(node, bond, port).delay(delay(node, port)))
+        .collect()
 }
 
-fn settles_ms(node: &FreshNode<'_>, port: &BondPort) -> u64 {
-    let past = node.node.past.ports.get(&port.name);
-    let has_lost_partner = past.is_some_and(|past| {
-        past.lacp_partner.is_some() && !is_within(past.got_carrier_ms, NEW_LINK_SETTLES_MS, node)
+fn delay(node: &FreshNode<'_>, port: &BondPort) -> Delay {
+    if !lacp::is_state_known(port) {
+        return Delay::CONFIRM.after_timer(SLOW_RATE_MS);
+    }
+
+    let new_link = Delay::CONFIRM.after_timer(FINDS_PARTNER_MS);
+    let has_booted = node.node.past.boots.within(new_link.ms(), node.now) > 0;
+    let has_lost_partner = node.node.past.ports.get(&port.name).is_some_and(|past| {
+        past.lacp_partner.is_some() && !is_within(past.got_carrier_ms, new_link.ms(), node)
     });
-    let has_booted = node.node.past.boots.within(NEW_LINK_SETTLES_MS, node.now) > 0;
-    match lacp::is_state_known(port) {
-        false => SETTLES_MS,
-        true if has_lost_partner && !has_booted => LOST_PARTNER_SETTLES_MS,
-        true => NEW_LINK_SETTLES_MS,
+
+    // On a link that stayed up, LACP has already waited for its three frames.
+    if has_lost_partner && !has_booted {
+        Delay::SPREAD
+    } else {
+        new_link
     }
 }
 
@@ -136,6 +137,7 @@ fn port_alone(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::RULE;
+    use crate::delay::Delay;
     use crate::testing::{ClusterFixture, mac, value};
     use expect_test::expect;
     use facts::bond::{BondMode, Churn, MiiStatus};
@@ -194,8 +196,8 @@ mod tests {
         assert!(fixture.found(RULE).is_empty());
     }
 
-    fn settles_ms(fixture: &ClusterFixture) -> u64 {
-        crate::rule::findings_of(RULE, &fixture.scene())[0].settles_ms
+    fn first_delay(fixture: &ClusterFixture) -> Delay {
+        crate::rule::findings_of(RULE, &fixture.scene())[0].delay
     }
 
     #[test]
@@ -209,7 +211,7 @@ mod tests {
                 (port.actor_port_state, port.partner_port_state) = (Some(actor), Some(partner));
             });
             assert_eq!(fixture.found(RULE), ["warning pve-03/eno2"]);
-            assert_eq!(settles_ms(&fixture), super::LOST_PARTNER_SETTLES_MS);
+            assert_eq!(first_delay(&fixture), Delay::SPREAD);
         }
     }
 
@@ -222,6 +224,6 @@ mod tests {
                 value(&mut report.bonds)[0].slaves[1].actor_port_state = Some(199);
             });
         }
-        assert_eq!(settles_ms(&fixture), super::NEW_LINK_SETTLES_MS);
+        assert_eq!(first_delay(&fixture).ms(), 93_000);
     }
 }

@@ -70,7 +70,7 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         .iter()
         .all(|(family, _)| *family == Family::Packages);
     let found = if is_upgrade {
-        found.settles_in(UPGRADE_MS)
+        found.delay(Delay::timer(UPGRADE_MS))
     } else {
         found
     };

@@ -31,10 +31,6 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "corosync.conf is the same as on the others again",
 });
 
-/// How long the copies must differ before that is reported. A changed file reaches the nodes one
-/// after another, and corosync reloads it only then.
-const SETTLES_MS: u64 = 30_000;
-
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let search = || {
@@ -107,7 +103,8 @@ fn drift(node: &FreshNode<'_>, shared: Option<&CorosyncConf>) -> Option<Finding>
         reasons.join("; "),
     );
     let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
-        .settles_in(SETTLES_MS)
+        // A changed file reaches the nodes one after another, and corosync reloads it only then.
+        .delay(Delay::LASTING)
         .seen_in(name, Family::CorosyncConf, version(local))
         .remedy(format!(
             "On {name}, run `diff /etc/pve/corosync.conf /etc/corosync/corosync.conf`; `journalctl -u corosync` says why a \

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::finding::{Finding, SETTLES_MS, Severity};
+use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::corosync::lowered_votes::{forced_quorum, is_just_forced, listed_votes};
 use crate::rule_spec::*;
@@ -31,9 +31,6 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     acceptable: false,
     recovery: "expected votes match corosync.conf again",
 });
-
-/// A node that is being added is in corosync.conf before corosync expects it.
-const RELOADS_WITHIN_MS: u64 = 18_000;
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -70,9 +67,10 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             shell!("pvecm expected {}", listed)
         ))
         .undo(format!("`{}`", shell!("pvecm expected {}", expected)))
-        .settles_in(match forced_quorum(lowered, conf) {
-            Some(_) => SETTLES_MS,
-            None => RELOADS_WITHIN_MS,
+        .delay(match forced_quorum(lowered, conf) {
+            Some(_) => Delay::CONFIRM,
+            // A node that is being added is in corosync.conf before corosync expects it.
+            None => Delay::LASTING,
         })
         .is_loss_of([Element::Margin])
         .takes(given_up(scene, lowered, conf));

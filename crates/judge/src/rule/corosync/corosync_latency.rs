@@ -28,11 +28,6 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "corosync's latency is normal again",
 });
 
-/// How long latency must stay high if both ends of every link report it.
-const SETTLES_MS: u64 = 10_000;
-/// Otherwise the other nodes get the time for their next reading, which shows the fault's extent.
-const UNCONFIRMED_SETTLES_MS: u64 = 35_000;
-
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let limit = u64::from(scene.thresholds.latency_warning_us);
@@ -75,7 +70,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let severity = if is_critical { Severity::Critical } else { Severity::Warning };
         let text = Text::new(what, format!("{}.{} ms on average", worst / 1_000, worst % 1_000 / 100));
         let found = Finding::new(severity, subject, text)
-            .settles_in(if pairs.iter().all(is_confirmed) { SETTLES_MS } else { UNCONFIRMED_SETTLES_MS })
+            .delay(if pairs.iter().all(is_confirmed) { Delay::SPREAD } else { Delay::LASTING })
             .is_loss_of(pairs.iter().map(|pair| pair.element()))
             .remedy(
                 "Look for load on that network (backup, storage, migration), for a slow or full uplink between switches, \
@@ -93,6 +88,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
+    use crate::delay::Delay;
     use crate::testing::{ClusterFixture, known};
     use expect_test::expect;
     use facts::cmap::{Cmap, CmapValue};
@@ -129,13 +125,12 @@ mod tests {
 
     #[test]
     fn waits_longer_while_only_one_end_reports_it() {
-        let settles_ms = |fixture: ClusterFixture| {
-            crate::rule::findings_of(RULE, &fixture.scene())[0].settles_ms
-        };
+        let delay =
+            |fixture: ClusterFixture| crate::rule::findings_of(RULE, &fixture.scene())[0].delay;
         let one_end = takes(|from, _| if from == 3 { 40_000 } else { 300 });
-        assert_eq!(settles_ms(one_end), super::UNCONFIRMED_SETTLES_MS);
+        assert_eq!(delay(one_end), Delay::LASTING);
         let both = takes(|from, to| if from == 3 || to == 3 { 40_000 } else { 300 });
-        assert_eq!(settles_ms(both), super::SETTLES_MS);
+        assert_eq!(delay(both), Delay::SPREAD);
     }
 
     #[test]

@@ -32,9 +32,9 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the corosync link is up again",
 });
 
-/// How long a link must be down before it is reported. Corosync's pings detect a failure one node
-/// pair at a time, so it takes this long to see whether a whole node or network is affected.
-pub(crate) const SETTLES_MS: u64 = 7_000;
+/// knet's pings notice a failure one pair of nodes at a time. Only then is it clear whether a whole
+/// node or network is affected.
+pub(crate) const PINGS_NOTICE: Delay = Delay::CONFIRM.after_timer(4_000);
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -48,7 +48,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .filter(|(_, is_down)| **is_down)
         .map(|(pair, _)| pair.clone())
         .collect();
-    let waits_ms = SETTLES_MS.saturating_add(reforming_ms(&nodes));
+    let until_it_leaves = PINGS_NOTICE.after_timer(reforming_ms(&nodes));
     let found = groups(&down, &known).into_iter().filter_map(|group| {
         // A node without any link is about to leave the membership. Wait, so that its leaving is
         // reported instead of its links.
@@ -57,7 +57,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let (found, about) = finding(scene, group, &known, is_cut_off)?;
         Some((
             if is_cut_off {
-                found.settles_in(waits_ms)
+                found.delay(until_it_leaves)
             } else {
                 found
             },
@@ -145,7 +145,7 @@ fn finding(
         }
     };
     let found = Finding::new(Severity::Warning, subject, text)
-        .settles_in(SETTLES_MS)
+        .delay(PINGS_NOTICE)
         .is_loss_of(about.clone())
         .remedy(remedy);
     Some((found, about))

@@ -21,10 +21,6 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the cluster has a spare vote",
 });
 
-/// How long the condition must last before it is reported. While nodes join, they update their vote
-/// counts one after another.
-const SETTLES_MS: u64 = 10_000;
-
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let margins: Vec<(VoteMargin, &FreshNode<'_>)> = nodes
@@ -42,7 +38,8 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         format!("all {} votes are needed", votes.total),
     );
     let found = Finding::new(Severity::Info, Element::Cluster, text).affects(scene.cluster.nodes.keys())
-        .settles_in(SETTLES_MS)
+        // While nodes join, they update their vote counts one after another.
+        .delay(Delay::SPREAD)
         .remedy("Add a qdevice: `pvecm qdevice setup ADDRESS`, with a small machine outside the cluster.");
     let words = |found: Finding, (of, node): &(VoteMargin, &FreshNode<'_>)| {
         let words = format!("Total votes: {}, Quorum: {}", of.total, of.needed);

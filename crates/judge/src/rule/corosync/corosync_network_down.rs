@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::corosync_link_down::SETTLES_MS;
+use crate::rule::corosync::corosync_link_down::PINGS_NOTICE;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::LinkNumber;
@@ -66,7 +66,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             Severity::Critical
         };
         let found = Finding::new(severity, Element::Network(*link), text).affects(scene.cluster.nodes.keys())
-            .settles_in(SETTLES_MS)
+            .delay(PINGS_NOTICE)
             .is_loss_of(known.iter().filter(|pair| pair.link == *link).map(NodePair::element))
             .takes([Element::Network(*link)])
             .remedy(format!(

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
+use crate::rule::corosync::corosync_link_down::PINGS_NOTICE;
 use crate::rule::outage::{
     exit_quote, guests_of, guests_without_room, lacks_corosync, resets, votes_left,
 };
@@ -34,9 +35,6 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "back in the cluster",
 });
 
-/// A single peer that has the node may only be the last to miss it, or the first to see it return.
-const DISPUTED_SETTLES_MS: u64 = 6_000;
-
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let Some((_, conf)) = nodelist(&nodes) else {
@@ -52,7 +50,8 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let has_it =
             |peer: &FreshNode<'_>| *peer.name() != name && has_member(peer, id) == Some(true);
         if quorate.iter().any(|peer| has_it(peer)) {
-            left = left.settles_in(DISPUTED_SETTLES_MS);
+            // A single peer that has the node may only be the last to miss it, or the first to see it return.
+            left = left.delay(PINGS_NOTICE);
         }
         let Some(itself) = nodes.iter().find(|node| *node.name() == name) else {
             found.push(left.takes([Element::Node(name)]));

@@ -40,7 +40,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 });
 
 /// systemd restarts a crashed corosync within this time, if the unit asks for that.
-const SETTLES_MS: u64 = 2_000;
+const SYSTEMD_RESTARTS_MS: u64 = 2_000;
 /// A node that still runs this long after its reset was due will not reset.
 const OVERDUE_MS: i64 = 30_000;
 
@@ -98,11 +98,11 @@ fn finding(node: &FreshNode<'_>, reporting: &[FreshNode<'_>]) -> Option<Finding>
     let text = text.and(&exit_quote(node, Daemon::Corosync));
     let links = conf.map(|conf| between(conf, &BTreeSet::from([name.clone()])));
     let found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
-        .settles_in(
+        .delay(
             if failure == ReadErrorKind::Stopped && may_be_restarting(node) {
-                RESTARTS_WITHIN_MS
+                Delay::timer(RESTARTS_WITHIN_MS)
             } else {
-                SETTLES_MS
+                Delay::timer(SYSTEMD_RESTARTS_MS)
             },
         )
         .is_loss_of([])

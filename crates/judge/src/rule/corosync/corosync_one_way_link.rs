@@ -32,10 +32,6 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the link works both ways again",
 });
 
-/// How long a link must stay one-way before it is reported. Its two ends notice a change at
-/// different times.
-const SETTLES_MS: u64 = 12_000;
-
 /// On this link, `from` reports `to` as disconnected, while `to` reports `from` as connected.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct OneWay {
@@ -168,7 +164,8 @@ fn finding(scene: &Scene<'_>, group: &FaultGroup, ways: &BTreeSet<OneWay>) -> Fi
         (FaultGroup::Pair(pair), []) => (pair.element(), "a corosync link is one-way".into()),
     };
     let found = Finding::new(Severity::Warning, subject, text)
-        .settles_in(SETTLES_MS)
+        // The two ends of a link notice a change at different times.
+        .delay(Delay::SPREAD)
         .is_loss_of(ways.iter().map(|way| way.element()))
         .remedy(
             "Packets get through in one direction only. Check the firewall (UDP 5405 and up) on the node that does not \

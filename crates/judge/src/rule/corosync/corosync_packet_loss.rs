@@ -40,10 +40,6 @@ const CRITICAL_PERMILLE: u64 = 20;
 /// The share of a network's loss that one node must have to be blamed. If a whole network of three
 /// nodes is bad, each has two thirds.
 const BLAMED_PERCENT: u64 = 80;
-/// How long the loss of one pair waits for other pairs, which would show the node at fault.
-const UNCONFIRMED_SETTLES_MS: u64 = 30_000;
-/// How long other loss waits for a second node to report. The alert's delay adds at least as much.
-const ONE_REPORTER_SETTLES_MS: u64 = 15_000;
 
 /// How long the pings that were lost during a change of membership stay in the recent loss.
 const REGROUPING_MS: u64 = 300_000;
@@ -199,9 +195,10 @@ fn finding(subject: Element, lossy: &[LossyPair<'_>], nodes: &[FreshNode<'_>]) -
     // Two nodes have no further pair that could report.
     let has_more_pairs = nodelist(nodes).is_none_or(|(_, conf)| conf.nodes.len() > 2);
     if lossy.len() < 2 && has_more_pairs {
-        found = found.settles_in(UNCONFIRMED_SETTLES_MS);
+        // Loss between other pairs would show the node at fault.
+        found = found.delay(Delay::LASTING);
     } else if reporters.len() < 2 {
-        found = found.settles_in(ONE_REPORTER_SETTLES_MS);
+        found = found.delay(Delay::SPREAD);
     }
     let words = |found: Finding, node: &NodeName| {
         found.seen_in(node, Family::Cmap, "unanswered pings on its links")
@@ -212,6 +209,7 @@ fn finding(subject: Element, lossy: &[LossyPair<'_>], nodes: &[FreshNode<'_>]) -
 #[cfg(test)]
 mod tests {
     use super::RULE;
+    use crate::delay::Delay;
     use crate::testing::{ClusterFixture, known};
     use expect_test::expect;
     use facts::cmap::{Cmap, CmapValue};
@@ -316,7 +314,7 @@ mod tests {
     fn waits_less_if_one_node_reports_several_peers() {
         let fixture = loses(&[1], |from, _| if from == 3 { 50 } else { 0 });
         let found = crate::rule::findings_of(RULE, &fixture.scene());
-        assert_eq!(found[0].settles_ms, super::ONE_REPORTER_SETTLES_MS);
+        assert_eq!(found[0].delay, Delay::SPREAD);
     }
 
     #[test]
@@ -329,7 +327,7 @@ mod tests {
                 fixture.edit(node, |it| it.cmap = known(Cmap::from_iter(keys)));
             }
             let found = crate::rule::findings_of(RULE, &fixture.scene());
-            found[0].settles_ms == super::UNCONFIRMED_SETTLES_MS
+            found[0].delay == Delay::LASTING
         };
         assert!(waits(3));
         assert!(!waits(2));

@@ -30,8 +30,6 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "it votes again",
 });
 
-const SETTLES_MS: u64 = 10_000;
-
 const START: &str = "Run `systemctl restart corosync-qdevice` there. If it fails, `journalctl -u corosync-qdevice` says why.";
 const REVIVE: &str = "Check that qnetd's machine is up, and run `systemctl status corosync-qnetd` there. If it runs, check that \
                       the nodes reach its TCP port 5403, and `journalctl -u corosync-qdevice` on a node.";
@@ -100,7 +98,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let found = silent
         .iter()
         .fold(found, words)
-        .settles_in(SETTLES_MS.saturating_add(reforming_ms(&nodes)))
+        .delay(Delay::SPREAD.after_timer(reforming_ms(&nodes)))
         .takes([Element::Qdevice]);
     // If the node that hosts the qdevice is down, this finding is only a symptom of that failure.
     let host = match place(scene.cluster, scene.now, scene.site, SharedService::Qdevice) {

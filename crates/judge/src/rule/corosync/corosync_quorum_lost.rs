@@ -38,15 +38,9 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "quorum is back",
 });
 
-/// How long quorum must be lost before that is reported. The nodes do not all notice it at the same
-/// moment.
-const SETTLES_MS: u64 = 1_000;
-/// A corosync that has left the membership is reported as stopped within this time.
-const EXITS_WITHIN_MS: u64 = 3_000;
-/// A restarted corosync leaves, is alone for a while, and joins again.
-const REJOINS_MS: u64 = 10_000;
-/// The time that a booted node gets to join. Spanning tree and LACP can block its corosync ports
-/// for much longer than `REJOINS_MS`.
+/// Corosync tells all nodes of a new membership within this time.
+const MEMBERSHIP_COMMITS: Delay = Delay::timer(1_000);
+/// The time that a booted node gets to join. Spanning tree and LACP can block its corosync ports.
 const BOOT_JOINS_MS: u64 = 120_000;
 /// The time that corosync gets to form a membership after the network of all nodes has come back.
 const NETWORK_RETURNS_MS: u64 = 15_000;
@@ -120,10 +114,10 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         // silent last reported that it was quorate.
         let silent = silent(&nodes, &partition);
         let found = lost(Element::Node(first), text, &reporters, &nodes)
-            .settles_in(if is_joining {
-                BOOT_JOINS_MS
+            .delay(if is_joining {
+                Delay::timer(BOOT_JOINS_MS)
             } else {
-                REJOINS_MS
+                Delay::SPREAD
             })
             .affects(reporters)
             .affects(silent.iter().flat_map(Element::nodes));
@@ -148,19 +142,20 @@ fn without_corosync(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Findin
         Text::new(format!("no quorum on {}", listed(names())), detail)
     };
     // After a boot, the agent can start long before corosync.
-    let settles_ms = match stopped
+    let had_quorum = stopped
         .iter()
-        .any(|it| it.node.past.lost_quorum_ms.is_some())
-    {
-        true => settles_ms(nodes).max(REJOINS_MS),
-        false => BOOT_JOINS_MS,
+        .any(|node| node.node.past.lost_quorum_ms.is_some());
+    let delay = if had_quorum {
+        restart_delay(nodes).max(Delay::SPREAD)
+    } else {
+        Delay::timer(BOOT_JOINS_MS)
     };
     let subject = match stopped.as_slice() {
         [only] => Element::Node(only.name().clone()),
         _ => Element::Cluster,
     };
     let found = lost(subject, with_resets(scene, text, nodes), &[], nodes)
-        .settles_in(settles_ms)
+        .delay(delay)
         .is_loss_of(names().cloned().map(Element::Node));
     let words =
         |found: Finding, name| found.seen_in(name, Family::Corosync, "corosync does not run");
@@ -187,21 +182,19 @@ fn of_all(scene: &Scene<'_>, nodes: &[FreshNode<'_>], partitions: &Partitions<'_
     let has_waited = nodes.iter().any(|node| {
         let lost_ms = node.node.past.lost_quorum_ms;
         has_quorum(node) == Some(false)
-            && lost_ms.is_some_and(|ms| scene.now.mono_ms.saturating_sub(ms) >= REJOINS_MS)
+            && lost_ms.is_some_and(|ms| scene.now.mono_ms.saturating_sub(ms) >= Delay::SPREAD.ms())
     });
-    let dispute_ms = if is_disputed && !has_waited {
-        REJOINS_MS
-    } else {
-        0
-    };
-    let return_ms = if is_network_returning(scene, &reporters) {
-        NETWORK_RETURNS_MS
-    } else {
-        0
-    };
-    let settles_ms = settles_ms(nodes).max(dispute_ms).max(return_ms);
+
+    let mut delay = restart_delay(nodes);
+    if is_disputed && !has_waited {
+        delay = delay.max(Delay::SPREAD);
+    }
+    if is_network_returning(scene, &reporters) {
+        delay = delay.max(Delay::timer(NETWORK_RETURNS_MS));
+    }
+
     let found = lost(Element::Cluster, text, &reporters, nodes);
-    let found = because_of(found, &links).settles_in(settles_ms);
+    let found = because_of(found, &links).delay(delay);
     found.takes(links).takes(outside(nodes))
 }
 
@@ -218,16 +211,19 @@ fn is_network_returning(scene: &Scene<'_>, reporters: &[&NodeName]) -> bool {
     })
 }
 
+fn may_be_exiting(node: &FreshNode<'_>) -> bool {
+    corosync_failure(node) == Some(ReadErrorKind::Other)
+}
+
 /// Without a spare vote, every restart of corosync costs quorum for a few seconds.
-fn settles_ms(nodes: &[FreshNode<'_>]) -> u64 {
-    let may_be_exiting = |node| corosync_failure(node) == Some(ReadErrorKind::Other);
+fn restart_delay(nodes: &[FreshNode<'_>]) -> Delay {
     if nodes.iter().any(may_be_restarting) {
         // Longer than the finding about that corosync waits, so that both go out in one message.
-        RESTARTS_WITHIN_MS + EXITS_WITHIN_MS
+        Delay::CONFIRM.after_timer(RESTARTS_WITHIN_MS)
     } else if nodes.iter().any(may_be_exiting) {
-        EXITS_WITHIN_MS
+        Delay::CONFIRM
     } else {
-        SETTLES_MS
+        MEMBERSHIP_COMMITS
     }
 }
 
@@ -393,6 +389,7 @@ fn lost(subject: Element, text: Text, reporters: &[&NodeName], nodes: &[FreshNod
 #[cfg(test)]
 mod tests {
     use super::RULE;
+    use crate::delay::Delay;
     use crate::testing::{ClusterFixture, value};
     use expect_test::expect;
     use health::fleet::Hearing;
@@ -441,12 +438,11 @@ mod tests {
         let mut fixture = ClusterFixture::with_nodes(3);
         fixture.reboot("pve-03");
         without_quorum(&mut fixture, &[3]);
-        let settles_ms = |fixture: &ClusterFixture| {
-            crate::rule::findings_of(RULE, &fixture.scene())[0].settles_ms
-        };
-        assert_eq!(settles_ms(&fixture), super::BOOT_JOINS_MS);
+        let delay =
+            |fixture: &ClusterFixture| crate::rule::findings_of(RULE, &fixture.scene())[0].delay;
+        assert_eq!(delay(&fixture), Delay::timer(super::BOOT_JOINS_MS));
         fixture.advance_s(121);
-        assert_eq!(settles_ms(&fixture), super::REJOINS_MS);
+        assert_eq!(delay(&fixture), Delay::SPREAD);
     }
 
     #[test]
@@ -483,23 +479,32 @@ mod tests {
     #[test]
     fn waits_only_for_the_end_of_an_outage_that_was_alerted() {
         let all = ["pve-01", "pve-02", "pve-03"];
-        let settles_ms = |fixture: &mut ClusterFixture| {
+        let delay = |fixture: &mut ClusterFixture| {
             without_quorum(fixture, &[1]);
-            crate::rule::findings_of(RULE, &fixture.scene())[0].settles_ms
+            crate::rule::findings_of(RULE, &fixture.scene())[0].delay
         };
         let mut rebooted_switch = after_silence(&all, 45);
-        assert_eq!(settles_ms(&mut rebooted_switch), super::NETWORK_RETURNS_MS);
-        assert_eq!(settles_ms(rebooted_switch.advance_s(15)), super::SETTLES_MS);
-
-        assert_eq!(settles_ms(&mut after_silence(&all, 10)), super::SETTLES_MS);
         assert_eq!(
-            settles_ms(&mut after_silence(&["pve-02", "pve-03"], 45)),
-            super::SETTLES_MS
+            delay(&mut rebooted_switch),
+            Delay::timer(super::NETWORK_RETURNS_MS)
+        );
+        assert_eq!(
+            delay(rebooted_switch.advance_s(15)),
+            super::MEMBERSHIP_COMMITS
+        );
+
+        assert_eq!(
+            delay(&mut after_silence(&all, 10)),
+            super::MEMBERSHIP_COMMITS
+        );
+        assert_eq!(
+            delay(&mut after_silence(&["pve-02", "pve-03"], 45)),
+            super::MEMBERSHIP_COMMITS
         );
         let mut new_loss = after_silence(&all, 45);
         new_loss.edit("pve-01", |report| {
             value(&mut report.corosync).total_votes = Some(2)
         });
-        assert_eq!(settles_ms(&mut new_loss), super::SETTLES_MS);
+        assert_eq!(delay(&mut new_loss), super::MEMBERSHIP_COMMITS);
     }
 }

@@ -28,10 +28,6 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "pvecm and corosync agree again",
 });
 
-/// How long the two sources must disagree before that is reported. It includes one more run of
-/// `corosync-quorumtool`, while the libraries report changes at once.
-const SETTLES_MS: u64 = (Family::Quorumtool.read_every_s() + 60) * 1_000;
-
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let both = node.corosync().zip(node.quorumtool());
     if both.is_none_or(|(libraries, tool)| are_equal(libraries, tool)) {
@@ -48,7 +44,8 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         format!("{tool} for `pvecm status`, {libraries} for the agent"),
     );
     let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
-        .settles_in(SETTLES_MS)
+        // The libraries report a change at once, and the tool only at its next run.
+        .delay(Delay::LASTING.after_timer(Family::Quorumtool.read_every_s() * 1_000))
         .seen_in(name, Family::Quorumtool, tool)
         .seen_in(name, Family::Corosync, libraries)
         .remedy(format!(

@@ -33,10 +33,6 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "pmxcfs answers again",
 });
 
-/// The time that pmxcfs gets to restart before it is reported. In an upgrade it needs a second or
-/// two.
-const RESTARTS_WITHIN_MS: u64 = 8_000;
-
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     // Read the node's last LRM status from the other nodes.
@@ -124,7 +120,8 @@ fn described(name: &NodeName, error: &ReadError, severity: Severity, text: Text)
         &error.detail
     };
     Finding::new(severity, Element::Node(name.clone()), text)
-        .settles_in(RESTARTS_WITHIN_MS)
+        // An upgrade restarts pmxcfs.
+        .delay(Delay::SPREAD)
         .seen_in(name, Family::Members, why)
         .remedy_in_steps([
         format!("On {name}, run `systemctl restart pve-cluster` now. Guests and corosync keep running."),

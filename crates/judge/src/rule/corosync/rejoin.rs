@@ -7,6 +7,7 @@ use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use crate::delay::Delay;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::text::Text;
@@ -22,8 +23,6 @@ use health::element::Element;
 use health::fleet::Hearing;
 use quorum::config::{BadQuorumConfig, QuorumConfig};
 
-/// A changed file reaches all nodes, and corosync reloads it, within this time.
-const SETTLES_MS: u64 = 15_000;
 /// The maximum number of problems that one finding names.
 const MAX_NAMED: usize = 4;
 /// The kinds of facts that the outlooks of reporting nodes follow from, besides their addresses.
@@ -709,7 +708,8 @@ fn finding(subject: Element, group: &[&Outlook<'_>], headline: &str) -> Finding 
     let mut found = Finding::new(Severity::Warning, subject, text)
         .is_loss_of([])
         .affects(nodes())
-        .settles_in(SETTLES_MS)
+        // A changed file has to reach all nodes, and corosync has to reload it.
+        .delay(Delay::SPREAD)
         .remedy_in_steps(steps)
         .undo("Keep a copy of each file before you change it.");
     for one in group {

@@ -36,7 +36,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         "guests are not recovered when a node fails",
     );
     let found = Finding::new(Severity::Critical, Element::Cluster, text).affects(scene.cluster.nodes.keys())
-        .settles_in(TAKEN_OVER_WITHIN_MS)
+        .delay(Delay::timer(TAKEN_OVER_WITHIN_MS))
         .seen_in(reader, Family::Ha, "manager_status is no longer updated")
         .remedy(
             "`systemctl restart pve-ha-crm` on one node after the other, until `ha-manager status` shows an active master.",

@@ -81,6 +81,7 @@ fn finding(node: &FreshNode<'_>, text: Text, last: &JournalEvent) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::RULE;
+    use crate::delay::Delay;
     use crate::testing::{ClusterFixture, known};
     use expect_test::expect;
     use facts::journal::Journal;
@@ -135,12 +136,11 @@ mod tests {
     fn only_an_expired_watchdog_is_urgent_right_after_quorum_returns() {
         let mut fixture = ClusterFixture::with_nodes(3);
         fixture.leave(2).advance_s(52).all_are_members();
-        let settles_ms = |fixture: &ClusterFixture| {
-            crate::rule::findings_of(RULE, &fixture.scene())[0].settles_ms
-        };
+        let delay =
+            |fixture: &ClusterFixture| crate::rule::findings_of(RULE, &fixture.scene())[0].delay;
         log_lines(&mut fixture, &[r#""meaning": "watchdog_near""#]);
-        assert_eq!(settles_ms(&fixture), 30_000);
+        assert_eq!(delay(&fixture), Delay::LASTING);
         log_lines(&mut fixture, &[r#""meaning": "watchdog_ran_out""#]);
-        assert_eq!(settles_ms(&fixture), crate::finding::SETTLES_MS);
+        assert_eq!(delay(&fixture), Delay::CONFIRM);
     }
 }

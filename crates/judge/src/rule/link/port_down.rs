@@ -3,7 +3,7 @@
 //! The ports of a Linux bond have their own rules, unless they lead straight to another node. Both
 //! ends of a cable between two nodes are one finding.
 
-use crate::finding::{Finding, SETTLES_MS};
+use crate::finding::Finding;
 use crate::rule::Scene;
 use crate::rule::network::stack::Damage;
 use crate::rule_spec::*;
@@ -76,10 +76,10 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         found.push(match (gone, other) {
             (Some(gone), _) => cable
                 .is_loss_of([Element::Node((*gone).clone())])
-                .settles_in(SLOW_MS.saturating_add(reforming_ms(&nodes))),
+                .delay(Delay::timer(SLOW_MS).after_timer(reforming_ms(&nodes))),
             // The other end reports too, so its node has not lost power.
-            (None, Some(_)) if peer.is_some() => cable.settles_in(SETTLES_MS),
-            (None, _) => cable.settles_in(SLOW_MS),
+            (None, Some(_)) if peer.is_some() => cable.delay(Delay::CONFIRM),
+            (None, _) => cable.delay(Delay::timer(SLOW_MS)),
         });
     }
     found
@@ -244,11 +244,11 @@ fn finding(graph: &Graph, port: &DownPort<'_>, other_end: Option<&DownPort<'_>>)
         .0
         .iter()
         .any(|it| matches!(it.purpose, Purpose::Corosync(_)));
-    let settles_ms = match lost_ms {
+    let delay = match lost_ms {
         // The cause is certain, so there is no need to wait for corosync.
-        Some(_) if carries_corosync => 0,
-        None if !is_disabled => SLOW_MS,
-        _ => SETTLES_MS,
+        Some(_) if carries_corosync => Delay::AT_ONCE,
+        None if !is_disabled => Delay::timer(SLOW_MS),
+        _ => Delay::CONFIRM,
     };
     let mut found = Finding::new(
         damage.severity(),
@@ -256,7 +256,7 @@ fn finding(graph: &Graph, port: &DownPort<'_>, other_end: Option<&DownPort<'_>>)
         text,
     )
     .remedy(remedy)
-    .settles_in(settles_ms);
+    .delay(delay);
     for end in [Some(port), other_end].into_iter().flatten() {
         found = with_end(found, graph, end, other_end.is_some());
     }

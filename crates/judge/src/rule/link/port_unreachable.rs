@@ -3,6 +3,7 @@
 
 use crate::finding::Finding;
 use crate::rule::Scene;
+use crate::rule::corosync::corosync_link_down::PINGS_NOTICE;
 use crate::rule::network::stack::Damage;
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -32,9 +33,6 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     acceptable: true,
     recovery: "the node is reachable over it again",
 });
-
-/// The links of a node that has lost power go down one after the other within this time.
-const SETTLES_MS: u64 = 5_000;
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let graph = scene.cluster.graph(scene.now);
@@ -93,7 +91,8 @@ fn finding(name: &NodeName, node: &GraphNode, peers: &[FreshNode<'_>]) -> Option
             Family::Links,
             format!("its agent last reported over {card}"),
         )
-        .settles_in(SETTLES_MS)
+        // The links of a node that has lost power go down one after the other.
+        .delay(PINGS_NOTICE)
         .remedy(remedy);
     for peer in peers.iter().filter(|it| {
         lost.iter()

@@ -41,7 +41,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .is_loss_of([])
         .takes(links.unwrap_or_default())
         .takes(nodes)
-        .settles_in(0)
+        .delay(Delay::AT_ONCE)
         .remedy(format!(
             "`quorate maintenance list` shows what is missing. If nobody works on it any more, end it \
              by force: `{}`.",

@@ -35,7 +35,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let found = Finding::new(Severity::Warning, Element::Cluster, text)
         .affects(&lease.grant.nodes)
         .is_loss_of([])
-        .settles_in(0)
+        .delay(Delay::AT_ONCE)
         .remedy(format!(
             "Ask its owner if this is intended. If nothing was done yet, `{}` ends it.",
             lease.end_command().words("--not-rebooted")

@@ -32,7 +32,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let found = Finding::new(Severity::Warning, Element::Cluster, text)
         .affects(&lease.grant.nodes)
         .is_loss_of([])
-        .settles_in(0)
+        .delay(Delay::AT_ONCE)
         .remedy(format!(
             "Tell its owner now. Run `{}`, fix the problem, and begin again.",
             lease.end_command()

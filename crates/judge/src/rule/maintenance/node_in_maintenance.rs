@@ -43,7 +43,7 @@ fn planned(scene: &Scene<'_>, lease: &Lease, node: &NodeName) -> Finding {
         .is_loss_of([])
         .takes(links.unwrap_or_default())
         .takes([Element::Node(node.clone())])
-        .settles_in(0)
+        .delay(Delay::AT_ONCE)
         .remedy("Work on no other node meanwhile. `quorate maintenance list` shows the progress.")
 }
 

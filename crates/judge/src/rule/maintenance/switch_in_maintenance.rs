@@ -33,7 +33,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let found = Finding::new(Severity::Info, lease.subject(), text)
         .is_loss_of([])
         .takes(losses(scene, switch))
-        .settles_in(0)
+        .delay(Delay::AT_ONCE)
         .remedy(
             "Do not reboot a node or touch another switch meanwhile. `quorate maintenance list` says what is not back yet.",
         );

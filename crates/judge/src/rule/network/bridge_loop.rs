@@ -40,10 +40,10 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the loop is gone",
 });
 
-/// A loop has ended if its newest line is this old. Lines take up to 15 s to be reported.
-const ENDED_MS: u64 = 30_000;
-/// The time that the other nodes get to report the same loop.
-const ONE_NODE_SETTLES_MS: u64 = 15_000;
+/// The longest time that an agent takes to report a journal line.
+const JOURNAL_REPORTS_MS: u64 = 15_000;
+/// A loop has ended if its newest line is this old.
+const ENDED_MS: u64 = 2 * JOURNAL_REPORTS_MS;
 
 /// A node that sees a loop.
 struct Sighting<'a> {
@@ -164,7 +164,8 @@ fn of_one_node(one: &Sighting<'_>) -> Option<Finding> {
         "the node keeps receiving its own frames",
     );
     let found = Finding::new(Severity::Warning, one.things().next()?, text);
-    Some(found.settles_in(ONE_NODE_SETTLES_MS))
+    // The other nodes may be about to report the same loop.
+    Some(found.delay(Delay::timer(JOURNAL_REPORTS_MS)))
 }
 
 fn of_several_nodes(scene: &Scene<'_>, seen: &[Sighting<'_>]) -> Finding {

@@ -31,11 +31,6 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the gateway answers again",
 });
 
-/// The kernel tries several more times within this time.
-const SETTLES_MS: u64 = 25_000;
-/// One node's finding is a warning, which waits for another minute before it is sent.
-const ONE_NODE_SETTLES_MS: u64 = 5_000;
-
 type Witness<'a> = (&'a NodeName, &'a IfaceName, &'a Need);
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -98,10 +93,11 @@ fn finding(scene: &Scene<'_>, gateway: IpAddr, nodes: &[Witness<'_>]) -> Finding
                 .iter()
                 .map(|(name, ..)| Element::Need((*name).clone(), Purpose::Gateway)),
         )
-        .settles_in(if nodes.len() == 1 {
-            ONE_NODE_SETTLES_MS
+        // The kernel tries again several times. One node's warning is sent later anyway.
+        .delay(if nodes.len() == 1 {
+            Delay::CONFIRM
         } else {
-            SETTLES_MS
+            Delay::LASTING
         })
         .remedy(remedy);
     nodes.iter().fold(found, |found, (name, interface, _)| {

@@ -32,9 +32,6 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the path works again, or is no longer needed",
 });
 
-/// Interfaces come and go for a moment while guests start and `ifreload` runs.
-const SETTLES_MS: u64 = 15_000;
-
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let graph = scene.cluster.graph(scene.now);
     let mut found = Vec::new();
@@ -120,7 +117,7 @@ fn finding(node: &FreshNode<'_>, subject: Element, needs: &[(&Need, &Defect)]) -
     )
     .identified_by(missing.bounds())
     .takes(takes)
-    .settles_in(SETTLES_MS)
+    .delay(Delay::SPREAD)
     .seen_in(name, Family::Links, first.to_string())
     .remedy(remedy(name, first));
     for family in [Family::Bridges, Family::Guests, Family::Routes] {

@@ -72,7 +72,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let fault = judged(scene, switch, ports, &mut strays);
         found.extend(fault.map(|fault| {
             if lacks_first_reports(scene, ports) {
-                fault.settles_in(CONNECT_MS)
+                fault.delay(Delay::timer(CONNECT_MS))
             } else {
                 fault
             }
@@ -154,7 +154,7 @@ fn judged<'a>(
         // this finding.
         let silent = silent_nodes.into_iter().map(Element::Node);
         let losses = silent.chain([Element::Switch(switch.to_owned())]);
-        return Some(found.is_loss_of(losses).settles_in(0));
+        return Some(found.is_loss_of(losses).delay(Delay::AT_ONCE));
     }
     let with_link: Vec<SwitchPort<'a>> = up.iter().chain(&mute).cloned().collect();
     if is_one_event(&dark) && witness::is_fault(nodes(&dark), nodes(&with_link)) {
@@ -492,6 +492,7 @@ fn networks(scene: &Scene<'_>, takes: &BTreeSet<Element>) -> BTreeSet<facts::nam
 #[cfg(test)]
 mod tests {
     use super::{CONNECT_MS, RULE};
+    use crate::delay::Delay;
     use crate::testing::declared;
     use crate::testing::{ClusterFixture, iface, name, value};
     use expect_test::expect;
@@ -595,13 +596,12 @@ mod tests {
     fn names_declared_switch_that_failed_before_the_start() {
         let mut fixture = started_without_carrier(|_| {});
         expect!["critical switch sw-c: switch sw-c is down: all 3 ports lost link (eno3 of pve-01..03); corosync link 1 is down"].assert_eq(&fixture.sentences(RULE));
-        let settles_ms = |fixture: &ClusterFixture| {
-            crate::rule::findings_of(RULE, &fixture.scene())[0].settles_ms
-        };
-        assert_eq!(settles_ms(&fixture), 0);
+        let delay =
+            |fixture: &ClusterFixture| crate::rule::findings_of(RULE, &fixture.scene())[0].delay;
+        assert_eq!(delay(&fixture), Delay::AT_ONCE);
         let (late, now) = (name("pve-04"), fixture.now);
         fixture.cluster.apply(&late, NodeFacts::never_heard(), now);
-        assert_eq!(settles_ms(&fixture), CONNECT_MS);
+        assert_eq!(delay(&fixture), Delay::timer(CONNECT_MS));
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::delay::Delay;
 use crate::finding::Finding;
 use crate::rule::Scene;
 use crate::rule::network::vlans::VlanSet;
@@ -11,6 +12,9 @@ use health::element::Element;
 use health::state::impact;
 use health::topology::tested::{End, Loss, Split};
 use health::topology::{Graph, Need, PortId, SwitchId, SwitchOf, Topology};
+
+/// An agent repeats a failed round of echo tests after this time.
+const ECHO_REPEATS_MS: u64 = 10_000;
 
 /// The maximum number of ports in a list.
 const MAX_NAMED: usize = 3;
@@ -127,7 +131,7 @@ impl Place {
 
         found
             .identified_by(values)
-            .settles_in(15_000)
+            .delay(Delay::CONFIRM.after_timer(ECHO_REPEATS_MS))
             .remedy_in_steps([remedy, "Then run `quorate network test` again."].map(str::to_owned))
             .undo("Restore the settings of the switch.")
     }

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::finding::{Finding, SETTLES_MS, Severity};
+use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::network::vlans::{Uplinks, VlanSet};
 use crate::rule_spec::*;
@@ -202,7 +202,7 @@ fn wait_ms(here: &Listener<'_>, segment: Segment, all: &[Listener<'_>]) -> Optio
     let own = u32::try_from(guests + usize::from(has_address)).ok()?;
     let is_busy = least >= BUSY_ADDRESSES && least > own;
     if is_busy && heard.len() >= MIN_PEERS {
-        Some(SETTLES_MS)
+        Some(Delay::CONFIRM.ms())
     } else if guests > 0 && most > own {
         Some(if is_busy {
             GUEST_BOOTS_MS
@@ -250,7 +250,7 @@ fn finding(
     let subject = Element::Iface(node.clone(), port.clone());
     let found = Finding::new(Severity::Warning, subject, text)
         .identified_by(vlans.bounds())
-        .settles_in(settles_ms)
+        .delay(Delay::timer(settles_ms))
         .seen_in(node, Family::Bridges, format!("{bridge}: {what} learnt by {port}"))
         .seen_in(node, Family::Links, format!("{port}: has a link"))
         .remedy(format!(
@@ -327,7 +327,7 @@ mod tests {
 
     fn settles_ms(fixture: &ClusterFixture) -> Vec<u64> {
         let found = crate::rule::findings_of(RULE, &fixture.scene());
-        found.iter().map(|found| found.settles_ms).collect()
+        found.iter().map(|found| found.delay.ms()).collect()
     }
 
     #[test]
@@ -340,7 +340,10 @@ mod tests {
 
     #[test]
     fn weaker_evidence_needs_a_guest_and_more_time() {
-        assert_eq!(settles_ms(&with_silent_vlan(4, 3, 0)), [SETTLES_MS]);
+        assert_eq!(
+            settles_ms(&with_silent_vlan(4, 3, 0)),
+            [Delay::CONFIRM.ms()]
+        );
         assert_eq!(settles_ms(&with_silent_vlan(2, 3, 1)), [GUEST_BOOTS_MS]);
         assert_eq!(settles_ms(&with_silent_vlan(2, 2, 1)), [GUEST_IDLES_MS]);
         assert!(with_silent_vlan(3, 12, 0).found(RULE).is_empty());

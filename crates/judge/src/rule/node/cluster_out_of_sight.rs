@@ -3,7 +3,7 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::node::node_silent::{SETTLES_MS, is_silent};
+use crate::rule::node::node_silent::is_silent;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::Family;
@@ -48,7 +48,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         found.seen_in(&node.name, Family::Agent, "its agent stopped reporting")
     };
     // The incident ends as soon as any agent reports again.
-    let found = found.settles_in(SETTLES_MS).is_over_by_any();
+    let found = found.delay(Delay::SPREAD).is_over_by_any();
     vec![expected.iter().fold(found, evidence)]
 }
 

@@ -35,7 +35,7 @@ fn copied(node: &NodeName) -> Finding {
         .and("its reports can be forged");
     Finding::new(Severity::Critical, Element::Node(node.clone()), text)
         .is_loss_of([])
-        .settles_in(0)
+        .delay(Delay::AT_ONCE)
         .remedy_in_steps([
             format!(
                 "On the collector, run `{}`.",

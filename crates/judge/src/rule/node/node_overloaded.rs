@@ -34,8 +34,6 @@ const LOAD_PER_THREAD: f64 = 2.0;
 const IO_QUEUE: f64 = 8.0;
 /// Memory is short if less than one part in this many is available.
 const MEMORY_PARTS: u64 = 10;
-/// A verdict counts the finding at once, but only a longer overload is worth an alert.
-const SETTLES_MS: u64 = 900_000;
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -50,7 +48,8 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let (name, detail) = (node.name(), shortage(scene, node, is_backup_time)?);
         let text = Text::new(format!("{name} is overloaded"), &detail);
         let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
-            .settles_in(SETTLES_MS)
+            // A verdict counts the finding at once, but only a longer overload is worth an alert.
+            .delay(Delay::TREND)
             .seen_in(name, Family::Host, detail)
             .remedy(format!(
                 "Wait, or stop or move guests: `top` on {name} shows the cause. An overloaded node can miss its HA \

@@ -33,7 +33,6 @@ const TASK_MS: i64 = 900_000;
 const MIGRATION_MS: i64 = 7_200_000;
 /// A younger task does not count: HA repeats a migration that fails every few seconds.
 const WORKS_AFTER_MS: i64 = 30_000;
-const SETTLES_MS: u64 = 30_000;
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     Vec::from_iter(finding(node))
@@ -58,7 +57,7 @@ fn finding(node: &FreshNode<'_>) -> Option<Finding> {
     }
     let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
         // The end of a long task can be reported before the progress that it made.
-        .settles_in(SETTLES_MS)
+        .delay(Delay::LASTING)
         .seen_in(name, Family::Power, power.state.to_string())
         .recalls(name, RememberedValue::Stalled { since_unix_ms })
         .recovers_as(format!("the shutdown of {name} no longer hangs"))

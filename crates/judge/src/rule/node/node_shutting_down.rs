@@ -94,7 +94,7 @@ fn going(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
     }
     if state == PowerState::ShuttingDown {
         // Report without delay: the shutdown is certain, and the node will soon stop reporting.
-        found = found.settles_in(0);
+        found = found.delay(Delay::AT_ONCE);
 
         // The shutdown explains that the node leaves its peers and goes silent.
         let fresh_nodes: Vec<FreshNode<'_>> = scene.nodes().collect();

@@ -29,9 +29,6 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 /// The time that agents have to connect after the collector starts.
 const START_MS: u64 = 120_000;
 
-/// How long an agent must be silent before it is reported. An agent that is upgraded, or that
-/// reconnects over another path, is back within this time.
-pub(crate) const SETTLES_MS: u64 = 10_000;
 /// The minimum time assumed for corosync to drop a dead node, also if its timeouts are unknown.
 const REFORMS_MS: u64 = 9_000;
 /// The time that the peers get to report a dead node after corosync has dropped it.

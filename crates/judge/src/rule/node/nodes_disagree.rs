@@ -3,6 +3,7 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
+use crate::rule::storage::ceph_view::RETURNS_MS;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::enumerated;
@@ -22,9 +23,6 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     acceptable: false,
     recovery: "the reports agree again",
 });
-
-/// Each node polls Ceph once a minute, and a reboot changes Ceph's state several times in a row.
-const SETTLES_MS: u64 = 300_000;
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -55,7 +53,8 @@ fn finding(disputes: &[(Topic, Dispute<'_>)]) -> Option<Finding> {
     .affects(first.dissenter())
     .is_loss_of([])
     .is_over_by_any()
-    .settles_in(SETTLES_MS)
+    // A reboot changes Ceph's state several times in a row, and each node polls it once a minute.
+    .delay(Delay::timer(RETURNS_MS))
     .remedy(first.remedy());
     for (topic, dispute) in disputes {
         for node in dispute.sides.iter().filter_map(|side| side.first()) {

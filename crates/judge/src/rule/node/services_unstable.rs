@@ -89,7 +89,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     ));
     if !worst.persists {
         // A single stall is worth a warning in a verdict, but no alert.
-        found = found.settles_in(2 * WINDOW_MS);
+        found = found.delay(Delay::TREND);
     }
     vec![all.iter().fold(found, |found, it| {
         found.seen_in(it.node, Family::Journal, &it.newest.message)
@@ -124,7 +124,7 @@ fn complaint<'a>(node: &'a FreshNode<'_>) -> Option<Complaint<'a>> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::finding::SETTLES_MS;
+    use crate::delay::Delay;
     use crate::testing::ClusterFixture;
     use expect_test::expect;
 
@@ -136,7 +136,7 @@ mod tests {
         for is_alerted in [false, false, true] {
             fixture.advance_s(100).log("pve-02", "pmxcfs", RETRY);
             let found = crate::rule::findings_of(RULE, &fixture.scene());
-            assert_eq!(found[0].settles_ms == SETTLES_MS, is_alerted);
+            assert_eq!(found[0].delay == Delay::CONFIRM, is_alerted);
         }
         expect!["warning pve-02: pmxcfs has to wait for corosync on pve-02: [status] notice: cpg_send_message retry 10"].assert_eq(&fixture.sentences(RULE));
         fixture.log("pve-01", "pmxcfs", RETRY);

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::storage::ceph_view::{
-    RETURNS_MS, SETTLES_MS, has_returned, place, report_of, symptom,
+    RESTARTS_MS, RETURNS_MS, has_returned, place, report_of, symptom,
 };
 use crate::rule_spec::*;
 use crate::scene::{CephDaemons, CephQuestion};
@@ -89,8 +89,12 @@ fn finding(scene: &Scene<'_>, host: &Element, down: &Down<'_>, ceph: Option<&Cep
     } else {
         // `noout` announces work on the daemons, such as an upgrade.
         let is_announced = ceph.is_some_and(|ceph| ceph.flags().contains(&"noout"));
-        let settles_ms = if is_announced { RETURNS_MS } else { SETTLES_MS };
-        Finding::new(Severity::Warning, host.clone(), text).settles_in(settles_ms)
+        let timer_ms = if is_announced {
+            RETURNS_MS
+        } else {
+            RESTARTS_MS
+        };
+        Finding::new(Severity::Warning, host.clone(), text).delay(Delay::timer(timer_ms))
     };
     let network = match down.monitors.is_empty() {
         true => Purpose::CephCluster,

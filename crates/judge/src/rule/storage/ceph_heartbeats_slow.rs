@@ -29,7 +29,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 });
 
 /// Ceph warns of one slow minute for at least a minute, and agents read that once a minute.
-const SETTLES_MS: u64 = 150_000;
+const SLOW_MINUTE_SHOWS_MS: u64 = 120_000;
 /// Ceph averages over 15 minutes, so the heartbeats during an outage show for that long after it.
 const AFTERMATH_MS: u64 = 1_200_000;
 
@@ -79,7 +79,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let found = Finding::new(Severity::Warning, Element::Cluster, Text::new(headline, detail))
         .is_loss_of(symptoms)
         .affects(suspects.iter().flat_map(|host| host.nodes()))
-        .settles_in(SETTLES_MS)
+        .delay(Delay::LASTING.after_timer(SLOW_MINUTE_SHOWS_MS))
         .is_over_by_any()
         .remedy(
             "Check the cables, MTU and switch ports of that network, and the load of these nodes. `ceph health detail` lists the slowest OSDs.",

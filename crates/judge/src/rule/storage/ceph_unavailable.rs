@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::storage::ceph_view::{
-    RETURNS_MS, SETTLES_MS, has_returned, place, report_of, symptom,
+    RESTARTS_MS, RETURNS_MS, has_returned, place, report_of, symptom,
 };
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -34,13 +34,13 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 /// Nodes take turns to ask Ceph, 30 s apart at most. The last one's timeout comes within this time,
 /// so that a lost quorum is critical from the first message.
-const SILENCE_SETTLES_MS: u64 = 35_000;
+const TURN_MS: u64 = 35_000;
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let found = blocked(scene, &nodes).map(|it| (it, SETTLES_MS));
-    let found = found.or_else(|| Some((silent(scene, &nodes)?, SILENCE_SETTLES_MS)));
-    let Some((mut found, settles_ms)) = found else {
+    let found = blocked(scene, &nodes).map(|it| (it, RESTARTS_MS));
+    let found = found.or_else(|| Some((silent(scene, &nodes)?, TURN_MS)));
+    let Some((mut found, timer_ms)) = found else {
         return Vec::new();
     };
     let places = found.symptoms.iter().flat_map(Element::nodes);
@@ -54,7 +54,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         found.takes.clear();
     } else {
         found.takes.extend(found.symptoms.iter().cloned());
-        found = found.settles_in(settles_ms);
+        found = found.delay(Delay::timer(timer_ms));
     }
     vec![found.affects(&places).is_over_by_any()]
 }

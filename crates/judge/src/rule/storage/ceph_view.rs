@@ -14,7 +14,7 @@ use health::purpose::Purpose;
 pub(crate) const RETURNS_MS: u64 = 300_000;
 /// Agents read Ceph's state every 15 s after a daemon has gone. This is the fourth such reading, so
 /// a restart is not reported.
-pub(crate) const SETTLES_MS: u64 = 50_000;
+pub(crate) const RESTARTS_MS: u64 = 50_000;
 
 /// Returns the node of a daemon. For one outside the cluster it returns its host or its own name.
 pub(crate) fn place(

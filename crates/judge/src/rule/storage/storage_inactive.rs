@@ -35,9 +35,6 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "it is active again, or no longer needed",
 });
 
-/// All nodes notice a dead server within this time, and a newly enabled storage becomes active.
-const SETTLES_MS: u64 = 30_000;
-
 /// One node's loss of a storage.
 struct Loss<'a> {
     node: &'a NodeName,
@@ -151,7 +148,8 @@ fn finding(scene: &Scene<'_>, id: &str, losses: &[Loss<'_>]) -> Finding {
     let found = Finding::new(severity, subject, text)
         .is_loss_of(losses.iter().map(symptom))
         .affects(losses.iter().map(|loss| loss.node))
-        .settles_in(SETTLES_MS)
+        // All nodes have to notice a dead server, and a newly enabled storage has to become active.
+        .delay(Delay::LASTING)
         .remedy(format!(
             "Check the server of {id} and the path to it. `{}` on a node shows the error.",
             shell!("pvesm status --storage {}", id)

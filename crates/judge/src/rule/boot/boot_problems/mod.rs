@@ -11,6 +11,7 @@ mod units;
 
 pub(crate) use cards::is_configured;
 
+use crate::delay::Delay;
 use crate::finding::{Finding, Severity};
 use crate::rule::boot::node_would_not_return::UPGRADE_MS;
 use crate::text::Text;
@@ -21,8 +22,6 @@ use health::element::Element;
 
 /// The number of problems that one finding spells out.
 const MAX_NAMED: usize = 4;
-/// Packages and administrators change several files, one after the other.
-const SETTLES_MS: u64 = 10_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outlook {
@@ -94,7 +93,11 @@ pub(crate) fn finding(node: &FreshNode<'_>, outlook: Outlook, news: &str) -> Opt
     let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
         .remedy_in_steps(remedy)
         .identified_by([checksum])
-        .settles_in(if is_upgrading { UPGRADE_MS } else { SETTLES_MS });
+        .delay(if is_upgrading {
+            Delay::timer(UPGRADE_MS)
+        } else {
+            Delay::SPREAD
+        });
     let seen = |found: Finding, it: Problem| found.seen_in(name, Family::Boot, it.text);
     Some(problems.into_iter().fold(found, seen))
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::settings::PING_HEADERS_BYTES;
 use super::{Faults, drops};
+use crate::delay::Delay;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::network::test_places::{self, Place, Selection};
@@ -17,6 +18,9 @@ use health::element::Element;
 use health::purpose::Purpose;
 use health::topology::tested::Loss;
 use health::topology::{Graph, Stack};
+
+/// knet starts with small packets on a new link, and probes larger ones at this interval.
+const PMTUD_INTERVAL_MS: u64 = 60_000;
 
 /// An upper bound for the overhead of knet's headers, its encryption and IPv6. With Proxmox VE's
 /// encryption it is 103 of 1500 bytes.
@@ -180,7 +184,7 @@ fn of_corosync(subject: Element, link: LinkNumber, paths: &[NarrowPath<'_>]) -> 
     // knet probes a changed path in steps, which takes up to a minute.
     let mut found = Finding::new(Severity::Warning, subject, text)
         .identified_by([passes, allowed])
-        .settles_in(90_000)
+        .delay(Delay::LASTING.after_timer(PMTUD_INTERVAL_MS))
         .counts_elsewhere(GatePolicy::WarnIfItLasts(When::Always))
         .remedy(format!(
             "Allow frames of {allowed} bytes on every switch port of this network, or set the interfaces to \

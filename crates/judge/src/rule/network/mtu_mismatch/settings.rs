@@ -4,6 +4,7 @@ use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Faults, drops};
+use crate::delay::Delay;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::network::stack::is_uplink;
@@ -125,7 +126,7 @@ fn narrower_than_guest(node: &NodeName, need: &Need, stack: &Stack) -> Option<Fi
     let detail = format!("MTU {mtu}, but {whose} sends {wanted} in {}", need.purpose);
 
     let found = too_narrow(node, name, [*mtu, wanted], detail)
-        .settles_in(15_000)
+        .delay(Delay::SPREAD)
         .remedy(format!(
             "Give {name} and its switch ports an MTU of {wanted}, or lower the MTU of the guest's card."
         ));
