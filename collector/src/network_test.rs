@@ -11,8 +11,8 @@ use facts::name::{IfaceName, NodeName};
 use facts::network_tests::{NetworkTests, Step, StepAnswer};
 use facts::report::Facts as _;
 use facts::text::counted;
+use health::element::Element;
 use health::topology::PortId;
-use health::whatif::Part;
 use judge::gate::{Action, Request};
 use judge::network_test::{self, PlannedPort, PortState};
 use proto::v1::{NetworkTestStep, probe::Question};
@@ -66,7 +66,7 @@ pub(crate) fn start(keeper: &Keeper, declared: &Declarations) {
 /// that takes too long goes on, and the verdict uses earlier results.
 pub(crate) async fn before_verdict(keeper: &Keeper, declared: &Declarations, request: &Request) {
     let runner = Runner::new(keeper, declared, false);
-    let is_switch = |part: &Part| matches!(part, Part::Switch(_) | Part::System(_));
+    let is_switch = |part: &Element| matches!(part, Element::Switch(_) | Element::LacpSystem(_));
     let (has_switch, came_ms) = (request.things.iter().any(is_switch), keeper.now().mono_ms);
     let can_move_guests = !request.nodes.is_empty() && request.action != Action::Network;
     let run = tokio::spawn(async move {

@@ -3,7 +3,8 @@
 use std::fmt;
 
 use facts::name::{BadName, IfaceName, NodeName, VlanId};
-use health::whatif::{Failure, FailureMode, Part};
+use health::element::Element;
+use health::whatif::{Failure, FailureMode};
 
 use crate::v1::{self, Absent, NodeInterface, SwitchLink, failure};
 
@@ -21,31 +22,33 @@ pub enum BadFailure {
 impl From<&Failure> for v1::Failure {
     fn from(failure: &Failure) -> Self {
         Self {
-            part: Some((&failure.part).into()),
+            part: failure::Part::of(&failure.part),
             is_mute: failure.mode == FailureMode::Mute,
         }
     }
 }
 
-impl From<&Part> for failure::Part {
-    fn from(part: &Part) -> Self {
-        match part {
-            Part::Node(node) => Self::Node(node.to_string()),
-            Part::Iface(node, name) => Self::Interface(NodeInterface {
+impl failure::Part {
+    /// Converts an element, if its failure can be simulated.
+    pub fn of(element: &Element) -> Option<Self> {
+        Some(match element {
+            Element::Node(node) => Self::Node(node.to_string()),
+            Element::Iface(node, name) => Self::Interface(NodeInterface {
                 node: node.to_string(),
                 name: name.to_string(),
             }),
-            Part::Switch(id) => Self::Switch(id.clone()),
-            Part::System(id) => Self::LacpSystem(id.clone()),
-            Part::SwitchLink(one, other) => Self::SwitchLink(SwitchLink {
+            Element::Switch(id) => Self::Switch(id.clone()),
+            Element::LacpSystem(id) => Self::LacpSystem(id.clone()),
+            Element::SwitchLink(one, other) => Self::SwitchLink(SwitchLink {
                 one: one.clone(),
                 other: other.clone(),
             }),
-            Part::UnknownSwitches => Self::UnknownSwitches(Absent {}),
-            Part::Vlan(id) => Self::Vlan(id.get().into()),
-            Part::Network(link) => Self::Network((*link).into()),
-            Part::Qdevice => Self::Qdevice(Absent {}),
-        }
+            Element::UnknownSwitches => Self::UnknownSwitches(Absent {}),
+            Element::SiteVlan(id) => Self::Vlan(id.get().into()),
+            Element::Network(link) => Self::Network((*link).into()),
+            Element::Qdevice => Self::Qdevice(Absent {}),
+            _ => return None,
+        })
     }
 }
 
@@ -64,7 +67,7 @@ impl TryFrom<&v1::Failure> for Failure {
 
     fn try_from(failure: &v1::Failure) -> Result<Self, BadFailure> {
         let part = failure.part.as_ref().ok_or(BadFailure::NoPart)?;
-        let part = Part::try_from(part)?;
+        let part = Element::try_from(part)?;
         Ok(match failure.is_mute {
             true => Self::mute(part),
             false => Self::dark(part),
@@ -72,7 +75,7 @@ impl TryFrom<&v1::Failure> for Failure {
     }
 }
 
-impl TryFrom<&failure::Part> for Part {
+impl TryFrom<&failure::Part> for Element {
     type Error = BadFailure;
 
     fn try_from(part: &failure::Part) -> Result<Self, BadFailure> {
@@ -82,12 +85,12 @@ impl TryFrom<&failure::Part> for Part {
                 Self::Iface(NodeName::new(node)?, IfaceName::new(name)?)
             }
             failure::Part::Switch(id) => Self::Switch(id.clone()),
-            failure::Part::LacpSystem(id) => Self::System(id.clone()),
+            failure::Part::LacpSystem(id) => Self::LacpSystem(id.clone()),
             failure::Part::SwitchLink(SwitchLink { one, other }) => {
                 Self::SwitchLink(one.clone(), other.clone())
             }
             failure::Part::UnknownSwitches(Absent {}) => Self::UnknownSwitches,
-            failure::Part::Vlan(id) => Self::Vlan(VlanId::new((*id).into())?),
+            failure::Part::Vlan(id) => Self::SiteVlan(VlanId::new((*id).into())?),
             failure::Part::Network(link) => {
                 Self::Network(u8::try_from(*link).map_err(|_| BadFailure::Network(*link))?)
             }
@@ -151,15 +154,15 @@ mod tests {
     fn every_kind_of_failed_component_round_trips() {
         let node = NodeName::new("pve-01").unwrap();
         for part in [
-            Part::Node(node.clone()),
-            Part::Iface(node, IfaceName::new("eno1").unwrap()),
-            Part::Switch("sw-a".to_owned()),
-            Part::System("02:00:00:00:00:01".to_owned()),
-            Part::SwitchLink("sw-a".to_owned(), "sw-b".to_owned()),
-            Part::UnknownSwitches,
-            Part::Vlan(VlanId::new(20).unwrap()),
-            Part::Network(1),
-            Part::Qdevice,
+            Element::Node(node.clone()),
+            Element::Iface(node, IfaceName::new("eno1").unwrap()),
+            Element::Switch("sw-a".to_owned()),
+            Element::LacpSystem("02:00:00:00:00:01".to_owned()),
+            Element::SwitchLink("sw-a".to_owned(), "sw-b".to_owned()),
+            Element::UnknownSwitches,
+            Element::SiteVlan(VlanId::new(20).unwrap()),
+            Element::Network(1),
+            Element::Qdevice,
         ] {
             for failure in [Failure::dark(part.clone()), Failure::mute(part)] {
                 let message = v1::Failure::from(&failure);

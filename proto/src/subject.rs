@@ -32,8 +32,11 @@ impl From<&Purpose> for v1::Purpose {
 impl From<&Element> for Subject {
     fn from(thing: &Element) -> Self {
         let kind = match thing {
-            Element::Cluster => Kind::Cluster(Absent {}),
-            Element::Node(node) => Kind::Node(node.to_string()),
+            Element::Cluster
+            | Element::SwitchLink(..)
+            | Element::UnknownSwitches
+            | Element::SiteVlan(_) => Kind::Cluster(Absent {}),
+            Element::Node(node) | Element::Clock(node) => Kind::Node(node.to_string()),
             Element::Iface(node, name) => Kind::Interface(NodeInterface {
                 node: node.to_string(),
                 name: name.to_string(),
@@ -49,7 +52,7 @@ impl From<&Element> for Subject {
                 to: to.to_string(),
                 link: (*link).into(),
             }),
-            Element::Switch(id) => Kind::Switch(id.clone()),
+            Element::Switch(id) | Element::LacpSystem(id) => Kind::Switch(id.clone()),
             Element::Membership(node) => Kind::Membership(node.to_string()),
             Element::Pmxcfs(node) => Kind::Pmxcfs(node.to_string()),
             Element::Lrm(node) => Kind::Lrm(node.to_string()),

@@ -63,7 +63,7 @@ pub fn risks(risks: &[Risk]) -> Vec<v1::Risk> {
 
 impl From<&FailureMargin> for v1::FailureMargin {
     fn from(margin: &FailureMargin) -> Self {
-        let parts = margin.parts.iter().map(v1::failure::Part::from);
+        let parts = margin.parts.iter().filter_map(v1::failure::Part::of);
         Self {
             failures: margin.failures.and_then(|count| u32::try_from(count).ok()),
             is_uncertain: margin.at_most,

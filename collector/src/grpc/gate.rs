@@ -7,7 +7,7 @@ use std::sync::Arc;
 use facts::identity::Role;
 use facts::name::NodeName;
 use facts::text::error_chain;
-use health::whatif::Part;
+use health::element::Element;
 use judge::gate::{ReasonKind, Unavailable, Verdict};
 use judge::recovery::differences;
 use proto::v1;
@@ -330,9 +330,9 @@ fn no_node_named() -> Status {
     Status::invalid_argument("nodes: name at least one node, switch or network")
 }
 
-fn nodes_of(part: &Part) -> Vec<String> {
+fn nodes_of(part: &Element) -> Vec<String> {
     match part {
-        Part::Node(node) => vec![node.to_string()],
+        Element::Node(node) => vec![node.to_string()],
         _ => Vec::new(),
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use facts::identity::ClusterId;
 use facts::name::NodeName;
 use health::cluster::Cluster;
-use health::whatif::Part;
+use health::element::Element;
 use judge::gate::{Action, Basis, Request, Verdict};
 use proto::v1;
 use tonic::Status;
@@ -21,7 +21,7 @@ use crate::verdicts::{GivenVerdict, VerdictRequest};
 /// Parses a check request. An action that this version does not know is an error.
 pub(crate) fn request(nodes: Vec<NodeName>, check: &v1::CheckRequest) -> Result<Request, Status> {
     let mut request = Request::of_nodes(nodes, action(check.action)?);
-    let switches = check.switches.iter().cloned().map(Part::Switch);
+    let switches = check.switches.iter().cloned().map(Element::Switch);
     request.things.extend(switches);
     for link in &check.networks {
         request.things.insert(network(*link)?);

@@ -6,7 +6,7 @@ use alerts::unplanned::UnplannedShutdown;
 use facts::name::NodeName;
 use facts::power::ShutdownKind;
 use facts::text::is_unprintable;
-use health::whatif::Part;
+use health::element::Element;
 use judge::lease::{self, Lease, LeaseState, MAX_PLANNED_S, MAX_REASON, PLANNED_S};
 use judge::recovery::{MissingSign, Reboot, differences, missing};
 use judge::scene::Scene;
@@ -72,19 +72,19 @@ fn request_id(text: String) -> Result<String, Status> {
 }
 
 /// Parses the node or switch that identifies a lease.
-pub(crate) fn leased_part(node: String, switch: String) -> Result<Part, Status> {
+pub(crate) fn leased_part(node: String, switch: String) -> Result<Element, Status> {
     if switch.is_empty() {
-        return Ok(Part::Node(node_name("node", node)?));
+        return Ok(Element::Node(node_name("node", node)?));
     }
     bounded("switch", &switch)?;
     if node.is_empty() {
-        return Ok(Part::Switch(switch));
+        return Ok(Element::Switch(switch));
     }
     let why = "name the nodes, or one switch, of the maintenance";
     Err(Status::invalid_argument(why))
 }
 
-pub(crate) fn end(of: Part, by: String, not_rebooted: bool) -> LeaseRequest {
+pub(crate) fn end(of: Element, by: String, not_rebooted: bool) -> LeaseRequest {
     let reboot = if not_rebooted {
         Reboot::NotDone
     } else {

@@ -1,7 +1,7 @@
 //! Refuses requests that name a node, switch or corosync network which the cluster does not have.
 
+use health::element::Element;
 use health::unknown_name::UnknownName;
-use health::whatif::Part;
 use judge::gate::AcceptRequest;
 use judge::lookup;
 use judge::rollout::RolloutChange;
@@ -17,7 +17,7 @@ use crate::keeper::state::LeaseRequest;
 pub(crate) async fn check_parts(
     keeper: &Keeper,
     declared: &Declarations,
-    parts: Vec<Part>,
+    parts: Vec<Element>,
 ) -> Result<(), Status> {
     check(keeper, declared, move |scene| {
         let mut parts = parts.iter();
@@ -35,10 +35,10 @@ pub(crate) async fn check_lease_request(
     let parts = match request {
         LeaseRequest::Begin(begin) => begin.request.parts().collect(),
         LeaseRequest::End { of, .. } | LeaseRequest::Break { of, .. } => vec![of.clone()],
-        LeaseRequest::AddNote { node, .. } => vec![Part::Node(node.clone())],
+        LeaseRequest::AddNote { node, .. } => vec![Element::Node(node.clone())],
         // A node that has left the cluster can still be skipped.
         LeaseRequest::Rollout(asked) if asked.change == RolloutChange::Skip => return Ok(()),
-        LeaseRequest::Rollout(asked) => asked.nodes.iter().cloned().map(Part::Node).collect(),
+        LeaseRequest::Rollout(asked) => asked.nodes.iter().cloned().map(Element::Node).collect(),
         LeaseRequest::Accept(AcceptRequest { subject, .. })
         | LeaseRequest::RevokeAcceptance { subject, .. } => {
             return check_subject(keeper, declared, subject.clone()).await;

@@ -3,8 +3,9 @@
 
 use std::collections::BTreeSet;
 
+use health::element::Element;
 use health::risks::{self, Depth};
-use health::whatif::{Failure, Hypothesis, Part, WhatIf};
+use health::whatif::{Failure, Hypothesis, WhatIf};
 use proto::failure::BadFailure;
 use proto::v1;
 use tonic::Status;
@@ -39,11 +40,13 @@ pub(crate) fn one_more(
 ) -> Result<Vec<OneMore>, Status> {
     let failures = parse(failures)?;
     let mut present = present(view, declared, now)?;
-    let is_candidate = |part: &&Part| {
-        matches!(part, Part::Node(_) | Part::Switch(_) | Part::System(_))
-            && failures.iter().all(|failed| failed.part != **part)
+    let is_candidate = |part: &&Element| {
+        matches!(
+            part,
+            Element::Node(_) | Element::Switch(_) | Element::LacpSystem(_)
+        ) && failures.iter().all(|failed| failed.part != **part)
     };
-    let parts: Vec<Part> = present.parts().filter(is_candidate).cloned().collect();
+    let parts: Vec<Element> = present.parts().filter(is_candidate).cloned().collect();
     let mut outcome_with = |more: Option<&Failure>| {
         let failures = failures.iter().chain(more).cloned().collect();
         present.play(&Hypothesis { failures }).ok()
@@ -98,8 +101,8 @@ fn parse(failures: &[v1::Failure]) -> Result<Vec<Failure>, Status> {
     sorted.map(Vec::from_iter).map_err(|error| invalid(&error))
 }
 
-pub(crate) fn network(link: u32) -> Result<Part, Status> {
-    Part::try_from(&v1::failure::Part::Network(link)).map_err(|error| invalid(&error))
+pub(crate) fn network(link: u32) -> Result<Element, Status> {
+    Element::try_from(&v1::failure::Part::Network(link)).map_err(|error| invalid(&error))
 }
 
 fn invalid(error: &BadFailure) -> Status {

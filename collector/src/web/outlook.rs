@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use facts::identity::ClusterId;
+use health::element::Element;
 use health::topology::Topology;
-use health::whatif::Part;
 use judge::gate::{Action, Answer, Reason, ReasonKind, Request, Unavailable, VALID_MS, Verdict};
 use proto::v1;
 use tokio::sync::watch;
@@ -224,7 +224,7 @@ impl Judging {
                     name: switch.name.clone(),
                 },
                 answer: answer(Request {
-                    things: [Part::Switch(switch.id.clone())].into(),
+                    things: [Element::Switch(switch.id.clone())].into(),
                     ..Request::of_nodes([], Action::Reboot)
                 }),
             });

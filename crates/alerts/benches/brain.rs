@@ -20,9 +20,10 @@ use alerts::incident::{IncidentWatch, Incidents};
 use facts::name::NodeName;
 use facts::report::NodeReport;
 use health::cluster::{Cache, NodeFacts};
+use health::element::Element;
 use health::risks::{self, Depth};
 use health::topology::Site;
-use health::whatif::{Part, WhatIf};
+use health::whatif::WhatIf;
 use judge::gate::{self, Action, Request};
 use judge::rule;
 use judge::testing::{ClusterFixture, START_UNIX_MS, iface, name, value};
@@ -42,7 +43,7 @@ fn main() -> ExitCode {
             );
         }),
         with_guests("check of a switch", Duration::from_millis(100), |fixture| {
-            let things = [Part::Switch("sw-a".to_owned())].into();
+            let things = [Element::Switch("sw-a".to_owned())].into();
             check(
                 fixture,
                 &Request {

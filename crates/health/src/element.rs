@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::purpose::Purpose;
-use facts::name::{IfaceName, LinkNumber, NodeName};
+use facts::name::{IfaceName, LinkNumber, NodeName, VlanId};
 
 /// A part of the cluster that can fail or be needed.
 #[derive(
@@ -31,6 +31,14 @@ pub enum Element {
     },
     /// By its identity: declared name, LLDP chassis or LACP system.
     Switch(String),
+    /// All switches that share this LACP system id, such as an MLAG pair.
+    LacpSystem(String),
+    /// The connection between two switches, each by its id or its label.
+    SwitchLink(String, String),
+    /// The switches that no node can identify, treated as one.
+    UnknownSwitches,
+    /// A VLAN on every node and switch.
+    SiteVlan(#[schemars(with = "u16")] VlanId),
     Qdevice,
     /// The votes that may still be lost.
     Margin,
@@ -52,6 +60,8 @@ pub enum Element {
     Pmxcfs(NodeName),
     /// A node's local resource manager, `pve-ha-lrm`.
     Lrm(NodeName),
+    /// The synchronisation of a node's clock.
+    Clock(NodeName),
     /// The HA manager.
     Ha,
     /// Ceph as a whole.
@@ -68,6 +78,10 @@ impl fmt::Display for Element {
             Self::Network(link) => write!(f, "corosync network {link}"),
             Self::Knet { from, to, link } => write!(f, "{from} to {to} over link {link}"),
             Self::Switch(name) => write!(f, "switch {name}"),
+            Self::LacpSystem(id) => write!(f, "LACP system {id}"),
+            Self::SwitchLink(one, other) => write!(f, "switch link {one}/{other}"),
+            Self::UnknownSwitches => f.write_str("the unknown switches"),
+            Self::SiteVlan(id) => write!(f, "VLAN {id}"),
             Self::Qdevice => f.write_str("qdevice"),
             Self::Margin => f.write_str("spare votes"),
             Self::Service(service) => f.write_str(service),
@@ -79,6 +93,7 @@ impl fmt::Display for Element {
             Self::Membership(node) => write!(f, "the membership of {node}"),
             Self::Pmxcfs(node) => write!(f, "pmxcfs on {node}"),
             Self::Lrm(node) => write!(f, "pve-ha-lrm on {node}"),
+            Self::Clock(node) => write!(f, "the clock of {node}"),
             Self::Ha => f.write_str("HA"),
             Self::CephCluster => f.write_str("Ceph"),
         }
@@ -103,11 +118,16 @@ impl Element {
             | Self::Need(node, _)
             | Self::Membership(node)
             | Self::Pmxcfs(node)
-            | Self::Lrm(node) => vec![node],
+            | Self::Lrm(node)
+            | Self::Clock(node) => vec![node],
             Self::Knet { from, to, .. } => vec![from, to],
             Self::Cluster
             | Self::Network(_)
             | Self::Switch(_)
+            | Self::LacpSystem(_)
+            | Self::SwitchLink(..)
+            | Self::UnknownSwitches
+            | Self::SiteVlan(_)
             | Self::Qdevice
             | Self::Margin
             | Self::Service(_)
@@ -151,7 +171,8 @@ impl Element {
                 | Self::Need(of, _)
                 | Self::Membership(of)
                 | Self::Pmxcfs(of)
-                | Self::Lrm(of),
+                | Self::Lrm(of)
+                | Self::Clock(of),
             ) => node == of,
             (Self::Node(node), Self::Knet { from, to, .. }) => node == from || node == to,
             (Self::CephCluster, Self::Ceph(_)) | (Self::Ha, Self::Service(_) | Self::Lrm(_)) => {

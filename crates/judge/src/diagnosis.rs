@@ -24,7 +24,7 @@ use crate::why::{self, Cause, Restart};
 use health::cluster::{FreshNode, witness};
 use health::element::Element;
 use health::risks::{self, Depth};
-use health::whatif::{Part, Rank, Risk, WhatIf};
+use health::whatif::{Rank, Risk, WhatIf};
 
 const NEVER_CHECKED: [&str; 2] = [
     "who else is in maintenance, so this is no permission to reboot",
@@ -315,15 +315,16 @@ fn single_points(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Result<Vec<Entry
 
 fn single_point(risk: &Risk, similar: usize) -> Option<Entry> {
     let remedy = match &risk.failures.first()?.part {
-        Part::Node(_) | Part::Qdevice => {
+        Element::Node(_) | Element::Qdevice => {
             "Add a node or a QDevice outside the cluster, and let no node depend on another one."
         }
-        Part::Iface(..) => "Give this network a second card: a bond, or another corosync link.",
-        Part::Switch(_) | Part::System(_) | Part::SwitchLink(..) => {
+        Element::Iface(..) => "Give this network a second card: a bond, or another corosync link.",
+        Element::Switch(_) | Element::LacpSystem(_) | Element::SwitchLink(..) => {
             "Connect the nodes to a second, independent switch."
         }
-        Part::UnknownSwitches => "Install lldpd on every node, so that the switches are known.",
-        Part::Vlan(_) | Part::Network(_) => "Add a corosync link on a separate network.",
+        Element::UnknownSwitches => "Install lldpd on every node, so that the switches are known.",
+        Element::SiteVlan(_) | Element::Network(_) => "Add a corosync link on a separate network.",
+        _ => return None,
     };
     let sentence = &risk.sentence;
     let text = match similar {

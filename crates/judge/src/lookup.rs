@@ -13,20 +13,20 @@ use crate::scene::Scene;
 use health::element::Element;
 use health::topology::Topology;
 use health::unknown_name::UnknownName;
-use health::whatif::{Hypothesis, Part, WhatIf};
+use health::whatif::{Hypothesis, WhatIf};
 
 /// The prefixes of the names of Ceph's daemons.
 const CEPH_DAEMONS: [&str; 4] = ["osd.", "mon.", "mgr.", "mds."];
 
-/// Checks that the named node, switch or corosync network exists. Other kinds of `Part` are not checked.
-pub fn check_part(scene: &Scene<'_>, part: &Part) -> Result<(), UnknownName> {
+/// Checks that the named node, switch or corosync network exists. Other kinds of `Element` are not checked.
+pub fn check_part(scene: &Scene<'_>, part: &Element) -> Result<(), UnknownName> {
     let lease = scene.leases.and_then(|leases| leases.current());
     match part {
         // A maintenance can be ended even if its node or switch is gone.
         _ if lease.is_some_and(|lease| lease.is_of(part)) => Ok(()),
-        Part::Node(node) => check_node(scene, node),
-        Part::Switch(name) => check_switch(scene, name),
-        Part::Network(_) => check_simulated(scene, part),
+        Element::Node(node) => check_node(scene, node),
+        Element::Switch(name) => check_switch(scene, name),
+        Element::Network(_) => check_simulated(scene, part),
         _ => Ok(()),
     }
 }
@@ -40,7 +40,7 @@ pub fn check_subject(scene: &Scene<'_>, typed: &str) -> Result<(), UnknownName> 
         return Ok(());
     }
     if let Some(switch) = typed.strip_prefix("switch ") {
-        return check_part(scene, &Part::Switch(switch.to_owned()));
+        return check_part(scene, &Element::Switch(switch.to_owned()));
     }
     let is_guest = typed.parse::<u32>().is_ok();
     let is_ceph = CEPH_DAEMONS.iter().any(|kind| typed.starts_with(kind)) || typed.contains('_');
@@ -50,7 +50,7 @@ pub fn check_subject(scene: &Scene<'_>, typed: &str) -> Result<(), UnknownName> 
         None if is_other => return Ok(()),
         None => typed,
     };
-    NodeName::new(node).map_or(Ok(()), |node| check_part(scene, &Part::Node(node)))
+    NodeName::new(node).map_or(Ok(()), |node| check_part(scene, &Element::Node(node)))
 }
 
 /// Checks that the node exists. A node in corosync's nodelist exists even without an agent. While
@@ -89,7 +89,7 @@ fn check_switch(scene: &Scene<'_>, name: &str) -> Result<(), UnknownName> {
 
 /// Checks that the simulator knows the part. While nothing can be simulated, every part is accepted,
 /// and the verdict says what is missing.
-fn check_simulated(scene: &Scene<'_>, part: &Part) -> Result<(), UnknownName> {
+fn check_simulated(scene: &Scene<'_>, part: &Element) -> Result<(), UnknownName> {
     let reforming_ms = scene.thresholds.reforming_warning_ms;
     match WhatIf::new(scene.cluster, scene.now, scene.site, reforming_ms) {
         Ok(mut what_if) => what_if.failed(&Hypothesis::dark([part.clone()])).map(drop),
@@ -128,12 +128,12 @@ mod tests {
     #[test]
     fn unknown_network_lists_the_known_ones() {
         let mut fixture = ClusterFixture::healthy();
-        assert_eq!(check_part(&fixture.scene(), &Part::Network(1)), Ok(()));
-        let error = check_part(&fixture.scene(), &Part::Network(7)).unwrap_err();
+        assert_eq!(check_part(&fixture.scene(), &Element::Network(1)), Ok(()));
+        let error = check_part(&fixture.scene(), &Element::Network(7)).unwrap_err();
         expect!["cannot find corosync network 7; choose from 0, 1"].assert_eq(&error.to_string());
         // The nodes stop reporting, and the networks are unknown.
         fixture.now.mono_ms += 86_400_000;
-        assert_eq!(check_part(&fixture.scene(), &Part::Network(7)), Ok(()));
+        assert_eq!(check_part(&fixture.scene(), &Element::Network(7)), Ok(()));
     }
 
     #[test]
@@ -156,7 +156,7 @@ mod tests {
     #[test]
     fn node_known_only_from_nodelist_or_lease_is_accepted() {
         let mut fixture = ClusterFixture::with_nodes(3);
-        let part = Part::Node(name("pve-02"));
+        let part = Element::Node(name("pve-02"));
         take(&mut fixture, "pve-02");
         let leases = fixture.leases.take();
         fixture.cluster.nodes.remove(&name("pve-02"));

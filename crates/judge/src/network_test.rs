@@ -12,10 +12,11 @@ use facts::name_list::listed;
 use facts::network_tests::{Delivery, FrameTests};
 use facts::report::{Facts as _, Family};
 use health::cluster::{Cache, Cluster};
+use health::element::Element;
 use health::purpose::Purpose;
 use health::state::proof::is_testable;
 use health::topology::PortId;
-use health::whatif::{Certainty, Hypothesis, Outcome, Part, WhatIf};
+use health::whatif::{Certainty, Hypothesis, Outcome, WhatIf};
 
 /// The time that spanning tree on a switch can take to forward on a new link.
 const LINK_SETTLES_MS: u64 = 60_000;
@@ -170,7 +171,10 @@ impl Simulator {
     fn can_spare(&mut self, (node, port): &PortId) -> bool {
         let mut play = |hypothesis: Hypothesis| self.0.as_mut()?.play(&hypothesis).ok();
         let before = play(Hypothesis::default());
-        let after = play(Hypothesis::dark([Part::Iface(node.clone(), port.clone())]));
+        let after = play(Hypothesis::dark([Element::Iface(
+            node.clone(),
+            port.clone(),
+        )]));
         let quorate = |outcome: &Outcome| -> usize {
             let camps = outcome.camps.iter();
             let camps = camps.filter(|camp| camp.quorate == Certainty::Yes);

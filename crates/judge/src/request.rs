@@ -7,7 +7,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use facts::name::{NodeName, enumerated};
-use health::whatif::Part;
+use health::element::Element;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -56,7 +56,7 @@ pub struct Request {
     pub action: Action,
     /// The targets that are not nodes, such as a switch or a corosync network.
     #[serde(default)]
-    pub things: BTreeSet<Part>,
+    pub things: BTreeSet<Element>,
 }
 
 impl Request {
@@ -93,8 +93,8 @@ impl Request {
     }
 
     /// All parts that go down.
-    pub fn parts(&self) -> impl Iterator<Item = Part> {
-        let nodes = self.nodes.iter().cloned().map(Part::Node);
+    pub fn parts(&self) -> impl Iterator<Item = Element> {
+        let nodes = self.nodes.iter().cloned().map(Element::Node);
         nodes.chain(self.things.iter().cloned())
     }
 }

@@ -10,7 +10,6 @@ use facts::identity::short_name;
 use facts::name::NodeName;
 use facts::report::Facts as _;
 use health::element::Element;
-use health::whatif::Part;
 use judge::gate::{
     self, AcceptRequest, Basis, LeaseEnding, OutcomeStatus, Reason, ReasonKind, Request,
     RequestOutcome, Unavailable, Verdict,
@@ -53,12 +52,12 @@ pub struct BeginLease {
 pub enum LeaseRequest {
     Begin(BeginLease),
     End {
-        of: Part,
+        of: Element,
         by: String,
         reboot: Reboot,
     },
     Break {
-        of: Part,
+        of: Element,
         by: String,
         reason: String,
     },
@@ -434,7 +433,7 @@ fn leased(
             let are_known = !nodes.is_empty() && nodes.iter().all(is_known);
             are_known.then(|| (nodes.clone(), None))
         }
-        Some(Part::Switch(name)) => {
+        Some(Element::Switch(name)) => {
             let switch = LeasedSwitch::find(scene, name)?;
             let nodes = switch.nodes().into_iter().cloned().collect();
             Some((nodes, Some(switch)))

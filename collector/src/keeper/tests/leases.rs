@@ -1,7 +1,7 @@
 //! Tests of leases: exclusivity, persistence and restarts.
 
 use expect_test::expect;
-use health::whatif::Part;
+use health::element::Element;
 use judge::gate::{Action, Answer, OutcomeStatus, ReasonKind, Request};
 use judge::lease::rollout::Decision as RolloutDecision;
 use judge::lease::{Lease, LeaseState};
@@ -210,7 +210,7 @@ fn lease_of_a_node_that_is_not_back_can_be_broken_but_not_ended() {
     let mut harness = harness();
     harness.lease(&begin("pve-01", "anna")).unwrap();
     let end = |reboot| LeaseRequest::End {
-        of: Part::Node(name("pve-01")),
+        of: Element::Node(name("pve-01")),
         by: "anna".to_owned(),
         reboot,
     };
@@ -226,7 +226,7 @@ fn lease_of_a_node_that_is_not_back_can_be_broken_but_not_ended() {
     );
     let response = harness
         .lease(&LeaseRequest::Break {
-            of: Part::Node(name("pve-01")),
+            of: Element::Node(name("pve-01")),
             by: "operator anna".to_owned(),
             reason: "the mainboard is dead".to_owned(),
         })
@@ -260,7 +260,7 @@ fn revoking_a_node_keeps_its_lease() {
     harness.advance(10_000);
     assert_eq!(harness.held().unwrap().state, LeaseState::Granted);
     let berta = LeaseRequest::Break {
-        of: Part::Node(name("pve-01")),
+        of: Element::Node(name("pve-01")),
         by: "operator berta".to_owned(),
         reason: "it is sold".to_owned(),
     };
@@ -274,7 +274,7 @@ fn only_the_owner_can_end_a_lease() {
     harness.lease(&begin("pve-01", "anna")).unwrap();
     let response = harness
         .lease(&LeaseRequest::End {
-            of: Part::Node(name("pve-01")),
+            of: Element::Node(name("pve-01")),
             by: "berta".to_owned(),
             reboot: Reboot::NotDone,
         })

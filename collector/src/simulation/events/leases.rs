@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::NodeName;
-use health::whatif::Part;
+use health::element::Element;
 use judge::gate::{Action, Request};
 use judge::lease::{LeaseState, Leases, PLANNED_S};
 
@@ -26,7 +26,7 @@ impl Asking {
         let by = format!("asker {}", self.asked);
         if chance.u8(0..3) == 0 {
             return LeaseRequest::Break {
-                of: Part::Node(node.clone()),
+                of: Element::Node(node.clone()),
                 by,
                 reason: "enough".to_owned(),
             };

@@ -13,7 +13,8 @@ use std::panic::catch_unwind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use health::whatif::{Failure, Hypothesis, Part, WhatIf};
+use health::element::Element;
+use health::whatif::{Failure, Hypothesis, WhatIf};
 use judge::gate::{Action, Request};
 use site::{Node, Site, parse_duration};
 
@@ -86,14 +87,16 @@ impl Story {
             }
             ["what-if", "node", node] => {
                 let node = node_name(site.parse_node(node)?);
-                self.what_if(Failure::dark(Part::Node(node)));
+                self.what_if(Failure::dark(Element::Node(node)));
             }
-            ["what-if", "switch", name] => self.what_if(Failure::dark(Part::Switch(name.into()))),
+            ["what-if", "switch", name] => {
+                self.what_if(Failure::dark(Element::Switch(name.into())))
+            }
             ["what-if", "mute", "switch", name] => {
-                self.what_if(Failure::mute(Part::Switch(name.into())));
+                self.what_if(Failure::mute(Element::Switch(name.into())));
             }
             ["what-if", "network", link] => {
-                self.what_if(Failure::dark(Part::Network(link.parse()?)))
+                self.what_if(Failure::dark(Element::Network(link.parse()?)))
             }
             _ => site.play(line)?,
         }

@@ -6,7 +6,8 @@
 
 use std::fmt;
 
-use crate::whatif::{FailureMode, Part, Rank, WhatIf};
+use crate::element::Element;
+use crate::whatif::{FailureMode, Rank, WhatIf};
 
 /// The maximum number of shared parts, such as switches, that the search lets fail together.
 const MAX_SHARED: usize = 3;
@@ -19,7 +20,7 @@ pub struct FailureMargin {
     /// known parts costs it.
     pub failures: Option<usize>,
     /// The parts that would have to fail.
-    pub parts: Vec<Part>,
+    pub parts: Vec<Element>,
     /// Whether `failures` is uncertain because it depends on something unknown, such as the switch
     /// behind a port.
     pub at_most: bool,
@@ -65,28 +66,28 @@ pub fn edge(what_if: &mut WhatIf) -> FailureMargin {
     }
 }
 
-fn search(what_if: &mut WhatIf, nodes: &[Part], possibly: bool) -> Option<Vec<Part>> {
-    let is_tried = |part: &&Part| match part {
-        Part::Switch(_)
-        | Part::SwitchLink(..)
-        | Part::Vlan(_)
-        | Part::Network(_)
-        | Part::Qdevice => true,
-        Part::System(_) | Part::UnknownSwitches => possibly,
-        Part::Node(_) | Part::Iface(..) => false,
+fn search(what_if: &mut WhatIf, nodes: &[Element], possibly: bool) -> Option<Vec<Element>> {
+    let is_tried = |part: &&Element| match part {
+        Element::Switch(_)
+        | Element::SwitchLink(..)
+        | Element::SiteVlan(_)
+        | Element::Network(_)
+        | Element::Qdevice => true,
+        Element::LacpSystem(_) | Element::UnknownSwitches => possibly,
+        _ => false,
     };
-    let shared: Vec<Part> = what_if
+    let shared: Vec<Element> = what_if
         .parts()
         .filter(is_tried)
         .take(MAX_TRIED)
         .cloned()
         .collect();
-    let mut best: Option<Vec<Part>> = None;
-    let mut choices: Vec<Vec<Part>> = vec![Vec::new()];
+    let mut best: Option<Vec<Element>> = None;
+    let mut choices: Vec<Vec<Element>> = vec![Vec::new()];
     for _ in 0..=MAX_SHARED {
         let mut larger = Vec::new();
         let is_of_use =
-            |choice: &Vec<Part>| best.as_ref().is_none_or(|best| choice.len() < best.len());
+            |choice: &Vec<Element>| best.as_ref().is_none_or(|best| choice.len() < best.len());
         choices.retain(is_of_use);
         for choice in choices {
             let room = best
@@ -121,8 +122,8 @@ fn search(what_if: &mut WhatIf, nodes: &[Part], possibly: bool) -> Option<Vec<Pa
 /// A binary search works, because losing more nodes never restores quorum.
 fn fewest(
     what_if: &mut WhatIf,
-    choice: &[Part],
-    nodes: &[Part],
+    choice: &[Element],
+    nodes: &[Element],
     room: usize,
     possibly: bool,
 ) -> Option<usize> {

@@ -6,7 +6,8 @@ mod edge;
 #[cfg(test)]
 mod tests;
 
-use crate::whatif::{FailureMode, Part, Risk, WhatIf};
+use crate::element::Element;
+use crate::whatif::{FailureMode, Risk, WhatIf};
 
 pub use edge::{FailureMargin, edge};
 
@@ -30,7 +31,7 @@ pub enum Depth {
 /// Simulates every single failure and, if requested, every pair. A pair is reported only if it is
 /// worse than each of its failures alone.
 pub fn risks(what_if: &mut WhatIf, depth: Depth) -> Risks {
-    let can_be_mute = |part: &Part| matches!(part, Part::Iface(..) | Part::Switch(_));
+    let can_be_mute = |part: &Element| matches!(part, Element::Iface(..) | Element::Switch(_));
     let mutes: Vec<bool> = what_if.parts().map(can_be_mute).collect();
     let mut ranks = Vec::new();
     let mut all = Risks {

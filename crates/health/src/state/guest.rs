@@ -97,7 +97,11 @@ impl Health<'_> {
                 let needs = self.needs_in_vlan(name, interface, *vlan);
                 self.users(name, |need| needs.contains(&need))
             }
-            Element::Switch(name) => self
+            Element::SiteVlan(id) => {
+                self.all_users(|need| need.stacks().any(|stack| stack.vlans.contains(id)))
+            }
+            Element::SwitchLink(..) | Element::UnknownSwitches | Element::Clock(_) => Vec::new(),
+            Element::Switch(name) | Element::LacpSystem(name) => self
                 .ports_at(name)
                 .into_iter()
                 .flat_map(|(node, port)| self.guests_on(&Element::Iface(node, port)))

@@ -86,7 +86,13 @@ impl<'a> Health<'a> {
             Element::Vlan(name, interface, vlan) => {
                 self.on_node(name, |node| self.vlan_status(node, interface, *vlan))
             }
-            Element::Switch(name) => self.switch_status(name),
+            Element::Switch(name) | Element::LacpSystem(name) => self.switch_status(name),
+            Element::SwitchLink(..) | Element::UnknownSwitches | Element::SiteVlan(_) => {
+                Status::new(
+                    State::Unknown,
+                    format!("no node can see {element} as a whole"),
+                )
+            }
             Element::Need(name, purpose) => {
                 self.on_node(name, |node| self.purpose_status(node, purpose))
             }
@@ -95,6 +101,7 @@ impl<'a> Health<'a> {
 
             Element::Pmxcfs(name) => self.on_node(name, ha::pmxcfs_status),
             Element::Lrm(name) => self.on_node(name, ha::lrm_status),
+            Element::Clock(name) => self.on_node(name, clock_status),
             Element::Ha => self.ha_status(),
             Element::Service(id) => self.service_status(id),
             Element::Guest(id) => self.guest_status(*id),
@@ -196,4 +203,17 @@ impl<'a> Health<'a> {
             )
         })
     }
+}
+
+fn clock_status(node: &FreshNode<'_>) -> Status {
+    let Some(time) = node.time() else {
+        return Status::unread(node, Family::Time);
+    };
+
+    let (state, words) = match time.synchronised {
+        Some(true) => (State::Working, "it is synchronised"),
+        Some(false) => (State::Broken, "it is not synchronised"),
+        None => (State::Unknown, "no time service reports on it"),
+    };
+    Status::seen(state, node, Family::Time, words)
 }

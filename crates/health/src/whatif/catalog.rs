@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::part::{FailureMode, Part};
+use super::failure::FailureMode;
 use super::present::Present;
 use crate::cluster::{Cluster, Now};
+use crate::element::Element;
 use crate::purpose::Purpose;
 use crate::topology::{Failures, PortFailure, PortId, SwitchBasis, SwitchId, SwitchOf, Topology};
 use facts::name::{NodeName, is_guest_interface};
@@ -17,7 +18,7 @@ pub(crate) type ItemId = usize;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Item {
-    pub(crate) part: Part,
+    pub(crate) part: Element,
     pub(crate) label: String,
     /// The node's index, if the item is a node.
     pub(crate) place: Option<usize>,
@@ -28,7 +29,7 @@ pub(crate) struct Catalog {
     pub(crate) items: Vec<Item>,
     /// The number of items that are worth ranking. The others can only be asked for by name.
     pub(crate) ranked: usize,
-    index: BTreeMap<Part, ItemId>,
+    index: BTreeMap<Element, ItemId>,
 }
 
 impl Catalog {
@@ -42,22 +43,22 @@ impl Catalog {
     ) -> Self {
         let mut catalog = Self::default();
         for (id, switch) in &topology.switches {
-            catalog.add(Part::Switch(id.0.clone()), &switch.label);
+            catalog.add(Element::Switch(id.0.clone()), &switch.label);
             if switch.basis == SwitchBasis::Lacp {
-                catalog.add(Part::System(id.0.clone()), &switch.label);
+                catalog.add(Element::LacpSystem(id.0.clone()), &switch.label);
             }
         }
         for name in present.names.iter().filter(|it| !absent.contains(*it)) {
-            catalog.add(Part::Node(name.clone()), "");
+            catalog.add(Element::Node(name.clone()), "");
         }
         for (node, iface) in topology.ports.keys() {
-            catalog.add(Part::Iface(node.clone(), iface.clone()), "");
+            catalog.add(Element::Iface(node.clone(), iface.clone()), "");
         }
         if present.config.qdevice.is_some() {
-            catalog.add(Part::Qdevice, "");
+            catalog.add(Element::Qdevice, "");
         }
         for link in &present.links {
-            catalog.add(Part::Network(link.link), "");
+            catalog.add(Element::Network(link.link), "");
         }
         catalog.add_paths(topology, |purpose| {
             !matches!(purpose, Purpose::Guests { vlan: Some(_), .. })
@@ -65,26 +66,26 @@ impl Catalog {
         for (one, other) in switch_links(topology).into_iter().take(MAX_SWITCH_LINKS) {
             let label = |id| topology.switches.get(id).map_or("", |it| it.label.as_str());
             let label = format!("{} and {}", label(one), label(other));
-            catalog.add(Part::SwitchLink(one.0.clone(), other.0.clone()), &label);
+            catalog.add(Element::SwitchLink(one.0.clone(), other.0.clone()), &label);
         }
         catalog.ranked = catalog.items.len();
         for (place, name) in present.names.iter().enumerate() {
-            catalog.add(Part::Node(name.clone()), "").place = Some(place);
+            catalog.add(Element::Node(name.clone()), "").place = Some(place);
         }
         catalog.add_paths(topology, |_| true);
         for node in cluster.fresh(now) {
             let links = node.links().into_iter().flatten();
             for link in links.filter(|link| !is_guest_interface(link.name.as_str())) {
-                catalog.add(Part::Iface(node.name().clone(), link.name.clone()), "");
+                catalog.add(Element::Iface(node.name().clone(), link.name.clone()), "");
                 if let Some(vlan) = link.vlan {
-                    catalog.add(Part::Vlan(vlan), "");
+                    catalog.add(Element::SiteVlan(vlan), "");
                 }
             }
         }
         catalog
     }
 
-    fn add(&mut self, part: Part, label: &str) -> &mut Item {
+    fn add(&mut self, part: Element, label: &str) -> &mut Item {
         let id = *self.index.entry(part.clone()).or_insert(self.items.len());
         if id == self.items.len() {
             let label = label.to_owned();
@@ -106,21 +107,21 @@ impl Catalog {
             let needs = node.needs.iter().filter(|need| counts(&need.purpose));
             for stack in needs.flat_map(|need| &need.paths).map(|path| &path.stack) {
                 for iface in &stack.through {
-                    self.add(Part::Iface(name.clone(), iface.clone()), "");
+                    self.add(Element::Iface(name.clone(), iface.clone()), "");
                 }
                 for vlan in &stack.vlans {
-                    self.add(Part::Vlan(*vlan), "");
+                    self.add(Element::SiteVlan(*vlan), "");
                 }
                 let mut ports = stack.ports.iter();
                 if ports.any(|it| *topology.switch_of(name, &it.name) == SwitchOf::Unknown) {
-                    self.add(Part::UnknownSwitches, "");
+                    self.add(Element::UnknownSwitches, "");
                 }
             }
         }
     }
 
     /// Finds a part by its name, or a switch by its label. Any two switches can have a link.
-    pub(crate) fn find(&mut self, part: &Part) -> Option<ItemId> {
+    pub(crate) fn find(&mut self, part: &Element) -> Option<ItemId> {
         if let Some(id) = self.index.get(part) {
             return Some(*id);
         }
@@ -129,17 +130,17 @@ impl Catalog {
                 .iter()
                 .enumerate()
                 .find_map(|(index, item)| match &item.part {
-                    Part::Switch(id) if id == asked || item.label == asked => {
+                    Element::Switch(id) if id == asked || item.label == asked => {
                         Some((index, id.clone(), item.label.clone()))
                     }
                     _ => None,
                 })
         };
         match part {
-            Part::Switch(asked) => Some(switch(asked)?.0),
-            Part::SwitchLink(one, other) => {
+            Element::Switch(asked) => Some(switch(asked)?.0),
+            Element::SwitchLink(one, other) => {
                 let ((_, one, first), (_, other, second)) = (switch(one)?, switch(other)?);
-                let link = (one != other).then_some(Part::SwitchLink(one, other))?;
+                let link = (one != other).then_some(Element::SwitchLink(one, other))?;
                 self.add(link.clone(), &format!("{first} and {second}"));
                 self.index.get(&link).copied()
             }
@@ -163,19 +164,20 @@ impl Catalog {
                 continue;
             };
             match part {
-                Part::Node(node) => drop(failures.nodes.insert(node.clone())),
-                Part::Iface(node, iface) => failures.fail(node, iface, mode),
-                Part::Switch(_) | Part::System(_) | Part::UnknownSwitches => {
+                Element::Node(node) => drop(failures.nodes.insert(node.clone())),
+                Element::Iface(node, iface) => failures.fail(node, iface, mode),
+                Element::Switch(_) | Element::LacpSystem(_) | Element::UnknownSwitches => {
                     switches.push((part, mode))
                 }
-                Part::SwitchLink(one, other) => {
+                Element::SwitchLink(one, other) => {
                     failures
                         .splits
                         .push([one, other].map(|id| ports_of(topology, id)));
                 }
-                Part::Vlan(vlan) => drop(failures.vlans.insert(*vlan)),
-                Part::Network(link) => drop(failures.networks.insert(*link)),
-                Part::Qdevice => {}
+                Element::SiteVlan(vlan) => drop(failures.vlans.insert(*vlan)),
+                Element::Network(link) => drop(failures.networks.insert(*link)),
+                // The QDevice is outside the graph, and the catalogue has no other kinds.
+                _ => {}
             }
         }
         failures.is_outside =
@@ -197,20 +199,20 @@ fn ports_of(topology: &Topology, id: &str) -> BTreeSet<PortId> {
 }
 
 /// Returns how a port fails with these switches.
-fn failure_behind(switch: &SwitchOf, failed: &[(&Part, PortFailure)]) -> Option<PortFailure> {
-    let worst = |is_it: &dyn Fn(&Part) -> bool| {
+fn failure_behind(switch: &SwitchOf, failed: &[(&Element, PortFailure)]) -> Option<PortFailure> {
+    let worst = |is_it: &dyn Fn(&Element) -> bool| {
         let hits = failed.iter().filter(|(part, _)| is_it(part));
         hits.map(|(_, mode)| *mode).max()
     };
-    let of = |id: &SwitchId| worst(&|part| matches!(part, Part::Switch(it) if *it == id.0));
-    let unknown = || worst(&|part| *part == Part::UnknownSwitches);
-    let possible = |is_it: &dyn Fn(&Part) -> bool| worst(is_it).map(|_| PortFailure::Possible);
-    let any_switch = || possible(&|part| matches!(part, Part::Switch(_)));
+    let of = |id: &SwitchId| worst(&|part| matches!(part, Element::Switch(it) if *it == id.0));
+    let unknown = || worst(&|part| *part == Element::UnknownSwitches);
+    let possible = |is_it: &dyn Fn(&Element) -> bool| worst(is_it).map(|_| PortFailure::Possible);
+    let any_switch = || possible(&|part| matches!(part, Element::Switch(_)));
     match switch {
         SwitchOf::None => None,
         SwitchOf::Known(id) => of(id),
         SwitchOf::System(id) => {
-            let system = worst(&|part| matches!(part, Part::System(it) if *it == id.0));
+            let system = worst(&|part| matches!(part, Element::LacpSystem(it) if *it == id.0));
             system.or_else(unknown).or_else(any_switch)
         }
         SwitchOf::OneOf(ids) => {

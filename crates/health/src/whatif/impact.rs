@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::WhatIf;
 use super::catalog::ItemId;
+use super::failure::FailureMode;
 use super::mask::NodeMask;
-use super::part::FailureMode;
 use super::present::MAX_LINKS;
 use crate::purpose::Purpose;
 use crate::topology::{Effect, Failures, Host, PathState};

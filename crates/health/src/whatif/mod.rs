@@ -11,10 +11,10 @@
 
 mod ballot;
 mod catalog;
+mod failure;
 mod impact;
 mod mask;
 mod outcome;
-mod part;
 mod play;
 mod present;
 mod rank;
@@ -31,10 +31,12 @@ use crate::topology::{PathState, ServicePlace, SharedService, Site, Topology, pl
 use crate::unknown_name::UnknownName;
 use facts::name::{LinkNumber, NodeName};
 
+use crate::element::Element;
+use failure::kind_and_name;
+pub use failure::{Failure, FailureMode, Hypothesis};
 pub use impact::LossGroup;
 pub use impact::NeedLoss;
 pub use outcome::{Fencing, NetworkLoss, Outcome, Partition, Rank, Reforming};
-pub use part::{Failure, FailureMode, Hypothesis, Part};
 pub use present::NotKnown;
 
 pub use rank::{Risk, RiskEffect};
@@ -128,7 +130,7 @@ impl WhatIf {
 
     /// Returns the parts whose failure is worth ranking. Single guest VLANs, unused interfaces and
     /// nodes that are down are left out, but can be simulated too.
-    pub fn parts(&self) -> impl Iterator<Item = &Part> {
+    pub fn parts(&self) -> impl Iterator<Item = &Element> {
         let ranked = self.catalog.items.iter().take(self.catalog.ranked);
         ranked.map(|item| &item.part)
     }
@@ -155,26 +157,26 @@ impl WhatIf {
         Ok(failed)
     }
 
-    fn no_such(&self, asked: &Part) -> UnknownName {
-        if let Part::SwitchLink(one, other) = asked {
+    fn no_such(&self, asked: &Element) -> UnknownName {
+        if let Element::SwitchLink(one, other) = asked {
             let is_switch = |name: &&String| {
                 let mut switches = self.topology.switches.iter();
                 switches.any(|(id, it)| id.0 == **name || it.label == **name)
             };
             if let Some(name) = [one, other].into_iter().find(|name| !is_switch(name)) {
-                return self.no_such(&Part::Switch(name.clone()));
+                return self.no_such(&Element::Switch(name.clone()));
             }
-            let (kind, name) = asked.kind_and_name();
+            let (kind, name) = kind_and_name(asked);
             return UnknownName::unfit(kind, &name, "name two different switches");
         }
         let kind = std::mem::discriminant(asked);
         let of_kind = |item: &&Item| std::mem::discriminant(&item.part) == kind;
         let named = |item: &Item| match &item.part {
-            Part::Switch(_) => item.label.clone(),
-            part => part.kind_and_name().1,
+            Element::Switch(_) => item.label.clone(),
+            part => kind_and_name(part).1,
         };
         let known = self.catalog.items.iter().filter(of_kind).map(named);
-        let (kind, name) = asked.kind_and_name();
+        let (kind, name) = kind_and_name(asked);
         UnknownName::new(kind, &name, known)
     }
 

@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 
 use super::ballot::Vote;
 use super::catalog::ItemId;
+use super::failure::FailureMode;
 use super::impact::Impact;
 use super::mask::NodeMask;
 use super::outcome::Rank;
-use super::part::{FailureMode, Part};
 use super::reach::{self, ReachableGroup};
 use super::{Certainty, WhatIf};
+use crate::element::Element;
 use crate::topology::ServicePlace;
 use facts::ha::Armed;
 use facts::name::NodeId;
@@ -215,7 +216,7 @@ impl WhatIf {
             return DeviceVote::Votes;
         }
         let is_it = |(id, _): &(ItemId, FailureMode)| {
-            self.catalog.items.get(*id).map(|item| &item.part) == Some(&Part::Qdevice)
+            self.catalog.items.get(*id).map(|item| &item.part) == Some(&Element::Qdevice)
         };
         let host = match &self.qdevice {
             Some(ServicePlace::Node(node)) => Some(self.present.place(node)),

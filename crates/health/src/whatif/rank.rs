@@ -2,10 +2,11 @@
 
 use facts::name::NodeName;
 
-use super::part::{FailureMode, Part};
+use super::failure::FailureMode;
 use super::play::{PlayResult, RawPartition, UnknownReason};
 use super::{Certainty, Fencing, NeedLoss, NetworkLoss};
 use super::{Rank, WhatIf};
+use crate::element::Element;
 use crate::purpose::Purpose;
 use crate::whatif::Failure;
 
@@ -48,7 +49,7 @@ struct PartitionEffect {
 }
 
 impl WhatIf {
-    pub(crate) fn id_of(&mut self, part: &Part) -> Option<usize> {
+    pub(crate) fn id_of(&mut self, part: &Element) -> Option<usize> {
         self.catalog.find(part)
     }
 
@@ -102,7 +103,7 @@ impl WhatIf {
 
     /// Returns the members of the largest quorate membership, those with the most votes first.
     /// Among equals, the qdevice's host comes first.
-    pub(crate) fn nodes_by_votes(&self) -> Vec<Part> {
+    pub(crate) fn nodes_by_votes(&self) -> Vec<Element> {
         let quorate = self.present.memberships.iter();
         let quorate = quorate.filter(|it| it.quorate == Some(true));
         let members = quorate.max_by_key(|it| it.votes).map(|it| it.members);
@@ -116,7 +117,7 @@ impl WhatIf {
         };
         let mut places: Vec<usize> = members.into_iter().flat_map(|it| it.iter()).collect();
         places.sort_by_key(|place| std::cmp::Reverse((votes(place), is_host(place))));
-        let part = |place: usize| Some(Part::Node(self.name(place)?.clone()));
+        let part = |place: usize| Some(Element::Node(self.name(place)?.clone()));
         places.into_iter().filter_map(part).collect()
     }
 }

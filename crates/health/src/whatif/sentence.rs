@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use super::failure::FailureMode;
 use super::mask::NodeMask;
 use super::outcome::Outcome;
-use super::part::{FailureMode, Part};
 use super::play::{PlayResult, RawPartition, UnknownReason};
 use super::{Certainty, LossGroup, WhatIf};
+use crate::element::Element;
 use crate::purpose::{self, Purpose};
 use crate::topology::{Need, ServicePlace, SwitchOf};
 use facts::ha::Armed;
@@ -371,8 +372,8 @@ impl WhatIf {
 
     fn what_it_carries(&self, id: usize, mode: FailureMode) -> Option<String> {
         let item = self.catalog.items.get(id)?;
-        let Part::Switch(switch) = &item.part else {
-            let waits = matches!(item.part, Part::Iface(..)) && mode == FailureMode::Mute;
+        let Element::Switch(switch) = &item.part else {
+            let waits = matches!(item.part, Element::Iface(..)) && mode == FailureMode::Mute;
             return waits.then(|| {
                 format!(
                     "{} keeps its carrier: a bond notices after 3 s with fast LACP, after 90 s with slow LACP, and never in other modes.",
@@ -419,7 +420,7 @@ impl WhatIf {
             self.catalog
                 .items
                 .get(*id)
-                .is_some_and(|it| matches!(it.part, Part::SwitchLink(..)))
+                .is_some_and(|it| matches!(it.part, Element::SwitchLink(..)))
         };
         if result.failed.iter().any(is_split) && !result.affected.needs.is_empty() {
             unknown.push(
@@ -517,12 +518,13 @@ impl WhatIf {
         let parts = result.into_iter().flat_map(|result| &result.failed);
         let parts =
             Vec::from_iter(parts.filter_map(|(id, _)| Some(&self.catalog.items.get(*id)?.part)));
-        let any = |is_it: fn(&Part) -> bool| result.is_none() || parts.iter().copied().any(is_it);
+        let any =
+            |is_it: fn(&Element) -> bool| result.is_none() || parts.iter().copied().any(is_it);
         let mut lines = Vec::new();
         if any(|it| {
             matches!(
                 it,
-                Part::Switch(_) | Part::System(_) | Part::UnknownSwitches
+                Element::Switch(_) | Element::LacpSystem(_) | Element::UnknownSwitches
             )
         }) {
             lines.push(
@@ -530,12 +532,12 @@ impl WhatIf {
                     .to_owned(),
             );
         }
-        if any(|it| !matches!(it, Part::Node(_) | Part::Qdevice)) {
+        if any(|it| !matches!(it, Element::Node(_) | Element::Qdevice)) {
             lines.push(
                 "traffic that no setting of Proxmox VE names, such as a manual mount".to_owned(),
             );
         }
-        if any(|it| matches!(it, Part::Node(_))) {
+        if any(|it| matches!(it, Element::Node(_))) {
             lines.push("services that guests provide to other guests".to_owned());
         }
         lines.extend(self.untraced_services(&parts));
@@ -563,9 +565,9 @@ impl WhatIf {
     }
 
     /// Names the needs of guests that could depend on a failed node without a trace of it.
-    fn untraced_services(&self, parts: &[&Part]) -> Option<String> {
+    fn untraced_services(&self, parts: &[&Element]) -> Option<String> {
         let failed = Vec::from_iter(parts.iter().filter_map(|part| match part {
-            Part::Node(name) => Some(name),
+            Element::Node(name) => Some(name),
             _ => None,
         }));
         failed.first()?;
@@ -600,24 +602,25 @@ impl WhatIf {
     }
 }
 
-fn what_fails(part: &Part, label: &str, mode: FailureMode) -> String {
+fn what_fails(part: &Element, label: &str, mode: FailureMode) -> String {
     let mute = mode == FailureMode::Mute;
     match part {
-        Part::Node(node) => format!("node {node} fails"),
-        Part::Iface(node, iface) if mute => {
+        Element::Node(node) => format!("node {node} fails"),
+        Element::Iface(node, iface) if mute => {
             format!("{iface} of {node} drops all traffic with its link up")
         }
-        Part::Iface(node, iface) => format!("{iface} of {node} fails"),
-        Part::Switch(_) if mute => {
+        Element::Iface(node, iface) => format!("{iface} of {node} fails"),
+        Element::Switch(_) if mute => {
             format!("switch {label} drops all traffic with its links up")
         }
-        Part::Switch(_) => format!("switch {label} dies"),
-        Part::System(id) => format!("all switches of LACP system {id} die"),
-        Part::SwitchLink(..) => format!("the link between the switches {label} fails"),
-        Part::UnknownSwitches => "all unknown switches die at once".to_owned(),
-        Part::Vlan(id) => format!("VLAN {id} is gone"),
-        Part::Network(link) => format!("corosync network {link} is gone"),
-        Part::Qdevice => "the qdevice is gone".to_owned(),
+        Element::Switch(_) => format!("switch {label} dies"),
+        Element::LacpSystem(id) => format!("all switches of LACP system {id} die"),
+        Element::SwitchLink(..) => format!("the link between the switches {label} fails"),
+        Element::UnknownSwitches => "all unknown switches die at once".to_owned(),
+        Element::SiteVlan(id) => format!("VLAN {id} is gone"),
+        Element::Network(link) => format!("corosync network {link} is gone"),
+        Element::Qdevice => "the qdevice is gone".to_owned(),
+        other => format!("{other} fails"),
     }
 }
 

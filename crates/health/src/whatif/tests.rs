@@ -34,16 +34,16 @@ fn play_at(
         .unwrap()
 }
 
-pub(crate) fn node(name: &str) -> Part {
-    Part::Node(crate::cluster::testing::name(name))
+pub(crate) fn node(name: &str) -> Element {
+    Element::Node(crate::cluster::testing::name(name))
 }
 
-pub(crate) fn switch(name: &str) -> Part {
-    Part::Switch(name.to_owned())
+pub(crate) fn switch(name: &str) -> Element {
+    Element::Switch(name.to_owned())
 }
 
-fn port(node: &str, port: &str) -> Part {
-    Part::Iface(name(node), iface(port))
+fn port(node: &str, port: &str) -> Element {
+    Element::Iface(name(node), iface(port))
 }
 
 fn qdevice_on(place: ServicePlace) -> Site {
@@ -159,7 +159,7 @@ fn losing_both_switches_fences_nodes_with_an_active_watchdog() {
 fn node_failures_reduce_votes_until_quorum_is_lost() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
-    let of = |many: u32| (1..=many).map(|id| Failure::dark(Part::Node(node_name(id))));
+    let of = |many: u32| (1..=many).map(|id| Failure::dark(Element::Node(node_name(id))));
     expect!["If node pve-01 fails, quorum is kept: 7 of 8 votes, 5 needed."]
         .assert_eq(&play(&fixture, of(1)).sentence);
     assert_eq!(play(&fixture, of(2)).rank, Rank::RedundancyLost);
@@ -197,13 +197,13 @@ fn partial_connectivity_is_unknown_unless_votes_are_too_few() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
     cut(&mut fixture, 1, 3, 0);
-    let outcome = play(&fixture, [Failure::dark(Part::Network(1))]);
+    let outcome = play(&fixture, [Failure::dark(Element::Network(1))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Unknown);
     expect!["If corosync network 1 is gone, all eight nodes lose corosync link 1; quorum is uncertain: some connections between all eight nodes are missing, so it is unknown which of them stay together."].assert_eq(&outcome.sentence);
-    let few = (5..=8).map(|id| Failure::dark(Part::Node(node_name(id))));
-    let outcome = play(&fixture, few.chain([Failure::dark(Part::Network(1))]));
+    let few = (5..=8).map(|id| Failure::dark(Element::Node(node_name(id))));
+    let outcome = play(&fixture, few.chain([Failure::dark(Element::Network(1))]));
     assert_eq!(outcome.is_quorum_kept(), Certainty::No);
-    let outcome = play(&fixture, [Failure::dark(Part::Network(0))]);
+    let outcome = play(&fixture, [Failure::dark(Element::Network(0))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Yes);
 }
 
@@ -219,7 +219,7 @@ fn two_node_option_keeps_quorum_with_one_node() {
     let outcome = play(&fixture, [Failure::dark(node("pve-01"))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Yes);
     expect!["If node pve-01 fails, quorum is kept: 1 of 2 votes, two_node lets one be enough while at most two are there."].assert_eq(&outcome.sentence);
-    let both = [Part::Network(0), Part::Network(1)].map(Failure::dark);
+    let both = [Element::Network(0), Element::Network(1)].map(Failure::dark);
     let outcome = play(&fixture, both);
     assert_eq!(outcome.camps.len(), 2);
     assert!(
@@ -272,7 +272,10 @@ fn outcome_is_unknown_for_a_switch_known_only_by_lacp() {
     let outcome = play(&fixture, [Failure::dark(switch(system))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Unknown);
     expect!["The switch of 16 ports (pve-01/eno1, …) is unknown. LACP alone does not tell the two switches of a pair apart. Install lldpd on the nodes, or declare the ports as [[switch]] in collector.toml."].assert_eq(&outcome.unknown[0]);
-    let outcome = play(&fixture, [Failure::dark(Part::System(system.to_owned()))]);
+    let outcome = play(
+        &fixture,
+        [Failure::dark(Element::LacpSystem(system.to_owned()))],
+    );
     assert_eq!(outcome.is_quorum_kept(), Certainty::No);
 }
 
@@ -333,7 +336,7 @@ fn only_lacp_detects_a_port_with_carrier_but_no_traffic() {
 fn link_without_carrier_is_not_relied_on() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
-    let other_network = || [Failure::dark(Part::Network(0))];
+    let other_network = || [Failure::dark(Element::Network(0))];
     assert_eq!(
         play(&fixture, other_network()).is_quorum_kept(),
         Certainty::Yes
@@ -377,7 +380,7 @@ fn silent_node_is_not_fenced_in_a_cluster_without_ha() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
     fixture.hearing("pve-03", Hearing::Silent);
-    let both = [0, 1].map(|link| Failure::dark(Part::Network(link)));
+    let both = [0, 1].map(|link| Failure::dark(Element::Network(link)));
     assert_eq!(play(&fixture, both.clone()).fencing, []);
 
     fixture.edit("pve-01", |report| report.ha = Reading::NeverHeard);
@@ -444,7 +447,7 @@ fn failing_a_node_that_is_already_down_changes_nothing() {
 fn unknown_part_is_rejected_with_suggestions() {
     let fixture = ClusterFixture::healthy();
     let mut what_if = what_if(&fixture, &Site::default());
-    let mut refused = |part: Part| {
+    let mut refused = |part: Element| {
         what_if
             .play(&Hypothesis::dark([part]))
             .unwrap_err()
@@ -456,5 +459,5 @@ fn unknown_part_is_rejected_with_suggestions() {
         "cannot find interface pve-03/eno9; did you mean pve-03/eno1, pve-03/eno2 or pve-03/eno3?"
     ]
     .assert_eq(&refused(port("pve-03", "eno9")));
-    expect!["cannot find qdevice"].assert_eq(&refused(Part::Qdevice));
+    expect!["cannot find qdevice"].assert_eq(&refused(Element::Qdevice));
 }

@@ -9,7 +9,6 @@ use crate::scene::Scene;
 use crate::text::Text;
 use facts::name::NodeName;
 use health::element::Element;
-use health::whatif::Part;
 
 /// A request to end a lease.
 #[derive(Debug, Clone, Copy)]
@@ -25,7 +24,7 @@ pub struct LeaseEnding<'a> {
 pub fn end(
     scene: &Scene<'_>,
     leases: &Leases,
-    part: &Part,
+    part: &Element,
     ending: LeaseEnding<'_>,
 ) -> RequestOutcome {
     let lease = match held_lease(scene, leases, part) {
@@ -43,7 +42,7 @@ pub fn end(
 }
 
 /// Decides a request to end a lease by force, whatever state its nodes are in.
-pub fn break_lease(scene: &Scene<'_>, leases: &Leases, part: &Part) -> RequestOutcome {
+pub fn break_lease(scene: &Scene<'_>, leases: &Leases, part: &Element) -> RequestOutcome {
     match held_lease(scene, leases, part) {
         Ok(Some(lease)) => RequestOutcome::done(format!(
             "the maintenance of {} was ended by force; run `quorate check` before any reboot",
@@ -56,7 +55,7 @@ pub fn break_lease(scene: &Scene<'_>, leases: &Leases, part: &Part) -> RequestOu
 
 /// Decides a request to add a note to a lease. Only the lease's owner can add one.
 pub fn add_note(scene: &Scene<'_>, leases: &Leases, node: &NodeName, by: &str) -> RequestOutcome {
-    let part = Part::Node(node.clone());
+    let part = Element::Node(node.clone());
     match held_lease(scene, leases, &part) {
         Ok(Some(lease)) if lease.notes >= MAX_NOTES => {
             RequestOutcome::refused(format!("a maintenance can have {MAX_NOTES} notes at most"))
@@ -73,9 +72,9 @@ pub fn add_note(scene: &Scene<'_>, leases: &Leases, node: &NodeName, by: &str) -
     }
 }
 
-fn not_in_maintenance(part: &Part) -> String {
+fn not_in_maintenance(part: &Element) -> String {
     match part {
-        Part::Node(node) => format!("{node} is not in maintenance"),
+        Element::Node(node) => format!("{node} is not in maintenance"),
         part => format!("{part} is not in maintenance"),
     }
 }
@@ -84,9 +83,9 @@ fn not_in_maintenance(part: &Part) -> String {
 fn held_lease<'a>(
     scene: &Scene<'_>,
     leases: &'a Leases,
-    part: &Part,
+    part: &Element,
 ) -> Result<Option<&'a Lease>, RequestOutcome> {
-    if let Part::Node(node) = part
+    if let Element::Node(node) = part
         && !scene.cluster.nodes.contains_key(node)
         && leases.lease_of(node).is_none()
     {

@@ -16,7 +16,6 @@ use health::purpose::Purpose;
 use health::state::knet::is_cut_off;
 use health::state::membership;
 use health::topology::{Need, StackPort, SwitchBasis, Topology};
-use health::whatif::Part;
 
 /// Proof that all reporting nodes agree on the membership of every other node.
 #[derive(Debug)]
@@ -226,7 +225,7 @@ fn is_spared(case: &Case<'_>, name: &NodeName) -> bool {
     };
     let mut taken = Vec::new();
     for part in &case.request.things {
-        let Part::Switch(asked) = part else {
+        let Element::Switch(asked) = part else {
             return false;
         };
         let before = taken.len();

@@ -41,7 +41,6 @@ use claims::{Claims, Proven};
 use facts::name::NodeName;
 use health::element::Element;
 use health::topology::Topology;
-use health::whatif::Part;
 use verdict::GoProof;
 
 pub use crate::answer::Answer;
@@ -78,8 +77,8 @@ fn with_switch_names(scene: &Scene<'_>, request: &Request) -> Request {
     }
     let switches = Topology::from_cluster(scene.cluster, scene.now, scene.site).switches;
     let lease = scene.leases.and_then(|leases| leases.current());
-    let named = |part: &Part| -> Option<Part> {
-        let Part::Switch(asked) = part else {
+    let named = |part: &Element| -> Option<Element> {
+        let Element::Switch(asked) = part else {
             return None;
         };
         let (_, switch) = switches.iter().find(|(id, _)| id.0 == *asked)?;
@@ -87,7 +86,7 @@ fn with_switch_names(scene: &Scene<'_>, request: &Request) -> Request {
         let namesakes = switches
             .iter()
             .filter(|(id, it)| id.0 == *name || it.label == *name);
-        let named = Part::Switch(name.clone());
+        let named = Element::Switch(name.clone());
         let is_same_lease = lease.is_none_or(|it| it.is_of(part) == it.is_of(&named));
         (namesakes.count() == 1 && is_same_lease).then_some(named)
     };

@@ -21,7 +21,7 @@ use health::state::proof::has_carried;
 use health::topology::tested::End;
 use health::topology::{Failures, Graph, Host, PathState, Stack};
 use health::whatif::{
-    Certainty, Failure, Hypothesis, LossGroup, NeedLoss, NetworkLoss, Outcome, Part, WhatIf,
+    Certainty, Failure, Hypothesis, LossGroup, NeedLoss, NetworkLoss, Outcome, WhatIf,
 };
 
 pub(super) fn evaluate(
@@ -317,8 +317,8 @@ fn is_proven(
 /// all traffic. Everything else in the request is simulated as down.
 fn mute(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
     let mut switches = BTreeSet::new();
-    let failure = |part: Part| {
-        if let Part::Switch(_) = &part {
+    let failure = |part: Element| {
+        if let Element::Switch(_) = &part {
             switches.insert(part.to_string());
             Failure::mute(part)
         } else {

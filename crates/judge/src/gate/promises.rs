@@ -102,7 +102,7 @@ impl Reason {
 
 fn of_subject(subject: &Element) -> Option<Promise> {
     match subject {
-        Element::Cluster | Element::Node(_) => None,
+        Element::Cluster | Element::Node(_) | Element::Clock(_) => None,
         Element::Network(_)
         | Element::Knet { .. }
         | Element::Qdevice
@@ -113,6 +113,10 @@ fn of_subject(subject: &Element) -> Option<Promise> {
         Element::Iface(..)
         | Element::Vlan(..)
         | Element::Switch(_)
+        | Element::LacpSystem(_)
+        | Element::SwitchLink(..)
+        | Element::UnknownSwitches
+        | Element::SiteVlan(_)
         | Element::CephCluster
         | Element::Ceph(_)
         | Element::Storage(_)

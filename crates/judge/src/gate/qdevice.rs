@@ -8,7 +8,7 @@ use health::cluster::FreshNode;
 use health::element::Element;
 use health::state::qdevice;
 use health::topology::{SharedService, claims};
-use health::whatif::{Certainty, Hypothesis, Outcome, Part, WhatIf};
+use health::whatif::{Certainty, Hypothesis, Outcome, WhatIf};
 
 /// Returns a certain outcome in place of an open one, if there is one that the verdict can rest on.
 pub(super) fn decide(
@@ -20,7 +20,7 @@ pub(super) fn decide(
     if outcome.is_quorum_kept() != Certainty::Unknown {
         return outcome;
     }
-    let play = |what_if: &mut WhatIf, also: Option<Part>, kept: Certainty| {
+    let play = |what_if: &mut WhatIf, also: Option<Element>, kept: Certainty| {
         let outcome = what_if.play(&Hypothesis::dark(case.request.parts().chain(also)));
         outcome.ok().filter(|it| it.is_quorum_kept() == kept)
     };
@@ -29,7 +29,7 @@ pub(super) fn decide(
         .others()
         .any(|node| qdevice::votes(node) == Some(0) && !case.is_out(node.name()))
     {
-        return play(what_if, Some(Part::Qdevice), Certainty::No).unwrap_or(outcome);
+        return play(what_if, Some(Element::Qdevice), Certainty::No).unwrap_or(outcome);
     }
     if is_nowhere_to_be_found(case, what_if)
         && let Some(hoped) = play(&mut what_if.with_qdevice_outside(), None, Certainty::Yes)

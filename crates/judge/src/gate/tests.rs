@@ -20,7 +20,6 @@ use facts::tasks::{RunningTask, Task, TaskKind};
 use health::element::Element;
 use health::fleet::Hearing;
 use health::topology::{Dependency, ServicePlace, SharedService};
-use health::whatif::Part;
 
 mod accepting;
 pub(crate) mod ceph;
@@ -570,7 +569,7 @@ fn upgrade_warns_without_recent_backups() {
     assert_eq!(upgrade(&fixture).answer, Answer::Go);
 }
 
-fn without_these(fixture: &ClusterFixture, things: &[Part]) -> Verdict {
+fn without_these(fixture: &ClusterFixture, things: &[Element]) -> Verdict {
     let scene = fixture.scene();
     let mut request = request(&[], Action::Reboot);
     request.things.extend(things.iter().cloned());
@@ -580,16 +579,16 @@ fn without_these(fixture: &ClusterFixture, things: &[Part]) -> Verdict {
 #[test]
 fn only_a_redundant_path_can_go_down() {
     let fixture = ordinary(8);
-    let verdict = without_these(&fixture, &[Part::Network(1)]);
+    let verdict = without_these(&fixture, &[Element::Network(1)]);
     expect(&verdict, Answer::Go, ReasonKind::PathsGone);
     expect!["GO - safe to take down corosync network 1: 8 of 8 votes remain, 5 needed"]
         .assert_eq(&verdict.sentence());
     // Corosync can do without the first network too, but management has no other.
-    let first = without_these(&fixture, &[Part::Network(0)]);
+    let first = without_these(&fixture, &[Element::Network(0)]);
     expect(&first, Answer::Warn, ReasonKind::NetworkLost);
-    let both = without_these(&fixture, &[Part::Network(0), Part::Network(1)]);
+    let both = without_these(&fixture, &[Element::Network(0), Element::Network(1)]);
     expect(&both, Answer::NoGo, ReasonKind::VotesShort);
-    let nowhere = without_these(&fixture, &[Part::Switch("sw-z".to_owned())]);
+    let nowhere = without_these(&fixture, &[Element::Switch("sw-z".to_owned())]);
     expect(&nowhere, Answer::Unknown, ReasonKind::VotesUnknown);
 }
 

@@ -16,7 +16,7 @@ use health::cluster::FreshNode;
 use health::cluster::witness::{self, Dispute};
 use health::element::Element;
 use health::state::membership::{has_quorum, is_quorate, lacks_quorum};
-use health::whatif::{Certainty, Hypothesis, Outcome, Part, Partition, WhatIf};
+use health::whatif::{Certainty, Hypothesis, Outcome, Partition, WhatIf};
 
 /// Proof that the remaining nodes keep their quorum.
 #[derive(Debug)]
@@ -334,7 +334,7 @@ fn one_more(case: &Case<'_>, what_if: &mut WhatIf, reasons: &mut Vec<Reason>) {
     let others: Vec<NodeName> = case.others().map(|node| node.name().clone()).collect();
     let mut lost = Vec::new();
     for other in &others {
-        let parts = case.request.parts().chain([Part::Node(other.clone())]);
+        let parts = case.request.parts().chain([Element::Node(other.clone())]);
         let hypothesis = Hypothesis::dark(parts);
         let is_kept = what_if
             .play(&hypothesis)

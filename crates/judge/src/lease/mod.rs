@@ -27,7 +27,6 @@ use facts::power::ShutdownKind;
 use facts::shell;
 use facts::shell_command::ShellCommand;
 use health::element::Element;
-use health::whatif::Part;
 use rollout::{Rollout, RolloutStep};
 
 pub use crate::answer::OverriddenVerdict;
@@ -265,10 +264,10 @@ impl Lease {
     }
 
     /// Whether the lease covers this node, or this switch by any of its names.
-    pub fn is_of(&self, part: &Part) -> bool {
+    pub fn is_of(&self, part: &Element) -> bool {
         match part {
-            Part::Node(node) => self.holds(node),
-            Part::Switch(name) => {
+            Element::Node(node) => self.holds(node),
+            Element::Switch(name) => {
                 let switch = self.grant.switch.as_ref();
                 switch.is_some_and(|switch| switch.is_called(name))
             }
@@ -302,7 +301,7 @@ impl Lease {
         let switch = self.grant.switch.iter();
         request
             .things
-            .extend(switch.map(|switch| Part::Switch(switch.id.clone())));
+            .extend(switch.map(|switch| Element::Switch(switch.id.clone())));
         request
     }
 
@@ -483,7 +482,7 @@ impl Leases {
     }
 
     /// The current lease, if it covers this node or switch.
-    pub fn of_part(&self, part: &Part) -> Option<&Lease> {
+    pub fn of_part(&self, part: &Element) -> Option<&Lease> {
         self.current().filter(|lease| lease.is_of(part))
     }
 

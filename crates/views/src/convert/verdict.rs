@@ -1,7 +1,6 @@
 //! Conversions of verdicts and outcomes to messages.
 
 use health::element::Element;
-use health::whatif::Part;
 use judge::gate::{
     Action, Answer, OutcomeStatus, Promise, PromiseLine, Reason, ReasonEvidence, ReasonKind,
     Request, RequestOutcome, Verdict, Visibility,
@@ -62,8 +61,8 @@ impl FromModel<PromiseLine> for v1::PromiseLine {
 fn targets(request: &Request) -> Vec<v1::Subject> {
     let nodes = request.nodes.iter().cloned().map(Element::Node);
     let others = request.things.iter().filter_map(|part| match part {
-        Part::Switch(id) => Some(Element::Switch(id.clone())),
-        Part::Network(link) => Some(Element::Network(*link)),
+        Element::Switch(id) => Some(Element::Switch(id.clone())),
+        Element::Network(link) => Some(Element::Network(*link)),
         // A `CheckRequest` can name only nodes, switches and networks.
         _ => None,
     });

@@ -4,9 +4,10 @@
 use std::path::Path;
 
 use facts::name::NodeName;
+use health::element::Element;
 use health::risks::{self, Depth};
 use health::topology::Topology;
-use health::whatif::{Hypothesis, Part, WhatIf};
+use health::whatif::{Hypothesis, WhatIf};
 use judge::finding::{Finding, Severity};
 use judge::gate::Basis;
 use judge::glance::{Glance, LinkRows, LinkState};
@@ -55,7 +56,7 @@ fn captured(state: &'static str) -> Sample {
     let risks = risks::risks(&mut what_if, Depth::Singles).risks;
     sample.risks.risks = proto::what_if::risks(&risks);
     let first = cluster.nodes.keys().next().unwrap().clone();
-    let outcome = what_if.play(&Hypothesis::dark([Part::Node(first)]));
+    let outcome = what_if.play(&Hypothesis::dark([Element::Node(first)]));
     sample.played = outcome.unwrap().into();
     sample
 }

@@ -20,7 +20,8 @@ use std::path::Path;
 use expect_test::expect_file;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use health::whatif::{Failure, Part, Rank, Risk};
+use health::element::Element;
+use health::whatif::{Failure, Rank, Risk};
 use proto::v1;
 use views::frame::Frame;
 use views::incident::IncidentPage;
@@ -341,7 +342,9 @@ fn start_page_has_a_line_for_each_subsystem() {
 fn start_page_shows_the_risk_of_losing_an_lacp_partner() {
     let consequence = "quorum is lost everywhere";
     let risk = Risk {
-        failures: vec![Failure::dark(Part::System("02:00:00:00:00:01".to_owned()))],
+        failures: vec![Failure::dark(Element::LacpSystem(
+            "02:00:00:00:00:01".to_owned(),
+        ))],
         rank: Rank::QuorumLostEverywhere,
         worst: Rank::QuorumLostEverywhere,
         sentence: String::new(),

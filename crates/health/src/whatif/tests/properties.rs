@@ -80,8 +80,8 @@ fn ask(fixture: &ClusterFixture, site: &Site) -> Option<WhatIf> {
     WhatIf::new(&fixture.cluster, fixture.now, site, 25_000).ok()
 }
 
-fn some_parts(what_if: &WhatIf, rng: &mut Rng) -> Vec<Part> {
-    let parts: Vec<Part> = what_if.parts().cloned().collect();
+fn some_parts(what_if: &WhatIf, rng: &mut Rng) -> Vec<Element> {
+    let parts: Vec<Element> = what_if.parts().cloned().collect();
     (0..rng.usize(1..=3))
         .map(|_| parts[rng.usize(..parts.len())].clone())
         .collect()
@@ -200,8 +200,8 @@ fn renaming_nodes_keeps_the_outcome() {
         for _ in 0..10 {
             let parts = some_parts(&what_if, &mut rng);
             let theirs = parts.iter().cloned().map(|part| match part {
-                Part::Node(node) => Part::Node(rename(&node)),
-                Part::Iface(node, iface) => Part::Iface(rename(&node), iface),
+                Element::Node(node) => Element::Node(rename(&node)),
+                Element::Iface(node, iface) => Element::Iface(rename(&node), iface),
                 other => other,
             });
             let theirs = renamed.play(&Hypothesis::dark(theirs)).unwrap();

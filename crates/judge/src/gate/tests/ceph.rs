@@ -500,8 +500,8 @@ fn switch_can_go_down_if_ceph_networks_survive() {
         fixture.edit_all(|_, report| value(&mut report.ceph).networks = networks.clone());
         fixture
     };
-    let judged = |networks, thing: Part| without_these(&on_networks(networks), &[thing]);
-    let switch = |name: &str| Part::Switch(name.to_owned());
+    let judged = |networks, thing: Element| without_these(&on_networks(networks), &[thing]);
+    let switch = |name: &str| Element::Switch(name.to_owned());
     let on_bond = |thing| judged(Some((bond, bond)), thing);
     expect(
         &on_bond(switch("sw-a")),
@@ -509,7 +509,7 @@ fn switch_can_go_down_if_ceph_networks_survive() {
         ReasonKind::NetworkKept,
     );
     expect(
-        &on_bond(Part::Network(1)),
+        &on_bond(Element::Network(1)),
         Answer::Go,
         ReasonKind::NetworkKept,
     );
@@ -533,7 +533,7 @@ fn switch_can_go_down_if_ceph_networks_survive() {
         ReasonKind::NetworkKept,
     );
     expect(
-        &on_card(Part::Network(1)),
+        &on_card(Element::Network(1)),
         Answer::NoGo,
         ReasonKind::NetworkLost,
     );
@@ -563,7 +563,7 @@ fn osds_use_the_public_network_if_no_cluster_network_is_set() {
             cluster: Vec::new(),
         });
     });
-    let verdict = without_these(&fixture, &[Part::Network(1)]);
+    let verdict = without_these(&fixture, &[Element::Network(1)]);
     expect(&verdict, Answer::Go, ReasonKind::NetworkKept);
 }
 
@@ -578,7 +578,7 @@ fn one_node_cannot_name_ceph_networks_alone() {
             cluster: bond.clone(),
         });
     });
-    let verdict = without_these(&fixture, &[Part::Switch("sw-b".to_owned())]);
+    let verdict = without_these(&fixture, &[Element::Switch("sw-b".to_owned())]);
     expect(&verdict, Answer::Unknown, ReasonKind::NetworkUnknown);
 }
 

@@ -32,7 +32,7 @@ fn requests() -> Vec<Request> {
     ];
     let mut requests: Vec<Request> = actions.map(|action| request(&[TARGET], action)).into();
     requests.push(Request {
-        things: BTreeSet::from([Part::Network(0)]),
+        things: BTreeSet::from([Element::Network(0)]),
         ..request(&[], Action::Reboot)
     });
     requests

@@ -11,16 +11,16 @@ use facts::routes::NeighbourEntry;
 use health::whatif::{Certainty, Hypothesis, Outcome, Rank, WhatIf};
 
 fn take_down(fixture: &ClusterFixture, switch: &str) -> Verdict {
-    without_these(fixture, &[Part::Switch(switch.to_owned())])
+    without_these(fixture, &[Element::Switch(switch.to_owned())])
 }
 
-fn what_if(fixture: &ClusterFixture, parts: impl IntoIterator<Item = Part>) -> Outcome {
+fn what_if(fixture: &ClusterFixture, parts: impl IntoIterator<Item = Element>) -> Outcome {
     let mut what_if = WhatIf::new(&fixture.cluster, fixture.now, &fixture.site, 25_000).unwrap();
     what_if.play(&Hypothesis::dark(parts)).unwrap()
 }
 
-fn port(node: &str, port: &str) -> Part {
-    Part::Iface(name(node), iface(port))
+fn port(node: &str, port: &str) -> Element {
+    Element::Iface(name(node), iface(port))
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn only_switch_for_storage_or_guests_is_refused() {
         ReasonKind::NotChecked,
     );
 
-    let outcome = what_if(&fixture, [Part::Switch("sw-s".to_owned())]);
+    let outcome = what_if(&fixture, [Element::Switch("sw-s".to_owned())]);
     assert_eq!(outcome.rank, Rank::NetworkLost);
     expect!["If switch sw-s dies, all three nodes lose storage nas (3 guests); quorum is kept: 3 of 3 votes, 2 needed."].assert_eq(&outcome.sentence);
 }
@@ -203,7 +203,7 @@ fn standby_port_warns_until_it_has_carried_the_traffic() {
 #[test]
 fn link_between_switches_can_fail() {
     let mut fixture = trunk(ACTIVE_BACKUP);
-    let link = || [Part::SwitchLink("sw-a".to_owned(), "sw-b".to_owned())];
+    let link = || [Element::SwitchLink("sw-a".to_owned(), "sw-b".to_owned())];
     assert_eq!(what_if(&fixture, link()).camps.len(), 1);
     fixture.edit("pve-03", |report| {
         value(&mut report.bonds)[0].active_slave = Some(iface("nic1"))
@@ -218,7 +218,7 @@ fn link_between_switches_can_fail() {
         let what_if = WhatIf::new(&fixture.cluster, fixture.now, &fixture.site, 0).unwrap();
         what_if
             .parts()
-            .any(|part| matches!(part, Part::SwitchLink(..)))
+            .any(|part| matches!(part, Element::SwitchLink(..)))
     };
     assert!(is_listed(&fixture) && !is_listed(&trunk(LACP)) && !is_listed(&separate()));
 }
@@ -271,11 +271,11 @@ fn any_vlan_of_a_node_can_be_simulated() {
         };
         value(&mut report.links).push(spare);
     });
-    let outcome = what_if(&fixture, [Part::Vlan(vlan(48))]);
+    let outcome = what_if(&fixture, [Element::SiteVlan(vlan(48))]);
     assert_eq!(outcome.rank, Rank::Nothing);
     assert!(!outcome.not_checked.is_empty());
     assert_eq!(
-        what_if(&fixture, [Part::Vlan(vlan(30))]).rank,
+        what_if(&fixture, [Element::SiteVlan(vlan(30))]).rank,
         Rank::NetworkLost
     );
 }
@@ -350,7 +350,7 @@ fn router_guest_is_found_on_the_node_that_took_it_over() {
         card(report).hardware_address = Some(mac(OUTSIDE))
     });
     assert_eq!(
-        what_if(&fixture, [Part::Node(name("pve-01"))]).rank,
+        what_if(&fixture, [Element::Node(name("pve-01"))]).rank,
         Rank::NetworkLost
     );
 }
@@ -504,7 +504,7 @@ fn configured_address_or_gateway_that_is_gone_is_an_incident() {
 
 #[test]
 fn storage_that_was_mounted_by_hand_is_named_as_not_checked() {
-    let outcome = what_if(&with_manual_mount(), [Part::Node(name("pve-02"))]);
+    let outcome = what_if(&with_manual_mount(), [Element::Node(name("pve-02"))]);
     assert!(
         outcome
             .not_checked

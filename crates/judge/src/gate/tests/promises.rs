@@ -152,7 +152,7 @@ fn warning_does_not_repeat_the_votes() {
 
 #[test]
 fn untested_standby_port_leads_the_warning_about_its_switch() {
-    let switch = [Part::Switch("sw-a".to_owned())];
+    let switch = [Element::Switch("sw-a".to_owned())];
     let verdict = without_these(&trunk(ACTIVE_BACKUP), &switch);
     assert_eq!(verdict.reasons[0].kind, ReasonKind::StandbyUntested);
     expect![[r#"
@@ -208,7 +208,7 @@ fn dead_port_leads_when_it_explains_a_silent_agent() {
 
 #[test]
 fn guests_are_not_fine_without_their_storage() {
-    let verdict = without_these(&separate(), &[Part::Switch("sw-s".to_owned())]);
+    let verdict = without_these(&separate(), &[Element::Switch("sw-s".to_owned())]);
     assert_eq!(verdict.promises[1].answer, Some(Answer::NoGo));
     assert_ne!(verdict.promises[2].answer, Some(Answer::Go));
 }

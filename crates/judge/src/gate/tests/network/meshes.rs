@@ -123,7 +123,7 @@ fn cut_cable_is_one_incident_and_blocks_the_third_node() {
             "{text} {has_lldp} {}",
             verdict.sentence()
         );
-        let without_an_end = what_if(&fixture, [Part::Node(name("pve-01"))]);
+        let without_an_end = what_if(&fixture, [Element::Node(name("pve-01"))]);
         assert_eq!(
             without_an_end.is_quorum_kept(),
             Certainty::Yes,
@@ -231,7 +231,7 @@ fn guests_on_a_direct_cable_do_not_block_the_other_nodes_reboot() {
         report.lldp = known(vec![lldp("nic1", &format!("pve-0{}", 3 - number_of(node)))]);
     });
     assert!(
-        what_if(&fixture, [Part::Node(name("pve-01"))])
+        what_if(&fixture, [Element::Node(name("pve-01"))])
             .needs
             .is_empty()
     );

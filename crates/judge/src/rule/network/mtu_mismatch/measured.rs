@@ -181,7 +181,6 @@ fn of_corosync(subject: Element, link: LinkNumber, paths: &[NarrowPath<'_>]) -> 
         ),
     );
 
-    // knet probes a changed path in steps, which takes up to a minute.
     let mut found = Finding::new(Severity::Warning, subject, text)
         .identified_by([passes, allowed])
         .delay(Delay::LASTING.after_timer(PMTUD_INTERVAL_MS))
