@@ -8,7 +8,7 @@ use facts::power::ShutdownKind;
 use facts::text::is_unprintable;
 use health::element::Element;
 use judge::lease::{self, Lease, LeaseState, MAX_PLANNED_S, MAX_REASON, PLANNED_S};
-use judge::recovery::{MissingSign, Reboot, differences, missing};
+use judge::recovery::{Pending, Reboot, differences, missing};
 use judge::scene::Scene;
 use proto::v1;
 use tonic::Status;
@@ -238,10 +238,10 @@ fn state(state: LeaseState) -> v1::LeaseState {
     }
 }
 
-fn pending_recovery(sign: MissingSign) -> v1::PendingRecovery {
+fn pending_recovery(pending: Pending) -> v1::PendingRecovery {
     v1::PendingRecovery {
-        node: sign.node.to_string(),
-        sentence: sign.sentence,
+        node: pending.node.to_string(),
+        sentence: pending.sentence,
     }
 }
 

@@ -17,7 +17,7 @@ use judge::gate::{
 use judge::lease::{
     Grant, Lease, LeaseStep, LeaseTransition, LeasedSwitch, Leases, OverriddenVerdict,
 };
-use judge::recovery::{Reboot, before, tells_of_ceph};
+use judge::recovery::{Reboot, before};
 use judge::rollout::{self, RolloutRequest};
 use judge::scene::Scene;
 
@@ -327,7 +327,7 @@ impl KeeperState {
             // If Ceph's recovery cannot be observed, a person must check it and end the lease.
             let is_ceph_untold = before.iter().any(|(name, before)| {
                 let has_ceph = scene.node(name).is_some_and(|node| node.ceph().is_some());
-                has_ceph && !tells_of_ceph(before)
+                has_ceph && !before.ceph.is_complete()
             });
             LeaseStep::Granted(Box::new(Grant {
                 nodes: request.nodes.clone(),

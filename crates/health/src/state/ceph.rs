@@ -314,6 +314,6 @@ fn daemons_status(ceph: &Ceph, name: &str) -> Status {
     Status::redundant(statuses, 1)
 }
 
-fn daemon_name(daemon: &Daemon) -> String {
+pub(super) fn daemon_name(daemon: &Daemon) -> String {
     format!("{}.{}", daemon.kind, daemon.id)
 }

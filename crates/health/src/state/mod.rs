@@ -15,6 +15,7 @@ pub mod need;
 pub mod port;
 pub mod proof;
 pub mod qdevice;
+mod saved;
 mod status;
 pub mod switch;
 #[cfg(test)]
@@ -34,6 +35,7 @@ use crate::thresholds::Thresholds;
 use crate::topology::{Graph, Site};
 
 pub use guest::Guest;
+pub use saved::CephCounts;
 pub use status::{Observation, State, Status};
 
 /// The health of one snapshot of a cluster.

@@ -210,7 +210,7 @@ pub fn failed_neighbour<'a>(node: &'a FreshNode<'_>, need: &Need) -> Option<&'a 
 }
 
 /// Returns what pvestatd says about a storage.
-fn storage_answer(node: &FreshNode<'_>, id: &str) -> Status {
+pub(super) fn storage_answer(node: &FreshNode<'_>, id: &str) -> Status {
     let Some(storage) = node.storage() else {
         return Status::unread(node, Family::Storage);
     };

@@ -7,16 +7,19 @@ use serde::{Deserialize, Serialize};
 
 use facts::bond::BondMode;
 use facts::hardware_address::HardwareAddress;
-use facts::name::{IfaceName, LinkNumber, NodeName, VlanId};
-use health::purpose::Purpose;
+use facts::name::{IfaceName, NodeName};
+use health::element::Element;
+use health::state::CephCounts;
 use health::topology::PortId;
 
-/// The signs of health that a node had when its lease was taken.
+/// The health of a node when its lease was taken.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HealthBefore {
     /// The boot id of the running kernel. Empty if the node was not reporting.
     pub boot_id: String,
-    pub signs: BTreeSet<Sign>,
+    /// The elements that did their job.
+    pub serving: BTreeSet<Element>,
+    pub ceph: CephCounts,
     /// `None` if the node did not report its interfaces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub inventory: Option<Inventory>,
@@ -65,51 +68,6 @@ pub struct Difference {
     pub sentence: String,
     /// Whether something that worked before does not work now.
     pub is_loss: bool,
-}
-
-/// A sign of health: one part of a node that is known to work, such as an interface with a carrier.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Sign {
-    /// The interface has a carrier.
-    Link(IfaceName),
-    BondPort {
-        bond: IfaceName,
-        port: IfaceName,
-    },
-    Vlans {
-        port: IfaceName,
-        first: VlanId,
-        last: VlanId,
-    },
-    /// The node is connected to the peer over this corosync link.
-    To {
-        link: LinkNumber,
-        peer: NodeName,
-    },
-    /// The peer is connected to the node over this corosync link.
-    From {
-        link: LinkNumber,
-        peer: NodeName,
-    },
-    /// The node had a working path for this purpose.
-    Need(Purpose),
-    /// The node had the qdevice's vote.
-    QdeviceVote,
-    LrmActive,
-    ClockSynchronised,
-    /// HA managed this service on the node, and the service was not in the error state.
-    Service(String),
-    /// The guest ran on the node, and starts at boot or is kept running by HA.
-    Guest(u32),
-    /// The storage was active on the node, and its guests or HA guests use it.
-    Storage(String),
-    /// A Ceph monitor on this node was in quorum.
-    CephMonitor(String),
-    /// The number of running OSDs in the cluster.
-    CephOsds(u64),
-    /// The number of Ceph placement groups that were not clean.
-    CephUnclean(u64),
 }
 
 /// A switch as it was when the lease was taken. It is stored because the switch behind a port

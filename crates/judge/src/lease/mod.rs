@@ -30,7 +30,7 @@ use health::element::Element;
 use rollout::{Rollout, RolloutStep};
 
 pub use crate::answer::OverriddenVerdict;
-pub use before::{CardState, Difference, HealthBefore, Inventory, LeasedSwitch, Sign};
+pub use before::{CardState, Difference, HealthBefore, Inventory, LeasedSwitch};
 
 /// A lease's sequence number within its cluster.
 pub type Number = u64;

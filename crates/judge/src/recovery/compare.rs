@@ -3,21 +3,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::elements::Recovery;
 use super::inventory::{altname_of, cards, inventory, last_versions, matched};
-use super::{expected_signs, has_rebooted, is_member, signs};
+use super::{has_rebooted, is_member};
 use crate::kind::ReasonKind;
 use crate::lease::canary::{Damage, Regression};
-use crate::lease::{CardState, Difference, Inventory, Lease, Leases, Sign};
+use crate::lease::{CardState, Difference, Inventory, Lease, Leases};
 use crate::request::Action;
 use crate::rule::boot::boot_problems::is_configured;
 use crate::scene::Scene;
-use facts::name::{LinkNumber, NodeName};
+use facts::name::NodeName;
 use facts::packages::Packages;
 use facts::report::Facts as _;
 use facts::text::counted;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;
+use health::state::{State, knet};
 
 /// The maximum number of differences per node. Losses come first.
 const MAX_DIFFERENCES: usize = 30;
@@ -161,37 +163,36 @@ impl<'a> Comparison<'a> {
         })
     }
 
-    /// The needs, storages and VLANs that worked before, and do not now.
-    fn lost_signs(&self) -> BTreeSet<Sign> {
-        let (name, now) = (self.node.name(), signs(self.scene, &self.node));
-        let inactive = self.node.storage().and_then(|it| it.inactive.as_ref());
-        let has_links = self.node.corosync().is_some_and(|it| it.links.is_some());
-        let is_connected = |wanted: &LinkNumber| {
-            now.iter()
-                .any(|it| matches!(it, Sign::To { link, .. } if link == wanted))
+    /// Returns the needs that were served before, and are known to be broken now.
+    fn broken_needs(&self) -> BTreeSet<Purpose> {
+        let mut broken = BTreeSet::new();
+        let name = self.node.name();
+        let Some(before) = self.lease.grant.before.get(name) else {
+            return broken;
         };
-        let is_lost = |sign: &Sign| {
-            let counts = match sign {
-                Sign::Need(Purpose::Gateway) => self.node.routes().is_some(),
-                Sign::Need(_) => true,
-                Sign::Vlans { .. } => self.node.bridges().is_some(),
+
+        let recovery = Recovery::new(self.scene, &self.node, before, Action::Reboot);
+        for element in recovery.lost() {
+            let status = recovery.health.status(&element);
+            match element {
+                Element::Need(_, Purpose::Gateway) if status.is_absent => {
+                    broken.insert(Purpose::Gateway);
+                }
+                _ if status.state != State::Broken => {}
+                Element::Need(_, purpose) => {
+                    broken.insert(purpose);
+                }
                 // The loss of only some peers can be their fault.
-                Sign::To { link, .. } => has_links && !is_connected(link),
-                // The state of a storage is unknown for the first minutes of a boot.
-                Sign::Storage(id) => inactive.is_some_and(|all| all.contains(id)),
-                _ => false,
-            };
-            counts
-                && !now.contains(sign)
-                && sign.is_demanded(self.scene, name, Action::Reboot, &now)
-        };
-        let before = self.lease.grant.before.get(name).into_iter();
-        let expected = before.flat_map(|before| expected_signs(before, &self.node));
-        let as_need = |sign: Sign| match sign {
-            Sign::To { link, .. } => Sign::Need(Purpose::Corosync(link)),
-            other => other,
-        };
-        expected.filter(is_lost).map(as_need).collect()
+                Element::Knet { from, link, .. }
+                    if from == *name
+                        && knet::connected_peers(&self.node).all(|(on, _)| on != link) =>
+                {
+                    broken.insert(Purpose::Corosync(link));
+                }
+                _ => {}
+            }
+        }
+        broken
     }
 
     /// Returns the causes only, so that a node that is prepared for them is not held back by effects.
@@ -230,12 +231,7 @@ impl<'a> Comparison<'a> {
             damages.extend(impaired);
             return damages;
         }
-        let broken = self.lost_signs().into_iter().filter_map(|sign| match sign {
-            Sign::Need(purpose) => Some(Damage::Broken(purpose)),
-            Sign::Storage(id) => Some(Damage::Broken(Purpose::Storage(id))),
-            _ => None,
-        });
-        damages.extend(broken);
+        damages.extend(self.broken_needs().into_iter().map(Damage::Broken));
         damages
     }
 
@@ -308,7 +304,7 @@ impl<'a> Comparison<'a> {
             let new = self.now.bond_modes.get(bond).filter(|new| *new != old);
             notes.extend(new.map(|new| format!("{bond} has mode {new} instead of {old}")));
         }
-        losses.extend(self.lost_signs().iter().filter_map(loss));
+        losses.extend(self.broken_needs().iter().map(loss));
         let old = old_versions(self.scene, self.lease, self.node.name(), self.has_rebooted);
         let upgraded = Vec::from_iter(old.into_iter().flat_map(|old| upgraded(old, &self.now)));
         let named = upgraded.iter().find(|(it, ..)| *it == "pve-manager");
@@ -379,12 +375,9 @@ fn serves(old: &CardState, new: &CardState) -> bool {
     new.is_up && (old.master.is_none() || new.master.is_some())
 }
 
-fn loss(sign: &Sign) -> Option<String> {
-    Some(match sign {
-        Sign::Need(purpose) => format!("{purpose} has no path"),
-        Sign::Storage(id) => format!("storage {id} is not active"),
-        Sign::Vlans { port, first, last } if first == last => format!("{port} lacks VLAN {first}"),
-        Sign::Vlans { port, first, last } => format!("{port} lacks VLANs of {first} to {last}"),
-        _ => return None,
-    })
+fn loss(purpose: &Purpose) -> String {
+    match purpose {
+        Purpose::Storage(id) => format!("storage {id} is not active"),
+        purpose => format!("{purpose} has no path"),
+    }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use crate::lease::Sign;
 use crate::scene::Scene;
 use facts::guests::Guest;
 use facts::ha::{HaService, ServiceState};
@@ -24,7 +23,7 @@ fn service<'a>(node: &'a FreshNode<'_>, id: &str) -> Option<&'a HaService> {
         .get(id)
 }
 
-/// Whether HA keeps the service running. One that it has given up on has its own sign.
+/// Whether HA keeps the service running. One that it has given up on is an element of its own.
 fn is_kept_running(service: &HaService) -> bool {
     use ServiceState::{Error, RequestStop, Stopped};
     !matches!(service.state, Some(Stopped | RequestStop | Error))
@@ -38,32 +37,9 @@ fn is_meant_to_run(node: &FreshNode<'_>, guest: &Guest) -> bool {
     }
 }
 
-pub(super) fn signs(scene: &Scene<'_>, node: &FreshNode<'_>) -> Vec<Sign> {
-    let running = || guests(node).filter(|guest| guest.running == Some(true));
-    let expected = running().filter(|guest| is_meant_to_run(node, guest));
-    let mut signs = Vec::from_iter(expected.map(|guest| Sign::Guest(guest.id)));
-    let in_use = BTreeSet::from_iter(running().flat_map(storages));
-    let Some(storage) = node.storage() else {
-        return signs;
-    };
-    // `inactive` is unknown for the first minutes of a boot. Other evidence comes earlier.
-    let booted_at = node.power().and_then(|power| power.booted_at);
-    let is_active = |id: &str| match &storage.inactive {
-        Some(inactive) => inactive.iter().all(|it| it != id),
-        None => {
-            let mut rows = storage.seen.iter().flatten();
-            in_use.contains(id)
-                || rows.any(|it| it.node == *node.name() && it.storage == id && it.at >= booted_at)
-        }
-    };
-    let wanted = wanted_storages(scene, node);
-    signs.extend(
-        wanted
-            .into_iter()
-            .filter(|id| is_active(id))
-            .map(Sign::Storage),
-    );
-    signs
+/// Whether a guest of this node is expected to run again after a reboot.
+pub(super) fn starts_by_itself(node: &FreshNode<'_>, id: u32) -> bool {
+    guests(node).any(|guest| guest.id == id && is_meant_to_run(node, guest))
 }
 
 /// Returns the node's storages that a guest on any node uses. Guests move here during a rollout, and
@@ -88,16 +64,12 @@ pub(super) fn is_storage_wanted(scene: &Scene<'_>, name: &NodeName, id: &str) ->
     node.is_none_or(|node| wanted_storages(scene, &node).contains(id))
 }
 
-/// Whether a guest that ran on the node should run now, and is not known to run on any node.
+/// Whether a guest that ran on the node, and that no node reports as running, should run now.
 pub(super) fn is_missing(scene: &Scene<'_>, name: &NodeName, id: u32) -> bool {
     let Some(home) = scene.node(name).filter(|node| node.guests().is_some()) else {
         return true;
     };
-    let runs =
-        |node: FreshNode<'_>| guests(&node).any(|it| it.id == id && it.running == Some(true));
-    if scene.nodes().any(runs) {
-        return false;
-    }
+
     let mut services = ["vm", "ct"].into_iter();
     match services.find_map(|kind| service(&home, &format!("{kind}:{id}"))) {
         Some(service) => {

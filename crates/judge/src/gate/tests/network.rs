@@ -284,8 +284,8 @@ fn any_vlan_of_a_node_can_be_simulated() {
 fn node_is_not_back_until_its_paths_are() {
     let mut fixture = trunk(LACP);
     let before = crate::recovery::before(&fixture.scene(), &name("pve-03"));
-    let gateway = crate::lease::Sign::Need(health::purpose::Purpose::Gateway);
-    assert!(before.signs.contains(&gateway));
+    let gateway = Element::Need(name("pve-03"), health::purpose::Purpose::Gateway);
+    assert!(before.serving.contains(&gateway));
     fixture.edit("pve-03", |report| {
         value(&mut report.routes)
             .table
@@ -293,7 +293,7 @@ fn node_is_not_back_until_its_paths_are() {
     });
     assert!(
         !crate::recovery::before(&fixture.scene(), &name("pve-03"))
-            .signs
+            .serving
             .contains(&gateway)
     );
 }

@@ -234,7 +234,7 @@ fn vm_does_not_start_after_the_reboot() {
     plain_guest(&mut fixture, "pve-01", "vm:111", "onboot: 0");
     let lease = held(&fixture, "pve-01");
     stop_guests(fixture.reboot("pve-01"));
-    expect!["guest 101 of pve-01 is not reported running yet; guest 110 of pve-01 is not reported running yet"].assert_eq(&not_back(&fixture, &lease));
+    expect![[r#"VM 101 "web-1" of pve-01 is not reported running yet; VM 110 of pve-01 is not reported running yet"#]].assert_eq(&not_back(&fixture, &lease));
     ha_guest(&mut fixture, "pve-02", "vm:101", VM);
     plain_guest(&mut fixture, "pve-01", "vm:110", "onboot: 1");
     assert_eq!(not_back(&fixture, &lease), "");
@@ -274,7 +274,7 @@ fn storage_stays_inactive_after_the_reboot() {
     network::set_inactive(&mut fixture, "pve-01", "pbs");
     assert_eq!(not_back(&fixture, &lease), "");
     network::set_inactive(&mut fixture, "pve-01", "lvm");
-    expect!["storage lvm is not reported active on pve-01 yet"]
+    expect!["storage lvm on pve-01 is not back yet: storage lvm is inactive"]
         .assert_eq(&not_back(&fixture, &lease));
 }
 
@@ -286,7 +286,7 @@ fn node_is_not_back_without_a_storage_that_only_guests_elsewhere_use() {
     let lease = held(&fixture, "pve-01");
     fixture.reboot("pve-01");
     network::set_inactive(&mut fixture, "pve-01", "lvm");
-    expect!["storage lvm is not reported active on pve-01 yet"]
+    expect!["storage lvm on pve-01 is not back yet: storage lvm is inactive"]
         .assert_eq(&not_back(&fixture, &lease));
 }
 
@@ -301,8 +301,7 @@ fn evacuated_node_is_not_back_without_the_storage_of_the_ha_guests() {
         let storage = value(&mut report.storage);
         (storage.inactive, seen) = (None, storage.seen.take());
     });
-    expect!["storage nas is not reported active on pve-01 yet"]
-        .assert_eq(&not_back(&fixture, &lease));
+    expect!["storage nas on pve-01 is not back yet"].assert_eq(&not_back(&fixture, &lease));
     fixture.edit("pve-01", |report| value(&mut report.storage).seen = seen);
     assert_eq!(not_back(&fixture, &lease), "");
 }

@@ -1,0 +1,211 @@
+//! The health of a node as it is saved before planned work, and compared with afterwards.
+
+use std::collections::BTreeSet;
+
+use facts::ceph::{DaemonKind, PgMap};
+use facts::link::Link;
+use facts::name::{IfaceName, NodeName};
+use facts::report::Facts as _;
+use serde::{Deserialize, Serialize};
+
+use super::{Health, State, need, qdevice};
+use crate::cluster::{FreshNode, witness};
+use crate::element::Element;
+use crate::purpose::Purpose;
+use crate::topology::{PathState, storages};
+
+/// Ceph's cluster-wide counters. They show when its data is as safe as before.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CephCounts {
+    pub osds_up: Option<u64>,
+    pub unclean_pgs: Option<u64>,
+}
+
+impl Health<'_> {
+    /// Returns the node's elements that do their job now.
+    ///
+    /// They include the networks and storages of guests on other nodes, because guests move during
+    /// planned work.
+    pub fn serving(&self, name: &NodeName) -> BTreeSet<Element> {
+        let Some(node) = self.node(name) else {
+            return BTreeSet::new();
+        };
+
+        let mut elements = BTreeSet::from([
+            Element::Lrm(name.clone()),
+            Element::Clock(name.clone()),
+            Element::Need(name.clone(), Purpose::Qdevice),
+        ]);
+        for link in node.links().into_iter().flatten() {
+            if is_host_interface(link) {
+                elements.insert(Element::Iface(name.clone(), link.name.clone()));
+            }
+        }
+        for element in self.knet_links_of(name) {
+            if let Element::Knet { to, link, .. } = &element {
+                elements.insert(Element::knet(to, name, *link));
+            }
+            elements.insert(element);
+        }
+
+        let own = self.needs_of(name).map(|need| &need.purpose);
+        for purpose in own.chain(self.guest_needs()) {
+            if !matches!(purpose, Purpose::Corosync(_)) {
+                elements.insert(Element::Need(name.clone(), purpose.clone()));
+            }
+        }
+
+        elements.extend(
+            self.guests_of(name)
+                .iter()
+                .map(|guest| Element::Guest(guest.id)),
+        );
+        for (id, service) in node.ha().iter().flat_map(|ha| ha.services()) {
+            if service.node.as_ref() == Some(name) {
+                elements.insert(Element::Service(id.clone()));
+            }
+        }
+        for daemon in node
+            .ceph()
+            .iter()
+            .flat_map(|ceph| ceph.daemons.iter().flatten())
+        {
+            if daemon.kind == DaemonKind::Mon && daemon.is_on(name) {
+                elements.insert(Element::Ceph(super::ceph::daemon_name(daemon)));
+            }
+        }
+
+        elements.retain(|element| self.serves(element));
+        elements
+    }
+
+    /// Whether an element does its own job, even if with less redundancy.
+    pub fn serves(&self, element: &Element) -> bool {
+        match element {
+            Element::Lrm(_) => self.state(element) == State::Working,
+            // Its networks and storages are elements of their own.
+            Element::Guest(id) => self.nodes.iter().any(|node| runs(node, *id)),
+            Element::Need(name, Purpose::Qdevice) => {
+                self.node(name).and_then(qdevice::votes) > Some(0)
+            }
+            Element::Need(name, purpose @ Purpose::Storage(id)) => {
+                let is_active = self.node(name).is_some_and(|node| is_active(node, id));
+                is_active && !self.lacks_path(name, purpose)
+            }
+            _ => self.state(element).is_usable(),
+        }
+    }
+
+    /// Whether the node has this need, and all its paths are down inside the node or at its ports.
+    pub fn lacks_path(&self, name: &NodeName, purpose: &Purpose) -> bool {
+        let need = self.graph.need(name, purpose);
+        need.is_some_and(|need| need.is_traced() && self.graph.state(name, need) == PathState::Down)
+    }
+
+    /// Whether a guest on any node uses this network.
+    pub fn is_guest_network(&self, purpose: &Purpose) -> bool {
+        matches!(purpose, Purpose::Guests { .. }) && self.guest_needs().contains(purpose)
+    }
+
+    /// Returns the networks and storages that the guests of all nodes use.
+    fn guest_needs(&self) -> BTreeSet<&Purpose> {
+        let mut purposes = BTreeSet::new();
+        for node in &self.nodes {
+            for need in self.needs_of(node.name()) {
+                if matches!(need.purpose, Purpose::Guests { .. } | Purpose::Storage(_)) {
+                    purposes.insert(&need.purpose);
+                }
+            }
+        }
+        purposes
+    }
+
+    /// Returns the counters that a node reports, or worse ones that a witness reports.
+    pub fn ceph_counts(&self, name: &NodeName) -> CephCounts {
+        let Some(node) = self.node(name) else {
+            return CephCounts::default();
+        };
+
+        let mut counts = CephCounts::of(node);
+        for witness in witness::of_ceph(&self.nodes, |ceph| ceph.osdmap.is_some()) {
+            let other = CephCounts::of(witness);
+            if let (Some(own), Some(other)) = (&mut counts.osds_up, other.osds_up) {
+                *own = other.min(*own);
+            }
+            if let (Some(own), Some(other)) = (&mut counts.unclean_pgs, other.unclean_pgs) {
+                *own = other.max(*own);
+            }
+        }
+        counts
+    }
+}
+
+impl CephCounts {
+    /// Returns the counters that one node reports.
+    pub fn of(node: &FreshNode<'_>) -> Self {
+        let Some(ceph) = node.ceph() else {
+            return Self::default();
+        };
+
+        Self {
+            osds_up: ceph.osdmap.as_ref().and_then(|map| map.num_up_osds),
+            unclean_pgs: ceph.pgmap.as_ref().and_then(unclean_pgs),
+        }
+    }
+
+    pub fn is_complete(self) -> bool {
+        self.osds_up.is_some() && self.unclean_pgs.is_some()
+    }
+}
+
+/// A placement group that is being scrubbed is clean.
+fn unclean_pgs(pgs: &PgMap) -> Option<u64> {
+    let mut unclean = pgs.num_pgs?;
+    for group in &pgs.pgs_by_state {
+        if group.state_name.starts_with("active+clean") {
+            unclean = unclean.saturating_sub(group.count);
+        }
+    }
+    Some(unclean)
+}
+
+fn running_guests<'a>(node: &'a FreshNode<'_>) -> impl Iterator<Item = &'a facts::guests::Guest> {
+    let here = node.guests().into_iter().flat_map(|guests| &guests.here);
+    here.filter(|guest| guest.running == Some(true))
+}
+
+fn runs(node: &FreshNode<'_>, id: u32) -> bool {
+    running_guests(node).any(|guest| guest.id == id)
+}
+
+/// pvestatd says nothing for the first minutes of a boot. A guest that runs from the storage does.
+fn is_active(node: &FreshNode<'_>, id: &str) -> bool {
+    match need::storage_answer(node, id).state {
+        State::Working => true,
+        State::Assumed => running_guests(node)
+            .flat_map(storages)
+            .any(|used| used == id),
+        _ => false,
+    }
+}
+
+/// Whether the link is one of the node's own cards, bonds or VLANs. A bridge without a card is up
+/// only while a guest uses it, and other kinds come and go with their users.
+fn is_host_interface(link: &Link) -> bool {
+    let is_of_guest = ["tap", "veth", "fwbr", "fwpr", "fwln"]
+        .iter()
+        .any(|start| link.name.as_str().starts_with(start));
+
+    matches!(link.kind.as_deref(), None | Some("bond" | "vlan"))
+        && !is_of_guest
+        && !link.master.as_ref().is_some_and(is_made_for_guests)
+}
+
+/// Matches names like `vmbr0v30`. Proxmox VE creates this bridge and the VLAN below it when the
+/// first guest with that tag starts.
+fn is_made_for_guests(bridge: &IfaceName) -> bool {
+    let numbers = bridge.as_str().strip_prefix("vmbr");
+    numbers
+        .and_then(|rest| rest.split_once('v'))
+        .is_some_and(|(bridge, tag)| bridge.parse::<u32>().is_ok() && tag.parse::<u32>().is_ok())
+}
