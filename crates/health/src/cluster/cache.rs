@@ -22,6 +22,8 @@ pub struct Cache {
     value: Arc<OnceLock<Arc<dyn Derived>>>,
     /// The last value that became invalid. Parts of it can go into the next one.
     earlier: Option<Arc<dyn Derived>>,
+    /// The value that was last computed because `value` did not fit a clone, or a later time.
+    substitute: Arc<Mutex<Option<Arc<dyn Derived>>>>,
     checked: Arc<Mutex<Checked>>,
 }
 
@@ -46,6 +48,28 @@ impl Cache {
     pub(crate) fn get_or_init<T: Derived>(&self, init: impl FnOnce(Option<&T>) -> T) -> Option<&T> {
         let earlier = self.earlier.as_ref().and_then(downcast::<T>);
         downcast(self.value.get_or_init(|| Arc::new(init(earlier))))
+    }
+
+    /// Returns the last substitute if it `fits`, and otherwise keeps a new one.
+    pub(crate) fn substitute<T: Derived>(
+        &self,
+        fits: impl FnOnce(&T) -> bool,
+        init: impl FnOnce() -> T,
+    ) -> Arc<T> {
+        let mut slot = self
+            .substitute
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if let Some(last) = slot.clone()
+            && let Ok(last) = Arc::downcast::<T>(last)
+            && fits(&last)
+        {
+            return last;
+        }
+
+        let value = Arc::new(init());
+        *slot = Some(Arc::<T>::clone(&value));
+        value
     }
 
     /// Whether all these facts say the same. Compares only those that are new since the last such
@@ -132,6 +156,7 @@ impl Cache {
             None => {
                 self.value = Arc::new(OnceLock::new());
                 self.earlier = Some(value);
+                self.substitute = Arc::default();
             }
         }
     }

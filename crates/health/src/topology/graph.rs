@@ -644,6 +644,23 @@ impl CachedGraph {
         }
     }
 
+    /// Like [`Self::has_same_inputs`], but trusts a node that has had no update.
+    fn is_unchanged(&self, cluster: &Cluster, now: Now) -> bool {
+        let mut nodes = cluster.nodes.values().zip(&self.inputs);
+        self.inputs.len() == cluster.nodes.len()
+            && nodes.all(|(node, then)| {
+                let is_same = then.state == (node.seen.hearing, node.is_speaking(now))
+                    && Arc::ptr_eq(&then.all_facts, &node.seen.facts);
+                is_same || then.matches(node, now, &INPUTS, |_, _| false)
+            })
+    }
+
+    fn has_same_inputs(&self, cluster: &Cluster, now: Now) -> bool {
+        let mut nodes = cluster.nodes.values().zip(&self.inputs);
+        self.inputs.len() == cluster.nodes.len()
+            && nodes.all(|(node, then)| then.matches(node, now, &INPUTS, |_, _| false))
+    }
+
     fn has_same_guests(&self, cluster: &Cluster, now: Now) -> bool {
         let mut nodes = cluster.nodes.values().zip(&self.inputs);
         self.inputs.len() == cluster.nodes.len()
@@ -670,20 +687,16 @@ impl Cluster {
     pub fn graph(&self, now: Now) -> Arc<Graph> {
         let build = |earlier: Option<&CachedGraph>| CachedGraph::build(self, now, earlier);
         let cached = self.cache.get_or_init::<CachedGraph>(build);
-        // Nodes go silent without an update, and clones of the cluster can differ.
-        let is_unchanged = |(node, then): (&Arc<Node>, &Arc<NodeInputs>)| {
-            let is_same = then.state == (node.seen.hearing, node.is_speaking(now))
-                && Arc::ptr_eq(&then.all_facts, &node.seen.facts);
-            is_same || then.matches(node, now, &INPUTS, |_, _| false)
-        };
-        let valid = cached.filter(|cached| {
-            let mut nodes = self.nodes.values().zip(&cached.inputs);
-            cached.inputs.len() == self.nodes.len() && nodes.all(is_unchanged)
-        });
-        match valid {
-            Some(valid) => Arc::clone(&valid.graph),
-            None => CachedGraph::build(self, now, cached).graph,
+        if let Some(cached) = cached.filter(|cached| cached.is_unchanged(self, now)) {
+            return Arc::clone(&cached.graph);
         }
+
+        // Nodes go silent without an update, and clones of the cluster can differ.
+        let substitute = self.cache.substitute(
+            |last: &CachedGraph| last.has_same_inputs(self, now),
+            || CachedGraph::build(self, now, cached),
+        );
+        Arc::clone(&substitute.graph)
     }
 }
 
