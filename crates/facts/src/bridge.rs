@@ -47,10 +47,7 @@ impl Bridge {
     pub fn tag_of(&self, row: &LearntAddresses) -> Option<VlanId> {
         let vlan = row.vlan?;
         let port = self.ports.iter().find(|port| port.name == row.port);
-        let mut ranges = port.into_iter().flat_map(|port| &port.vlans).flatten();
-
-        let is_untagged = ranges.any(|range| range.untagged && range.contains(vlan));
-        (!is_untagged).then_some(vlan)
+        port.is_none_or(|port| port.tags(vlan)).then_some(vlan)
     }
 }
 
@@ -104,6 +101,14 @@ pub struct BridgePort {
     /// The port's VLANs as sorted, disjoint ranges. `None` if the VLAN table was not read or does
     /// not list this port. iproute2 omits ports without any VLAN.
     pub vlans: Option<Vec<VlanRange>>,
+}
+
+impl BridgePort {
+    /// Whether the frames of this VLAN have a tag on the port.
+    pub fn tags(&self, vlan: VlanId) -> bool {
+        let mut ranges = self.vlans.iter().flatten();
+        !ranges.any(|range| range.untagged && range.contains(vlan))
+    }
 }
 
 /// Consecutive VLANs of a port with the same flags: `1 <= first <= last <= 4094`.

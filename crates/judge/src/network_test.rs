@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::finding::Finding;
 use crate::rule;
-use crate::rule::network::{frame_tests_stopped, mtu_mismatch, path_test_failed};
+use crate::rule::network::{frame_tests_stopped, mtu_mismatch, path_test_failed, vlan_missing};
 use crate::scene::Scene;
 use facts::hardware_address::HardwareAddress;
 use facts::name::NodeName;
@@ -191,6 +191,7 @@ impl Simulator {
 
 pub fn summary(scene: &Scene<'_>) -> Summary {
     let mut faults = rule::findings_of(path_test_failed::RULE, scene);
+    faults.extend(rule::findings_of(vlan_missing::RULE, scene));
     faults.extend(rule::findings_of(mtu_mismatch::RULE, scene));
     faults.retain(|found| {
         found
@@ -200,6 +201,7 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
     });
 
     let mut unneeded = path_test_failed::faults(scene, false);
+    unneeded.extend(vlan_missing::unneeded(scene));
     unneeded.extend(mtu_mismatch::unneeded(scene));
 
     let mut summary = Summary {

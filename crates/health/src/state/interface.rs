@@ -56,10 +56,7 @@ impl Health<'_> {
         };
 
         // A bridge that lacks one VLAN still carries the others.
-        let lacks_vlan = matches!(
-            stack.defect,
-            Some(Defect::VlanNotCarried { .. } | Defect::VlanTaken { .. })
-        );
+        let lacks_vlan = stack.defect.as_ref().and_then(Defect::vlan).is_some();
         if lacks_vlan && link.is_some_and(|link| link.kind.as_deref() == Some("bridge")) {
             stack.defect = None;
         }

@@ -20,6 +20,7 @@ mod status;
 pub mod switch;
 #[cfg(test)]
 mod tests;
+pub mod vlan;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};

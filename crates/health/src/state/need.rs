@@ -98,6 +98,32 @@ impl Health<'_> {
         status
     }
 
+    /// Returns the defect that breaks all paths of a need, unless it is intended or harmless.
+    pub fn harmful_defect<'n>(&self, need: &'n Need) -> Option<&'n Defect> {
+        let defect = need.stacks().next()?.defect.as_ref()?;
+        if need.stacks().any(|stack| stack.defect.is_none()) {
+            return None;
+        }
+
+        let is_harmful = match defect {
+            // A mesh has no routes while the other nodes are down.
+            Defect::NoRoute if need.purpose.is_between_nodes() => false,
+            _ if need.is_vital() || need.purpose.is_between_nodes() => true,
+            // A bridge or an SDN zone can be limited to some nodes on purpose.
+            Defect::Missing(_) => false,
+            _ => need.arriving_guest.is_some() && self.serves_guests_elsewhere(need),
+        };
+        is_harmful.then_some(defect)
+    }
+
+    fn serves_guests_elsewhere(&self, need: &Need) -> bool {
+        self.graph
+            .current()
+            .filter_map(|(_, node)| node.need(&need.purpose))
+            .filter(|other| !other.guests.is_empty())
+            .any(|other| other.stacks().any(|stack| stack.defect.is_none()))
+    }
+
     /// Returns what the node's own traffic shows about the far end, if anything.
     fn far_end_answer(node: &FreshNode<'_>, need: &Need) -> Option<Status> {
         if let Some(entry) = failed_neighbour(node, need) {

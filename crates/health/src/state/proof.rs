@@ -210,8 +210,8 @@ impl Health<'_> {
         })
     }
 
-    /// A card without a tag can be a trunk, as that of a firewall. That shows if no node hears untagged
-    /// frames, and this one hears tagged ones.
+    /// A card without a tag can be a trunk, as that of a firewall. That shows if no node has heard
+    /// untagged frames, and this one hears tagged ones.
     fn is_used_as_trunk(&self, node: &FreshNode<'_>, need: &Need, stack: &Stack) -> bool {
         if !matches!(need.purpose, Purpose::Guests { vlan: None, .. }) || !stack.vlans.is_empty() {
             return false;
@@ -224,7 +224,9 @@ impl Health<'_> {
         let hears_untagged = self.nodes.iter().any(|peer| {
             let theirs = self.graph.need(peer.name(), &need.purpose);
             let theirs = theirs.and_then(Need::only_stack);
-            theirs.is_some_and(|theirs| self.traffic_on(peer, theirs).is_some())
+            theirs.is_some_and(|theirs| {
+                self.traffic_on(peer, theirs).is_some() || last_carried(peer, theirs).is_some()
+            })
         });
         hears_tags && !hears_untagged
     }
@@ -396,7 +398,7 @@ pub(super) fn carried_at(
 }
 
 /// Returns the age of a time on the node's own clock.
-fn age(node: &FreshNode<'_>, at: Timestamp) -> SignedDuration {
+pub(super) fn age(node: &FreshNode<'_>, at: Timestamp) -> SignedDuration {
     let skew_ms = node.node.seen.skew_ms.unwrap_or_default();
     let now_ms = node.now.unix_ms.saturating_add(skew_ms);
     SignedDuration::from_millis(now_ms.saturating_sub(at.as_millisecond()))

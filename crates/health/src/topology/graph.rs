@@ -472,7 +472,7 @@ pub fn guest_need(node: &FreshNode<'_>, purpose: &Purpose) -> Option<Need> {
 }
 
 /// Traces one interface down to its ports. `None` if the node does not have it.
-pub(crate) fn interface_stack(node: &FreshNode<'_>, name: &IfaceName) -> Option<Stack> {
+pub fn interface_stack(node: &FreshNode<'_>, name: &IfaceName) -> Option<Stack> {
     let reporter = Reporter::new(node.cluster, node.node, node.now);
     Stack::of_interface(&reporter.view()?, name)
 }

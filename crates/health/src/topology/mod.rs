@@ -39,15 +39,15 @@ pub use change::{Change, Harm, HarmKind};
 pub use contradiction::{Contradiction, contradictions};
 pub use directory::{network_of, storages};
 pub use evaluate::{Effect, Failures, LostPeer, PortFailure};
+pub(crate) use graph::interface_stacks;
 pub use graph::{FarEnd, Graph, GraphNode, GraphPort};
-pub use graph::{Reporter, guest_need};
-pub(crate) use graph::{interface_stack, interface_stacks};
+pub use graph::{Reporter, guest_need, interface_stack};
 pub use need::{Basis, Host, Need, Path};
 pub use pattern::{BadPortPattern, PortPattern};
 pub use place::{claims, place};
 pub use site::{CollectorMachine, DeclaredSwitch, Dependency, ServicePlace, SharedService, Site};
 pub use stack::{BondRequirement, Defect, Failover, PortGrouping, Stack, StackPort};
-pub use stack::{is_nic, is_port};
+pub use stack::{is_nic, is_port, is_uplink};
 pub use switch::{Switch, SwitchBasis, SwitchId, SwitchOf};
 
 /// A port of a node: a NIC, or an interface that takes its place.

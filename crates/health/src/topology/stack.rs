@@ -108,6 +108,19 @@ pub enum Defect {
     NoRoute,
 }
 
+impl Defect {
+    /// Returns the VLAN that an interface does not pass, if that is the defect.
+    pub fn vlan(&self) -> Option<(&IfaceName, VlanId)> {
+        match self {
+            Self::VlanNotCarried { interface, vlan }
+            | Self::VlanTaken {
+                interface, vlan, ..
+            } => Some((interface, *vlan)),
+            _ => None,
+        }
+    }
+}
+
 impl fmt::Display for Defect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -298,6 +311,11 @@ pub fn is_port(link: &Link) -> bool {
 /// Returns whether the link is a port with hardware behind it: a NIC or one of its functions.
 pub fn is_nic(link: &Link) -> bool {
     is_port(link) && !is_veth(link)
+}
+
+/// Returns whether the link leads out of the node rather than to a guest: a NIC, bond or VLAN.
+pub fn is_uplink(link: &Link) -> bool {
+    is_nic(link) || matches!(link.kind.as_deref(), Some("bond" | "vlan"))
 }
 
 pub(super) fn is_veth(link: &Link) -> bool {

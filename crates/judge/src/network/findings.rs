@@ -3,7 +3,7 @@
 use super::Attachment;
 use crate::finding::{Finding, Severity};
 use crate::rule::Urgency;
-use crate::rule::network::{path_test_failed, vlan_missing_on_switch, vlan_not_seen};
+use crate::rule::network::path_test_failed;
 use facts::name::{IfaceName, NodeName};
 use health::element::Element;
 use health::purpose::Purpose;
@@ -32,10 +32,7 @@ pub(super) fn concerns(
         return found.takes.contains(&need);
     }
     let uses = |node: &NodeName, interface: &IfaceName| node == name && attachment.uses(interface);
-    // The VLANs that LLDP misses are matched below, where untagged traffic counts too.
-    let is_certain = found.rule != vlan_missing_on_switch::RULE;
-    let symptoms = found.symptoms.iter().filter(|_| is_certain);
-    let things = std::iter::once(&found.subject).chain(symptoms);
+    let things = std::iter::once(&found.subject).chain(&found.symptoms);
     let named = things.chain(&found.takes).filter_map(|thing| match thing {
         Element::Need(node, lost) if node == name => Some(lost == purpose),
         Element::Vlan(node, interface, id) if node == name => {
@@ -50,9 +47,7 @@ pub(super) fn concerns(
         Some(false) | None => {}
     }
     match (&found.subject, purpose) {
-        (Element::Iface(node, interface), _) => {
-            uses(node, interface) && !is_about_other_vlans(found, &attachment.vlans)
-        }
+        (Element::Iface(node, interface), _) => uses(node, interface),
         (Element::Network(link) | Element::Knet { link, .. }, Purpose::Corosync(own)) => {
             link == own
         }
@@ -67,15 +62,4 @@ fn is_shown_by_ports(found: &Finding, name: &NodeName, attachment: &Attachment) 
             if node == name && ports.any(|it| it.name == *port && it.problem().is_some()))
     };
     !found.symptoms.is_empty() && found.symptoms.iter().all(is_shown)
-}
-
-/// Two rules only suspect that VLANs are lost. They do not take them, and have the first and the
-/// last id of each range as their values.
-fn is_about_other_vlans(found: &Finding, vlans: &[u16]) -> bool {
-    let is_suspicion = [vlan_not_seen::RULE, vlan_missing_on_switch::RULE].contains(&found.rule);
-    let (ranges, _) = found.values.as_chunks::<2>();
-    // Untagged frames are in VLAN 1, unless the uplink says otherwise.
-    let own = vlans.last().map_or(1, |id| u32::from(*id));
-    let has_own = |[first, last]: &[u32; 2]| (*first..=*last).contains(&own);
-    is_suspicion && !ranges.is_empty() && !ranges.iter().any(has_own)
 }

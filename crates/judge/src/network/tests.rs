@@ -228,10 +228,10 @@ fn finding_about_one_vlan_leaves_the_others_alone() {
         "VLAN 31 is lost",
     );
     found = found.affects([&node]);
-    let mut suspected = found.clone().identified_by([31, 31]);
-    suspected.rule = rule::network::vlan_not_seen::RULE;
-    let mut certain = found.takes([Element::Vlan(node, iface("bond0"), 31)]);
-    certain.rule = rule::network::path_broken::RULE;
+    found.rule = rule::network::vlan_missing::RULE;
+    let lost = Element::Vlan(node, iface("bond0"), 31);
+    let suspected = found.clone().is_loss_of([lost.clone()]);
+    let certain = found.takes([lost]);
     for found in [suspected, certain] {
         let overview = Overview::new(&fixture.scene(), &[found]);
         let row = |tag| grid_row(&overview, "vmbr0", Some(tag));

@@ -5,7 +5,6 @@
 //! missing finding does not prove that a fault is over: `alerts::incident` decides that.
 
 mod outage;
-mod peers;
 
 // The rules, by subject.
 pub mod bond;
@@ -175,10 +174,7 @@ registry! {
     Node(link::link_slower_than_before),
     Node(network::bridge_without_port),
     Node(network::bridge_missing),
-    Cluster(network::vlan_missing_on_bridge),
-    Node(network::vlan_interface_missing),
-    Cluster(network::vlan_missing_on_switch),
-    Cluster(network::vlan_not_seen),
+    Cluster(network::vlan_missing),
     Cluster(network::path_broken),
     Cluster(network::path_test_failed),
     Node(network::frame_tests_stopped),

@@ -87,7 +87,7 @@ fn each_fault_is_found_by_its_rule() {
         (Fault::SwitchOff, rule::network::switch_down::RULE),
         (Fault::CablePulled, rule::link::port_down::RULE),
         (Fault::NodeOff, rule::corosync::corosync_node_left::RULE),
-        (Fault::VlanMissing, rule::network::path_broken::RULE),
+        (Fault::VlanMissing, rule::network::vlan_missing::RULE),
         (Fault::MtuWrong, rule::network::mtu_mismatch::RULE),
         (Fault::BootBroken, rule::boot::boot_would_fail::RULE),
     ] {

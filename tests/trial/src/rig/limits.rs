@@ -130,7 +130,10 @@ fn with_disturbances(rig: &mut Rig, quorate: &Quorate) -> Result<[Figure; 3]> {
         }
         let incidents = quorate.incidents(rig)?.into_iter();
         let from_tests = incidents.filter(|incident| {
-            matches!(incident.rule.as_str(), "path-test-failed" | "mtu-mismatch")
+            matches!(
+                incident.rule.as_str(),
+                "path-test-failed" | "vlan-missing" | "mtu-mismatch"
+            )
         });
         Ok(alarms + from_tests.count())
     };

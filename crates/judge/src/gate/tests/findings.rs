@@ -286,7 +286,7 @@ fn high_latency_warns_only_after_it_has_lasted() {
 fn missing_vlan_counts_only_if_guests_can_move() {
     let mut fixture = ordinary(5);
     let found = [finding_of(
-        rule::network::vlan_missing_on_bridge::RULE,
+        rule::network::vlan_missing::RULE,
         Severity::Warning,
         bond("pve-02"),
         "no VLAN 30",

@@ -4,7 +4,6 @@
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
 use crate::rule::network::configured;
-use crate::rule::network::vlans::Uplinks;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bridge::Bridge;
@@ -14,6 +13,7 @@ use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::state::impact;
+use health::state::vlan::uplinks;
 use health::topology::is_nic;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -35,12 +35,12 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 const MAX_SPARE: usize = 6;
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
-    let uplinks = Uplinks::among(node.links());
+    let links = node.links().map_or(&[][..], Vec::as_slice);
     let bridges = node.bridges().into_iter().flatten();
     let found = bridges.filter_map(|bridge| {
         let name = bridge.name.as_ref()?;
         let conf = conf_of(node, name)?;
-        missing(node, name, bridge, conf, !uplinks.of(bridge).is_empty())
+        missing(node, name, bridge, conf, !uplinks(links, bridge).is_empty())
     });
     found.collect()
 }

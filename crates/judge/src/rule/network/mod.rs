@@ -16,7 +16,4 @@ pub mod path_broken;
 pub mod path_test_failed;
 pub mod switch_contradicted;
 pub mod switch_down;
-pub mod vlan_interface_missing;
-pub mod vlan_missing_on_bridge;
-pub mod vlan_missing_on_switch;
-pub mod vlan_not_seen;
+pub mod vlan_missing;

@@ -1,21 +1,19 @@
-//! Finds settings that break a needed path although its cables are fine: a VLAN that an uplink
-//! does not carry, a missing bridge, a disabled interface, a missing address or route.
+//! Finds settings that break a needed path although its cables are fine: a missing bridge, a disabled
+//! interface, a missing address or route.
 
 use std::collections::BTreeMap;
 
 use crate::finding::Finding;
 use crate::rule::Scene;
 use crate::rule::network::stack::Damage;
-use crate::rule::network::vlans;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
-use facts::shell;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::state::impact;
-use health::topology::{Defect, Graph, Need};
+use health::topology::{Defect, Need};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "path-broken",
@@ -33,127 +31,75 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 });
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    let graph = scene.cluster.graph(scene.now);
+    let (health, graph) = (scene.health(), scene.cluster.graph(scene.now));
     let mut found = Vec::new();
     for node in scene.nodes() {
-        let name = node.name();
-        let needs = || {
-            graph
-                .nodes
-                .get(name)
-                .into_iter()
-                .flat_map(|node| &node.needs)
-        };
-        let mut broken: BTreeMap<Element, Vec<(&Need, &Defect)>> = BTreeMap::new();
-        for (need, defect) in needs().filter_map(|need| Some((need, defect(&graph, need)?))) {
-            broken
-                .entry(subject(name, defect))
-                .or_default()
-                .push((need, defect));
+        let mut broken: BTreeMap<Element, (&Defect, Vec<&Need>)> = BTreeMap::new();
+        for need in graph
+            .nodes
+            .get(node.name())
+            .into_iter()
+            .flat_map(|own| &own.needs)
+        {
+            if let Some(defect) = health.harmful_defect(need)
+                && let Some(subject) = subject(node.name(), need, defect)
+            {
+                let (_, needs) = broken.entry(subject).or_insert((defect, Vec::new()));
+                needs.push(need);
+            }
         }
-        for (subject, needs) in broken {
-            found.extend(finding(&node, subject, &needs));
+
+        for (subject, (defect, needs)) in broken {
+            found.push(finding(&node, subject, defect, &Damage(needs)));
         }
     }
     found
 }
 
-/// Returns the defect that breaks all paths of a need, unless it is intended or harmless.
-fn defect<'a>(graph: &Graph, need: &'a Need) -> Option<&'a Defect> {
-    let defect = need.stacks().next()?.defect.as_ref()?;
-    let works_elsewhere = || {
-        let others = graph
-            .current()
-            .filter_map(|(_, node)| node.need(&need.purpose));
-        let mut used = others.filter(|it| !it.guests.is_empty());
-        used.any(|it| it.stacks().any(|stack| stack.defect.is_none()))
-    };
-    let counts = match defect {
-        // Bonds have their own rules.
-        Defect::NoUplink(_) if need.stacks().any(|it| it.bond().is_some()) => false,
-        // A mesh has no routes while the other nodes are down.
-        Defect::NoRoute if need.purpose.is_between_nodes() => false,
-        _ if need.is_vital() || need.purpose.is_between_nodes() => true,
-        // A bridge or an SDN zone can be limited to some nodes on purpose.
-        Defect::Missing(_) => false,
-        _ => need.arriving_guest.is_some() && works_elsewhere(),
-    };
-    (counts && need.stacks().all(|stack| stack.defect.is_some())).then_some(defect)
-}
-
-fn subject(node: &NodeName, defect: &Defect) -> Element {
+/// Returns `None` for the defects of VLANs and bonds, which have their own rules.
+fn subject(node: &NodeName, need: &Need, defect: &Defect) -> Option<Element> {
     match defect {
-        Defect::Missing(interface)
-        | Defect::Disabled(interface)
-        | Defect::NoUplink(interface)
-        | Defect::VlanNotCarried { interface, .. }
-        | Defect::VlanTaken { interface, .. } => Element::Iface(node.clone(), interface.clone()),
-        Defect::NoAddress(_) | Defect::NoRoute => Element::Node(node.clone()),
+        Defect::VlanNotCarried { .. } | Defect::VlanTaken { .. } => None,
+        Defect::NoUplink(_) if need.stacks().any(|stack| stack.bond().is_some()) => None,
+        Defect::Missing(interface) | Defect::Disabled(interface) | Defect::NoUplink(interface) => {
+            Some(Element::Iface(node.clone(), interface.clone()))
+        }
+        Defect::NoAddress(_) | Defect::NoRoute => Some(Element::Node(node.clone())),
     }
 }
 
-fn finding(node: &FreshNode<'_>, subject: Element, needs: &[(&Need, &Defect)]) -> Option<Finding> {
-    let (name, (_, first)) = (node.name(), needs.first()?);
-    let mut missing = vlans::VlanSet::EMPTY;
-    let mut takes = Vec::new();
-    for (need, defect) in needs {
-        takes.extend(impact::of_need(node, name, need));
-        if let Defect::VlanNotCarried { interface, vlan } = defect {
-            missing.insert(*vlan);
-            takes.push(Element::Vlan(name.clone(), interface.clone(), vlan.get()));
-        }
-    }
-    let what = match first {
-        Defect::VlanNotCarried { interface, .. } => {
-            format!("{name} {interface} does not carry {missing}")
-        }
-        defect => format!("on {name}, {defect}"),
+fn finding(
+    node: &FreshNode<'_>,
+    subject: Element,
+    defect: &Defect,
+    damage: &Damage<'_>,
+) -> Finding {
+    let name = node.name();
+    let remedy = match defect {
+        Defect::NoRoute => format!(
+            "`ip route` on {name} shows its routes; `ifreload -a` restores the configured ones."
+        ),
+        _ => format!(
+            "`ifquery -a -c` on {name} shows what differs from the configuration; `ifreload -a` restores it."
+        ),
     };
-    let damage = Damage(needs.iter().map(|(need, _)| *need).collect());
-    let mut found = Finding::new(
-        damage.severity(),
-        subject,
-        Text::new(what, damage.describe()),
-    )
-    .identified_by(missing.bounds())
-    .takes(takes)
-    .delay(Delay::SPREAD)
-    .seen_in(name, Family::Links, first.to_string())
-    .remedy(remedy(name, first));
+
+    let text = Text::new(format!("on {name}, {defect}"), damage.describe());
+    let mut found = Finding::new(damage.severity(), subject, text)
+        .delay(Delay::SPREAD)
+        .seen_in(name, Family::Links, defect.to_string())
+        .remedy(remedy);
+    for need in &damage.0 {
+        found = found.takes(impact::of_need(node, name, need));
+    }
+
     for family in [Family::Bridges, Family::Guests, Family::Routes] {
         if node.fact(family).is_some_and(|fact| fact.standing().known) {
-            found = found.seen_in(
-                name,
-                family,
-                format!("the path follows from its {}", family.key()),
-            );
+            let words = format!("the path follows from its {}", family.key());
+            found = found.seen_in(name, family, words);
         }
     }
-    Some(found)
-}
-
-fn remedy(node: &NodeName, defect: &Defect) -> String {
-    match defect {
-        Defect::VlanNotCarried { interface, vlan } => format!(
-            "Add VLAN {vlan} to `bridge-vids` (or the `trunks` of Open vSwitch) in \
-             /etc/network/interfaces on {node}, and make the bridge VLAN-aware if it is not. `{}` \
-             shows the running VLANs.",
-            shell!("bridge vlan show dev {}", interface)
-        ),
-        Defect::VlanTaken { vlan, by, .. } => {
-            format!(
-                "On {node}, replace {by} with a VLAN interface on the bridge, such as vmbr0.{vlan}."
-            )
-        }
-        Defect::NoRoute => format!(
-            "`ip route` on {node} shows its routes; `ifreload -a` restores the configured ones."
-        ),
-        Defect::Missing(_) | Defect::Disabled(_) | Defect::NoUplink(_) | Defect::NoAddress(_) => {
-            format!(
-                "`ifquery -a -c` on {node} shows what differs from the configuration; `ifreload -a` restores it."
-            )
-        }
-    }
+    found
 }
 
 #[cfg(test)]
@@ -162,36 +108,16 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn guest_vlan_must_fit_the_uplink() {
-        let with = |change: fn(&mut facts::guests::GuestNet)| {
-            let mut fixture = trunk(LACP);
-            fixture.edit("pve-03", |report| change(card(report)));
-            alarms(&fixture)
-        };
-        expect!["critical pve-03/bond0: pve-03 bond0 does not carry VLAN 99: no path to guest VLAN 99 on vmbr0, 1 guest affected"].assert_eq(&with(|card| card.vlan = Some(vlan(99))));
-        expect!["critical pve-03/bond0: on pve-03, bond0.20 takes VLAN 20 from the bridge: no path to guest VLAN 20 on vmbr0, 1 guest affected"].assert_eq(&with(|card| card.vlan = Some(vlan(20))));
-        expect!["critical pve-03/vmbr7: on pve-03, vmbr7 is missing: no path to guest VLAN 30 on vmbr7, 1 guest affected"].assert_eq(&with(|card| card.bridge = Some("vmbr7".to_owned())));
-        assert_eq!(
-            with(|card| (card.vlan, card.is_unplugged) = (Some(vlan(99)), true)),
-            ""
-        );
+    fn running_guest_needs_its_bridge() {
+        let mut fixture = trunk(LACP);
+        fixture.edit("pve-03", |report| {
+            card(report).bridge = Some("vmbr7".to_owned())
+        });
+        expect!["critical pve-03/vmbr7: on pve-03, vmbr7 is missing: no path to guest VLAN 30 on vmbr7, 1 guest affected"].assert_eq(&alarms(&fixture));
     }
 
     #[test]
-    fn ha_guest_needs_its_vlan_but_not_its_bridge_on_other_nodes() {
-        let mut fixture = trunk(LACP);
-        migrate_by_ha(&mut fixture);
-        fixture.edit("pve-01", |report| card(report).vlan = Some(vlan(31)));
-        assert!(alarms(&fixture).is_empty());
-        fixture.edit("pve-02", |report| {
-            let vlans = value(&mut report.bridges)[0].ports[0]
-                .vlans
-                .as_mut()
-                .unwrap();
-            vlans.last_mut().unwrap().last = vlan(30);
-        });
-        expect!["warning pve-02/bond0: pve-02 bond0 does not carry VLAN 31: no path to guest VLAN 31 on vmbr0, HA could move guest 101 there"].assert_eq(&alarms(&fixture));
-
+    fn ha_guest_does_not_need_its_bridge_on_other_nodes() {
         // A zone that only pve-01 has.
         let mut fixture = trunk(LACP);
         migrate_by_ha(&mut fixture);

@@ -1,10 +1,10 @@
-//! Reports the places at which echo tests or frame tests lose packets of any size.
+//! Reports the places at which echo tests or frame tests lose packets of any size, and not just in
+//! some VLANs.
 
 use std::collections::BTreeSet;
 
 use crate::finding::Finding;
 use crate::rule::Scene;
-use crate::rule::network::stack::Damage;
 use crate::rule::network::test_places::{self, Place, Selection};
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -27,9 +27,6 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "no test fails there any more",
 });
 
-/// The maximum number of VLANs in a headline.
-const MAX_NAMED: usize = 3;
-
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     faults(scene, true)
 }
@@ -42,67 +39,46 @@ pub(crate) fn faults(scene: &Scene<'_>, is_needed: bool) -> Vec<Finding> {
         is_needed,
     };
 
-    let places = test_places::find(scene, selection);
+    let mut places = test_places::find(scene, selection);
+    places.retain(|place| !place.loses_only_vlans(&graph));
     Vec::from_iter(places.iter().map(|place| finding(scene, &graph, place)))
 }
 
 fn finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
-    let losses = place.losses();
-    let is_one_vlan = losses.len() == 1 && losses.iter().all(|(_, vlan)| vlan.is_some());
-    let is_silent = place.is_at_ports && !place.ports.keys().any(|port| graph.tested.works(port));
-
-    let damage = damage(graph, place);
-    let mut text = describe(place, is_silent && !is_one_vlan).and(&damage.describe());
-    if place.is_standby(graph) {
-        text = text.and("a failover would break that traffic");
-    }
-
+    let (name, (traffic, count)) = (&place.name, place.traffic());
     let mut takes = place.impact(scene, graph);
-    if is_silent {
-        takes.extend(all_traffic(scene, graph, place));
+
+    if !place.is_silent(graph) {
+        let mut text = Text::new(
+            format!("{name} does not carry untagged traffic"),
+            &place.detail,
+        );
+        if count > 1 {
+            text = text.and(&format!("tests fail for {traffic}"));
+        }
+        let remedy = match place.is_at_ports {
+            true => "On the switch, compare the port's VLANs with those of another node's port.",
+            false => {
+                "Check the VLANs of these switch ports, and of the links between the switches."
+            }
+        };
+        return place.complete(place.total_loss(graph, text).takes(takes), remedy);
     }
-    if is_silent && !is_one_vlan && place.ports.len() > 1 {
+
+    // The failure of a single VLAN does not show that a switch hangs.
+    takes.extend(all_traffic(scene, graph, place));
+    let is_one_vlan = count == 1 && place.losses().iter().all(|(_, vlan)| vlan.is_some());
+    if !is_one_vlan && place.ports.len() > 1 {
         takes.extend(nodes_behind_switch(scene, place));
     }
 
-    let remedy = if !place.is_at_ports {
-        "Check the VLANs of these switch ports, and of the links between the switches."
-    } else if is_silent {
-        "Check the switch port: is it blocked, in another VLAN, or limited to known MAC addresses?"
-    } else {
-        "On the switch, compare the port's VLANs with those of another node's port."
-    };
-    let found = Finding::new(damage.severity(), place.subject.clone(), text);
-    place.complete(found.takes(takes), remedy)
-}
-
-fn describe(place: &Place, passes_nothing: bool) -> Text {
-    let (name, detail) = (&place.name, &place.detail);
-    let (traffic, count) = place.traffic();
-
-    if passes_nothing {
-        Text::new(format!("{name} passes no test packets"), detail)
-    } else if count <= MAX_NAMED {
-        Text::new(format!("{name} does not carry {traffic}"), detail)
-    } else {
-        Text::new(format!("{name} does not carry {count} VLANs"), detail).and(&traffic)
+    let mut text = Text::new(format!("{name} passes no test packets"), &place.detail);
+    if is_one_vlan {
+        text = text.and(&format!("only {traffic} is tested"));
     }
-}
-
-/// Returns the needs that are broken. The other members of an LACP bond still carry their share.
-fn damage<'a>(graph: &'a Graph, place: &'a Place) -> Damage<'a> {
-    let mut broken = Vec::new();
-    for ((_, port), need) in place.needs(graph) {
-        let mut stacks = need.stacks();
-        let is_only_port = stacks.all(|stack| !stack.speaks_lacp() || stack.card() == Some(port));
-        if place.is_at_ports && is_only_port {
-            broken.push(need);
-        }
-    }
-
-    broken.sort_by(|first, second| first.purpose.cmp(&second.purpose));
-    broken.dedup_by(|first, second| std::ptr::eq(*first, *second));
-    Damage(broken)
+    let remedy =
+        "Check the switch port: is it blocked, in another VLAN, or limited to known MAC addresses?";
+    place.complete(place.total_loss(graph, text).takes(takes), remedy)
 }
 
 /// Returns what fails if the ports in use pass nothing at all, in untested VLANs either.
@@ -161,58 +137,15 @@ mod tests {
     use health::fleet::Hearing;
 
     #[test]
-    fn names_the_switch_port_of_a_standby_that_lacks_a_vlan() {
+    fn port_that_loses_more_than_vlans_is_reported_here() {
         let mut fixture = trunk(ACTIVE_BACKUP);
-        test_frames(&mut fixture, None, |_, _, _| Passed);
+        test_frames(&mut fixture, None, bad_port((2, 1), Some(30), Lost));
         assert!(fixture.found(RULE).is_empty());
-        fixture.edit("pve-03", |report| {
-            value(&mut report.lldp)[1].port = Some("7".to_owned())
-        });
-        test_frames(&mut fixture, None, bad_port((3, 1), Some(30), Lost));
-        expect!["warning pve-03/nic1: sw-b port 7 (pve-03 nic1, standby) does not carry VLAN 30: a failover would break that traffic"].assert_eq(&fixture.sentences(RULE));
-        pull(&mut fixture, "pve-03", "nic1");
-        assert!(fixture.found(RULE).is_empty());
-    }
 
-    #[test]
-    fn active_port_without_a_guest_vlan_is_critical() {
-        let mut fixture = trunk(ACTIVE_BACKUP);
-        test_frames(&mut fixture, None, bad_port((2, 0), Some(30), Lost));
-        expect!["critical pve-02/nic0: sw-a port Ethernet2 (pve-02 nic0) does not carry VLAN 30: no path to guest VLAN 30 on vmbr0, 1 guest affected"].assert_eq(&fixture.sentences(RULE));
-        fixture.hearing("pve-02", Hearing::Silent);
-        assert!(fixture.found(RULE).is_empty());
-    }
-
-    #[test]
-    fn vlan_that_the_node_does_not_need_is_no_incident() {
-        let mut fixture = trunk(ACTIVE_BACKUP);
-        test_frames(&mut fixture, None, bad_port((2, 0), Some(31), Lost));
-        assert!(fixture.found(RULE).is_empty());
-        assert_eq!(faults(&fixture.scene(), false).len(), 1);
-    }
-
-    #[test]
-    fn same_fault_on_several_ports_is_one_of_the_switch_or_the_bond() {
-        let mut fixture = trunk(ACTIVE_BACKUP);
-        test_frames(&mut fixture, None, |from, to, tag| {
-            match tag == 40 && from.1 + to.1 > 0 {
-                true => Lost,
-                false => Passed,
-            }
-        });
-        assert_eq!(fixture.found(RULE), ["warning switch sw-b"]);
-
-        let mut fixture = trunk(LACP);
-        test_frames(&mut fixture, Some("bond0"), |from, to, tag| {
-            match tag == 30 && [from.0, to.0].contains(&2) {
-                true => Lost,
-                false => Passed,
-            }
-        });
-        assert_eq!(fixture.found(RULE), ["critical pve-02/bond0"]);
-        // This makes it the cause of what LLDP says about the bond's ports.
-        let vlan = Element::Vlan(crate::testing::node_name(2), iface("nic1"), 30);
-        assert!(faults(&fixture.scene(), true)[0].takes.contains(&vlan));
+        test_frames(&mut fixture, None, bad_port((2, 1), Some(0), Lost));
+        expect!["warning pve-02/nic1: sw-b port Ethernet2 (pve-02 nic1, standby) does not carry untagged traffic: a failover would break that traffic"].assert_eq(&alarms(&fixture));
+        test_frames(&mut fixture, None, bad_port((2, 1), None, Lost));
+        expect!["warning pve-02/nic1: sw-b port Ethernet2 (pve-02 nic1, standby) passes no test packets: a failover would break that traffic"].assert_eq(&alarms(&fixture));
     }
 
     #[test]
@@ -259,18 +192,6 @@ mod tests {
         fixture.edit("pve-02", |report| value(&mut report.lldp).truncate(1));
         let said = fixture.sentences(RULE);
         assert!(said.contains("sw-b (pve-02 nic1, standby)"), "{said}");
-    }
-
-    #[test]
-    fn names_the_link_between_two_switches() {
-        let mut fixture = trunk(ACTIVE_BACKUP);
-        test_frames(&mut fixture, None, |from, to, tag| {
-            match tag == 30 && from.1 != to.1 {
-                true => Lost,
-                false => Passed,
-            }
-        });
-        expect!["warning switch sw-a: the link between sw-a and sw-b does not carry VLAN 30: tests fail from pve-01 nic0, pve-02 nic0 and pve-03 nic0 to pve-01 nic1, pve-02 nic1 and pve-03 nic1"].assert_eq(&fixture.sentences(RULE));
     }
 
     #[test]

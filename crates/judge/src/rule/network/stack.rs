@@ -4,17 +4,11 @@ use std::collections::BTreeSet;
 
 use crate::finding::Severity;
 use crate::scene::Scene;
-use facts::link::Link;
 use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::text::counted;
 use health::element::Element;
 use health::purpose::{self, Purpose};
-use health::topology::{Failures, Graph, Need, PathState, Stack, is_nic};
-
-/// Returns whether the link leads out of the node rather than to a guest: a NIC, bond or VLAN.
-pub(crate) fn is_uplink(link: &Link) -> bool {
-    is_nic(link) || matches!(link.kind.as_deref(), Some("bond" | "vlan"))
-}
+use health::topology::{Failures, Graph, Need, PathState, Stack};
 
 /// Returns what a finding about an unreachable server reports as lost: the silent node that runs
 /// the server, or else the need.

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::delay::Delay;
 use crate::finding::Finding;
 use crate::rule::Scene;
+use crate::rule::network::stack::Damage;
 use crate::rule::network::vlans::VlanSet;
+use crate::text::Text;
 use facts::name::{NodeName, VlanId, enumerated};
 use facts::report::{Facts as _, Family};
 use health::element::Element;
@@ -65,7 +67,7 @@ impl Place {
             }
         }
 
-        let count = words.len() + tagged.iter().count();
+        let count = words.len() + tagged.len();
         if !tagged.is_empty() {
             words.push(tagged.to_string());
         }
@@ -75,6 +77,39 @@ impl Place {
     /// Whether nothing is broken until the next failover.
     pub(super) fn is_standby(&self, graph: &Graph) -> bool {
         self.is_at_ports && self.ports.keys().all(|port| graph.is_standby_port(port))
+    }
+
+    /// Whether the ports pass no test of any kind.
+    pub(super) fn is_silent(&self, graph: &Graph) -> bool {
+        self.is_at_ports && !self.ports.keys().any(|port| graph.tested.works(port))
+    }
+
+    /// Whether only tagged frames are lost, and others pass.
+    pub(super) fn loses_only_vlans(&self, graph: &Graph) -> bool {
+        !self.is_silent(graph) && self.losses().iter().all(|(_, vlan)| vlan.is_some())
+    }
+
+    /// Returns the finding for the loss of frames of any size, with the needs that it breaks.
+    pub(super) fn total_loss(&self, graph: &Graph, text: Text) -> Finding {
+        // The other members of an LACP bond still carry their share.
+        let mut broken = Vec::new();
+        for ((_, port), need) in self.needs(graph) {
+            let mut stacks = need.stacks();
+            let is_only_port =
+                stacks.all(|stack| !stack.speaks_lacp() || stack.card() == Some(port));
+            if self.is_at_ports && is_only_port {
+                broken.push(need);
+            }
+        }
+        broken.sort_by(|first, second| first.purpose.cmp(&second.purpose));
+        broken.dedup_by(|first, second| std::ptr::eq(*first, *second));
+
+        let damage = Damage(broken);
+        let mut text = text.and(&damage.describe());
+        if self.is_standby(graph) {
+            text = text.and("a failover would break that traffic");
+        }
+        Finding::new(damage.severity(), self.subject.clone(), text)
     }
 
     /// Returns the needs whose frames are lost now, each with the port that it uses.

@@ -240,7 +240,7 @@ fn vlan_interface_on_the_port_took_the_frames_of_the_ring() {
         taker.addresses = Some(Vec::new());
         value(&mut report.links).push(taker);
     });
-    assert_eq!(fixture.found(rule::network::path_broken::RULE).len(), 1);
+    assert_eq!(fixture.found(rule::network::vlan_missing::RULE).len(), 1);
     assert_ne!(reboot(&fixture, "pve-01").answer, Answer::Go);
 }
 

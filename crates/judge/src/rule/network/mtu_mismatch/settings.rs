@@ -7,7 +7,6 @@ use super::{Faults, drops};
 use crate::delay::Delay;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::network::stack::is_uplink;
 use crate::rule_spec::{GatePolicy, When};
 use crate::text::Text;
 use facts::link::Link;
@@ -18,6 +17,7 @@ use facts::shell;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;
+use health::topology::is_uplink;
 use health::topology::{Graph, Need, Path, PathState, Stack};
 
 /// How long a node's MTUs are awaited after it or the collector started. Both discard its facts.

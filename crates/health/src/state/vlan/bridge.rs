@@ -1,0 +1,143 @@
+//! The VLANs that a node's own bridge does not pass.
+
+use facts::name::{IfaceName, NodeName, VlanId};
+use facts::report::Facts;
+
+use super::{BridgeKind, GuestTags, MissingVlan, VlanEvidence, is_carried, uplinks};
+use crate::cluster::FreshNode;
+use crate::state::Health;
+use crate::topology::Defect;
+
+impl Health<'_> {
+    /// Returns the VLANs for whose lack a need has no path.
+    pub(super) fn vlans_missing_for_needs(&self) -> Vec<MissingVlan> {
+        let mut missing = Vec::new();
+        for node in &self.nodes {
+            for need in self.needs_of(node.name()) {
+                let defect = self.harmful_defect(need);
+                missing.extend(defect.and_then(|defect| missing_vlan(node, defect)));
+            }
+        }
+        missing
+    }
+
+    /// Returns the VLANs of any guest that a bridge lacks, although at least half of the bridges of that
+    /// name have them. A VLAN that fewer have is limited to those nodes on purpose.
+    pub(super) fn vlans_missing_on_bridges(&self, tags: &GuestTags<'_>) -> Vec<MissingVlan> {
+        let mut missing = Vec::new();
+        for (&bridge, vlans) in tags {
+            let mut sides = Vec::new();
+            for node in self.enrolled() {
+                let lacks = lacking(&node.seen, bridge, vlans.iter().copied());
+                sides.extend(lacks.map(|lacks| (&node.name, lacks)));
+            }
+
+            for (name, lacks) in &sides {
+                for &vlan in &lacks.vlans {
+                    let others = sides
+                        .iter()
+                        .filter(|(_, other)| other.vlans.contains(&vlan));
+                    let is_usual = 2 * others.count() + self.unheard_nodes() <= sides.len();
+                    if is_usual && self.reports_bridges(name) {
+                        missing.push(lacks.missing(name, vlan));
+                    }
+                }
+            }
+        }
+        missing
+    }
+
+    fn reports_bridges(&self, name: &NodeName) -> bool {
+        let node = self.node(name);
+        node.is_some_and(|node| node.links().is_some() && node.bridges().is_some())
+    }
+}
+
+/// The VLANs that the uplinks of one VLAN-aware bridge lack.
+struct Lacking<'a> {
+    bridge: &'a IfaceName,
+    uplink: &'a IfaceName,
+    vlans: Vec<VlanId>,
+}
+
+impl Lacking<'_> {
+    fn missing(&self, node: &NodeName, vlan: VlanId) -> MissingVlan {
+        MissingVlan {
+            node: node.clone(),
+            interface: self.uplink.clone(),
+            vlan: Some(vlan),
+            evidence: VlanEvidence::NotOnBridge {
+                bridge: self.bridge.clone(),
+                kind: BridgeKind::VlanAware,
+            },
+        }
+    }
+}
+
+/// Returns `None` unless the node has this bridge, with an uplink and a known VLAN table.
+fn lacking<'a>(
+    facts: &'a impl Facts,
+    name: &str,
+    wanted: impl Iterator<Item = VlanId>,
+) -> Option<Lacking<'a>> {
+    let bridge = facts.bridges()?.iter().find(|bridge| {
+        bridge.name.as_ref().map(IfaceName::as_str) == Some(name)
+            && bridge.vlan_filtering == Some(true)
+    })?;
+    let uplinks = uplinks(facts.links()?, bridge);
+
+    let mut vlans = Vec::new();
+    for vlan in wanted {
+        if !is_carried(&uplinks, vlan)? {
+            vlans.push(vlan);
+        }
+    }
+    Some(Lacking {
+        bridge: bridge.name.as_ref()?,
+        uplink: &uplinks.first()?.0.name,
+        vlans,
+    })
+}
+
+/// Returns `None` if the defect is not about a VLAN.
+fn missing_vlan(node: &FreshNode<'_>, defect: &Defect) -> Option<MissingVlan> {
+    let (interface, vlan) = defect.vlan()?;
+    let (bridge, kind) = bridge_of(node, interface);
+    let evidence = match defect {
+        Defect::VlanTaken { by, .. } => VlanEvidence::Taken {
+            bridge,
+            by: by.clone(),
+        },
+        _ => VlanEvidence::NotOnBridge { bridge, kind },
+    };
+
+    Some(MissingVlan {
+        node: node.name().clone(),
+        interface: interface.clone(),
+        vlan: Some(vlan),
+        evidence,
+    })
+}
+
+/// Returns the bridge of an interface that lacks a VLAN. It can be that bridge itself.
+fn bridge_of(node: &FreshNode<'_>, interface: &IfaceName) -> (IfaceName, BridgeKind) {
+    for bridge in node.ovs().into_iter().flat_map(|ovs| &ovs.bridges) {
+        let mut ports = bridge.ports.iter();
+        if ports.any(|port| port.name.as_deref() == Some(interface.as_str()))
+            && let Some(Ok(name)) = bridge.name.clone().map(IfaceName::new)
+        {
+            return (name, BridgeKind::OpenVswitch);
+        }
+    }
+
+    match node.link(interface) {
+        Some(link) if link.kind.as_deref() != Some("bridge") => {
+            let bridge = link.master.as_ref().unwrap_or(interface);
+            (bridge.clone(), BridgeKind::VlanAware)
+        }
+        Some(link) if link.vlan_filtering == Some(true) => {
+            (interface.clone(), BridgeKind::VlanAwareSelf)
+        }
+        _ => (interface.clone(), BridgeKind::Traditional),
+    }
+}
