@@ -231,7 +231,6 @@ fn status() -> v1::GetStatusResponse {
             name: "pve".to_owned(),
             is_authority: true,
             nodes: vec![node],
-            findings: vec!["pve-02 was never heard".to_owned()],
             incidents: vec![
                 incident(7, v1::Severity::Critical, None),
                 incident(8, v1::Severity::Warning, Some(7)),
@@ -266,6 +265,7 @@ fn status() -> v1::GetStatusResponse {
         }],
         store: None,
         address: None,
+        collector_incidents: Vec::new(),
         newest_backup_unix_s: None,
     }
 }
@@ -284,6 +284,15 @@ fn with_receivers(mut status: v1::GetStatusResponse) -> v1::GetStatusResponse {
         receiver("ops-slack", Some(1_000), Some("answered 403")),
     ];
     cluster.undelivered_alerts = Some(2);
+
+    status.collector_incidents = vec![v1::Incident {
+        rule: "collector-receiver".to_owned(),
+        severity: v1::Severity::Warning.into(),
+        headline: "alerts do not reach receiver ops-slack".to_owned(),
+        detail: "answered 403".to_owned(),
+        is_found: true,
+        ..v1::Incident::default()
+    }];
     status
 }
 
@@ -420,7 +429,6 @@ fn identity_is_read_from_home_directory() {
           1 open incident; details: `quorate incidents`
           #7 critical: what is wrong in 7
             What to do: Look at the cable.
-          ! pve-02 was never heard
 
                                      LINK 0
           NODE    REPORTED  QUORATE  1 2     BONDS
@@ -463,7 +471,6 @@ fn json_uses_null_for_unknown_values() {
     for unknown in ["skew_ms", "dropped", "votes", "agent_version"] {
         assert_eq!(node[unknown], Value::Null, "{unknown}");
     }
-    assert_eq!(cluster["findings"], json!(["pve-02 was never heard"]));
     assert_eq!(cluster["votes"][0]["spare_votes"], 0);
     assert_eq!(
         cluster["link_matrix"],

@@ -219,8 +219,6 @@ fn check_status(status: &v1::GetStatusResponse) {
         ("pve-02", v1::AgentState::NeverHeard)
     );
     assert_eq!((two.last_seen_ago_ms, two.quorate), (None, None));
-    assert_eq!(cluster.findings.len(), 1, "{:?}", cluster.findings);
-    assert!(cluster.findings[0].starts_with("pve-02 "));
 }
 
 #[tokio::test]
@@ -310,11 +308,20 @@ async fn an_agent_does_not_rename_its_cluster() {
     };
     let status = ask("pve").await.unwrap().into_inner();
     assert_eq!(status.clusters[0].name, "pve");
-    let findings = &status.clusters[0].findings;
-    let finding = findings
-        .iter()
-        .filter(|finding| finding.contains("\"lab\""));
-    assert_eq!(finding.count(), 1, "{findings:?}");
+    let is_reported = async {
+        loop {
+            let status = ask("pve").await.unwrap().into_inner();
+            let mut incidents = status.clusters[0].incidents.iter();
+            if incidents.any(|open| open.rule == "agent-problem" && open.detail.contains("\"lab\""))
+            {
+                return;
+            }
+            tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+        }
+    };
+    tokio::time::timeout(std::time::Duration::from_secs(60), is_reported)
+        .await
+        .unwrap();
     assert_eq!(ask("lab").await.unwrap_err().code(), Code::NotFound);
 }
 

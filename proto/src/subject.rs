@@ -56,6 +56,8 @@ impl From<&Element> for Subject {
             Element::Membership(node) => Kind::Membership(node.to_string()),
             Element::Pmxcfs(node) => Kind::Pmxcfs(node.to_string()),
             Element::Lrm(node) => Kind::Lrm(node.to_string()),
+            Element::Agent(node) => Kind::Agent(node.to_string()),
+            Element::Collector(_) => Kind::Collector(Absent {}),
             Element::Ha => Kind::Ha(Absent {}),
             Element::CephCluster => Kind::CephCluster(Absent {}),
             Element::Qdevice => Kind::Qdevice(Absent {}),

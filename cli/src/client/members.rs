@@ -79,6 +79,13 @@ impl Client {
                 .any(|cluster| cluster.member.as_ref() == Some(&member.name))
                 && let Ok(more) = ask(&self.at(&member.addresses))
             {
+                for incident in more.collector_incidents {
+                    let mut known = all.collector_incidents.iter();
+                    if !known.any(|known| known.subject == incident.subject) {
+                        all.collector_incidents.push(incident);
+                    }
+                }
+
                 for status in more.clusters {
                     if let Some(at) = store
                         .remote_clusters

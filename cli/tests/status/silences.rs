@@ -234,13 +234,12 @@ fn status_shows_failing_alert_receiver() {
     let dir = tempfile::tempdir().unwrap();
     let output = ask_in(dir.path(), &["status", "--cluster", "failing"]);
     let shown = text(&output.stdout);
-    // Normalise whitespace: where the line wraps depends on the age shown, which grows daily.
-    let shown: Vec<&str> = shown.split_whitespace().collect();
-    let shown = shown.join(" ");
-    let (_, line) = shown.split_once("ops-slack (slack)").unwrap();
-    let (line, _) = line.split_once("answered 403").unwrap();
-    assert!(line.contains(" d,") && line.contains(" 3 "), "{shown}");
-    assert!(!shown.contains(" well ("), "{shown}");
+    let (_, own) = shown.split_once("Quorate itself:").unwrap();
+    assert!(
+        own.contains("warning: alerts do not reach receiver ops-slack: answered 403"),
+        "{shown}"
+    );
+    assert!(!own.contains('#'), "{shown}");
 
     let output = ask_in(dir.path(), &["status", "--cluster", "failing", "--json"]);
     let answer: Value = serde_json::from_slice(&output.stdout).unwrap();

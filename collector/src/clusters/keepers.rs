@@ -10,6 +10,7 @@ use facts::identity::ClusterId;
 use facts::name::NodeName;
 use facts::text::error_chain;
 use jiff::Timestamp;
+use proto::v1;
 use tokio::sync::{Mutex, RwLock, Semaphore, watch};
 use tokio::time::{Instant, timeout};
 use tonic::Status;
@@ -93,8 +94,8 @@ pub struct Keepers {
     keepers: RwLock<BTreeMap<ClusterId, Keeper>>,
     /// The time of the collector's newest backup.
     newest_backup: watch::Sender<Option<Timestamp>>,
-    /// Problems of the collector that affect all clusters, one sentence each.
-    own_findings: watch::Sender<Vec<String>>,
+    /// The open incidents of the collector itself, for display.
+    collector_incidents: watch::Sender<Vec<v1::Incident>>,
 }
 
 impl std::fmt::Debug for Keepers {
@@ -132,7 +133,7 @@ impl Keepers {
             other_members: watch::Sender::default(),
             keepers: RwLock::new(BTreeMap::new()),
             newest_backup: watch::channel(None).0,
-            own_findings: watch::Sender::default(),
+            collector_incidents: watch::Sender::default(),
         }
     }
 
@@ -203,12 +204,12 @@ impl Keepers {
         self.newest_backup.send_replace(newest);
     }
 
-    pub(crate) fn own_findings(&self) -> Vec<String> {
-        self.own_findings.borrow().clone()
+    pub(crate) fn collector_incidents(&self) -> Vec<v1::Incident> {
+        self.collector_incidents.borrow().clone()
     }
 
-    pub(crate) fn set_own_findings(&self, sentences: Vec<String>) {
-        self.own_findings.send_replace(sentences);
+    pub(crate) fn set_collector_incidents(&self, incidents: Vec<v1::Incident>) {
+        self.collector_incidents.send_replace(incidents);
     }
 
     pub fn version(&self) -> &'static str {

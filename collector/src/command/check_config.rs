@@ -5,7 +5,7 @@ use super::ConfigArg;
 use crate::config::Config;
 use crate::exit::{note, print};
 use crate::identity::Identities;
-use crate::notify::unmatched_routes;
+use judge::rule::quorate::collector_config::unmatched_route;
 
 /// Checks the configuration
 #[derive(Debug, clap::Args)]
@@ -50,8 +50,13 @@ fn warn_about_routes(config: &Config) {
     let clusters = Identities::open(&config.state_dir).and_then(|known| known.clusters());
     let clusters = clusters.unwrap_or_default();
     let names = clusters.iter().flat_map(|it| [it.id.as_str(), &it.name]);
-    for sentence in unmatched_routes(&policy, &Vec::from_iter(names)) {
-        note(format!("warning: {sentence}"));
+    for pattern in policy.unmatched_clusters(&Vec::from_iter(names)) {
+        let found = unmatched_route(&pattern);
+        note(format!(
+            "warning: {}. {}",
+            found.text,
+            found.remedy.join(" ")
+        ));
     }
 }
 

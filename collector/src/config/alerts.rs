@@ -13,7 +13,7 @@ use judge::finding::Severity;
 use judge::rule;
 
 use super::Config;
-use crate::notify::{DeliveryConfig, Heartbeat, OWN_RULES};
+use crate::notify::{DeliveryConfig, Heartbeat};
 
 /// The upper limit of `alerts.settle_ms`, the wait for all effects of one failure to arrive.
 const MAX_SETTLE_MS: u32 = 60_000;
@@ -233,8 +233,7 @@ fn patterns(value: &Value<'_>) -> Taken<Vec<Pattern>> {
 /// silently suppress that rule's alerts.
 fn rules(value: &Value<'_>) -> Taken<Vec<Pattern>> {
     let patterns = patterns(value)?;
-    let names = || rule::ALL.iter().map(|rule| rule.name).chain(OWN_RULES);
-    let is_known = |pattern: &&Pattern| names().any(|name| pattern.fits(name));
+    let is_known = |pattern: &&Pattern| rule::ALL.iter().any(|rule| pattern.fits(rule.name));
     match patterns.iter().find(|pattern| !is_known(pattern)) {
         None => Ok(patterns),
         Some(pattern) => Err(format!(

@@ -106,6 +106,22 @@ fn message(
     }
 }
 
+/// Converts an open incident of the collector itself. No command takes its number, so that is left out.
+pub(crate) fn collector_incident(incident: &Incident, findings: &[Finding]) -> v1::Incident {
+    let text = incident.text(findings).clone();
+    v1::Incident {
+        rule: incident.rule.name.to_owned(),
+        subject: Some((&incident.subject).into()),
+        severity: v1::Severity::from_model(incident.said.severity).into(),
+        headline: text.headline,
+        detail: text.detail,
+        opened_unix_ms: incident.since_unix_ms(),
+        is_found: incident.finding(findings).is_some(),
+        remedy: incident.remedy(findings).to_vec(),
+        ..v1::Incident::default()
+    }
+}
+
 fn periods(incident: &Incident) -> Vec<v1::IncidentPeriod> {
     let over = incident.outages.iter();
     let over = over.map(|over| (over.opened_unix_ms, Some(over.closed_unix_ms)));

@@ -7,7 +7,7 @@ use facts::corosync::{Corosync, LinkStatus};
 use facts::name::NodeName;
 use facts::report::{Fact, Family};
 use facts::text::error_chain;
-use health::fleet::{FleetFinding, Hearing};
+use health::fleet::Hearing;
 use health::unknown_name::UnknownName;
 use jiff::Timestamp;
 use prost::Message as _;
@@ -83,11 +83,9 @@ impl Query for QueryService {
             )));
         }
         let receivers = (self.receivers)();
-        let clusters = found.iter().map(|keeper| {
-            let mut status = cluster_status(&keeper.view(), &receivers, with_closed, keeper.now());
-            status.findings.extend(self.keepers.own_findings());
-            status
-        });
+        let clusters = found
+            .iter()
+            .map(|keeper| cluster_status(&keeper.view(), &receivers, with_closed, keeper.now()));
         Ok(Response::new(v1::GetStatusResponse {
             collector: Some(v1::Software {
                 version: self.keepers.version().to_owned(),
@@ -95,6 +93,7 @@ impl Query for QueryService {
             }),
             address: None,
             clusters: clusters.collect(),
+            collector_incidents: self.keepers.collector_incidents(),
             store,
             newest_backup_unix_s: self.keepers.newest_backup().map(Timestamp::as_second),
         }))
@@ -411,16 +410,12 @@ fn cluster_status(
         bonds: bonds(&glance, name),
         ..node_status(name, node, now)
     };
-    let ledger_error = view.ledger_error().map(str::to_owned);
-    // The node's own status already says that its agent is silent.
-    let findings = view.findings.iter();
-    let findings = findings.filter(|it| !matches!(it, FleetFinding::Silent { .. }));
+    let ledger_error = view.ledger_error.clone();
     v1::ClusterStatus {
         id: view.cluster.to_string(),
         name: view.name.clone(),
         is_authority: view.is_authority(),
         nodes: view.nodes.iter().map(of_node).collect(),
-        findings: findings.map(FleetFinding::to_string).collect(),
         incidents: incidents(view, with_closed, now),
         unsaved_incident_updates: match ledger_error {
             Some(_) => 0,

@@ -12,7 +12,6 @@ use std::sync::Arc;
 use alerts::alert;
 use alerts::incident::IncidentTransition;
 use facts::name::NodeName;
-use health::fleet::FleetFinding;
 use judge::lease;
 
 pub(super) use steps::StepOutcome;
@@ -115,10 +114,6 @@ impl Events {
         rows.map(|(_, row)| row.events).sum()
     }
 
-    pub(super) fn lost(&self, stream: StreamId) -> u64 {
-        self.queues.get(&stream).map_or(0, |queue| queue.lost)
-    }
-
     pub(super) fn revision(&self) -> Revision {
         self.revision
     }
@@ -129,11 +124,6 @@ impl Events {
 
     pub(super) fn superseded(&self) -> Option<u64> {
         self.superseded
-    }
-
-    pub(super) fn waiting(&self) -> u64 {
-        let waiting: usize = self.queues.values().map(|queue| queue.events.len()).sum();
-        (waiting + self.events_in_flight().count()) as u64
     }
 
     fn events_in_flight(&self) -> impl Iterator<Item = &TakenEvent> {
@@ -150,20 +140,6 @@ impl Events {
             decision: None,
             step: Phase::Read { at_ms: 0 },
         });
-    }
-
-    /// Returns the ledger's problems as findings.
-    pub(super) fn findings(&self, now: Now) -> Vec<FleetFinding> {
-        let superseded = self.superseded.map(|epoch| FleetFinding::Superseded {
-            epoch,
-            own_epoch: self.epoch,
-        });
-        let write_error = self.write_error(now);
-        let write_error = write_error.map(|why| FleetFinding::LedgerNotWritten {
-            why,
-            waiting: self.waiting(),
-        });
-        superseded.into_iter().chain(write_error).collect()
     }
 
     /// Returns the reason why the ledger cannot be written now, if any.

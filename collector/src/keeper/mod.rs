@@ -24,7 +24,7 @@ mod compact;
 mod events;
 mod fact_limits;
 mod node;
-mod pending_steps;
+pub(crate) mod pending_steps;
 mod questions;
 mod queue;
 pub(crate) mod rule_engine;
@@ -75,8 +75,6 @@ pub const MEMBER_SILENCE_MS: u32 = 8_000;
 pub const NOT_RECEIVING_AFTER_MS: u64 = 3 * ANSWER_EVERY_MS;
 /// How long a stream can be silent before it is closed, because the machine may be gone.
 pub const SILENT_STREAM_ENDS_MS: u64 = 30_000;
-/// The smallest difference between a node's clock and the collector's that is reported.
-pub const MIN_REPORTED_SKEW_MS: i64 = 1_000;
 
 /// The maximum size of an encoded event. An agent stores events of at most 60 KiB.
 pub const MAX_EVENT_BYTES: usize = 64 << 10;

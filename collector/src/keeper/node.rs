@@ -3,23 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use facts::name::NodeName;
 use facts::report::{Fact, Family};
-use health::cluster::HeldFact;
-use health::fleet::{FleetFinding, Hearing};
+use health::cluster::{AgentRecord, HeldFact, RivalCollector};
+use health::fleet::Hearing;
 use jiff::Timestamp;
 
 use proto::v1;
 
 use super::clock::BootClock;
 use super::fact_limits::not_kept;
-use super::hello::Greeting;
+use super::hello::{Greeting, is_newer};
 use super::intake::{DecodedFact, FactsMessage, HeartbeatMessage};
 use super::view::NodeView;
 use super::{
-    CLONE_REPORTED_FOR_MS, CLONE_TIMES, CLONE_WITHIN_MS, CollectorRole, HEARTBEAT_MS,
-    MIN_REPORTED_SKEW_MS, MISSED_HEARTBEATS, NOT_RECEIVING_AFTER_MS, Now, SILENT_STREAM_ENDS_MS,
-    StreamId,
+    CLONE_REPORTED_FOR_MS, CLONE_TIMES, CLONE_WITHIN_MS, HEARTBEAT_MS, MISSED_HEARTBEATS,
+    NOT_RECEIVING_AFTER_MS, Now, SILENT_STREAM_ENDS_MS, StreamId,
 };
 use crate::ledger::decision::SpoolId;
 
@@ -47,16 +45,15 @@ struct StoredFact {
     bytes: usize,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct NodeState {
-    name: NodeName,
     pub(super) is_revoked: bool,
     pub(super) stream: Option<OpenStream>,
     pub(super) heard_ms: Option<u64>,
     pub(super) is_silent: bool,
     version: String,
     /// The cluster's name as this node's agent reports it.
-    pub(super) cluster_name: String,
+    cluster_name: String,
     boot: Option<(String, BootClock)>,
     facts: BTreeMap<Family, StoredFact>,
     /// A cache of `facts` for views, with the boot time that their ages are based on. `None` after
@@ -67,7 +64,8 @@ pub(super) struct NodeState {
     openings: VecDeque<(u64, Vec<u8>)>,
     /// The time at which the stream last switched between running agents.
     pub(super) cloned_ms: Option<u64>,
-    went_back: Option<(u64, u64)>,
+    /// The number of the agent's next event, if an event with that number is already stored.
+    reused_event: Option<u64>,
     pub(super) contests: Option<v1::Authority>,
     /// Whether this node names a rival collector that no other node confirms. This collector then
     /// stays in charge.
@@ -77,40 +75,12 @@ pub(super) struct NodeState {
     reported_skew_ms: Option<i64>,
     /// The clock skew measured at the last fast round trip since the node booted; 0 until then.
     exact_skew_ms: i64,
-    hears_nothing_s: Option<u64>,
+    is_unanswered: bool,
     dropped: Option<v1::Dropped>,
     pub(super) before: Option<Timestamp>,
 }
 
 impl NodeState {
-    pub(super) fn new(name: NodeName) -> Self {
-        Self {
-            name,
-            is_revoked: false,
-            stream: None,
-            heard_ms: None,
-            is_silent: false,
-            version: String::new(),
-            cluster_name: String::new(),
-            boot: None,
-            facts: BTreeMap::new(),
-            published: None,
-            not_understood: BTreeSet::new(),
-            unknown_families: 0,
-            openings: VecDeque::new(),
-            cloned_ms: None,
-            went_back: None,
-            contests: None,
-            is_alone_in_contest: false,
-            skew_ms: None,
-            reported_skew_ms: None,
-            exact_skew_ms: 0,
-            hears_nothing_s: None,
-            dropped: None,
-            before: None,
-        }
-    }
-
     /// Records a newly accepted stream.
     pub(super) fn opened(&mut self, id: StreamId, greeting: &Greeting, now: Now) {
         self.stream = Some(OpenStream {
@@ -121,7 +91,7 @@ impl NodeState {
         });
         self.version.clone_from(&greeting.version);
         self.cluster_name.clone_from(&greeting.cluster_name);
-        self.hears_nothing_s = None;
+        self.is_unanswered = false;
         match &mut self.boot {
             Some((boot, clock)) if *boot == greeting.boot_id => {
                 clock.came(now.mono_ms, greeting.boottime_ms);
@@ -166,7 +136,7 @@ impl NodeState {
     /// last persisted event when the stream opened.
     pub(super) fn compare_spool(&mut self, greeting: &Greeting, kept_up_to: u64) {
         let next = greeting.spool_next;
-        self.went_back = (next <= kept_up_to).then_some((next, kept_up_to));
+        self.reused_event = (next <= kept_up_to).then_some(next);
     }
 
     pub(super) fn closed(&mut self) {
@@ -275,9 +245,7 @@ impl NodeState {
                 self.exact_skew_ms = skew_ms;
             }
         }
-        let unanswered_ms = u64::from(heartbeat.unanswered_ms);
-        self.hears_nothing_s =
-            (unanswered_ms > NOT_RECEIVING_AFTER_MS).then_some(unanswered_ms / 1000);
+        self.is_unanswered = u64::from(heartbeat.unanswered_ms) > NOT_RECEIVING_AFTER_MS;
         if heartbeat.dropped.is_some() {
             self.dropped = heartbeat.dropped;
         }
@@ -334,12 +302,7 @@ impl NodeState {
         Arc::clone(facts)
     }
 
-    pub(super) fn view(
-        &mut self,
-        own: &CollectorRole,
-        events_kept: u64,
-        not_taken: u64,
-    ) -> NodeView {
+    pub(super) fn view(&mut self, events_kept: u64) -> NodeView {
         let booted_at_ms = self
             .boot
             .as_ref()
@@ -357,94 +320,34 @@ impl NodeState {
             facts: self.publish_facts(booted_at_ms),
             events_kept,
             dropped: self.dropped,
-            findings: self.findings(own, not_taken),
         }
     }
 
-    fn findings(&self, own: &CollectorRole, not_taken: u64) -> Vec<FleetFinding> {
-        let node = || self.name.clone();
-        let mut findings = Vec::new();
-        match self.hearing() {
-            Hearing::Silent => findings.push(FleetFinding::Silent { node: node() }),
-            Hearing::NeverHeard => findings.push(FleetFinding::NotHeardSinceStart {
-                node: node(),
-                before: self.before,
+    /// Returns what the rules need to know about the agent. `cluster_name` and `version` are the
+    /// collector's.
+    pub(super) fn agent_record(&self, cluster_name: &str, version: &str) -> AgentRecord {
+        let hearing = self.hearing();
+        let is_connected = hearing == Hearing::Connected;
+        let has_other_name = !cluster_name.is_empty()
+            && !self.cluster_name.is_empty()
+            && cluster_name != self.cluster_name;
+        let is_newer = self.version != version && is_newer(&self.version, version);
+
+        AgentRecord {
+            reused_event: self.reused_event,
+            lost_events: self.dropped.map_or(0, |dropped| dropped.events),
+            is_unanswered: self.is_unanswered && is_connected,
+            other_cluster_name: has_other_name.then(|| self.cluster_name.clone()),
+            rival: self.contests.as_ref().map(|rival| RivalCollector {
+                id: rival.collector.clone(),
+                epoch: rival.epoch,
+                is_ignored: self.is_alone_in_contest,
             }),
-            Hearing::Connected => {}
-            Hearing::Revoked => return findings,
+            newer_version: is_newer.then(|| self.version.clone()),
+            unreadable: self.not_understood.clone(),
+            unknown_families: self.unknown_families,
+            earlier_report: self.before.filter(|_| hearing == Hearing::NeverHeard),
         }
-        findings.extend(
-            self.went_back
-                .map(|(next, kept_up_to)| FleetFinding::SpoolWentBack {
-                    node: node(),
-                    next,
-                    kept_up_to,
-                }),
-        );
-        findings.extend(
-            self.contests
-                .as_ref()
-                .map(|other| FleetFinding::OtherAuthority {
-                    node: node(),
-                    collector: other.collector.clone(),
-                    epoch: other.epoch,
-                    own_collector: own.collector.clone(),
-                    own_epoch: own.epoch,
-                    is_alone: self.is_alone_in_contest,
-                }),
-        );
-        findings.extend(
-            self.hears_nothing_s
-                .map(|for_s| FleetFinding::HearsNothing {
-                    node: node(),
-                    for_s,
-                }),
-        );
-        let skew = self
-            .skew_ms
-            .filter(|skew| skew.abs() >= MIN_REPORTED_SKEW_MS);
-        findings.extend(skew.map(|skew_ms| FleetFinding::Skewed {
-            node: node(),
-            skew_ms,
-        }));
-        findings.extend(self.findings_of_facts());
-        let lost = self.dropped.filter(|dropped| dropped.events > 0);
-        findings.extend(lost.map(|dropped| FleetFinding::Dropped {
-            node: node(),
-            events: dropped.events,
-            announcements: dropped.announcements,
-        }));
-        if not_taken > 0 {
-            findings.push(FleetFinding::EventsNotTaken {
-                node: node(),
-                count: not_taken,
-            });
-        }
-        findings
-    }
-
-    fn findings_of_facts(&self) -> Vec<FleetFinding> {
-        let node = || self.name.clone();
-        let mut findings = Vec::new();
-        if !self.not_understood.is_empty() {
-            findings.push(FleetFinding::NotUnderstood {
-                node: node(),
-                version: self.version.clone(),
-                families: self
-                    .not_understood
-                    .iter()
-                    .map(|family| family.key())
-                    .collect(),
-            });
-        }
-        if self.unknown_families > 0 {
-            findings.push(FleetFinding::UnknownFamilies {
-                node: node(),
-                version: self.version.clone(),
-                count: self.unknown_families,
-            });
-        }
-        findings
     }
 }
 

@@ -25,7 +25,7 @@ const PROVISIONAL_RANGES: u64 = 900_000;
 const PROVISIONAL_RANGE: u64 = 10_000;
 
 #[derive(Debug)]
-pub(super) struct PendingSteps {
+pub(crate) struct PendingSteps {
     /// Incident steps not yet sent to the ledger.
     waiting: Vec<IncidentTransition>,
     /// The incidents after all persisted, in-flight and queued steps.
@@ -52,7 +52,7 @@ impl PendingSteps {
     }
 
     /// Starts from an empty state, because the stored one is unknown.
-    pub(super) fn provisional(random: u64) -> Self {
+    pub(crate) fn provisional(random: u64) -> Self {
         let last = FIRST_PROVISIONAL + random % PROVISIONAL_RANGES * PROVISIONAL_RANGE;
         Self::after(&LedgerState {
             incidents: Arc::new(Incidents::behind(last)),
@@ -114,11 +114,11 @@ impl PendingSteps {
     }
 
     /// Returns the alerts including changes that are not on disk yet.
-    pub(super) fn alerts_ahead(&self) -> &Arc<Alerts> {
+    pub(crate) fn alerts_ahead(&self) -> &Arc<Alerts> {
         &self.alerts_ahead
     }
 
-    pub(super) fn decide_alerts(&mut self, steps: Vec<alert::AlertTransition>) {
+    pub(crate) fn decide_alerts(&mut self, steps: Vec<alert::AlertTransition>) {
         let ahead = Arc::make_mut(&mut self.alerts_ahead);
         steps.iter().for_each(|step| ahead.fold(step));
         self.waiting_alerts.extend(steps);
@@ -131,7 +131,7 @@ impl PendingSteps {
     }
 
     /// Returns the incidents including pending steps.
-    pub(super) fn ahead(&self) -> &Arc<Incidents> {
+    pub(crate) fn ahead(&self) -> &Arc<Incidents> {
         &self.ahead
     }
 
@@ -139,7 +139,7 @@ impl PendingSteps {
         self.waiting.len()
     }
 
-    pub(super) fn decide(&mut self, steps: Vec<IncidentTransition>) {
+    pub(crate) fn decide(&mut self, steps: Vec<IncidentTransition>) {
         for step in &steps {
             Arc::make_mut(&mut self.ahead).fold(step);
         }
@@ -164,10 +164,21 @@ impl PendingSteps {
         if self.waiting.len() + self.waiting_alerts.len() < self.compact_at {
             return;
         }
-        self.compact_incidents();
-        self.compact_alerts();
+
+        self.drop_history();
         let left = self.waiting.len() + self.waiting_alerts.len();
         self.compact_at = MAX_WAITING_STEPS.max(2 * left);
+    }
+
+    /// Drops the queued steps that the present state does not need.
+    pub(crate) fn drop_history(&mut self) {
+        self.compact_incidents();
+        self.compact_alerts();
+    }
+
+    /// Returns the queued changes to incidents and to alerts.
+    pub(crate) fn queued(&self) -> (&[IncidentTransition], &[alert::AlertTransition]) {
+        (&self.waiting, &self.waiting_alerts)
     }
 
     /// Keeps the last step of each kind for each incident, and none of an incident that opened, closed

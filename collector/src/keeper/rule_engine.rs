@@ -6,7 +6,7 @@ use std::sync::Arc;
 use alerts::incident::{IncidentTransition, IncidentWatch, Incidents, Number};
 use facts::name::NodeName;
 use facts::report::Family;
-use health::cluster::{Cluster, HeldFact, IdentityRecords, NodeFacts, limit_ms};
+use health::cluster::{AgentRecord, Cluster, HeldFact, IdentityRecords, NodeFacts, limit_ms};
 use health::fleet::Hearing;
 use judge::finding::Finding;
 use judge::glance;
@@ -92,6 +92,26 @@ impl RuleEngine {
         } else {
             cloned.remove(node)
         };
+    }
+
+    pub(super) fn set_agent(&mut self, node: &NodeName, record: AgentRecord) {
+        let agents = &mut self.cluster.monitoring.agents;
+        if record == AgentRecord::default() {
+            self.schedule.has_news |= agents.remove(node).is_some();
+        } else if agents.get(node) != Some(&record) {
+            agents.insert(node.clone(), record);
+            self.schedule.has_news = true;
+        }
+    }
+
+    pub(super) fn set_departed(&mut self, departed: BTreeSet<NodeName>) {
+        self.schedule.has_news |= self.cluster.monitoring.departed != departed;
+        self.cluster.monitoring.departed = departed;
+    }
+
+    pub(super) fn set_reminders(&mut self, reminders: Vec<String>) {
+        self.cluster.monitoring.reminders = reminders;
+        self.schedule.has_news = true;
     }
 
     /// Makes the next run restore the baselines of open incidents again, and soon.

@@ -2,12 +2,10 @@
 
 mod agents;
 mod alerts;
-mod cluster_name;
-mod departed_nodes;
 mod lease;
 mod ledger;
 mod messages;
-mod newer_agents;
+mod monitoring;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -16,7 +14,6 @@ use ::alerts::alert::{self, Policy};
 use facts::identity::ClusterId;
 use facts::name::NodeName;
 use health::cluster::IdentityRecords;
-use health::fleet::FleetFinding;
 use jiff::Timestamp;
 use proto::v1;
 use v1::collector_message::Message;
@@ -84,7 +81,6 @@ pub struct KeeperState {
     leases_asked: Vec<PendingLease>,
     rules: RuleEngine,
     policy: Arc<Policy>,
-    endings: Vec<String>,
     alerts_asked: Vec<(u64, alert::AlertTransition)>,
     /// The wall clock minus the monotonic clock, when alerts were last decided.
     clock_offset_ms: Option<i64>,
@@ -120,7 +116,6 @@ impl KeeperState {
             questions: PendingQuestions::default(),
             leases_asked: Vec::new(),
             policy: Arc::default(),
-            endings: Vec::new(),
             alerts_asked: Vec::new(),
             clock_offset_ms: None,
 
@@ -322,21 +317,14 @@ impl KeeperState {
         }
         self.has_changed = false;
         self.see(now);
-        let mut findings = self.events.findings(now);
         let incidents = self.events.incidents_shown(now);
-        findings.extend(self.departed_node_findings(now));
-        findings.extend(self.other_names());
-        findings.extend(self.views.values().flat_map(|view| view.findings.clone()));
-        self.add_newer_agents(&mut findings);
-        let endings = self.endings.iter().cloned();
-        findings.extend(endings.map(|sentence| FleetFinding::EndsSoon { sentence }));
         Some(ClusterView {
             cluster: self.cluster.clone(),
             name: self.name.clone(),
             own: self.own.clone(),
             claim: self.claim(),
             nodes: self.views.clone(),
-            findings,
+            ledger_error: self.events.write_error(now),
             seen: self.rules.cluster(),
             found: self.rules.findings(),
             recovering: self.rules.recovering(&incidents),
@@ -355,17 +343,19 @@ impl KeeperState {
 
     /// Updates the views of changed nodes, and passes them to the rules.
     fn see(&mut self, now: Now) {
+        self.note_departed_nodes(now);
+
         for name in std::mem::take(&mut self.changed) {
             if let Some(node) = self.nodes.get_mut(&name) {
-                let open = node.stream.as_ref();
-                let lost = open.map_or(0, |stream| self.events.lost(stream.id));
-                let view = node.view(&self.own, self.events.events_kept(&name), lost);
+                let view = node.view(self.events.events_kept(&name));
                 self.rules.set_cloned(&name, node.cloned_ms.is_some());
                 // A revoked node never reports again, so its findings could never be seen to clear.
                 if node.is_revoked {
                     self.rules.forget(&name);
                 } else {
                     self.rules.saw(&name, &view, now);
+                    self.rules
+                        .set_agent(&name, node.agent_record(&self.name, &self.version));
                 }
                 self.views.insert(name, Arc::new(view));
             }
@@ -450,9 +440,7 @@ impl KeeperState {
     }
 
     fn node(&mut self, name: &NodeName) -> &mut NodeState {
-        self.nodes
-            .entry(name.clone())
-            .or_insert_with(|| NodeState::new(name.clone()))
+        self.nodes.entry(name.clone()).or_default()
     }
 
     fn touch(&mut self, name: &NodeName) {

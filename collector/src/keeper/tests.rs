@@ -17,7 +17,9 @@ use facts::identity::ClusterId;
 use facts::lldp::Neighbour;
 use facts::name::NodeName;
 use facts::report::Family;
-use health::fleet::{FleetFinding, Hearing};
+use health::cluster::AgentRecord;
+use health::fleet::Hearing;
+use judge::rule::quorate;
 use proto::v1;
 use v1::agent_message::Message as FromAgent;
 use v1::collector_message::Message as ToAgent;
@@ -329,13 +331,11 @@ impl KeeperHarness {
         asked.collect()
     }
 
-    /// Returns the first finding about the agents or the collector that matches `is_it`.
-    fn finding(&mut self, is_it: fn(&FleetFinding) -> bool) -> Option<FleetFinding> {
-        self.view()
-            .findings
-            .iter()
-            .find(|found| is_it(found))
-            .cloned()
+    /// Returns what the rules know about a node's agent.
+    fn agent(&mut self, node: &str) -> AgentRecord {
+        self.state.refresh(self.now);
+        let agents = &self.view().seen.monitoring.agents;
+        agents.get(&name(node)).cloned().unwrap_or_default()
     }
 }
 
@@ -457,19 +457,19 @@ fn malformed_fact_is_marked_failed_without_ending_the_stream() {
     let failed = node.facts[&Family::Links].fact.clone();
     assert!(failed.standing().failed.is_some());
     assert!(node.facts[&Family::Lldp].fact.standing().known);
-    let (node, version) = (name("pve-01"), "0.1.0".to_owned());
-    let findings = &harness.view().findings;
-    let families = vec!["links"];
-    assert!(findings.contains(&FleetFinding::NotUnderstood {
-        node: node.clone(),
-        version: version.clone(),
-        families
-    }));
-    assert!(findings.contains(&FleetFinding::UnknownFamilies {
-        node,
-        version,
-        count: 1
-    }));
+
+    let agent = harness.agent("pve-01");
+    assert_eq!(agent.unreadable, [Family::Links].into());
+    assert_eq!(agent.unknown_families, 1);
+
+    harness.advance(4_000);
+    let subject = health::element::Element::Agent(name("pve-01"));
+    let incidents = harness.view().incidents;
+    assert!(
+        incidents
+            .about(quorate::agent_problem::RULE, &subject)
+            .is_some()
+    );
 }
 
 #[test]
@@ -499,14 +499,16 @@ fn newer_agents_stay_connected_and_get_one_finding() {
         );
     }
     assert!(harness.ended.is_empty());
-    let findings = &harness.view().findings;
-    assert!(findings.contains(&FleetFinding::NewerAgents {
-        nodes: vec![name("pve-01"), name("pve-02")],
-        version: "2.0.0".to_owned(),
-        collector: VERSION.to_owned(),
-    }));
-    let is_repeat = |found: &FleetFinding| matches!(found, FleetFinding::UnknownFamilies { .. });
-    assert!(!findings.iter().any(is_repeat), "{findings:?}");
+
+    assert_eq!(
+        harness.agent("pve-02").newer_version.as_deref(),
+        Some("2.0.0")
+    );
+    assert_eq!(harness.agent("pve-03"), AgentRecord::default());
+    let found = harness.view().found;
+    let rules = found.iter().map(|finding| finding.rule);
+    let own = rules.filter(|rule| rule.input == judge::rule::RuleInput::Monitoring);
+    assert_eq!(Vec::from_iter(own), [quorate::collector_upkeep::RULE]);
 }
 
 #[test]
@@ -666,13 +668,6 @@ fn three_missed_heartbeats_make_a_node_silent() {
     assert_eq!(harness.node("pve-01").hearing, Hearing::Connected);
     harness.advance(1);
     assert_eq!(harness.node("pve-01").hearing, Hearing::Silent);
-    let node = name("pve-01");
-    assert!(
-        harness
-            .view()
-            .findings
-            .contains(&FleetFinding::Silent { node })
-    );
     harness.say(stream, FromAgent::Heartbeat(heartbeat(1, 0)));
     assert_eq!(harness.node("pve-01").hearing, Hearing::Connected);
     harness.advance(6_000);
@@ -691,16 +686,10 @@ fn agent_that_receives_no_answers_is_reported() {
         ..heartbeat(9, 0)
     };
     harness.say(stream, FromAgent::Heartbeat(deaf));
-    let is_deaf: fn(&FleetFinding) -> bool =
-        |found| matches!(found, FleetFinding::HearsNothing { .. });
-    let node = name("pve-01");
-    assert_eq!(
-        harness.finding(is_deaf),
-        Some(FleetFinding::HearsNothing { node, for_s: 34 })
-    );
+    assert!(harness.agent("pve-01").is_unanswered);
     assert_eq!(harness.node("pve-01").hearing, Hearing::Connected);
     harness.say(stream, FromAgent::Heartbeat(heartbeat(10, 0)));
-    assert_eq!(harness.finding(is_deaf), None);
+    assert!(!harness.agent("pve-01").is_unanswered);
 }
 
 #[test]
@@ -733,13 +722,10 @@ fn clock_skew_is_measured_and_reported() {
     };
     harness.say(stream, FromAgent::Heartbeat(ahead));
     assert_eq!(harness.node("pve-01").skew_ms, Some(2_500));
-    let (node, skew_ms) = (name("pve-01"), 2_500);
-    assert!(
-        harness
-            .view()
-            .findings
-            .contains(&FleetFinding::Skewed { node, skew_ms })
-    );
+
+    harness.state.refresh(harness.now);
+    let rule = judge::rule::node::node_clock_skew::RULE;
+    assert!(harness.view().found.iter().any(|found| found.rule == rule));
 }
 
 #[test]
@@ -771,10 +757,6 @@ fn queueing_delay_is_not_skew() {
     };
     harness.say_late(stream, FromAgent::Heartbeat(late), 4_000);
     assert_eq!(harness.node("pve-01").skew_ms, Some(0));
-    assert_eq!(
-        harness.finding(|found| matches!(found, FleetFinding::Skewed { .. })),
-        None
-    );
 }
 
 #[test]
@@ -818,7 +800,7 @@ fn rival_authority_contests_the_claim() {
             is_authority,
             "{collector} {epoch}"
         );
-        let found = harness.finding(|found| matches!(found, FleetFinding::OtherAuthority { .. }));
+        let found = harness.agent("pve-01").rival;
         assert_eq!(found.is_some(), !is_authority, "{found:?}");
     }
 }
@@ -917,17 +899,9 @@ fn event_numbers_that_went_backwards_are_detected() {
     let mut back = hello("pve-01");
     back.spool_next = 5;
     harness.open(back);
-    let went_back: fn(&FleetFinding) -> bool =
-        |found| matches!(found, FleetFinding::SpoolWentBack { .. });
-    let (node, next, kept_up_to) = (name("pve-01"), 5, 9);
-    let expect = FleetFinding::SpoolWentBack {
-        node,
-        next,
-        kept_up_to,
-    };
-    assert_eq!(harness.finding(went_back), Some(expect));
+    assert_eq!(harness.agent("pve-01").reused_event, Some(5));
     harness.open(hello("pve-01"));
-    assert_eq!(harness.finding(went_back), None);
+    assert_eq!(harness.agent("pve-01").reused_event, None);
 }
 
 #[test]
@@ -948,12 +922,7 @@ fn unwritable_ledger_stops_acknowledgements_but_not_facts() {
     );
     assert!(!harness.node("pve-01").facts.is_empty());
     assert_eq!(harness.acknowledged_events(stream), [0]);
-    let not_written: fn(&FleetFinding) -> bool =
-        |found| matches!(found, FleetFinding::LedgerNotWritten { .. });
-    let not_taken: fn(&FleetFinding) -> bool =
-        |found| matches!(found, FleetFinding::EventsNotTaken { .. });
-    assert!(harness.finding(not_written).is_some());
-    assert!(harness.finding(not_taken).is_some());
+    assert!(harness.view().ledger_error.is_some());
     harness.ledger.set_faults(Faults::default());
     harness.advance(1_000);
     // Only a new stream makes the agent resend the dropped events.
@@ -963,8 +932,7 @@ fn unwritable_ledger_stops_acknowledgements_but_not_facts() {
     let from = harness.acknowledged_events(again)[0] + 1;
     harness.say(again, events(from..=3_000));
     assert_eq!(harness.acknowledged_events(again).last(), Some(&3_000));
-    assert_eq!(harness.finding(not_written), None);
-    assert_eq!(harness.finding(not_taken), None);
+    assert_eq!(harness.view().ledger_error, None);
 }
 
 #[test]
@@ -1001,11 +969,7 @@ fn writer_with_higher_ledger_epoch_takes_over_the_cluster() {
         harness.advance(1_000);
         harness.say(stream, FromAgent::Heartbeat(heartbeat(number, 0)));
     }
-    let found = harness.finding(|found| matches!(found, FleetFinding::Superseded { .. }));
-    assert!(
-        matches!(found, Some(FleetFinding::Superseded { epoch: 4, .. })),
-        "{found:?}"
-    );
+    assert_eq!(harness.view().claim, crate::authority::Claim::Superseded);
     assert!(!harness.view().is_authority());
     assert!(!harness.view().sends_alerts());
     assert_eq!(harness.acknowledged_events(stream), [0]);

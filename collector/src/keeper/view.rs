@@ -9,7 +9,7 @@ use facts::identity::ClusterId;
 use facts::name::NodeName;
 use facts::report::Family;
 use health::cluster::{Cluster, HeldFact};
-use health::fleet::{FleetFinding, Hearing};
+use health::fleet::Hearing;
 use judge::finding::Finding;
 use judge::lease::Leases;
 
@@ -27,7 +27,8 @@ pub struct ClusterView {
     pub own: CollectorRole,
     pub claim: Claim,
     pub nodes: BTreeMap<NodeName, Arc<NodeView>>,
-    pub findings: Vec<FleetFinding>,
+    /// Why the ledger cannot be written, if so. `incidents` then includes pending steps.
+    pub ledger_error: Option<String>,
     /// The nodes' facts and history, as the rules last saw them.
     pub seen: Arc<Cluster>,
     /// The current findings of the rules.
@@ -62,14 +63,6 @@ impl ClusterView {
         self.claim == Claim::Held
     }
 
-    /// Returns why the ledger cannot be written, if so. `incidents` then includes pending steps.
-    pub(crate) fn ledger_error(&self) -> Option<&str> {
-        self.findings.iter().find_map(|finding| match finding {
-            FleetFinding::LedgerNotWritten { why, .. } => Some(why.as_str()),
-            _ => None,
-        })
-    }
-
     /// Whether this collector sends the cluster's alerts.
     pub(crate) fn sends_alerts(&self) -> bool {
         self.claim != Claim::Superseded
@@ -97,5 +90,4 @@ pub struct NodeView {
     pub facts: Arc<BTreeMap<Family, HeldFact>>,
     pub events_kept: u64,
     pub dropped: Option<v1::Dropped>,
-    pub findings: Vec<FleetFinding>,
 }

@@ -97,6 +97,7 @@ impl MetricsHandler {
             refusals: self.sources.refusals.counts(),
             given: self.sources.given.counts(),
             receivers: (self.sources.receivers)(),
+            collector_incidents: keepers.collector_incidents(),
             clusters: clusters.collect(),
         }
     }

@@ -45,7 +45,7 @@ pub(crate) struct DeliveryService {
     /// Whether the ledger can be written.
     pub(crate) can_write: watch::Receiver<bool>,
     pub(crate) has_reload_failed: watch::Receiver<bool>,
-    /// The directory in which the collector's own faults are saved, if any.
+    /// The directory in which the collector's own incidents are saved, if any.
     pub(crate) state_dir: Option<PathBuf>,
     pub(crate) collector_id: String,
     /// The name of this member. Empty for a single collector.

@@ -2,26 +2,30 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::own_faults::OwnFaults;
+use super::collector_watch::CollectorWatch;
 use crate::grpc::receivers::ReceiverHealth;
 use crate::wall_clock;
+
+/// How long a restart of a receiver's service can take.
+pub(super) const RECEIVER_RESTART: Duration = Duration::from_secs(60);
 
 /// The state that the workers share with the code that monitors and displays them.
 #[derive(Debug, Default)]
 pub(crate) struct DeliveryHealth {
     receivers: Mutex<BTreeMap<String, (&'static str, Option<ReceiverFailure>)>>,
     /// Announces each new message about the collector itself.
-    pub(super) own_faults: watch::Sender<OwnFaults>,
+    pub(super) collector: watch::Sender<CollectorWatch>,
 }
 
 /// The failure of a receiver, which lasts until its next delivery.
 #[derive(Debug, Clone)]
 pub(super) struct ReceiverFailure {
-    pub(super) since: Instant,
+    since: Instant,
     since_unix_ms: i64,
     pub(super) why: String,
     /// The receiver cannot be opened, so nothing is even tried.
@@ -30,6 +34,13 @@ pub(super) struct ReceiverFailure {
     pub(super) is_critical: bool,
     /// No message was left to try, so only a new one can show that the receiver works.
     pub(super) needs_probe: bool,
+}
+
+impl ReceiverFailure {
+    /// Whether a restart of the receiver's service cannot explain it.
+    pub(super) fn is_lasting(&self) -> bool {
+        self.is_disabled || self.since.elapsed() >= RECEIVER_RESTART
+    }
 }
 
 impl DeliveryHealth {

@@ -10,7 +10,6 @@ use health::fleet::Hearing;
 use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::own_faults::RECEIVER_FAILS_MS;
 use super::self_check::SelfCheck;
 use super::{ChatRequest, HttpRequest, Secret, SecretError, SecretText, Transport};
 use crate::keeper::view::ClusterView;
@@ -81,8 +80,7 @@ async fn reason_to_pause(check: &SelfCheck) -> Option<String> {
         return Some("no receiver is configured".to_owned());
     }
     for (name, failure) in check.health.failures() {
-        let has_lasted = failure.since.elapsed() >= Duration::from_millis(RECEIVER_FAILS_MS);
-        if failure.is_disabled || has_lasted {
+        if failure.is_lasting() {
             return Some(format!("alerts do not reach receiver {name}"));
         }
     }
@@ -124,6 +122,7 @@ mod tests {
     use crate::clusters::keepers::Keepers;
     use crate::keeper::CollectorRole;
     use crate::ledger::testing::Memory;
+    use crate::notify::health::RECEIVER_RESTART;
     use crate::notify::testing::policy;
 
     #[tokio::test(start_paused = true)]
@@ -157,7 +156,7 @@ mod tests {
         check.health.failed("ops", "answered 503", false);
         assert_eq!(reason().await, "");
         // Only the monotonic clock advances here.
-        tokio::time::sleep(Duration::from_millis(RECEIVER_FAILS_MS)).await;
+        tokio::time::sleep(RECEIVER_RESTART).await;
         assert_eq!(reason().await, "alerts do not reach receiver ops");
         check.health.arrived("ops");
 

@@ -4,13 +4,13 @@
 //! network I/O; only [`transport`] does.
 
 mod backoff;
+mod collector_watch;
 mod delivery;
 mod health;
 mod heartbeat;
 mod mask;
 mod message_json;
 pub(crate) mod outbox;
-mod own_faults;
 mod parts;
 pub(crate) mod receivers;
 mod row;
@@ -31,10 +31,8 @@ use alerts::alert::Message;
 pub(crate) use delivery::{DeliveryConfig, DeliveryService};
 pub(crate) use heartbeat::Heartbeat;
 pub(crate) use mask::SecretMask;
-pub(crate) use own_faults::OWN_RULES;
 use receivers::ReceiverRow;
 pub(crate) use secret::{Secret, SecretError, SecretText, secret};
-pub(crate) use self_check::unmatched_routes;
 #[cfg(test)]
 pub(crate) use transport::SIMULATED_SERVER;
 pub(crate) use transport::Transport;

@@ -1,31 +1,30 @@
-//! Looks for faults of the collector itself every few seconds, and passes them to [`OwnFaults`].
+//! Gathers the state of the collector itself every few seconds, and passes it to [`CollectorWatch`].
 
-use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, RandomState};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use alerts::alert::Policy;
+use alerts::alert::{Policy, cut};
+use health::cluster::{CollectorRecord, FailingReceiver};
 use judge::finding::Severity;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_blocking};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
+use super::collector_watch::{CollectorWatch, ID_PREFIX, WatchInput};
 use super::health::DeliveryHealth;
-use super::own_faults::{Audience, Observation, OwnFault, OwnFaults, OwnInput};
 use crate::clusters::keepers::Keepers;
 use crate::clusters::placement::ClusterPlacement;
+use crate::keeper::handle::CollectorClock;
 use crate::keeper::view::ClusterView;
-use crate::wall_clock;
 
 const EVERY: Duration = Duration::from_secs(5);
-/// The file with the open faults, relative to the state directory.
-const FILE: &str = "own-faults.json";
-/// The error itself is not sent, because it can quote a secret from the file.
-const RELOAD_DETAIL: &str = "the old settings stay in use, and a restart would fail";
-
-type Faults = BTreeMap<OwnFault, Observation>;
+/// The file with the collector's incidents and their alerts, relative to the state directory.
+const FILE: &str = "collector-incidents.json";
+/// The limit for an error, which can quote a server.
+const MAX_ERROR_CHARS: usize = 400;
 
 /// The parts of the collector that can fail.
 #[derive(Debug, Clone)]
@@ -41,35 +40,28 @@ impl SelfCheck {
     /// Runs until the future is dropped.
     pub(super) async fn run(self, state_dir: Option<&Path>, collector: &str, member: &str) {
         let name = format!("Quorate {member}");
-        let id = format!("collector-{collector}{member}");
-        let mut file = state_dir.map(|dir| FaultsFile::new(dir.join(FILE)));
-        if let Some(file) = &mut file {
-            self.health.own_faults.send_replace(file.load().await);
-        }
-        let mut checked = Instant::now();
+        let id = format!("{ID_PREFIX}{collector}{member}");
+        let own = &self.health.collector;
+
+        let mut file = state_dir.map(|dir| StateFile::new(dir.join(FILE)));
+        let saved = match &mut file {
+            Some(file) => file.load().await,
+            None => Vec::new(),
+        };
+        own.send_replace(CollectorWatch::from_json(
+            &saved,
+            RandomState::new().hash_one(()),
+        ));
+
+        let clock = CollectorClock::start();
         loop {
-            let views = self.keepers.views().await;
-            let (placement, policy) = (self.keepers.placement(), self.policy());
-            let placement = placement.as_deref();
-            let faults = self.faults(&views, placement, &policy);
-            // Old views would keep their facts and graphs in memory until the next check.
-            drop(views);
-            self.keepers.set_own_findings(findings(&faults));
-            let elapsed = std::mem::replace(&mut checked, Instant::now()).elapsed();
-            let input = OwnInput {
-                faults: &faults,
-                knows_members: placement.is_none_or(|placement| placement.store_error.is_none()),
-                policy: &policy,
-                sender: [name.trim_end(), &id],
-                elapsed_ms: u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX),
-                unix_ms: wall_clock::unix_ms(),
-            };
-            let own = &self.health.own_faults;
             let adopted = self.keepers.take_stand_in_alerts().await;
             if !adopted.is_empty() {
-                own.send_modify(|own| own.adopt(adopted, input.unix_ms));
+                own.send_modify(|own| own.adopt(adopted, clock.now().unix_ms));
             }
-            own.send_if_modified(|own| own.update(&input));
+
+            self.update(name.trim_end(), &id, &clock).await;
+
             if let Some(file) = &mut file {
                 let json = own.borrow().to_json();
                 file.save(json).await;
@@ -78,14 +70,32 @@ impl SelfCheck {
         }
     }
 
+    async fn update(&self, name: &str, id: &str, clock: &CollectorClock) {
+        let views = self.keepers.views().await;
+        let (placement, policy) = (self.keepers.placement(), self.policy());
+        let input = WatchInput {
+            record: &self.record(&views, placement.as_deref(), &policy),
+            is_first_member: placement.as_deref().is_none_or(is_first_live_member),
+            clusters: &Vec::from_iter(views.iter().map(|view| Arc::clone(&view.alerts))),
+            policy: &policy,
+            name,
+            id,
+            now: clock.now(),
+        };
+
+        let own = &self.health.collector;
+        own.send_if_modified(|own| own.update(&input));
+        self.keepers
+            .set_collector_incidents(own.borrow().open_incidents());
+    }
+
     pub(super) fn policy(&self) -> Arc<Policy> {
         Arc::clone(&self.policy.borrow())
     }
 
     /// Returns the reason why the store cannot be used, if there is one.
     pub(super) fn store_error(&self, views: &[Arc<ClusterView>]) -> Option<String> {
-        let of_cluster = views.iter().find_map(|view| view.ledger_error());
-        let of_cluster = of_cluster.map(str::to_owned);
+        let of_cluster = views.iter().find_map(|view| view.ledger_error.clone());
         let of_member = self
             .keepers
             .placement()
@@ -94,40 +104,48 @@ impl SelfCheck {
         of_member.or(of_cluster).or(of_file)
     }
 
-    fn faults(
+    fn record(
         &self,
         views: &[Arc<ClusterView>],
         placement: Option<&ClusterPlacement>,
         policy: &Policy,
-    ) -> Faults {
-        let mut faults = shared_faults(views, placement, policy);
-        // Every member reports this, because they cannot agree on one without the store.
-        if let Some(why) = self.store_error(views) {
-            let seen = Observation {
-                severity: Severity::Critical,
-                ..warning(&why, Audience::Routed)
-            };
-            faults.insert(OwnFault::Store, seen);
+    ) -> CollectorRecord {
+        let mut record = CollectorRecord {
+            store_error: self
+                .store_error(views)
+                .map(|why| cut(&why, MAX_ERROR_CHARS)),
+            has_reload_failed: *self.has_reload_failed.borrow(),
+            ..CollectorRecord::default()
+        };
+
+        let mut clusters = Vec::new();
+        for view in views {
+            clusters.extend([view.cluster.as_str(), &view.name]);
         }
-        if *self.has_reload_failed.borrow() {
-            let seen = warning(RELOAD_DETAIL, Audience::Routed);
-            faults.insert(OwnFault::ReloadFailed, seen);
+        if let Some(placement) = placement {
+            for (id, placed) in &placement.clusters {
+                clusters.extend([id.as_str(), &placed.name]);
+            }
+            for (name, member) in &placement.members {
+                if !member.is_alive {
+                    record.members_down.insert(name.clone());
+                }
+            }
         }
+        record.has_clusters = !clusters.is_empty();
+        record.unmatched_routes = policy.unmatched_clusters(&clusters);
+
         for (name, failure) in self.health.failures() {
-            let mut seen = warning(&failure.why, Audience::Routed);
-            if failure.is_critical || waits_with_critical_alert(views, &name) {
-                seen.severity = Severity::Critical;
-            }
-            if failure.is_disabled {
-                faults.insert(OwnFault::ReceiverDisabled(name), seen);
-                continue;
-            }
-            if failure.needs_probe {
-                seen.audience = Audience::RoutedAndSubject;
-            }
-            faults.insert(OwnFault::ReceiverFails(name), seen);
+            let has_critical = failure.is_critical || waits_with_critical_alert(views, &name);
+            let receiver = FailingReceiver {
+                why: cut(&failure.why, MAX_ERROR_CHARS),
+                is_disabled: failure.is_disabled,
+                blocks_critical_alert: has_critical && failure.is_lasting(),
+                needs_probe: failure.needs_probe && !failure.is_disabled,
+            };
+            record.failing_receivers.insert(name, receiver);
         }
-        faults
+        record
     }
 }
 
@@ -136,67 +154,20 @@ fn waits_with_critical_alert(views: &[Arc<ClusterView>], receiver: &str) -> bool
     pending.any(|it| it.message.severity == Severity::Critical && it.to.contains(receiver))
 }
 
-/// The faults that all members see. The first live member reports them.
-fn shared_faults(
-    views: &[Arc<ClusterView>],
-    placement: Option<&ClusterPlacement>,
-    policy: &Policy,
-) -> Faults {
-    let members = || placement.iter().flat_map(|placement| &placement.members);
-    let reporter = members().find(|(_, member)| member.is_alive);
-    let audience = match (placement, reporter) {
-        (Some(placement), Some((name, _))) if *name != placement.own => Audience::Nobody,
-        _ => Audience::Routed,
-    };
-    let mut faults = Faults::new();
-    for (name, _) in members().filter(|(_, member)| !member.is_alive) {
-        let seen = warning("the other members take over its clusters", audience);
-        faults.insert(OwnFault::MemberDown(name.clone()), seen);
-    }
-    let own = views.iter().map(|view| (&view.cluster, &view.name));
-    let placed = placement.iter().flat_map(|placement| &placement.clusters);
-    let clusters = own.chain(placed.map(|(id, placed)| (id, &placed.name)));
-    let known = Vec::from_iter(clusters.flat_map(|(id, name)| [id.as_str(), name.as_str()]));
-    for pattern in policy.unmatched_clusters(&known) {
-        faults.insert(OwnFault::UnmatchedRoute(pattern), warning("", audience));
-    }
-    faults
+fn is_first_live_member(placement: &ClusterPlacement) -> bool {
+    let first = placement.members.iter().find(|(_, member)| member.is_alive);
+    first.is_none_or(|(name, _)| *name == placement.own)
 }
 
-/// Describes the routes that match none of these cluster names and ids.
-pub(crate) fn unmatched_routes(policy: &Policy, known: &[&str]) -> Vec<String> {
-    let patterns = policy.unmatched_clusters(known).into_iter();
-    patterns
-        .map(|pattern| OwnFault::UnmatchedRoute(pattern).sentence(""))
-        .collect()
-}
-
-/// The faults that `quorate status` does not show otherwise.
-fn findings(faults: &Faults) -> Vec<String> {
-    faults
-        .iter()
-        .filter(|(fault, _)| matches!(fault, OwnFault::ReloadFailed | OwnFault::UnmatchedRoute(_)))
-        .map(|(fault, seen)| fault.sentence(&seen.detail))
-        .collect()
-}
-
-fn warning(detail: &str, audience: Audience) -> Observation {
-    Observation {
-        severity: Severity::Warning,
-        detail: detail.to_owned(),
-        audience,
-    }
-}
-
-/// The saved faults. No alert waits for this file, because its disk may be the fault.
-struct FaultsFile {
+/// The saved incidents. No alert waits for this file, because its disk may be the fault.
+struct StateFile {
     path: PathBuf,
     saved: Vec<u8>,
     /// The write in progress. It returns the content if it succeeds.
     writing: Option<JoinHandle<Option<Vec<u8>>>>,
 }
 
-impl FaultsFile {
+impl StateFile {
     fn new(path: PathBuf) -> Self {
         Self {
             path,
@@ -205,14 +176,12 @@ impl FaultsFile {
         }
     }
 
-    async fn load(&mut self) -> OwnFaults {
+    async fn load(&mut self) -> Vec<u8> {
         let path = self.path.clone();
         let reading = spawn_blocking(move || std::fs::read(path).unwrap_or_default());
         let json = tokio::time::timeout(EVERY, reading).await;
-        let json = json.ok().and_then(Result::ok).unwrap_or_default();
-        let own = OwnFaults::from_json(&json, wall_clock::unix_ms());
-        self.saved = own.to_json();
-        own
+        self.saved = json.ok().and_then(Result::ok).unwrap_or_default();
+        self.saved.clone()
     }
 
     /// Starts to write `json`, unless it is saved already or the last write still runs.
@@ -241,6 +210,7 @@ mod tests {
     use alerts::alert::{AlertStep, MessageKind};
     use facts::identity::ClusterId;
     use facts::name::NodeName;
+    use tokio::time::Instant;
 
     use super::*;
     use crate::clusters::placement::{MemberState, PlacedCluster};
@@ -248,6 +218,7 @@ mod tests {
     use crate::keeper::CollectorRole;
     use crate::ledger::testing::Memory;
     use crate::notify::testing::policy;
+    use crate::wall_clock;
 
     #[test]
     fn only_first_live_member_reports_a_dead_one() {
@@ -262,16 +233,13 @@ mod tests {
             };
             (name.to_owned(), state)
         };
-        for (own, audience) in [("b", Audience::Routed), ("c", Audience::Nobody)] {
+        for (own, is_first) in [("b", true), ("c", false)] {
             let placement = ClusterPlacement {
                 own: own.to_owned(),
                 members: ["a", "b", "c"].map(member).into(),
                 ..ClusterPlacement::default()
             };
-            let faults = shared_faults(&[], Some(&placement), &Policy::default());
-            let faults = faults.into_iter().map(|(it, seen)| (it, seen.audience));
-            let expected = (OwnFault::MemberDown("a".to_owned()), audience);
-            assert_eq!(Vec::from_iter(faults), [expected]);
+            assert_eq!(is_first_live_member(&placement), is_first);
         }
     }
 
@@ -314,7 +282,7 @@ mod tests {
 
         let cluster = ClusterId::new("00000000-0000-4000-8000-000000000001").unwrap();
         let check = stand_in(&cluster).await;
-        let (keepers, own) = (&check.keepers, &check.health.own_faults);
+        let (keepers, own) = (&check.keepers, &check.health.collector);
         tokio::spawn(check.clone().run(None, "collector", "b"));
         sleep(Duration::from_secs(180)).await;
         let keeper = keepers.keeper(&cluster).await.unwrap();
@@ -337,7 +305,7 @@ mod tests {
         // Without the store nobody may be watching, so the thread stays open, even after a restart.
         keepers.place(|placement| placement.clusters.clear()).await;
         sleep(EVERY * 3).await;
-        own.send_modify(|own| *own = OwnFaults::from_json(&own.to_json(), 0));
+        own.send_modify(|own| *own = CollectorWatch::from_json(&own.to_json(), 0));
         assert_eq!(pending(), [vec![Opened], vec![]]);
 
         keepers

@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::backoff::DeliveryBackoff;
+use super::collector_watch::{for_delivery, is_own};
 use super::health::DeliveryHealth;
 use super::outbox::{NextMessage, Origin, Outbox};
 use super::receivers::OpenReceiver;
@@ -89,7 +90,7 @@ impl<S: RequestSender> Worker<S> {
             free_at: Instant::now(),
         };
         let mut repeat_at = self.next_repeat();
-        let mut own = self.health.own_faults.subscribe();
+        let mut own = self.health.collector.subscribe();
         // The next message is chosen after the pause, because a critical one can arrive during it.
         while self.waits_until(state.free_at).await {
             // A poisoned message keeps the worker busy indefinitely, and open alerts must not
@@ -156,7 +157,7 @@ impl<S: RequestSender> Worker<S> {
             .cloned()
             .collect();
         let views = self.keepers.views_of(&clusters).await;
-        let own = self.health.own_faults.borrow().alerts();
+        let own = self.health.collector.borrow().alerts();
         state.outbox.set_own_alerts(own);
         for (cluster, alert) in state.outbox.overtaken(&views) {
             self.skip(state, &cluster, &alert).await;
@@ -175,7 +176,7 @@ impl<S: RequestSender> Worker<S> {
         }
         let Some(cluster) = &next.cluster else {
             // Nothing can confirm the message of a former stand-in.
-            if next.message.incident != 0 {
+            if !is_own(&next.message) {
                 next.message.state_age(wall_clock::unix_ms());
             }
             return;
@@ -190,7 +191,6 @@ impl<S: RequestSender> Worker<S> {
             cluster_name: &view.name,
             cluster_id: cluster.as_str(),
             votes: &glance::votes(&view.seen, now),
-            endings: &[],
             rollout: None,
             unix_ms: now.unix_ms,
         });
@@ -246,7 +246,7 @@ impl<S: RequestSender> Worker<S> {
         let mut outcome = None;
         for thread in self.threads(next) {
             let sending = OutgoingMessage {
-                message: &next.message,
+                message: &for_delivery(&next.message),
                 key: &next.alert.key(&self.receiver.name),
                 thread: &thread,
                 first,
@@ -427,7 +427,7 @@ impl<S: RequestSender> Worker<S> {
     /// before the next attempt.
     async fn repeat(&self, views: &[Arc<ClusterView>]) -> Option<Duration> {
         let now_unix_ms = wall_clock::unix_ms();
-        let own = self.health.own_faults.borrow().alerts();
+        let own = self.health.collector.borrow().alerts();
         let sending = views.iter().filter(|view| view.sends_alerts());
         let clusters = sending.map(|view| (&view.alerts, view.are_alerts_kept));
         for (alerts, is_recorded) in Vec::from_iter(clusters.chain([(&own, true)])) {
@@ -442,7 +442,7 @@ impl<S: RequestSender> Worker<S> {
                 }
                 let key = format!("repeat-{head}-{now_unix_ms}");
                 let sending = OutgoingMessage {
-                    message: &thread.last,
+                    message: &for_delivery(&thread.last),
                     key: &key,
                     thread: &alerts::alert::thread(&thread.last.cluster_id, head),
                     first: thread
@@ -482,7 +482,7 @@ impl<S: RequestSender> Worker<S> {
     async fn record(&self, cluster: &Origin, step: AlertStep) {
         let Some(cluster) = cluster else {
             let now_unix_ms = wall_clock::unix_ms();
-            let own = &self.health.own_faults;
+            let own = &self.health.collector;
             return own.send_modify(|own| own.record(step, now_unix_ms));
         };
         if let Some(keeper) = self.keepers.running(cluster).await {

@@ -153,6 +153,7 @@ mod tests {
                 can_act: false,
             },
             status: &status,
+            collector_incidents: &[],
             take_downs: &take_downs,
             risks: None,
             cabling: &views::cabling::Cabling::default(),

@@ -217,16 +217,32 @@ impl PageMaker {
     }
 
     pub(super) async fn status(&self) -> Result<v1::ClusterStatus, Status> {
+        Ok(self
+            .whole_status()
+            .await?
+            .clusters
+            .pop()
+            .unwrap_or_default())
+    }
+
+    async fn whole_status(&self) -> Result<v1::GetStatusResponse, Status> {
         let request = v1::GetStatusRequest {
             cluster: self.cluster_id(),
             with_closed_incidents: true,
         };
-        let status = self.services.query().get_status(request).await?;
-        Ok(status.into_inner().clusters.pop().unwrap_or_default())
+        Ok(self
+            .services
+            .query()
+            .get_status(request)
+            .await?
+            .into_inner())
     }
 
     async fn now(&self, shows_people: bool) -> Result<RenderedPage, Status> {
-        let (mut status, mut take_downs) = (self.status().await?, self.take_downs());
+        let mut response = self.whole_status().await?;
+        let mut status = response.clusters.pop().unwrap_or_default();
+        let mut take_downs = self.take_downs();
+
         let request = v1::ListLeasesRequest {
             cluster: self.cluster_id(),
         };
@@ -242,6 +258,7 @@ impl PageMaker {
         let page = NowPage {
             context: self.context(),
             status: &status,
+            collector_incidents: &response.collector_incidents,
             take_downs: &take_downs,
             risks: outlook.and_then(|outlook| outlook.risks.as_ref().ok()),
             cabling: outlook.map_or(&no_cabling, |outlook| &outlook.cabling),

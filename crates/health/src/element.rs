@@ -66,6 +66,42 @@ pub enum Element {
     Ha,
     /// Ceph as a whole.
     CephCluster,
+    /// Quorate's agent on a node.
+    Agent(NodeName),
+    Collector(CollectorPart),
+}
+
+/// A part of Quorate's collector.
+#[derive(
+    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "snake_case")]
+pub enum CollectorPart {
+    /// The ledger, on SQLite or on PostgreSQL.
+    Store,
+    /// One of the collectors that share a store.
+    Member(String),
+    Configuration,
+    /// The routes with this pattern in their `clusters`.
+    Route(String),
+    Receiver(String),
+    Version,
+    /// The files, tokens and backups that a person must renew.
+    Renewals,
+}
+
+impl fmt::Display for CollectorPart {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Store => f.write_str("the store"),
+            Self::Member(name) => write!(f, "member {name}"),
+            Self::Configuration => f.write_str("the configuration"),
+            Self::Route(pattern) => write!(f, "route for {pattern}"),
+            Self::Receiver(name) => write!(f, "receiver {name}"),
+            Self::Version => f.write_str("the collector's version"),
+            Self::Renewals => f.write_str("renewals"),
+        }
+    }
 }
 
 impl fmt::Display for Element {
@@ -96,6 +132,8 @@ impl fmt::Display for Element {
             Self::Clock(node) => write!(f, "the clock of {node}"),
             Self::Ha => f.write_str("HA"),
             Self::CephCluster => f.write_str("Ceph"),
+            Self::Agent(node) => write!(f, "the agent on {node}"),
+            Self::Collector(part) => part.fmt(f),
         }
     }
 }
@@ -119,6 +157,7 @@ impl Element {
             | Self::Membership(node)
             | Self::Pmxcfs(node)
             | Self::Lrm(node)
+            | Self::Agent(node)
             | Self::Clock(node) => vec![node],
             Self::Knet { from, to, .. } => vec![from, to],
             Self::Cluster
@@ -134,6 +173,7 @@ impl Element {
             | Self::Guest(_)
             | Self::Ha
             | Self::CephCluster
+            | Self::Collector(_)
             | Self::Ceph(_)
             | Self::Storage(_)
             | Self::Gateway(_) => Vec::new(),

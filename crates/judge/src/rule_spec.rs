@@ -96,6 +96,8 @@ pub enum RuleInput {
     Leases,
     /// The state of the nodes' certificates, which is always known.
     Identities,
+    /// What the collector knows about the agents and itself.
+    Monitoring,
     /// Journal lines that arrive long after they were written. They open incidents without a finding.
     LateEvents,
 }

@@ -295,7 +295,7 @@ pub struct Subject {
     pub label: ::prost::alloc::string::String,
     #[prost(
         oneof = "subject::Kind",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 40, 41"
     )]
     #[serde(flatten)]
     pub kind: ::core::option::Option<subject::Kind>,
@@ -360,6 +360,12 @@ pub mod subject {
         /// Ceph as a whole.
         #[prost(message, tag = "21")]
         CephCluster(super::Absent),
+        /// Quorate's agent on this node.
+        #[prost(string, tag = "40")]
+        Agent(::prost::alloc::string::String),
+        /// A part of Quorate's collector, such as its store or a receiver. `label` names it.
+        #[prost(message, tag = "41")]
+        Collector(super::Absent),
     }
 }
 /// A port, bond, bridge or VLAN interface of a node.
@@ -4820,6 +4826,9 @@ pub struct GetStatusResponse {
     /// Only set if the collector runs on PostgreSQL.
     #[prost(message, optional, tag = "4")]
     pub store: ::core::option::Option<StoreStatus>,
+    /// The open incidents of the collector itself, such as a failing store or receiver. They belong to no cluster, and their `number` is 0.
+    #[prost(message, repeated, tag = "6")]
+    pub collector_incidents: ::prost::alloc::vec::Vec<Incident>,
 }
 /// The PostgreSQL store, and the collectors that share it.
 #[derive(serde::Serialize, schemars::JsonSchema)]
@@ -4878,9 +4887,6 @@ pub struct ClusterStatus {
     pub is_authority: bool,
     #[prost(message, repeated, tag = "4")]
     pub nodes: ::prost::alloc::vec::Vec<NodeStatus>,
-    /// Problems of Quorate itself, such as a node without an agent, one sentence each. A silent agent shows in `nodes` instead.
-    #[prost(string, repeated, tag = "5")]
-    pub findings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The open incidents by number, followed by closed ones if they were requested.
     #[prost(message, repeated, tag = "7")]
     pub incidents: ::prost::alloc::vec::Vec<Incident>,

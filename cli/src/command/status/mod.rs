@@ -2,7 +2,6 @@
 
 mod links;
 mod nodes;
-mod receivers;
 mod store;
 mod table;
 
@@ -19,7 +18,7 @@ const NO_TERMINAL: usize = 80;
 
 /// Show the cluster at a glance; `quorate` alone does the same
 ///
-/// Shows votes, open incidents, corosync links, bonds, and receivers that get no alerts. Missing or old data
+/// Shows votes, open incidents, corosync links, bonds, and faults of Quorate itself. Missing or old data
 /// shows as unknown. In the link matrix, each row shows which other nodes that node hears. The exit code says
 /// only if the collector answered.
 ///

@@ -1,4 +1,4 @@
-//! Formats the status as text: each cluster's votes, incidents, fleet problems and nodes.
+//! Formats the status as text: each cluster's votes, incidents and nodes, then the collector.
 //!
 //! A node's data counts only while its stream is active and the reading is fresh. Otherwise it is
 //! shown as unknown, however good it was.
@@ -12,7 +12,6 @@ use proto::v1;
 use views::convert::HasText;
 
 use super::nodes::render_nodes;
-use super::receivers;
 use crate::command::grid::INDENT;
 use crate::command::severity;
 use crate::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, PLAIN};
@@ -31,6 +30,7 @@ pub(super) fn render_status(answered: &v1::GetStatusResponse, width: usize) -> S
     let store_lines = store
         .map(|store| super::store::lines(store, width))
         .unwrap_or_default();
+    let store_lines = collector_incidents(answered, width) + &store_lines;
     if clusters.is_empty() && store.is_none_or(|store| store.remote_clusters.is_empty()) {
         let line = format!(
             "no cluster has joined the collector at {}; `quorate-collector token create` there shows how",
@@ -63,6 +63,18 @@ pub(super) fn render_status(answered: &v1::GetStatusResponse, width: usize) -> S
     text
 }
 
+/// Formats the incidents of the collector itself, which are listed once for all clusters.
+fn collector_incidents(answered: &v1::GetStatusResponse, width: usize) -> String {
+    let mut text = String::new();
+    if !answered.collector_incidents.is_empty() {
+        text.push_str("\nQuorate itself:\n");
+    }
+    for open in &answered.collector_incidents {
+        incident(open, width, &mut text);
+    }
+    text
+}
+
 fn render_cluster(status: &v1::ClusterStatus, width: usize, text: &mut String) {
     if !status.is_authority {
         let line = "  this collector gives no verdicts while another one also claims the cluster";
@@ -78,13 +90,6 @@ fn render_cluster(status: &v1::ClusterStatus, width: usize, text: &mut String) {
         push(text, &format!("  {words}"), INDENT * 2, width, style);
     }
     incidents(status, width, text);
-    for finding in &status.findings {
-        let line = format!("  ! {}", terminal::foreign(finding));
-        push(text, &line, INDENT * 2, width, DOUBTFUL);
-    }
-    for line in receivers::failing(&status.receivers, Timestamp::now()) {
-        push(text, &format!("  ! {line}"), INDENT * 2, width, DOUBTFUL);
-    }
     text.push('\n');
     text.push_str(&render_nodes(status, width));
 }
@@ -215,10 +220,13 @@ fn incident(one: &v1::Incident, width: usize, text: &mut String) {
             style,
         ),
     };
+    let number = match one.number {
+        0 => String::new(),
+        number => format!("#{number} "),
+    };
     let mut line = format!(
-        "  {}#{} {label}: {}",
+        "  {}{number}{label}: {}",
         terminal::symbol(style),
-        one.number,
         terminal::foreign(&sentence)
     );
 

@@ -117,7 +117,6 @@ fn node(reported: &NodeReport) -> Arc<NodeView> {
         facts: Arc::new(facts),
         events_kept: 0,
         dropped: None,
-        findings: Vec::new(),
     })
 }
 
@@ -135,7 +134,7 @@ fn view(nodes: &[(&str, NodeReport)]) -> ClusterView {
         nodes: nodes
             .map(|(text, reported)| (name(text), node(reported)))
             .collect(),
-        findings: Vec::new(),
+        ledger_error: None,
         seen: Arc::default(),
         found: Arc::default(),
         recovering: [].into(),

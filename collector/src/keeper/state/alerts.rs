@@ -33,13 +33,6 @@ impl KeeperState {
         self.rules.schedule.has_news = true;
     }
 
-    /// Sets the warnings about items, such as certificates, that expire within a month and do not
-    /// renew automatically.
-    pub fn ends_soon(&mut self, sentences: Vec<String>) {
-        self.endings = sentences;
-        self.has_changed = true;
-    }
-
     /// Decides which alerts to send for the current incidents. Alerts continue even if another
     /// collector claims the cluster.
     pub(super) fn alert(&mut self, now: Now) {
@@ -57,7 +50,6 @@ impl KeeperState {
                 cluster_name: &name,
                 cluster_id: self.cluster.as_str(),
                 votes: &votes,
-                endings: &self.endings,
                 rollout: self.events.leases().and_then(|leases| leases.rollout()),
                 unix_ms: now.unix_ms,
             };

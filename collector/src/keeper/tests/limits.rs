@@ -99,14 +99,7 @@ fn unconfirmed_rival_collector_is_ignored_after_ten_minutes() {
     harness.open(hello("pve-01"));
     harness.open(hello_with_authority("pve-02", OTHER, 9));
     assert!(!harness.view().is_authority());
-    let is_alone = |harness: &mut KeeperHarness| match harness
-        .finding(|found| matches!(found, FleetFinding::OtherAuthority { .. }))
-    {
-        Some(FleetFinding::OtherAuthority { node, is_alone, .. }) if node == name("pve-02") => {
-            Some(is_alone)
-        }
-        _ => None,
-    };
+    let is_alone = |harness: &mut KeeperHarness| Some(harness.agent("pve-02").rival?.is_ignored);
     assert_eq!(is_alone(&mut harness), Some(false));
     harness.advance(590_000);
     // Reconnect, because the silent stream has been ended.

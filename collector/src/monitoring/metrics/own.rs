@@ -51,3 +51,9 @@ pub(super) fn receivers_failing_since(picture: &MetricsSnapshot, lines: &mut Met
         lines.add(&[&receiver.name, &receiver.kind], since);
     }
 }
+
+pub(super) fn incidents(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    for incident in &picture.collector_incidents {
+        lines.add(&[&incident.rule, incident.subject_label()], 1);
+    }
+}

@@ -40,6 +40,8 @@ families! {
         "1: the last alert did not arrive.";
     "quorate_receiver_failing_since_timestamp_seconds" "gauge" &["receiver", "kind"], own::receivers_failing_since:
         "Since when, in seconds since 1970; only while it fails.";
+    "quorate_collector_incident_open" "gauge" &["rule", "subject"], own::incidents:
+        "1 for each open incident of the collector itself.";
     "quorate_cluster_authority" "gauge" of_cluster!(), cluster::authority:
         "1: this collector decides for the cluster.";
     "quorate_cluster_nodes" "gauge" of_cluster!("standing"), cluster::nodes:

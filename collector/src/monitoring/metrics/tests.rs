@@ -8,6 +8,7 @@ use facts::name::NodeName;
 use facts::reading::Reading;
 use facts::report::{Fact, Family};
 use health::cluster::HeldFact;
+use health::element::{CollectorPart, Element};
 use health::fleet::Hearing;
 use judge::lease::Leases;
 
@@ -56,7 +57,6 @@ fn node((hearing, votes, ago_ms): NodeSample) -> Arc<NodeView> {
         facts: Arc::new(facts.into_iter().collect()),
         events_kept: 0,
         dropped: None,
-        findings: Vec::new(),
     })
 }
 
@@ -76,7 +76,7 @@ fn view(name: &str, samples: &[NodeSample]) -> ClusterView {
         },
         claim: Claim::Held,
         nodes: nodes.map(named).collect::<BTreeMap<_, _>>(),
-        findings: Vec::new(),
+        ledger_error: None,
         seen: Arc::default(),
         found: Arc::default(),
         recovering: [].into(),
@@ -118,6 +118,13 @@ fn picture(views: Vec<ClusterView>) -> MetricsSnapshot {
                 why: "550 secret".to_owned(),
             },
         ],
+        collector_incidents: vec![proto::v1::Incident {
+            rule: "collector-receiver".to_owned(),
+            subject: Some(
+                (&Element::Collector(CollectorPart::Receiver("mail-ops".to_owned()))).into(),
+            ),
+            ..proto::v1::Incident::default()
+        }],
         clusters: views.map(|view| ClusterMetrics::new(view, NOW)).collect(),
     }
 }
@@ -163,6 +170,8 @@ fn rendered_metrics_match_the_expected_text() {
         quorate_receiver_failing{receiver="mail-ops",kind="mail"} 1
         # TYPE quorate_receiver_failing_since_timestamp_seconds gauge
         quorate_receiver_failing_since_timestamp_seconds{receiver="mail-ops",kind="mail"} 1799999999.5
+        # TYPE quorate_collector_incident_open gauge
+        quorate_collector_incident_open{rule="collector-receiver",subject="receiver mail-ops"} 1
         # TYPE quorate_cluster_authority gauge
         quorate_cluster_authority{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c"} 1
         # TYPE quorate_cluster_nodes gauge

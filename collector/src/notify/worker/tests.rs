@@ -379,7 +379,7 @@ async fn critical_alert_that_arrives_during_a_pause_goes_next() {
     let arriving = async {
         sleep(Duration::from_secs(4)).await;
         let critical = step(1, (0, 100, MessageKind::Opened, Severity::Critical));
-        health.own_faults.send_modify(|own| own.record(critical, 0));
+        health.collector.send_modify(|own| own.record(critical, 0));
     };
     let (attempts, ()) = tokio::join!(running, arriving);
     assert_eq!(delivered(&attempts)[..4], [1, 2, 100, 3]);

@@ -34,8 +34,6 @@ pub struct AlertInput<'a> {
     pub cluster_id: &'a str,
     /// The votes of each partition, the quorate one first. Empty if no node reports them.
     pub votes: &'a [PartitionVotes],
-    /// Descriptions of what expires soon and is not renewed automatically, for the weekly summary.
-    pub endings: &'a [String],
     /// The latest rollout.
     pub rollout: Option<&'a Rollout>,
     pub unix_ms: i64,

@@ -91,8 +91,7 @@ impl Route {
             && any(&self.clusters, &cluster)
     }
 
-    /// Like [`Self::fits`], regardless of nodes and clusters.
-    pub fn fits_rule(&self, rule: &str, severity: Severity, unix_ms: i64) -> bool {
+    fn fits_rule(&self, rule: &str, severity: Severity, unix_ms: i64) -> bool {
         severity >= self.severity
             && any(&self.rules, &[rule])
             && self

@@ -187,7 +187,6 @@ impl AlertHarness {
         for round in 0.. {
             assert!(round < 4, "there is always more to say");
             let input = AlertInput {
-                endings: &[],
                 rollout: self.rollout.as_ref(),
                 incidents: &self.incidents,
                 findings,
@@ -616,7 +615,6 @@ fn delayed_message_drops_an_old_countdown() {
             cluster_name: "pve",
             cluster_id: "",
             votes: &[],
-            endings: &[],
             rollout: None,
             unix_ms: harness.now + ms,
         });

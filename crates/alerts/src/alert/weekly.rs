@@ -12,6 +12,7 @@ use crate::incident::{Incident, Number};
 use health::element::Element;
 use judge::finding::Severity;
 use judge::rule::Urgency;
+use judge::rule::quorate::collector_upkeep;
 use judge::text::Text;
 
 /// The hour on Monday at which the message is sent, in the collector's local time.
@@ -75,11 +76,11 @@ fn message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
     let open = || input.incidents.open().filter(|open| open.under.is_none());
     let still_open = open().filter(|open| !is_weak_point(open)).count();
     let new_weak_points = open()
-        .filter(is_weak_point)
+        .filter(|open| is_weak_point(open) && open.rule != collector_upkeep::RULE)
         .filter(|open| is_since(Some(open.opened_unix_ms)));
     let weak_points =
         new_weak_points.map(|open| format!("weak point: {}", open.said.text.attributed()));
-    let lines = input.endings.iter().cloned().chain(weak_points);
+    let lines = reminders(input).into_iter().chain(weak_points);
     let lines = lines.chain(quiet.iter().map(|over| short(over)));
     let lines = lines.map(|line| one_line(&line)).collect();
     let days = input.unix_ms.saturating_sub(week.since_unix_ms) / DAY_MS;
@@ -106,6 +107,17 @@ fn message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
             page => format!("{page}/?cluster={}", input.cluster_id),
         },
     }
+}
+
+/// Returns the work on the collector that is due. It is repeated each week until it is done.
+fn reminders(input: &AlertInput<'_>) -> Vec<String> {
+    let mut reminders = Vec::new();
+    for found in input.findings {
+        if found.rule == collector_upkeep::RULE {
+            reminders.extend(found.remedy.iter().cloned());
+        }
+    }
+    reminders
 }
 
 /// Builds the summary's text: `all was well for 7 days`, or

@@ -502,6 +502,10 @@ fn is_known(open: &Incident, scene: &Scene<'_>) -> bool {
     match open.rule.input {
         RuleInput::Leases => return scene.leases.is_some(),
         RuleInput::Identities => return true,
+        RuleInput::Monitoring => {
+            let status = scene.health().status(&open.subject);
+            return status.is_absent || status.state.is_usable();
+        }
         RuleInput::Facts
         | RuleInput::Rates
         | RuleInput::Quorate
@@ -574,6 +578,7 @@ fn is_witness(node: &FreshNode<'_>, input: RuleInput, scene: &Scene<'_>) -> bool
         | RuleInput::Rates
         | RuleInput::Leases
         | RuleInput::Identities
+        | RuleInput::Monitoring
         | RuleInput::LateEvents => true,
     }
 }

@@ -9,6 +9,7 @@ mod freshness;
 #[cfg(any(test, feature = "testing"))]
 pub mod ha_testing;
 mod identities;
+mod monitoring;
 #[cfg(any(test, feature = "testing"))]
 pub mod network_testing;
 mod node;
@@ -29,6 +30,7 @@ pub use cache::Cache;
 pub(crate) use cache::Derived;
 pub use freshness::limit_ms;
 pub use identities::{IdentityRecords, NodeIdentities};
+pub use monitoring::{AgentRecord, CollectorRecord, FailingReceiver, Monitoring, RivalCollector};
 pub use node::{HeldFact, Node, NodeFacts};
 pub use past::{
     BondPast, GoingDown, NodePast, PortPast, RememberedValue, Return, Sample, ShutdownProgress,
@@ -62,6 +64,8 @@ pub struct Cluster {
     pub gone: BTreeSet<NodeName>,
     /// Only rules read this, so a saved verdict has their findings instead.
     pub identities: NodeIdentities,
+    /// No verdict depends on this, so a saved one lacks it.
+    pub monitoring: Monitoring,
     /// Counts the node updates dropped because there were already [`MAX_NODES`] nodes.
     pub nodes_not_kept: u64,
     /// Historical values, such as a port's best speed, that were restored from open incidents for
@@ -150,6 +154,7 @@ impl Cluster {
     /// Removes the node from the cluster.
     pub fn forget(&mut self, node: &NodeName) {
         self.nodes.remove(node);
+        self.monitoring.agents.remove(node);
         self.cache = Cache::default();
         if self.gone.len() < MAX_NODES {
             self.gone.insert(node.clone());

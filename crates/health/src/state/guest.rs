@@ -72,6 +72,7 @@ impl Health<'_> {
     pub fn guests_on(&self, element: &Element) -> Vec<Guest> {
         let mut guests = match element {
             Element::Node(name) => self.guests_of(name),
+            Element::Agent(_) | Element::Collector(_) => Vec::new(),
             Element::Guest(id) => Vec::from_iter(self.guest(*id)),
             Element::Service(id) => Vec::from_iter(guest_id(id).and_then(|id| self.guest(id))),
 

@@ -11,6 +11,7 @@ mod interface;
 pub mod knet;
 pub mod lacp;
 pub mod membership;
+pub mod monitoring;
 pub mod need;
 pub mod port;
 pub mod proof;
@@ -111,6 +112,9 @@ impl<'a> Health<'a> {
 
             Element::CephCluster => self.ceph_status(),
             Element::Ceph(name) => self.ceph_part_status(name),
+
+            Element::Agent(name) => self.agent_status(name),
+            Element::Collector(part) => self.collector_status(part),
         }
     }
 

@@ -164,6 +164,7 @@ impl Basis {
             nodes,
             gone: field(&mut json, "gone")?,
             identities: health::cluster::NodeIdentities::default(),
+            monitoring: health::cluster::Monitoring::default(),
             nodes_not_kept: 0,
             cache: health::cluster::Cache::default(),
             recalled: field(&mut json, "recalled")?,

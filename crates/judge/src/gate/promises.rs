@@ -102,7 +102,11 @@ impl Reason {
 
 fn of_subject(subject: &Element) -> Option<Promise> {
     match subject {
-        Element::Cluster | Element::Node(_) | Element::Clock(_) => None,
+        Element::Cluster
+        | Element::Node(_)
+        | Element::Clock(_)
+        | Element::Agent(_)
+        | Element::Collector(_) => None,
         Element::Network(_)
         | Element::Knet { .. }
         | Element::Qdevice

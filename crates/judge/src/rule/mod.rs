@@ -15,6 +15,7 @@ pub mod link;
 pub mod maintenance;
 pub mod network;
 pub mod node;
+pub mod quorate;
 pub mod storage;
 
 use serde::{Deserialize, Deserializer};
@@ -238,6 +239,12 @@ registry! {
     Cluster(node::node_versions_differ),
     Cluster(node::dependency_inside),
     Cluster(corosync::corosync_even_votes),
+    Cluster(quorate::collector_store),
+    Cluster(quorate::collector_member),
+    Cluster(quorate::collector_config),
+    Cluster(quorate::collector_receiver),
+    Cluster(quorate::collector_upkeep),
+    Cluster(quorate::agent_problem),
 }
 
 #[cfg(test)]

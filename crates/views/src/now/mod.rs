@@ -29,6 +29,8 @@ pub struct NowPage<'a> {
     pub context: PageContext<'a>,
     /// The cluster's status, including closed incidents for the timeline of the last day.
     pub status: &'a ClusterStatus,
+    /// The open incidents of the collector itself.
+    pub collector_incidents: &'a [Incident],
     /// Whether each node and then each switch is safe to take down, in a stable order.
     pub take_downs: &'a [TakeDown],
     /// The simulated effect of every single failure. `None` if the current state is unknown.

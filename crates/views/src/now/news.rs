@@ -4,6 +4,7 @@ use proto::v1::{AgentState, Incident, NodeStatus};
 
 use super::NowPage;
 use crate::causes::{self, CauseList};
+use crate::convert::HasText;
 use crate::leases;
 use crate::parts::{self, Symbol};
 use crate::text::{self, count};
@@ -99,7 +100,7 @@ impl NowPage<'_> {
         let status = self.status;
         let is_quorate = !status.votes.is_empty() && status.votes.iter().all(|word| word.quorate);
         is_quorate
-            && status.findings.is_empty()
+            && self.collector_incidents.is_empty()
             && status.unsaved_incident_updates == 0
             && self.causes().not_found.is_empty()
             && self.without_agent().is_empty()
@@ -164,7 +165,9 @@ impl NowPage<'_> {
             ));
         }
         notices.extend(self.unexplained_silence());
-        notices.extend(status.findings.iter().cloned());
+        for incident in self.collector_incidents {
+            notices.push(format!("Quorate: {}", incident.text()));
+        }
         if status.unsaved_incident_updates > 0 {
             let waiting = "Newer changes are not shown: the collector has not saved them yet";
             notices.push(waiting.to_owned());

@@ -221,6 +221,7 @@ fn now_page<'a>(sample: &'a Sample, context: PageContext<'a>, shows_people: bool
     NowPage {
         context,
         status: &sample.status,
+        collector_incidents: &sample.collector_incidents,
         take_downs: &sample.take_downs,
         risks: Some(&sample.risks),
         cabling: &sample.cabling,

@@ -15,6 +15,7 @@ pub(crate) const NOW: &str = "2026-12-23T14:08:40Z";
 pub(crate) struct Sample {
     pub(crate) name: &'static str,
     pub(crate) status: v1::ClusterStatus,
+    pub(crate) collector_incidents: Vec<v1::Incident>,
     pub(crate) take_downs: Vec<TakeDown>,
     pub(crate) risks: v1::ListRisksResponse,
     pub(crate) cabling: Cabling,
@@ -231,6 +232,7 @@ pub(crate) fn healthy(name: &'static str, nodes: &[String]) -> Sample {
     let needed = count / 2 + 1;
     Sample {
         name,
+        collector_incidents: Vec::new(),
         status: status(nodes, switches.len()),
         take_downs: take_downs(nodes, switches),
         risks: risks(nodes, switches),
@@ -843,6 +845,7 @@ fn thirty_two() -> Sample {
 fn empty() -> Sample {
     Sample {
         name: "empty",
+        collector_incidents: Vec::new(),
         status: v1::ClusterStatus {
             id: "1".to_owned(),
             name: "new".to_owned(),
@@ -909,7 +912,10 @@ fn foreign() -> Sample {
             &sentence,
         )
     });
-    sample.status.findings = vec![MARKUP.to_owned()];
+    sample.collector_incidents = vec![v1::Incident {
+        headline: MARKUP.to_owned(),
+        ..v1::Incident::default()
+    }];
     sample.history = vec![v1::HistoryEntry {
         sentence: MARKUP.to_owned(),
         node: Some(MARKUP.to_owned()),

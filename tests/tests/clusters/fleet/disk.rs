@@ -4,8 +4,6 @@
 
 use std::collections::BTreeMap;
 
-use facts::name::NodeName;
-use health::fleet::FleetFinding;
 use nix::sys::signal::Signal;
 use quorate_collector::keeper::{LEDGER_FAILS, LEDGER_IS_BACK};
 use quorate_collector::ledger::LedgerError;
@@ -24,19 +22,9 @@ const DISK_MIB: u32 = 256;
 /// queue within seconds.
 const SEND_EVENTS: [&str; 3] = ["--events-per-second", "400", "--print-acks"];
 
-fn not_written() -> String {
-    let why = ANY.to_string();
-    FleetFinding::LedgerNotWritten { why, waiting: ANY }.to_string()
-}
-
-fn not_taken() -> String {
-    let node = NodeName::new(ANY.to_string()).unwrap();
-    FleetFinding::EventsNotTaken { node, count: ANY }.to_string()
-}
-
 /// Checks that the status stays current and reports the failure while nothing can be stored.
 fn check_storage_failure_is_reported(harness: &FleetHarness) {
-    harness.wait_for_finding(&not_written(), true);
+    harness.wait_for_ledger_error("", true);
     for (service, serves) in [
         ("", false),
         ("quorate.v1.Gate", false),
@@ -53,7 +41,7 @@ fn check_storage_failure_is_reported(harness: &FleetHarness) {
     assert_eq!(answered(harness, "healthz"), "200");
     let stored = harness.stored();
     assert_eq!(stored.len(), AGENTS, "what was kept can be read");
-    harness.wait_for_finding(&not_taken(), true);
+    harness.wait_for_incident("collector-store");
     assert_eq!(harness.stored(), stored, "nothing more is kept");
     assert!(
         harness.are_connected(AGENTS),
@@ -131,9 +119,8 @@ fn full_disk_loses_no_acknowledged_event() {
     let revoke = ["node", "revoke", SILENT];
     harness.collector.command(&harness.rack, &revoke).unwrap();
     disk.make_room(&harness.rack).unwrap();
-    harness.wait_for_finding(&not_written(), false);
+    harness.wait_for_ledger_error("", false);
     assert!(harness.collector.is_serving(&harness.rack, "").unwrap());
-    harness.wait_for_finding(&not_taken(), false);
     check_exactly_once(&harness, &fleet, &later(&stored, 4_000));
     let stderr = harness.collector.program().unwrap().stderr.rest();
     assert!(stderr.contains(LEDGER_IS_BACK), "{stderr}");
@@ -146,14 +133,14 @@ fn collector_starts_on_full_disk_and_recovers() {
     harness.enrol(AGENTS);
     let fleet = harness.start(AGENTS, &SEND_EVENTS);
     disk.fill(&harness.rack).unwrap();
-    harness.wait_for_finding(&not_written(), true);
+    harness.wait_for_ledger_error("", true);
     harness.collector.kill().unwrap();
     harness.collector.run(&harness.rack).unwrap();
     harness.wait_for_connected(AGENTS);
-    harness.wait_for_finding(&not_written(), true);
+    harness.wait_for_ledger_error("", true);
     let stored = check_acknowledged_is_stored(&harness, &fleet);
     disk.make_room(&harness.rack).unwrap();
-    harness.wait_for_finding(&not_written(), false);
+    harness.wait_for_ledger_error("", false);
     check_exactly_once(&harness, &fleet, &later(&stored, 2_000));
 }
 
@@ -192,14 +179,14 @@ fn collector_starts_on_failed_disk_and_recovers() {
     disk.fail(&harness.rack).unwrap();
     harness.collector.run(&harness.rack).unwrap();
     harness.wait_for_connected(AGENTS);
-    harness.wait_for_finding(&not_written(), true);
+    harness.wait_for_ledger_error("", true);
     harness.collector.kill().unwrap();
     disk.put_back(&harness.rack).unwrap();
 
     // Once a read-only disk is writable again, the collector exits, and systemd restarts it.
     disk.set_writable(&harness.rack, false).unwrap();
     harness.collector.run(&harness.rack).unwrap();
-    harness.wait_for_finding(&not_written(), true);
+    harness.wait_for_ledger_error("", true);
     disk.set_writable(&harness.rack, true).unwrap();
     harness.collector.wait_for_exit().unwrap();
     harness.collector.run(&harness.rack).unwrap();
@@ -225,8 +212,8 @@ fn damaged_database_stops_acknowledgements_but_not_monitoring() {
     let fleet = harness.start(AGENTS, &SEND_EVENTS);
     let (path, what) = (ANY.to_string().into(), ANY.to_string());
     let damaged = LedgerError::Damaged { path, what }.to_string();
-    harness.wait_for_finding(&damaged, true);
-    harness.wait_for_finding(&not_taken(), true);
+    harness.wait_for_ledger_error(&damaged, true);
+    harness.wait_for_incident("collector-store");
     assert!(harness.are_connected(AGENTS));
     assert!(!harness.collector.is_serving(&harness.rack, "").unwrap());
     let heard = fleet.stdout.rest();
@@ -237,7 +224,7 @@ fn damaged_database_stops_acknowledgements_but_not_monitoring() {
     // Following the advice fixes the problem.
     let reset = harness.collector.command(&harness.rack, &["reset-ledger"]);
     reset.unwrap();
-    harness.wait_for_finding(&not_written(), false);
+    harness.wait_for_ledger_error("", false);
     wait_until("the agents to send events again", TIMEOUT, || {
         Ok((harness.stored().len() == AGENTS).then_some(()))
     })

@@ -116,19 +116,33 @@ impl FleetHarness {
         lines.iter().map(of).collect()
     }
 
-    /// Waits until the status contains this sentence, or no longer does.
-    pub(crate) fn wait_for_finding(&self, sentence: &str, is_present: bool) {
-        let mut last = Value::Null;
-        let found = wait_until("the finding", TIMEOUT, || {
-            last = self.collector.status(&self.rack)?;
-            let mut findings = last["clusters"][0]["findings"]
-                .as_array()
-                .into_iter()
-                .flatten();
-            let found = findings.any(|one| has_sentence(one.as_str().unwrap(), sentence));
-            Ok((found == is_present).then_some(()))
+    /// Waits until the status has an error of the ledger with this sentence, or no longer does.
+    pub(crate) fn wait_for_ledger_error(&self, sentence: &str, is_present: bool) {
+        self.wait_for_status(sentence, |status| {
+            let error = status["clusters"][0]["ledger_error"].as_str();
+            error.is_some_and(|error| has_sentence(error, sentence)) == is_present
         });
-        assert!(found.is_ok(), "{sentence} ({is_present}): {last:#}");
+    }
+
+    /// Waits until the first cluster or the collector has an incident of this rule.
+    pub(crate) fn wait_for_incident(&self, rule: &str) {
+        self.wait_for_status(rule, |status| {
+            let lists = [
+                &status["clusters"][0]["incidents"],
+                &status["collector_incidents"],
+            ];
+            let mut incidents = lists.into_iter().filter_map(Value::as_array).flatten();
+            incidents.any(|incident| incident["rule"] == rule)
+        });
+    }
+
+    fn wait_for_status(&self, what: &str, is_reached: impl Fn(&Value) -> bool) {
+        let mut last = Value::Null;
+        let reached = wait_until(what, TIMEOUT, || {
+            last = self.collector.status(&self.rack)?;
+            Ok(is_reached(&last).then_some(()))
+        });
+        assert!(reached.is_ok(), "{what}: {last:#}");
     }
 
     pub(crate) fn wait_for_connected(&self, agents: usize) {

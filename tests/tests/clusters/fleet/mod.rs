@@ -9,8 +9,6 @@ mod harness;
 mod own_faults;
 mod storm;
 
-use facts::name::NodeName;
-use health::fleet::FleetFinding;
 use nix::sys::signal::Signal;
 use serde_json::json;
 
@@ -85,11 +83,6 @@ fn newer_agents_connect_and_status_asks_for_an_upgrade() {
     let harness = FleetHarness::new();
     harness.enrol(1);
     let _fleet = harness.start(1, &["--agent-version", "99.0.0"]);
-    let finding = FleetFinding::NewerAgents {
-        nodes: vec![NodeName::new("pve-01").unwrap()],
-        version: "99.0.0".to_owned(),
-        collector: env!("CARGO_PKG_VERSION").to_owned(),
-    };
-    harness.wait_for_finding(&finding.to_string(), true);
+    harness.wait_for_incident("collector-upkeep");
     assert!(harness.are_connected(1));
 }

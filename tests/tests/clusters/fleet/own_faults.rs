@@ -54,7 +54,9 @@ fn wait_for_messages(hook: &Hook, count: usize) -> String {
     let waited = wait_until("the messages", MESSAGE_TIMEOUT, || {
         let bodies = hook.taken().into_iter().map(|one| one.body);
         lines = bodies
-            .filter(|body| body["kind"] != "worse" && body["incident"]["rule"] != "collector-route")
+            .filter(|body| {
+                body["kind"] != "worse" && body["incident"]["subject"] != "route for misspelt"
+            })
             .map(|body| format!("{} {}", body["kind"], body["incident"]["subject"]))
             .collect();
         Ok((lines.len() >= count).then_some(()))
@@ -93,14 +95,14 @@ fn own_faults_are_sent_once_and_resolved() {
     let _fleet = harness.start(AGENTS, &["--events-per-second", "2"]);
     disk.fill(rack).unwrap();
     collector.configure(rack, "no_such_key = 1").unwrap();
-    let has_rule = |rule: &&str| {
-        let is_it = |one: &Delivery| one.body["incident"]["rule"] == *rule;
+    let has_subject = |subject: &&str| {
+        let is_it = |one: &Delivery| one.body["incident"]["subject"] == *subject;
         working.taken().iter().any(is_it)
     };
     let has_both = || {
-        Ok(["collector-store", "collector-reload"]
+        Ok(["the store", "the configuration"]
             .iter()
-            .all(has_rule)
+            .all(has_subject)
             .then_some(()))
     };
     wait_until("two messages", MESSAGE_TIMEOUT, has_both).unwrap();
@@ -121,10 +123,10 @@ fn own_faults_are_sent_once_and_resolved() {
     assert!(is_valid && printed.contains("\"misspelt\""), "{printed}");
     expect![[r#"
         opened receiver failing
-        opened settings of receiver locked
+        opened receiver locked
         opened the configuration
         opened the store
-        over settings of receiver locked
+        over receiver locked
         over the configuration
         over the store"#]]
     .assert_eq(&wait_for_messages(&working, 7));

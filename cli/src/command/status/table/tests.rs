@@ -291,7 +291,6 @@ fn troubled() -> v1::ClusterStatus {
         bonds: vec![],
     });
     alone.quorate = Some(false);
-    status.findings = vec!["pve-05 has not been heard for 3 min\x1b[2J".to_owned()];
     status.incidents = vec![
         incident(
             3,
@@ -333,7 +332,6 @@ fn wide_table_shows_all_faults() {
               2 open incidents; details: `quorate incidents`
               #4 critical: pve-08 is not in the membership of 6 of 6 peers
               #3 warning: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down
-              ! pve-05 has not been heard for 3 min\u{1b}[2J
 
                                                  LINK 0           LINK 1
               NODE    REPORTED          QUORATE  1 2 3 4 5 6 7 8  1 2 3 4 5 6 7 8  CLOCK          DROPPED    BONDS
@@ -367,7 +365,6 @@ fn narrow_table_separates_links_from_nodes() {
               2 open incidents; details: `quorate incidents`
               #4 critical: pve-08 is not in the membership of 6 of 6 peers
               #3 warning: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down
-              ! pve-05 has not been heard for 3 min\u{1b}[2J
 
                       LINK 0    LINK 1
               NODE    12345678  12345678
@@ -682,4 +679,20 @@ fn subsystems_get_a_line_each_below_the_votes() {
         text.starts_with("  HA OK, 1 guest\n  Ceph OK\n"),
         "{text:?}"
     );
+}
+
+#[test]
+fn collector_incident_is_shown_without_a_cluster() {
+    let headline = "the collector cannot use its store\x1b[2J";
+    let answered = v1::GetStatusResponse {
+        collector_incidents: vec![incident(0, v1::Severity::Critical, None, headline)],
+        ..v1::GetStatusResponse::default()
+    };
+
+    let text = render_status(&answered, 100);
+    assert!(
+        text.contains("critical: the collector cannot use its store\\u{1b}[2J"),
+        "{text}"
+    );
+    assert!(!text.contains('#'), "{text}");
 }

@@ -242,7 +242,7 @@ async fn removed_node_is_revoked_even_if_one_node_lies() {
     expect!["most nodes of the cluster no longer have pve-05 in their nodelist: if this is a mistake, put it back into /etc/pve/corosync.conf"].assert_eq(why.message());
     pass(10, &fixture.keeper, &mut agents).await;
     assert_eq!(fixture.keeper.view().nodes.len(), 4);
-    assert_eq!(fixture.keeper.view().findings, []);
+    assert!(fixture.keeper.view().seen.monitoring.departed.is_empty());
 
     // The removal was a mistake and is undone.
     for (_, reported) in &mut agents[1..4] {

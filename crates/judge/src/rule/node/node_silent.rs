@@ -85,6 +85,13 @@ fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Fi
             .map(|card| format!("either the agent or its path over {card} has failed"));
         (Severity::Warning, text.and(&doubt.unwrap_or_default()))
     };
+
+    let record = scene.cluster.monitoring.agents.get(name);
+    let text = match record.and_then(|record| record.earlier_report) {
+        Some(at) => text.and(&format!("its last report was at about {at:.0}")),
+        None => text,
+    };
+
     let found = Finding::new(severity, Element::Node(name.clone()), text)
         .is_loss_of([Element::Need(name.clone(), Purpose::Collector)])
 .recovers_as(format!("{name} reports again"))
@@ -145,6 +152,23 @@ mod tests {
         fixture.hearing("pve-04", Hearing::Silent);
         fixture.now.mono_ms += 21_000;
         assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn names_the_last_report_from_before_the_start() {
+        let mut fixture = ClusterFixture::with_nodes(1);
+        fixture.hearing("pve-01", Hearing::NeverHeard);
+        let record = fixture
+            .cluster
+            .monitoring
+            .agents
+            .entry(crate::testing::node_name(1));
+        record.or_default().earlier_report = Some(jiff::Timestamp::UNIX_EPOCH);
+        assert!(
+            fixture
+                .sentences(RULE)
+                .ends_with("was at about 1970-01-01T00:00:00Z")
+        );
     }
 
     #[test]

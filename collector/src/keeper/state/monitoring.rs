@@ -1,0 +1,61 @@
+//! Passes the state of the agents to the rules.
+
+use std::collections::BTreeSet;
+
+use facts::name::NodeName;
+
+use super::KeeperState;
+use crate::keeper::refusal::StreamRefusal;
+use crate::keeper::{DEPARTED_REPORTED_FOR_MS, Now};
+
+impl KeeperState {
+    /// Sets the cluster's name, at the start and when an operator renames it. It comes from
+    /// identity.db and not from agents, because alert routes match it.
+    pub fn called(&mut self, name: &str) {
+        if self.name != name {
+            name.clone_into(&mut self.name);
+            self.changed.extend(self.nodes.keys().cloned());
+            self.has_changed = true;
+        }
+    }
+
+    /// Sets the reminders about items, such as certificates, that expire within a month and do not
+    /// renew automatically.
+    pub fn ends_soon(&mut self, sentences: Vec<String>) {
+        self.rules.set_reminders(sentences);
+    }
+
+    /// Forgets a node that left the nodelist, and refuses its streams from now on.
+    pub fn left(&mut self, name: &NodeName) {
+        let open = self.nodes.get(name).and_then(|node| node.stream.as_ref());
+        if let Some(stream) = open.map(|stream| stream.id) {
+            self.end(stream, StreamRefusal::Left { node: name.clone() });
+        }
+        self.forgotten(name);
+        self.left.insert(name.clone(), None);
+    }
+
+    /// Returns whether the node has left. If so, records its connection attempt.
+    pub(super) fn has_left(&mut self, name: &NodeName, now: Now) -> bool {
+        let Some(attempt_ms) = self.left.get_mut(name) else {
+            return false;
+        };
+
+        *attempt_ms = Some(now.mono_ms);
+        self.note_departed_nodes(now);
+        true
+    }
+
+    /// Passes on the departed nodes that still try to connect. One that is switched off needs no
+    /// attention.
+    pub(super) fn note_departed_nodes(&mut self, now: Now) {
+        let mut departed = BTreeSet::new();
+        for (node, attempt_ms) in &self.left {
+            let age_ms = attempt_ms.map(|at_ms| now.mono_ms.saturating_sub(at_ms));
+            if age_ms.is_some_and(|age_ms| age_ms <= DEPARTED_REPORTED_FOR_MS) {
+                departed.insert(node.clone());
+            }
+        }
+        self.rules.set_departed(departed);
+    }
+}

@@ -1,0 +1,300 @@
+//! The incidents and alerts of the collector itself, without I/O and without a clock.
+//!
+//! They take the path of any other: rules, [`IncidentWatch`], the alert planner, the workers. But they
+//! belong to no cluster, and one of them is that the ledger fails. So the rules run on a cluster
+//! without nodes, and the steps stay in memory until they are saved to a file.
+//!
+//! The alerts of a stand-in have no ledger either, so they move here when it stops.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use alerts::alert::{
+    self, AlertInput, AlertStep, AlertTransition, Alerts, Grouping, Message, MessageKind, Owed,
+    Policy, Route, Silence,
+};
+use alerts::incident::{Incident, IncidentTransition, IncidentWatch};
+use health::cluster::{Cluster, CollectorRecord, Now};
+use health::element::{CollectorPart, Element};
+use judge::finding::{Finding, Severity};
+use judge::text::Text;
+use proto::v1;
+
+use crate::declarations::Declarations;
+use crate::grpc::incidents::collector_incident;
+use crate::keeper::pending_steps::PendingSteps;
+
+/// The start of the id that stands in messages where that of a cluster would.
+pub(super) const ID_PREFIX: &str = "collector-";
+/// The interval at which a receiver that refuses everything is tried again.
+const PROBE_EVERY_MS: i64 = 600_000;
+
+/// The input of one update.
+#[derive(Debug)]
+pub(super) struct WatchInput<'a> {
+    pub(super) record: &'a CollectorRecord,
+    /// Whether this collector reports the faults that all members see.
+    pub(super) is_first_member: bool,
+    /// The alerts of each cluster, for their silences.
+    pub(super) clusters: &'a [Arc<Alerts>],
+    pub(super) policy: &'a Policy,
+    /// The name and the id that stand in messages where those of a cluster would.
+    pub(super) name: &'a str,
+    pub(super) id: &'a str,
+    pub(super) now: Now,
+}
+
+#[derive(Debug)]
+pub(super) struct CollectorWatch {
+    watch: IncidentWatch,
+    found: Vec<Finding>,
+    steps: PendingSteps,
+}
+
+impl Default for CollectorWatch {
+    fn default() -> Self {
+        Self::from_json(&[], 0)
+    }
+}
+
+impl CollectorWatch {
+    /// Reads what [`Self::to_json`] returned. Invalid data counts as no incidents. `random` selects the
+    /// numbers of new incidents, so that a lost file does not make them look like old ones.
+    pub(super) fn from_json(json: &[u8], random: u64) -> Self {
+        let (incidents, alerts): (Vec<IncidentTransition>, Vec<AlertTransition>) =
+            serde_json::from_slice(json).unwrap_or_default();
+
+        let mut steps = PendingSteps::provisional(random);
+        steps.decide(incidents);
+        steps.decide_alerts(alerts);
+        Self {
+            watch: IncidentWatch::default(),
+            found: Vec::new(),
+            steps,
+        }
+    }
+
+    pub(super) fn to_json(&self) -> Vec<u8> {
+        serde_json::to_vec(&self.steps.queued()).unwrap_or_default()
+    }
+
+    pub(super) fn alerts(&self) -> Arc<Alerts> {
+        Arc::clone(self.steps.alerts_ahead())
+    }
+
+    pub(super) fn open_incidents(&self) -> Vec<v1::Incident> {
+        let open = self.steps.ahead().open();
+        Vec::from_iter(open.map(|incident| collector_incident(incident, &self.found)))
+    }
+
+    pub(super) fn record(&mut self, step: AlertStep, at_unix_ms: i64) {
+        self.steps
+            .decide_alerts(vec![AlertTransition { at_unix_ms, step }]);
+    }
+
+    /// Takes over the messages of a stand-in that has stopped, with their keys and threads.
+    pub(super) fn adopt(&mut self, steps: Vec<AlertTransition>, unix_ms: i64) {
+        for step in steps.into_iter().filter(|step| step.message() != 0) {
+            self.record(step.step, unix_ms);
+        }
+    }
+
+    /// Runs the rules, and decides the incidents and their messages. Returns whether there is a new message.
+    pub(super) fn update(&mut self, input: &WatchInput<'_>) -> bool {
+        let next_message = self.alerts().next_message();
+
+        let mut cluster = Cluster::default();
+        cluster.monitoring.collector = Some(input.record.clone());
+        let declared = Declarations::default();
+        let scene = declared.scene(&cluster, input.now);
+        self.found = self.watch.findings(self.steps.ahead(), &scene);
+        let transitions = self.watch.update(self.steps.ahead(), &self.found, &scene);
+        self.steps.decide(transitions);
+
+        // Without a receiver, the planner only follows the clock and gives up old messages.
+        self.plan(&self.alerts(), &Policy::default(), input);
+        for (receiver, routes) in input.policy.by_receiver() {
+            self.send_routed(receiver, &routes, input);
+            self.send_probe(receiver, input);
+        }
+
+        if input.record.store_error.is_none() {
+            self.end_adopted(input);
+        }
+        self.drop_removed_receivers(input);
+        self.steps.drop_history();
+        self.alerts().next_message() != next_message
+    }
+
+    /// Plans the messages that a receiver gets by its routes. The faults affect every cluster.
+    fn send_routed(&mut self, receiver: &str, routes: &[&Route], input: &WatchInput<'_>) {
+        let mut own_routes = Vec::new();
+        for route in routes {
+            own_routes.push(Route {
+                clusters: Vec::new(),
+                grouping: Grouping::Incident,
+                ..Route::clone(route)
+            });
+        }
+
+        self.send(receiver, own_routes, input, |incident| {
+            let is_for_another_member = is_seen_by_all_members(incident) && !input.is_first_member;
+            !is_about(incident, receiver) && !is_for_another_member && !is_silenced(incident, input)
+        });
+    }
+
+    /// Tells a receiver of its own fault if it has nothing else to send, to find out whether it works again.
+    fn send_probe(&mut self, receiver: &str, input: &WatchInput<'_>) {
+        let failure = input.record.failing_receivers.get(receiver);
+        if !failure.is_some_and(|failure| failure.needs_probe) {
+            return;
+        }
+
+        let route = Route {
+            to: BTreeSet::from([receiver.to_owned()]),
+            severity: Severity::Info,
+            rules: Vec::new(),
+            nodes: Vec::new(),
+            clusters: Vec::new(),
+            times: None,
+            grouping: Grouping::Incident,
+            repeat_ms: Some(PROBE_EVERY_MS),
+            tells_end: true,
+        };
+        self.send(receiver, vec![route], input, |incident| {
+            is_about(incident, receiver)
+        });
+    }
+
+    /// Plans one receiver's messages as if the incidents that `is_wanted` rejects were silenced.
+    fn send(
+        &mut self,
+        receiver: &str,
+        routes: Vec<Route>,
+        input: &WatchInput<'_>,
+        is_wanted: impl Fn(&Incident) -> bool,
+    ) {
+        let at_unix_ms = input.now.unix_ms;
+        let mut alerts = self.alerts();
+        for incident in self.steps.ahead().open().filter(|open| !is_wanted(open)) {
+            let step = AlertStep::Silenced(Silence {
+                id: alerts.next_silence(),
+                rule: None,
+                subject: None,
+                incident: Some(incident.number),
+                from_unix_ms: at_unix_ms,
+                until_unix_ms: i64::MAX,
+                by: String::new(),
+                reason: String::new(),
+                ended_by: None,
+            });
+            Arc::make_mut(&mut alerts).fold(&AlertTransition { at_unix_ms, step });
+        }
+
+        let policy = Policy {
+            receivers: BTreeSet::from([receiver.to_owned()]),
+            routes,
+            ..Policy::default()
+        };
+        self.plan(&alerts, &policy, input);
+    }
+
+    fn plan(&mut self, alerts: &Alerts, policy: &Policy, input: &WatchInput<'_>) {
+        let alert_input = AlertInput {
+            incidents: self.steps.ahead(),
+            findings: &self.found,
+            cluster_name: input.name,
+            cluster_id: input.id,
+            votes: &[],
+            rollout: None,
+            unix_ms: input.now.unix_ms,
+        };
+        let mut steps = alert::decide(alerts, policy, &alert_input);
+
+        // The planner does not know the incidents of a stand-in, and would call them resolved.
+        steps.retain(|transition| match &transition.step {
+            AlertStep::Owed(pending) => is_own(&pending.message),
+            _ => true,
+        });
+        self.steps.decide_alerts(steps);
+    }
+
+    /// Ends the threads of former stand-ins, once a deciding member reports in threads of its own.
+    /// The fault may persist, so this is no RESOLVED.
+    fn end_adopted(&mut self, input: &WatchInput<'_>) {
+        let alerts = self.alerts();
+        for receiver in &input.policy.receivers {
+            for (head, thread) in alerts.threads_of(receiver) {
+                if thread.is_over || is_own(&thread.last) {
+                    continue;
+                }
+
+                let detail = "the store is back; a new alert follows if the fault persists";
+                let headline = format!("handed over: {}", thread.last.text.headline);
+                let pending = Owed {
+                    id: self.alerts().next_message(),
+                    to: BTreeSet::from([receiver.clone()]),
+                    head,
+                    members: BTreeSet::new(),
+                    group: String::new(),
+                    ends_quietly: thread.ends_quietly,
+                    message: Message {
+                        kind: MessageKind::Joined,
+                        text: Text::new(headline, detail),
+                        at_unix_ms: input.now.unix_ms,
+                        quorum: String::new(),
+                        ..Message::clone(&thread.last)
+                    },
+                };
+                self.record(AlertStep::Owed(Box::new(pending)), input.now.unix_ms);
+            }
+        }
+    }
+
+    fn drop_removed_receivers(&mut self, input: &WatchInput<'_>) {
+        for pending in self.alerts().owed() {
+            for receiver in pending.to.difference(&input.policy.receivers) {
+                let (id, receiver) = (pending.id, receiver.clone());
+                self.record(AlertStep::Overtaken { id, receiver }, input.now.unix_ms);
+            }
+        }
+    }
+}
+
+/// Whether the message is about the collector, and not about a cluster.
+pub(super) fn is_own(message: &Message) -> bool {
+    message.cluster_id.starts_with(ID_PREFIX)
+}
+
+/// Returns a message as a receiver gets it. No command takes the number of one of the collector's incidents.
+pub(super) fn for_delivery(message: &Message) -> Message {
+    let mut message = message.clone();
+    if is_own(&message) {
+        message.incident = 0;
+    }
+    message
+}
+
+fn is_about(incident: &Incident, receiver: &str) -> bool {
+    matches!(&incident.subject, Element::Collector(CollectorPart::Receiver(name)) if name == receiver)
+}
+
+/// The store is not among these: without it, the members cannot agree on who reports.
+fn is_seen_by_all_members(incident: &Incident) -> bool {
+    matches!(
+        incident.subject,
+        Element::Collector(CollectorPart::Member(_) | CollectorPart::Route(_))
+    )
+}
+
+/// Whether every cluster has a silence for the incident. One cluster cannot silence it for the others.
+fn is_silenced(incident: &Incident, input: &WatchInput<'_>) -> bool {
+    !input.clusters.is_empty()
+        && input.clusters.iter().all(|alerts| {
+            let mut silences = alerts.silences();
+            silences.any(|silence| silence.holds_at(input.now.unix_ms) && silence.fits(incident))
+        })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,79 @@
+//! The state of Quorate itself. The collector knows it first-hand; no node reports it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use facts::name::NodeName;
+use facts::report::Family;
+use jiff::Timestamp;
+
+/// What the collector knows about the monitoring of one cluster.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Monitoring {
+    /// The agents that have anything on record.
+    pub agents: BTreeMap<NodeName, AgentRecord>,
+    /// The nodes that have left the nodelist, but whose agents still try to connect.
+    pub departed: BTreeSet<NodeName>,
+    /// One sentence for each file, token or backup that needs renewal. They can name people.
+    pub reminders: Vec<String>,
+    /// The parts that all clusters share. They are judged once, in a cluster without nodes, and are
+    /// `None` in every real one.
+    pub collector: Option<CollectorRecord>,
+}
+
+/// What the collector has noticed about one agent. The default is a faultless one.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct AgentRecord {
+    /// The number of the agent's next event, if the collector already has an event with that number.
+    pub reused_event: Option<u64>,
+    /// The number of events that the agent's spool has dropped since the agent started.
+    pub lost_events: u64,
+    /// Whether the agent's reports arrive, but it receives no answers.
+    pub is_unanswered: bool,
+    /// The agent's name for the cluster, if it differs from the collector's.
+    pub other_cluster_name: Option<String>,
+    pub rival: Option<RivalCollector>,
+    /// The agent's version, if it is later than the collector's.
+    pub newer_version: Option<String>,
+    /// The families whose facts the collector cannot parse.
+    pub unreadable: BTreeSet<Family>,
+    /// The number of families that the collector does not know.
+    pub unknown_families: u32,
+    /// The time of the last report before the collector started, until the next one arrives.
+    pub earlier_report: Option<Timestamp>,
+}
+
+/// A collector that an agent takes for the one in charge of its cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RivalCollector {
+    pub id: String,
+    pub epoch: u64,
+    /// Whether no other node has confirmed it for so long that this collector stays in charge.
+    pub is_ignored: bool,
+}
+
+/// The faults of the collector. The default is a faultless one.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct CollectorRecord {
+    /// Why the ledger or PostgreSQL cannot be used.
+    pub store_error: Option<String>,
+    /// The members that are down. Only the store knows them.
+    pub members_down: BTreeSet<String>,
+    pub has_reload_failed: bool,
+    /// Whether any cluster is known. Until then no route can match one.
+    pub has_clusters: bool,
+    /// The patterns in the routes' `clusters` that match no cluster.
+    pub unmatched_routes: BTreeSet<String>,
+    pub failing_receivers: BTreeMap<String, FailingReceiver>,
+}
+
+/// A receiver that alerts do not reach.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct FailingReceiver {
+    pub why: String,
+    /// Whether it cannot even be opened.
+    pub is_disabled: bool,
+    /// Whether it has kept back a critical alert for longer than a restart of its service takes.
+    pub blocks_critical_alert: bool,
+    /// Whether no message is left to try, so that only a new one can show that it works again.
+    pub needs_probe: bool,
+}
