@@ -4,6 +4,7 @@ use std::io::{self, Write as _};
 
 use anstyle::{AnsiColor, Style};
 use facts::text::is_unprintable;
+use health::state::State;
 use judge::text::numbered;
 
 pub(crate) const PLAIN: Style = Style::new();
@@ -131,6 +132,15 @@ pub(crate) fn symbol(style: Style) -> &'static str {
         .iter()
         .find(|(of, _)| is_shown && *of == style)
         .map_or("", |(_, symbol)| symbol)
+}
+
+/// Returns the colour for the state of an element. Only trouble has one.
+pub(crate) fn state_style(state: Option<State>) -> Style {
+    match state {
+        None | Some(State::Working | State::Assumed) => PLAIN,
+        Some(State::Degraded | State::Unknown) => DOUBTFUL,
+        Some(State::Broken) => BAD,
+    }
 }
 
 #[cfg(test)]

@@ -217,6 +217,7 @@ fn status() -> v1::GetStatusResponse {
         last_seen_ago_ms: Some(500),
         corosync_age_ms: Some(500),
         quorate: Some(true),
+        membership: v1::State::Working.into(),
         total_votes: Some(1),
         quorum: Some(1),
         ..v1::NodeStatus::default()
@@ -253,8 +254,8 @@ fn status() -> v1::GetStatusResponse {
                 links: vec![v1::LinkRows {
                     link: 0,
                     rows: [
-                        [v1::LinkState::SameNode, v1::LinkState::Connected],
-                        [v1::LinkState::Unspecified, v1::LinkState::SameNode],
+                        [v1::State::Absent, v1::State::Working],
+                        [v1::State::Unspecified, v1::State::Absent],
                     ]
                     .map(|row| v1::LinkRow {
                         states: row.map(i32::from).to_vec(),
@@ -477,8 +478,8 @@ fn json_uses_null_for_unknown_values() {
         json!({
             "nodes": ["pve-01", "pve-02"],
             "links": [{"link": 0, "rows": [
-                {"states": ["same_node", "connected"]},
-                {"states": ["unknown", "same_node"]},
+                {"states": ["absent", "working"]},
+                {"states": ["unknown", "absent"]},
             ]}],
         })
     );

@@ -15,6 +15,7 @@ pub mod json;
 pub mod link_matrix;
 pub mod redirect;
 pub mod role;
+mod state;
 mod subject;
 pub mod tls;
 pub mod token;

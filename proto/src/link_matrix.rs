@@ -1,6 +1,6 @@
 //! Reads the matrix of corosync links for the terminal and the page, which only draw it.
 
-use crate::v1::{LinkMatrix, LinkRows, LinkState};
+use crate::v1::{LinkMatrix, LinkRows, State};
 
 /// The maximum length of a name suffix used as a column label.
 const MAX_LABEL: usize = 3;
@@ -23,20 +23,30 @@ pub enum LinkMark {
 impl LinkRows {
     /// The cell in row `from` and column `to`. A cell that the message lacks is unknown.
     pub fn mark(&self, from: usize, to: usize) -> LinkMark {
-        match (self.state(from, to), self.state(to, from)) {
-            (LinkState::SameNode, _) => LinkMark::SameNode,
-            (LinkState::NotConfigured, _) => LinkMark::NotConfigured,
-            (LinkState::Connected, LinkState::Disconnected) => LinkMark::OnlyReceives,
-            (LinkState::Disconnected, LinkState::Connected) => LinkMark::OnlySends,
-            (LinkState::Connected, _) => LinkMark::Connected,
-            (LinkState::Disconnected, _) => LinkMark::Disconnected,
-            (LinkState::Unspecified, _) => LinkMark::Unknown,
+        if from == to {
+            return LinkMark::SameNode;
+        }
+
+        let is_broken_back = self.state(to, from) == State::Broken;
+        let is_usable_back = self
+            .state(to, from)
+            .if_present()
+            .is_some_and(health::state::State::is_usable);
+        match self.state(from, to) {
+            State::Absent => LinkMark::NotConfigured,
+            State::Unspecified => LinkMark::Unknown,
+            State::Broken if is_usable_back => LinkMark::OnlySends,
+            State::Broken => LinkMark::Disconnected,
+            State::Working | State::Assumed | State::Degraded if is_broken_back => {
+                LinkMark::OnlyReceives
+            }
+            State::Working | State::Assumed | State::Degraded => LinkMark::Connected,
         }
     }
 
-    fn state(&self, from: usize, to: usize) -> LinkState {
+    fn state(&self, from: usize, to: usize) -> State {
         let number = self.rows.get(from).and_then(|row| row.states.get(to));
-        let state = number.and_then(|number| LinkState::try_from(*number).ok());
+        let state = number.and_then(|number| State::try_from(*number).ok());
         state.unwrap_or_default()
     }
 }

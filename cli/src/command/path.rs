@@ -63,8 +63,8 @@ fn render(traced: &v1::GetPathResponse, width: Option<usize>) -> String {
         return line(&Line::new(words, Tone::Unknown), "", width);
     }
     let mut text = line(&Line::plain(&traced.title), "", width);
-    for path in &traced.paths {
-        text += &table(&network_layout::path(path), width);
+    for path in network_layout::paths(&traced.paths) {
+        text += &table(&path, width);
     }
     let limits =
         "Not checked: the inside of switches, routers and servers, and the links between them.";

@@ -8,7 +8,6 @@ pub mod enrol;
 mod find_cluster;
 pub mod fleet;
 pub mod gate;
-pub(crate) mod glance;
 pub(crate) mod history;
 pub(crate) mod incidents;
 pub(crate) mod judged_verdict;

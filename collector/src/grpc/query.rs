@@ -3,11 +3,13 @@
 use std::fmt;
 use std::sync::Arc;
 
-use facts::corosync::{Corosync, LinkStatus};
+use facts::corosync::Corosync;
 use facts::name::NodeName;
 use facts::report::{Fact, Family};
 use facts::text::error_chain;
 use health::fleet::Hearing;
+use health::state::votes::VoteCount;
+use health::state::{Health, knet};
 use health::unknown_name::UnknownName;
 use jiff::Timestamp;
 use prost::Message as _;
@@ -17,12 +19,13 @@ use proto::v1::query_server::{Query, QueryServer};
 use tokio::sync::mpsc;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
+use views::convert::{cluster_health, node_health};
 
 use super::find_cluster;
 use crate::authorization::quota::turn;
 use crate::authorization::role::asker;
 use crate::clusters::keepers::Keepers;
-use crate::grpc::glance::{bonds, glance, link_matrix, subsystems, votes};
+use crate::declarations::Declarations;
 use crate::grpc::history;
 use crate::grpc::incidents::incidents;
 use crate::grpc::network::{network, path};
@@ -83,9 +86,16 @@ impl Query for QueryService {
             )));
         }
         let receivers = (self.receivers)();
-        let clusters = found
-            .iter()
-            .map(|keeper| cluster_status(&keeper.view(), &receivers, with_closed, keeper.now()));
+        let declared = self.keepers.declared();
+        let clusters = found.iter().map(|keeper| {
+            cluster_status(
+                &keeper.view(),
+                declared,
+                &receivers,
+                with_closed,
+                keeper.now(),
+            )
+        });
         Ok(Response::new(v1::GetStatusResponse {
             collector: Some(v1::Software {
                 version: self.keepers.version().to_owned(),
@@ -401,36 +411,36 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
 /// Builds the current status of one cluster.
 fn cluster_status(
     view: &ClusterView,
+    declared: &Declarations,
     receivers: &[ReceiverHealth],
     with_closed: bool,
     now: Now,
 ) -> v1::ClusterStatus {
-    let glance = glance(view, now);
-    let of_node = |(name, node): (&NodeName, &Arc<NodeView>)| v1::NodeStatus {
-        bonds: bonds(&glance, name),
-        ..node_status(name, node, now)
-    };
+    let health = declared.scene(&view.seen, now).health();
     let ledger_error = view.ledger_error.clone();
+
     v1::ClusterStatus {
         id: view.cluster.to_string(),
         name: view.name.clone(),
         is_authority: view.is_authority(),
-        nodes: view.nodes.iter().map(of_node).collect(),
+        nodes: view
+            .nodes
+            .iter()
+            .map(|(name, node)| node_status(&health, name, node, now))
+            .collect(),
         incidents: incidents(view, with_closed, now),
         unsaved_incident_updates: match ledger_error {
             Some(_) => 0,
             None => view.steps_waiting as u64,
         },
         ledger_error,
-        votes: votes(&glance),
-        subsystems: subsystems(&glance),
-        link_matrix: Some(link_matrix(&glance.links)),
         receivers: receivers::messages(receivers, view),
         undelivered_alerts: receivers::undelivered(view),
+        ..cluster_health(&health)
     }
 }
 
-fn node_status(name: &NodeName, node: &NodeView, now: Now) -> v1::NodeStatus {
+fn node_status(health: &Health<'_>, name: &NodeName, node: &NodeView, now: Now) -> v1::NodeStatus {
     let agent_state = match node.hearing {
         Hearing::Connected => v1::AgentState::Connected,
         Hearing::Silent => v1::AgentState::Silent,
@@ -442,8 +452,9 @@ fn node_status(name: &NodeName, node: &NodeView, now: Now) -> v1::NodeStatus {
         Fact::Corosync(reading) => reading.known(),
         _ => None,
     });
+    let votes = corosync.map(VoteCount::of).unwrap_or_default();
+
     v1::NodeStatus {
-        node: name.as_str().to_owned(),
         agent_state: agent_state.into(),
         last_seen_ago_ms: node
             .heard_at_ms
@@ -453,24 +464,15 @@ fn node_status(name: &NodeName, node: &NodeView, now: Now) -> v1::NodeStatus {
         corosync_age_ms: aged
             .filter(|_| corosync.is_some())
             .map(|aged| aged.age_ms(now)),
-        quorate: corosync.and_then(|corosync| corosync.quorate),
-        votes: corosync.and_then(own_votes),
-        total_votes: corosync.and_then(|corosync| corosync.total_votes),
-        quorum: corosync.and_then(|corosync| corosync.quorum),
+        quorate: votes.quorate,
+        votes: votes.own,
+        total_votes: votes.total,
+        quorum: votes.needed,
         links: corosync.map(links).unwrap_or_default(),
         events_stored: node.events_kept,
         dropped: node.dropped,
-        bonds: None,
+        ..node_health(health, name)
     }
-}
-
-/// Returns the node's own votes, as it reports them.
-fn own_votes(corosync: &Corosync) -> Option<u32> {
-    let members = corosync.members.as_ref()?;
-    let own = members
-        .iter()
-        .find(|member| member.local == Some(true) || Some(member.node_id) == corosync.node_id)?;
-    own.votes
 }
 
 fn no_verdicts(error: &VerdictsError) -> Status {
@@ -480,21 +482,13 @@ fn no_verdicts(error: &VerdictsError) -> Status {
 /// Returns the links for which corosync lists the individual peers. A peer in an unknown state does
 /// not count as connected.
 fn links(corosync: &Corosync) -> Vec<v1::LinkStatus> {
-    let own = corosync.node_id;
-    let count = |link: &LinkStatus| {
-        let peers = link.peers.as_ref()?;
-        let others = peers
-            .iter()
-            .filter(|peer| peer.local != Some(true) && Some(peer.node_id) != own);
-        let connected = others
-            .clone()
-            .filter(|peer| peer.connected == Some(true))
-            .count();
-        Some(v1::LinkStatus {
-            link: link.link.into(),
+    let mut links = Vec::new();
+    for (link, (connected, all)) in knet::peer_counts(corosync) {
+        links.push(v1::LinkStatus {
+            link: link.into(),
             peers_connected: u32::try_from(connected).unwrap_or(u32::MAX),
-            peers: u32::try_from(others.count()).unwrap_or(u32::MAX),
-        })
-    };
-    corosync.links.iter().flatten().filter_map(count).collect()
+            peers: u32::try_from(all).unwrap_or(u32::MAX),
+        });
+    }
+    links
 }

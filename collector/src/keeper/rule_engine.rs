@@ -8,8 +8,8 @@ use facts::name::NodeName;
 use facts::report::Family;
 use health::cluster::{AgentRecord, Cluster, HeldFact, IdentityRecords, NodeFacts, limit_ms};
 use health::fleet::Hearing;
+use health::state::votes;
 use judge::finding::Finding;
-use judge::glance;
 use judge::lease::{self, Leases};
 use judge::maintenance;
 use judge::rule;
@@ -38,7 +38,7 @@ pub(super) struct RuleEngine {
     watch: IncidentWatch,
     lease_watch: maintenance::LeaseWatch,
     found: Arc<Vec<Finding>>,
-    votes: Arc<[glance::PartitionVotes]>,
+    votes: Arc<[votes::PartitionVotes]>,
     seen: Arc<Cluster>,
     pub(super) schedule: RuleSchedule,
     /// Whether the baselines of open incidents have been restored.
@@ -149,7 +149,7 @@ impl RuleEngine {
                 self.found = Arc::new(found);
                 self.schedule.stay_awake(now.mono_ms);
             }
-            self.votes = glance::votes(&self.cluster, now).into();
+            self.votes = votes::partitions(&self.cluster, now).into();
         }
         let found = Arc::clone(&self.found);
         let steps = incidents.map(|incidents| self.watch.update(incidents, &found, &scene));
@@ -172,7 +172,7 @@ impl RuleEngine {
     }
 
     /// Returns the votes that the nodes reported as of the last run of the rules.
-    pub(super) fn votes(&self) -> Arc<[glance::PartitionVotes]> {
+    pub(super) fn votes(&self) -> Arc<[votes::PartitionVotes]> {
         Arc::clone(&self.votes)
     }
 
@@ -215,7 +215,7 @@ impl RuleEngine {
 
 /// Returns the votes that a view's nodes report. Reads only corosync facts, because it runs for all
 /// clusters at once.
-pub(crate) fn votes_of(view: &ClusterView, now: Now) -> Vec<glance::PartitionVotes> {
+pub(crate) fn votes_of(view: &ClusterView, now: Now) -> Vec<votes::PartitionVotes> {
     let mut cluster = Cluster::default();
     for (name, node) in &view.nodes {
         let corosync = node
@@ -232,7 +232,7 @@ pub(crate) fn votes_of(view: &ClusterView, now: Now) -> Vec<glance::PartitionVot
             now,
         );
     }
-    glance::votes(&cluster, now)
+    votes::partitions(&cluster, now)
 }
 
 /// Returns whether an update should trigger the rules. A heartbeat that only refreshes ages does

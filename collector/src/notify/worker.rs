@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use alerts::alert::{AlertInput, AlertStep, Message, MessageId, MessageKind, Owed};
 use facts::identity::ClusterId;
+use health::state::votes;
 use judge::finding::Severity;
-use judge::glance;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
@@ -190,7 +190,7 @@ impl<S: RequestSender> Worker<S> {
             findings: &view.found,
             cluster_name: &view.name,
             cluster_id: cluster.as_str(),
-            votes: &glance::votes(&view.seen, now),
+            votes: &votes::partitions(&view.seen, now),
             rollout: None,
             unix_ms: now.unix_ms,
         });

@@ -13,7 +13,6 @@ use std::time::{Duration, Instant};
 
 use facts::identity::ClusterId;
 use health::element::Element;
-use health::topology::Topology;
 use judge::gate::{Action, Answer, Reason, ReasonKind, Request, Unavailable, VALID_MS, Verdict};
 use proto::v1;
 use tokio::sync::watch;
@@ -197,9 +196,9 @@ impl Judging {
         let declared = self.gate.keepers.declared().clone();
         let judged = Instant::now();
         let outlook = run_blocking(move || {
-            let topology = Topology::from_cluster(&view.seen, now, &declared.site);
+            let health = declared.scene(&view.seen, now).health();
             let names: Vec<String> = view.nodes.keys().map(ToString::to_string).collect();
-            let cabling = Cabling::of(&topology, &declared.site, &names);
+            let cabling = Cabling::of(&health, &declared.site, &names);
             let answer = |request| {
                 answer(match &why_not {
                     Some(why) => Verdict::unknown(&request, why.clone()),

@@ -36,7 +36,6 @@ pub mod network_test;
 // Views for display.
 pub mod delay;
 pub mod diagnosis;
-pub mod glance;
 pub mod network;
 pub mod why;
 

@@ -4,6 +4,7 @@
 use askama::Template;
 use askama::filters::Safe;
 use health::purpose::Purpose;
+use health::state::State;
 
 use crate::cabling::{Cabling, CablingNode, CablingPort};
 use crate::links::Links;
@@ -34,6 +35,11 @@ pub(crate) fn render(
     for whole in &cabling.nodes {
         let mut node = whole.clone();
         node.ports.retain(|port| is_shown(whole, port));
+        // A broken network can be on one of the ports that are left out.
+        if node.ports.len() < whole.ports.len() {
+            node.broken.clear();
+        }
+
         match groups.iter_mut().find(|group| group.is_like(&node)) {
             Some(group) => group.add(node),
             None if node.ports.is_empty() => {}
@@ -62,7 +68,9 @@ impl NodeGroup {
             port
         };
         let own = self.node.ports.iter().map(fixed);
-        self.node.is_current == other.is_current && own.eq(other.ports.iter().map(fixed))
+        self.node.is_current == other.is_current
+            && self.node.broken == other.broken
+            && own.eq(other.ports.iter().map(fixed))
     }
 
     fn add(&mut self, node: CablingNode) {
@@ -82,15 +90,26 @@ impl NodeGroup {
             .collect()
     }
 
-    fn state(&self, port: &CablingPort) -> Html {
-        match (port.is_up, self.node.is_current) {
-            (Some(true), true) => parts::state(Symbol::Good, "up"),
-            (Some(false), true) => parts::state(Symbol::Bad, "down"),
-            (Some(true), false) => parts::state(Symbol::Unknown, "was up"),
-            (Some(false), false) => parts::state(Symbol::Unknown, "was down"),
-            (None, _) => parts::state(Symbol::Unknown, "unknown"),
+    fn state(port: &CablingPort) -> Html {
+        match port.had_link {
+            Some(true) => parts::state(Symbol::Unknown, "was up"),
+            Some(false) => parts::state(Symbol::Unknown, "was down"),
+            None => state(port.state),
         }
     }
+
+    /// Counts the rows: one for each port, and one for the broken networks.
+    fn rows(&self) -> usize {
+        self.node.ports.len() + usize::from(!self.node.broken.is_empty())
+    }
+
+    fn broken_networks(&self) -> String {
+        health::purpose::names(&self.node.broken).join(", ")
+    }
+}
+
+fn state(state: State) -> Html {
+    parts::state(Symbol::of_state(state.into()), &state.to_string())
 }
 
 /// The ports of a bond, or a single port.

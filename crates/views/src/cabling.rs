@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::{IfaceName, NodeName};
+use health::element::Element;
 use health::purpose::Purpose;
+use health::state::{Health, State};
 use health::topology::{FarEnd, PathState, PortGrouping, Site, SwitchId, SwitchOf, Topology};
 
 use crate::parts;
@@ -33,6 +35,8 @@ pub struct CablingNode {
     pub is_current: bool,
     /// The ports that are in use, sorted by bond.
     pub ports: Vec<CablingPort>,
+    /// The networks that the node needs, and that are broken there.
+    pub broken: BTreeSet<Purpose>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,8 +44,9 @@ pub struct CablingPort {
     pub name: String,
     /// The bond that the port belongs to.
     pub bond: Option<String>,
-    /// Whether the port passes traffic. `None` if unknown.
-    pub is_up: Option<bool>,
+    pub state: State,
+    /// Whether the port had a link in the node's last report. Only set if the node is not current.
+    pub had_link: Option<bool>,
     /// The id of the port's switch. `None` if unknown.
     pub switch: Option<String>,
     /// The networks that use the port.
@@ -68,9 +73,10 @@ impl CablingPort {
 }
 
 impl Cabling {
-    /// Builds the cabling from the topology. `nodes` lists all known nodes, including those that do
+    /// Builds the cabling from the health of a cluster. `nodes` lists all known nodes, including those that do
     /// not report.
-    pub fn of(topology: &Topology, site: &Site, nodes: &[String]) -> Self {
+    pub fn of(health: &Health<'_>, site: &Site, nodes: &[String]) -> Self {
+        let topology = health.topology();
         let switches = topology.switches.iter().map(|(id, switch)| CablingSwitch {
             id: id.0.clone(),
             name: switch.label.clone(),
@@ -79,11 +85,12 @@ impl Cabling {
         switches.sort_by(|one, other| one.name.cmp(&other.name));
         let node = |name: &String| {
             let known = NodeName::new(name.clone()).ok();
-            let known = known.and_then(|it| reported_node(topology, site, &it));
+            let known = known.and_then(|it| reported_node(health, &topology, site, &it));
             known.unwrap_or_else(|| CablingNode {
                 name: name.clone(),
                 is_current: false,
                 ports: Vec::new(),
+                broken: BTreeSet::new(),
             })
         };
         Self {
@@ -142,7 +149,7 @@ impl Cabling {
     /// switches is unknown.
     fn weak_place(&self, node: &CablingNode) -> Option<String> {
         let mut switches: BTreeMap<u32, Vec<&str>> = BTreeMap::new();
-        for port in node.ports.iter().filter(|port| port.is_up != Some(false)) {
+        for port in node.ports.iter().filter(|port| port.state != State::Broken) {
             for link in port.links() {
                 switches
                     .entry(link)
@@ -161,7 +168,12 @@ impl Cabling {
     }
 }
 
-fn reported_node(topology: &Topology, site: &Site, node: &NodeName) -> Option<CablingNode> {
+fn reported_node(
+    health: &Health<'_>,
+    topology: &Topology,
+    site: &Site,
+    node: &NodeName,
+) -> Option<CablingNode> {
     let part = topology.graph.nodes.get(node)?;
     // The topology knows only the switches of the nodes that report.
     let last_switch = |name: &IfaceName, far_end: &FarEnd| {
@@ -184,7 +196,9 @@ fn reported_node(topology: &Topology, site: &Site, node: &NodeName) -> Option<Ca
                 PortGrouping::Bond(bond) => Some(bond.bond.to_string()),
                 PortGrouping::Single | PortGrouping::SpanningTree | PortGrouping::Several => None,
             },
-            is_up: match port.state {
+            state: health.state(&Element::Iface(node.clone(), name.clone())),
+            had_link: match port.state {
+                _ if part.is_current => None,
                 PathState::Up => Some(true),
                 PathState::Down => Some(false),
                 PathState::Unknown => None,
@@ -199,9 +213,18 @@ fn reported_node(topology: &Topology, site: &Site, node: &NodeName) -> Option<Ca
     }
     // Bonds come first.
     ports.sort_by_key(|port| (port.bond.is_none(), port.bond.clone(), port.name.clone()));
+
+    let mut broken = BTreeSet::new();
+    for need in &part.needs {
+        if health.traced_need_status(node, need).state == State::Broken {
+            broken.insert(need.purpose.clone());
+        }
+    }
+
     Some(CablingNode {
         name: node.to_string(),
         is_current: part.is_current,
         ports,
+        broken,
     })
 }

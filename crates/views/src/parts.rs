@@ -7,7 +7,7 @@ use askama::filters::Safe;
 use facts::name_list::group_by_words;
 use jiff::Timestamp;
 pub(crate) use proto::json::word as severity_word;
-use proto::v1::{Answer, Incident, Rank, Reason, Severity};
+use proto::v1::{Answer, Incident, Rank, Reason, Severity, State};
 
 use crate::text;
 
@@ -67,6 +67,16 @@ impl Symbol {
         match reason.answer() {
             Answer::Go => Self::Plain,
             answer => Self::of_answer(answer),
+        }
+    }
+
+    pub(crate) fn of_state(state: State) -> Self {
+        match state {
+            State::Working => Self::Good,
+            State::Assumed | State::Absent => Self::Plain,
+            State::Degraded => Self::Doubtful,
+            State::Unspecified => Self::Unknown,
+            State::Broken => Self::Bad,
         }
     }
 

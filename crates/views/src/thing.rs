@@ -75,13 +75,6 @@ impl ThingPage<'_> {
         bonds.map_or(&[], |bonds| &bonds.bonds)
     }
 
-    fn symbol_of_bond(bond: &BondStatus) -> Symbol {
-        match bond.problems.is_empty() && bond.ports_up == bond.ports {
-            true => Symbol::Good,
-            false => Symbol::Bad,
-        }
-    }
-
     fn last_report(node: &NodeStatus) -> String {
         match node.last_seen_ago_ms {
             Some(ago) => format!("reported {}", text::ago(ago)),

@@ -455,6 +455,57 @@ pub struct GuestNetwork {
     #[prost(uint32, optional, tag = "2")]
     pub vlan: ::core::option::Option<u32>,
 }
+/// How well a part of a cluster works.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum State {
+    /// An input failed, is stale, or was not understood.
+    #[serde(rename = "unknown")]
+    Unspecified = 0,
+    /// Traffic, a test or its own daemon shows that it works.
+    #[serde(rename = "working")]
+    Working = 1,
+    /// It is configured correctly and nothing speaks against it, but it was never seen working.
+    #[serde(rename = "assumed")]
+    Assumed = 2,
+    /// It works, with less redundancy or with loss.
+    #[serde(rename = "degraded")]
+    Degraded = 3,
+    #[serde(rename = "broken")]
+    Broken = 4,
+    /// It has no state, because the cluster does not have it.
+    #[serde(rename = "absent")]
+    Absent = 5,
+}
+impl State {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "STATE_UNSPECIFIED",
+            Self::Working => "STATE_WORKING",
+            Self::Assumed => "STATE_ASSUMED",
+            Self::Degraded => "STATE_DEGRADED",
+            Self::Broken => "STATE_BROKEN",
+            Self::Absent => "STATE_ABSENT",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "STATE_WORKING" => Some(Self::Working),
+            "STATE_ASSUMED" => Some(Self::Assumed),
+            "STATE_DEGRADED" => Some(Self::Degraded),
+            "STATE_BROKEN" => Some(Self::Broken),
+            "STATE_ABSENT" => Some(Self::Absent),
+            _ => None,
+        }
+    }
+}
 /// A person's part in something. Names and typed reasons are never in a headline, a detail or a remedy.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3464,18 +3515,18 @@ pub struct NetworkNode {
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Network {
-    /// For people: `corosync link 0 and the management network`.
+    /// For people: `corosync link 0 and management (vmbr0)`.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "2")]
     pub purposes: ::prost::alloc::vec::Vec<Purpose>,
     /// The worst state among the nodes that report.
-    #[prost(enumeration = "NeedState", tag = "3")]
+    #[prost(enumeration = "State", tag = "3")]
     #[serde(
         rename = "state",
-        serialize_with = "crate::json::field::word::<crate::v1::NeedState, _>"
+        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
     )]
-    #[schemars(with = "crate::v1::NeedState")]
+    #[schemars(with = "crate::v1::State")]
     pub state: i32,
     /// One for each node that needs the network.
     #[prost(message, repeated, tag = "4")]
@@ -3487,12 +3538,13 @@ pub struct Network {
 pub struct Attachment {
     #[prost(string, tag = "1")]
     pub node: ::prost::alloc::string::String,
-    #[prost(enumeration = "NeedState", tag = "2")]
+    /// Absent if the node does not have this bridge, and none of its guests needs it.
+    #[prost(enumeration = "State", tag = "2")]
     #[serde(
         rename = "state",
-        serialize_with = "crate::json::field::word::<crate::v1::NeedState, _>"
+        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
     )]
-    #[schemars(with = "crate::v1::NeedState")]
+    #[schemars(with = "crate::v1::State")]
     pub state: i32,
     /// The node's own address in the network.
     #[prost(string, optional, tag = "3")]
@@ -3516,10 +3568,10 @@ pub struct Attachment {
     /// Whether the traffic stays inside the node.
     #[prost(bool, tag = "10")]
     pub is_internal: bool,
-    /// For people: `eno2 is down`.
+    /// Why it is not known to work, for people: `eno2 is down`.
     #[prost(string, repeated, tag = "11")]
     pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// What the rules find on this way, apart from `problems`.
+    /// What the rules find on this way, apart from `problems`. They do not change `state`.
     #[prost(message, repeated, tag = "12")]
     pub findings: ::prost::alloc::vec::Vec<NetworkFinding>,
 }
@@ -3563,12 +3615,13 @@ pub struct AttachedBond {
 pub struct NetworkPort {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    #[prost(enumeration = "PortState", tag = "2")]
+    /// Absent for a spare card without a link.
+    #[prost(enumeration = "State", tag = "2")]
     #[serde(
         rename = "state",
-        serialize_with = "crate::json::field::word::<crate::v1::PortState, _>"
+        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
     )]
-    #[schemars(with = "crate::v1::PortState")]
+    #[schemars(with = "crate::v1::State")]
     pub state: i32,
     /// Not set while the port is down.
     #[prost(uint32, optional, tag = "3")]
@@ -3584,6 +3637,9 @@ pub struct NetworkPort {
     /// The node at the other end, if the cable joins two nodes.
     #[prost(string, optional, tag = "7")]
     pub peer: ::core::option::Option<::prost::alloc::string::String>,
+    /// Whether it carries nothing until another port fails.
+    #[prost(bool, tag = "8")]
+    pub is_standby: bool,
 }
 /// A fault that a rule finds now.
 #[derive(serde::Serialize, schemars::JsonSchema)]
@@ -3608,12 +3664,12 @@ pub struct GuestVlan {
     #[prost(uint32, optional, tag = "3")]
     pub cable_vlan: ::core::option::Option<u32>,
     /// The worst state among the nodes that report.
-    #[prost(enumeration = "NeedState", tag = "4")]
+    #[prost(enumeration = "State", tag = "4")]
     #[serde(
         rename = "state",
-        serialize_with = "crate::json::field::word::<crate::v1::NeedState, _>"
+        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
     )]
-    #[schemars(with = "crate::v1::NeedState")]
+    #[schemars(with = "crate::v1::State")]
     pub state: i32,
     /// One for each node, in the order of `nodes`.
     #[prost(message, repeated, tag = "5")]
@@ -3625,12 +3681,13 @@ pub struct GuestVlan {
 pub struct GuestVlanNode {
     #[prost(string, tag = "1")]
     pub node: ::prost::alloc::string::String,
-    #[prost(enumeration = "NeedState", tag = "2")]
+    /// Absent if the node does not have this bridge, and none of its guests needs it.
+    #[prost(enumeration = "State", tag = "2")]
     #[serde(
         rename = "state",
-        serialize_with = "crate::json::field::word::<crate::v1::NeedState, _>"
+        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
     )]
-    #[schemars(with = "crate::v1::NeedState")]
+    #[schemars(with = "crate::v1::State")]
     pub state: i32,
     /// The number of guests that run in it on this node.
     #[prost(uint32, tag = "3")]
@@ -3667,17 +3724,17 @@ pub struct GetPathResponse {
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NetworkPath {
-    /// For people: `corosync link 0 and the management network`.
+    /// For people: `corosync link 0 and management (vmbr0)`.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "2")]
     pub purposes: ::prost::alloc::vec::Vec<Purpose>,
-    #[prost(enumeration = "NeedState", tag = "3")]
+    #[prost(enumeration = "State", tag = "3")]
     #[serde(
         rename = "state",
-        serialize_with = "crate::json::field::word::<crate::v1::NeedState, _>"
+        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
     )]
-    #[schemars(with = "crate::v1::NeedState")]
+    #[schemars(with = "crate::v1::State")]
     pub state: i32,
     /// The hops inside the first node. Not set for a storage that has no path through the network.
     #[prost(message, optional, tag = "4")]
@@ -3709,101 +3766,6 @@ pub struct NetworkPath {
     /// For people: problems of the path as a whole. Those of one end are in its attachment.
     #[prost(string, repeated, tag = "13")]
     pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// How well a network works, as far as the nodes can tell.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum NeedState {
-    /// The node does not report, or the path cannot be traced.
-    #[serde(rename = "unknown")]
-    Unspecified = 0,
-    #[serde(rename = "working")]
-    Working = 1,
-    /// It has lost redundancy, or a rule finds a fault on it.
-    #[serde(rename = "degraded")]
-    Degraded = 2,
-    #[serde(rename = "broken")]
-    Broken = 3,
-    /// The node does not have this bridge, and none of its running guests needs it.
-    #[serde(rename = "absent")]
-    Absent = 4,
-}
-impl NeedState {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "NEED_STATE_UNSPECIFIED",
-            Self::Working => "NEED_STATE_WORKING",
-            Self::Degraded => "NEED_STATE_DEGRADED",
-            Self::Broken => "NEED_STATE_BROKEN",
-            Self::Absent => "NEED_STATE_ABSENT",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "NEED_STATE_UNSPECIFIED" => Some(Self::Unspecified),
-            "NEED_STATE_WORKING" => Some(Self::Working),
-            "NEED_STATE_DEGRADED" => Some(Self::Degraded),
-            "NEED_STATE_BROKEN" => Some(Self::Broken),
-            "NEED_STATE_ABSENT" => Some(Self::Absent),
-            _ => None,
-        }
-    }
-}
-/// Whether a port carries traffic.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum PortState {
-    /// The state is not known.
-    #[serde(rename = "unknown")]
-    Unspecified = 0,
-    #[serde(rename = "up")]
-    Up = 1,
-    /// It carries nothing until another port fails.
-    #[serde(rename = "standby")]
-    Standby = 2,
-    #[serde(rename = "down")]
-    Down = 3,
-    /// It has a link, but the other end does not answer LACP.
-    #[serde(rename = "no_lacp_partner")]
-    NoLacpPartner = 4,
-    /// It has a link, but LACP keeps it out of the active aggregator.
-    #[serde(rename = "not_aggregated")]
-    NotAggregated = 5,
-}
-impl PortState {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "PORT_STATE_UNSPECIFIED",
-            Self::Up => "PORT_STATE_UP",
-            Self::Standby => "PORT_STATE_STANDBY",
-            Self::Down => "PORT_STATE_DOWN",
-            Self::NoLacpPartner => "PORT_STATE_NO_LACP_PARTNER",
-            Self::NotAggregated => "PORT_STATE_NOT_AGGREGATED",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "PORT_STATE_UNSPECIFIED" => Some(Self::Unspecified),
-            "PORT_STATE_UP" => Some(Self::Up),
-            "PORT_STATE_STANDBY" => Some(Self::Standby),
-            "PORT_STATE_DOWN" => Some(Self::Down),
-            "PORT_STATE_NO_LACP_PARTNER" => Some(Self::NoLacpPartner),
-            "PORT_STATE_NOT_AGGREGATED" => Some(Self::NotAggregated),
-            _ => None,
-        }
-    }
 }
 /// Identifies a cluster. Names are not unique, but ids are.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4918,14 +4880,14 @@ pub struct Subsystem {
     /// `HA`, `Ceph` or `QDevice`.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    #[prost(enumeration = "SubsystemState", tag = "2")]
+    #[prost(enumeration = "State", tag = "2")]
     #[serde(
         rename = "state",
-        serialize_with = "crate::json::field::word::<crate::v1::SubsystemState, _>"
+        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
     )]
-    #[schemars(with = "crate::v1::SubsystemState")]
+    #[schemars(with = "crate::v1::State")]
     pub state: i32,
-    /// For people: `OK, 3 of 3 monitors, 6 of 6 OSDs up`.
+    /// For people: `working, 3 of 3 monitors, 6 of 6 OSDs up`.
     #[prost(string, tag = "3")]
     pub sentence: ::prost::alloc::string::String,
 }
@@ -5037,13 +4999,13 @@ pub struct LinkRows {
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LinkRow {
-    /// One state per peer, in the order of `nodes`.
-    #[prost(enumeration = "LinkState", repeated, tag = "1")]
+    /// One state per peer, in the order of `nodes`. Absent for the node itself, and if one of the two has no address on this link.
+    #[prost(enumeration = "State", repeated, tag = "1")]
     #[serde(
         rename = "states",
-        serialize_with = "crate::json::field::word::<crate::v1::LinkState, _>"
+        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
     )]
-    #[schemars(with = "Vec<crate::v1::LinkState>")]
+    #[schemars(with = "Vec<crate::v1::State>")]
     pub states: ::prost::alloc::vec::Vec<i32>,
 }
 /// The bonds of one node.
@@ -5071,12 +5033,19 @@ pub struct BondStatus {
     pub ports_up: u32,
     #[prost(uint32, tag = "5")]
     pub ports_unknown: u32,
-    /// What is wrong with it, for people: `eno2 down`, or the name of a rule.
+    /// Why it is not known to work, for people: `eno2 is down`.
     #[prost(string, repeated, tag = "6")]
     pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// For people: `bond0 1/2 802.3ad: eno2 down`.
+    /// For people: `bond0 1/2 802.3ad degraded: eno2 is down`.
     #[prost(string, tag = "7")]
     pub sentence: ::prost::alloc::string::String,
+    #[prost(enumeration = "State", tag = "8")]
+    #[serde(
+        rename = "state",
+        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
+    )]
+    #[schemars(with = "crate::v1::State")]
+    pub state: i32,
 }
 /// A problem, from the time when a rule found it until it ended.
 #[derive(serde::Serialize, schemars::JsonSchema)]
@@ -5255,6 +5224,14 @@ pub struct NodeStatus {
     pub dropped: ::core::option::Option<Dropped>,
     #[prost(message, optional, tag = "14")]
     pub bonds: ::core::option::Option<BondsStatus>,
+    /// Whether it is in the quorate membership. Its peers can tell that also while its agent is silent.
+    #[prost(enumeration = "State", tag = "15")]
+    #[serde(
+        rename = "membership",
+        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
+    )]
+    #[schemars(with = "crate::v1::State")]
+    pub membership: i32,
 }
 /// One corosync link of a node, to all its peers.
 #[derive(serde::Serialize, schemars::JsonSchema)]
@@ -5730,90 +5707,6 @@ pub struct VerdictSummary {
     /// The verdict, for people.
     #[prost(string, tag = "4")]
     pub sentence: ::prost::alloc::string::String,
-}
-/// How well a subsystem works.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum SubsystemState {
-    /// The state is not known.
-    #[serde(rename = "unknown")]
-    Unspecified = 0,
-    #[serde(rename = "ok")]
-    Ok = 1,
-    #[serde(rename = "degraded")]
-    Degraded = 2,
-    #[serde(rename = "failed")]
-    Failed = 3,
-}
-impl SubsystemState {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "SUBSYSTEM_STATE_UNSPECIFIED",
-            Self::Ok => "SUBSYSTEM_STATE_OK",
-            Self::Degraded => "SUBSYSTEM_STATE_DEGRADED",
-            Self::Failed => "SUBSYSTEM_STATE_FAILED",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "SUBSYSTEM_STATE_UNSPECIFIED" => Some(Self::Unspecified),
-            "SUBSYSTEM_STATE_OK" => Some(Self::Ok),
-            "SUBSYSTEM_STATE_DEGRADED" => Some(Self::Degraded),
-            "SUBSYSTEM_STATE_FAILED" => Some(Self::Failed),
-            _ => None,
-        }
-    }
-}
-/// The state of a node's connection to one peer.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum LinkState {
-    /// The state is not known.
-    #[serde(rename = "unknown")]
-    Unspecified = 0,
-    #[serde(rename = "connected")]
-    Connected = 1,
-    #[serde(rename = "disconnected")]
-    Disconnected = 2,
-    /// One of the two nodes has no address on this link.
-    #[serde(rename = "not_configured")]
-    NotConfigured = 3,
-    /// The peer is the node itself.
-    #[serde(rename = "same_node")]
-    SameNode = 4,
-}
-impl LinkState {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "LINK_STATE_UNSPECIFIED",
-            Self::Connected => "LINK_STATE_CONNECTED",
-            Self::Disconnected => "LINK_STATE_DISCONNECTED",
-            Self::NotConfigured => "LINK_STATE_NOT_CONFIGURED",
-            Self::SameNode => "LINK_STATE_SAME_NODE",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "LINK_STATE_UNSPECIFIED" => Some(Self::Unspecified),
-            "LINK_STATE_CONNECTED" => Some(Self::Connected),
-            "LINK_STATE_DISCONNECTED" => Some(Self::Disconnected),
-            "LINK_STATE_NOT_CONFIGURED" => Some(Self::NotConfigured),
-            "LINK_STATE_SAME_NODE" => Some(Self::SameNode),
-            _ => None,
-        }
-    }
 }
 /// The reason for an alert.
 #[derive(serde::Serialize, schemars::JsonSchema)]

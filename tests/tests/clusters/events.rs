@@ -37,7 +37,7 @@ fn ways(cluster: &Value) -> BTreeMap<String, usize> {
     {
         let rows = link["rows"].as_array().into_iter().flatten();
         for way in rows.flat_map(|row| row["states"].as_array().into_iter().flatten()) {
-            if let Some(way) = way.as_str().filter(|way| *way != "same_node") {
+            if let Some(way) = way.as_str().filter(|way| *way != "absent") {
                 *ways.entry(way.to_owned()).or_default() += 1;
             }
         }
@@ -161,7 +161,7 @@ fn status_shows_cut_link_and_lost_node() {
     let all = NODES * (NODES - 1) * LINKS;
     let healthy = cluster
         .wait_for_status("all ways to be connected", |status| {
-            ways(status) == BTreeMap::from([("connected".to_owned(), all)])
+            ways(status) == BTreeMap::from([("working".to_owned(), all)])
         })
         .unwrap();
     assert_eq!(healthy["votes"][0]["spare_votes"], 1);
@@ -172,10 +172,7 @@ fn status_shows_cut_link_and_lost_node() {
     cluster
         .wait_for_status("the ways over the cut cable to be disconnected", |status| {
             ways(status)
-                == BTreeMap::from([
-                    ("connected".to_owned(), all - 4),
-                    ("disconnected".to_owned(), 4),
-                ])
+                == BTreeMap::from([("working".to_owned(), all - 4), ("broken".to_owned(), 4)])
         })
         .unwrap();
     cluster

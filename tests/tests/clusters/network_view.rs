@@ -52,7 +52,7 @@ fn network_and_path_show_a_cut_cable() {
     let network = of_link(&own["networks"], 1);
     assert_eq!(network["state"], "broken", "{own:#}");
     let port = &network["attachments"][0]["ports"][0];
-    assert_eq!(port["state"], "down");
+    assert_eq!(port["state"], "broken");
     assert_eq!(port["switch"], "sw-1");
 
     cluster.rack.plug_cable("pve-03", 1).unwrap();

@@ -4,16 +4,13 @@
 //! followed by only the nodes with problems.
 
 use anstyle::Style;
-use facts::report::Family;
-use health::cluster::limit_ms;
+use health::state::State;
 use proto::v1;
 
 use super::links::MatrixView;
 use crate::command::grid::{self, Cell, GridColumn, INDENT};
 use crate::terminal::{self, BAD, DOUBTFUL, GOOD, PLAIN};
 
-/// The maximum age of a usable corosync reading.
-pub(super) const FRESH_MS: u64 = limit_ms(Family::Corosync);
 /// The smallest clock skew that is shown. Less is harmless.
 const SKEW_SHOWN_MS: u64 = 100;
 
@@ -164,14 +161,14 @@ fn remarkable(rows: &[NodeRow<'_>], width: usize) -> String {
 fn is_well(row: &NodeRow<'_>) -> bool {
     row.node.is_some_and(|node| {
         node.agent_state() == v1::AgentState::Connected
-            && node.quorate.filter(|_| is_fresh(node)) == Some(true)
+            && is_quorate(node) == Some(true)
             && node.bonds.as_ref().is_some_and(are_whole)
             && !node.skew_ms.is_some_and(is_off)
             && !has_dropped(node)
     })
 }
 
-/// The node's problems: `not quorate; bond0 1/2 802.3ad: eno2 down`.
+/// The node's problems: `not quorate; bond0 1/2 802.3ad degraded: eno2 is down`.
 fn facts(row: &NodeRow<'_>) -> Vec<String> {
     let Some(node) = row.node else {
         return vec![NO_AGENT.to_owned()];
@@ -182,7 +179,7 @@ fn facts(row: &NodeRow<'_>) -> Vec<String> {
         v1::AgentState::NeverHeard => facts.push("never reported".to_owned()),
         _ => facts.push(last_report(node).0),
     }
-    match node.quorate.filter(|_| is_fresh(node)) {
+    match is_quorate(node) {
         Some(true) => {}
         Some(false) => facts.push("not quorate".to_owned()),
         None => facts.push("quorum unknown".to_owned()),
@@ -255,9 +252,11 @@ fn has_none(bonds: &v1::BondsStatus) -> bool {
     bonds.unknown_reason.is_none() && bonds.bonds.is_empty()
 }
 
-fn is_fresh(node: &v1::NodeStatus) -> bool {
-    node.agent_state() == v1::AgentState::Connected
-        && node.corosync_age_ms.is_some_and(|age| age <= FRESH_MS)
+fn is_quorate(node: &v1::NodeStatus) -> Option<bool> {
+    match node.membership().if_present()? {
+        State::Unknown => None,
+        state => Some(state.is_usable()),
+    }
 }
 
 fn unknown() -> StyledText {
@@ -279,7 +278,7 @@ fn last_report(node: &v1::NodeStatus) -> StyledText {
 }
 
 fn quorate(node: &v1::NodeStatus) -> StyledText {
-    match node.quorate.filter(|_| is_fresh(node)) {
+    match is_quorate(node) {
         Some(true) => ("yes".to_owned(), GOOD),
         Some(false) => ("no".to_owned(), BAD),
         None => unknown(),
@@ -303,21 +302,32 @@ fn bonds(node: &v1::NodeStatus) -> StyledText {
             DOUBTFUL,
         );
     }
-    let sentences = bonds
+    if bonds.bonds.is_empty() {
+        return (NONE.to_owned(), PLAIN);
+    }
+
+    let sentences = Vec::from_iter(
+        bonds
+            .bonds
+            .iter()
+            .map(|bond| terminal::foreign(&bond.sentence)),
+    );
+    (
+        sentences.join("; "),
+        terminal::state_style(worst_state(bonds)),
+    )
+}
+
+fn worst_state(bonds: &v1::BondsStatus) -> Option<State> {
+    bonds
         .bonds
         .iter()
-        .map(|bond| terminal::foreign(&bond.sentence));
-    let sentences: Vec<String> = sentences.collect();
-    match sentences.is_empty() {
-        true => (NONE.to_owned(), PLAIN),
-        false if are_whole(bonds) => (sentences.join("; "), PLAIN),
-        false => (sentences.join("; "), BAD),
-    }
+        .filter_map(|bond| bond.state().if_present())
+        .max()
 }
 
 fn are_whole(bonds: &v1::BondsStatus) -> bool {
-    let is_whole = |bond: &v1::BondStatus| bond.ports_up == bond.ports && bond.problems.is_empty();
-    bonds.unknown_reason.is_none() && bonds.bonds.iter().all(is_whole)
+    bonds.unknown_reason.is_none() && worst_state(bonds) <= Some(State::Assumed)
 }
 
 fn is_off(skew_ms: i64) -> bool {

@@ -1,7 +1,4 @@
 //! Formats the status as text: each cluster's votes, incidents and nodes, then the collector.
-//!
-//! A node's data counts only while its stream is active and the reading is fresh. Otherwise it is
-//! shown as unknown, however good it was.
 
 use std::fmt::Write as _;
 
@@ -80,13 +77,9 @@ fn render_cluster(status: &v1::ClusterStatus, width: usize, text: &mut String) {
         let line = "  this collector gives no verdicts while another one also claims the cluster";
         text.push_str(&terminal::wrap(line, INDENT * 2, Some(width)));
     }
-    for one in &status.subsystems {
-        let style = match one.state() {
-            v1::SubsystemState::Ok => PLAIN,
-            v1::SubsystemState::Degraded | v1::SubsystemState::Unspecified => DOUBTFUL,
-            v1::SubsystemState::Failed => BAD,
-        };
-        let words = terminal::foreign(&format!("{} {}", one.name, one.sentence));
+    for subsystem in &status.subsystems {
+        let style = terminal::state_style(subsystem.state().if_present());
+        let words = terminal::foreign(&format!("{} {}", subsystem.name, subsystem.sentence));
         push(text, &format!("  {words}"), INDENT * 2, width, style);
     }
     incidents(status, width, text);

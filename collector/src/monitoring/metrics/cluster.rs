@@ -3,8 +3,8 @@
 use std::fmt::Display;
 
 use health::fleet::Hearing;
+use health::state::votes::PartitionVotes;
 use judge::finding::Severity;
-use judge::glance::PartitionVotes;
 
 use super::family::{MetricLines, seconds};
 use super::snapshot::{ClusterMetrics, MetricsSnapshot};

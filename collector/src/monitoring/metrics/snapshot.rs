@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use judge::glance::PartitionVotes;
+use health::state::votes::PartitionVotes;
 
 use crate::authorization::refusal::RefusalReason;
 use crate::grpc::receivers::ReceiverHealth;

@@ -8,8 +8,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::incident::Number;
+use health::state::votes::PartitionVotes;
 use judge::finding::{Finding, Severity};
-use judge::glance::PartitionVotes;
 use judge::text::{Text, numbered};
 
 /// The maximum number of evidence lines in one message.

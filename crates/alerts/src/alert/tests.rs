@@ -14,13 +14,13 @@ use super::*;
 use crate::incident::{self, CloseReason, IncidentDetails, Incidents};
 use facts::name::{IfaceName, NodeName};
 use health::element::Element;
+use health::state::votes::{self, PartitionVotes};
 use judge::finding::Finding;
-use judge::glance::{self, PartitionVotes};
 use judge::lease::rollout::{News, Rollout};
 
 static ALL_VOTES: LazyLock<Vec<PartitionVotes>> = LazyLock::new(|| {
     let fixture = judge::testing::ClusterFixture::healthy();
-    glance::votes(&fixture.cluster, fixture.now)
+    votes::partitions(&fixture.cluster, fixture.now)
 });
 
 const BEGIN: i64 = 1_800_000_000_000;

@@ -8,7 +8,7 @@ use super::membership;
 use crate::cluster::{FreshNode, witness};
 use crate::element::Element;
 use crate::purpose::Purpose;
-use crate::topology::{Failures, Need, PathState, interface_stacks};
+use crate::topology::{Failures, Need, PathState};
 
 pub fn of_interface(node: &FreshNode<'_>, interface: &IfaceName) -> BTreeSet<Element> {
     of_interfaces(node, [interface])
@@ -24,13 +24,13 @@ pub fn of_interfaces<'a>(
     let mut lost: BTreeSet<IfaceName> = interfaces.into_iter().cloned().collect();
 
     // A bond can be a port of another bond, so repeat until nothing more fails.
-    let mut standing = interface_stacks(node);
+    let graph = node.cluster.graph(node.now);
+    let mut standing = Vec::from_iter(graph.interface_stacks(node).map(|(_, stack)| stack));
     while let Some(index) = standing.iter().position(|stack| stack.fails_with(&lost)) {
         lost.extend(standing.swap_remove(index).top().cloned());
     }
 
     let mut elements = BTreeSet::new();
-    let graph = node.cluster.graph(node.now);
     for effect in graph.evaluate(&Failures::dark(name, &lost)) {
         let is_only_a_peer = effect.node != name && effect.need.purpose.is_between_nodes();
         if effect.after == PathState::Down && !is_only_a_peer {

@@ -8,12 +8,12 @@ use facts::report::{Facts as _, Family};
 use super::{Health, State, Status, port};
 use crate::cluster::FreshNode;
 use crate::purpose::Purpose;
-use crate::topology::{Defect, Need, PathState, PortGrouping, Stack, interface_stack, is_port};
+use crate::topology::{Defect, Need, PathState, PortGrouping, Stack, is_port};
 
 impl Health<'_> {
     /// Returns the interfaces that some need uses, all bonds with their ports, and other ports with a
     /// link. A spare card without a cable is no element.
-    pub(super) fn interfaces_of(&self, name: &NodeName) -> BTreeSet<IfaceName> {
+    pub fn interfaces_of(&self, name: &NodeName) -> BTreeSet<IfaceName> {
         let mut interfaces = BTreeSet::new();
         let (Some(traced), Some(node)) = (self.graph.nodes.get(name), self.cluster.nodes.get(name))
         else {
@@ -51,7 +51,7 @@ impl Health<'_> {
             }
             return status;
         }
-        let Some(mut stack) = interface_stack(node, name) else {
+        let Some(mut stack) = self.graph.interface_stack(node, name) else {
             return missing_status(node, name);
         };
 
@@ -121,8 +121,19 @@ impl Health<'_> {
         Status::redundant(ports, usize::try_from(needed).unwrap_or(usize::MAX))
     }
 
-    /// Judges a card, or a bond that is itself a port of another bond.
     fn port_status(&self, node: &FreshNode<'_>, name: &IfaceName) -> Status {
+        let id = (node.name().clone(), name.clone());
+        if let Some(status) = self.ports.borrow().get(&id) {
+            return status.clone();
+        }
+
+        let status = self.judge_port(node, name);
+        self.ports.borrow_mut().insert(id, status.clone());
+        status
+    }
+
+    /// Judges a card, or a bond that is itself a port of another bond.
+    fn judge_port(&self, node: &FreshNode<'_>, name: &IfaceName) -> Status {
         let Some(link) = node.link(name) else {
             return Status::unread(node, Family::Links);
         };

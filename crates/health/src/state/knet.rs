@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::corosync::LinkPeer;
+use facts::corosync::{Corosync, LinkPeer};
 use facts::corosync_conf::CorosyncConf;
 use facts::name::{LinkNumber, NodeName};
 use facts::report::{Facts, Family};
@@ -61,18 +61,31 @@ impl NodePair {
 
 /// Returns the node's links to other nodes.
 fn peers(node: &impl Facts) -> impl Iterator<Item = (LinkNumber, &LinkPeer)> {
-    let corosync = node.corosync();
-    let own_id = corosync.and_then(|corosync| corosync.node_id);
+    node.corosync().into_iter().flat_map(peers_of)
+}
 
+fn peers_of(corosync: &Corosync) -> impl Iterator<Item = (LinkNumber, &LinkPeer)> {
     corosync
-        .into_iter()
-        .flat_map(|corosync| corosync.links.iter().flatten())
+        .links
+        .iter()
+        .flatten()
         .flat_map(|link| link.peers.iter().flatten().map(|peer| (link.link, peer)))
-        .filter(move |(_, peer)| peer.local != Some(true) && Some(peer.node_id) != own_id)
+        .filter(|(_, peer)| peer.local != Some(true) && Some(peer.node_id) != corosync.node_id)
 }
 
 pub fn connected_peers(node: &impl Facts) -> impl Iterator<Item = (LinkNumber, &LinkPeer)> {
     peers(node).filter(|(_, peer)| peer.connected == Some(true))
+}
+
+/// Counts, for each link, the peers that are connected and all peers.
+pub fn peer_counts(corosync: &Corosync) -> BTreeMap<LinkNumber, (usize, usize)> {
+    let mut counts: BTreeMap<LinkNumber, (usize, usize)> = BTreeMap::new();
+    for (link, peer) in peers_of(corosync) {
+        let (connected, all) = counts.entry(link).or_default();
+        *connected += usize::from(peer.connected == Some(true));
+        *all += 1;
+    }
+    counts
 }
 
 /// Returns whether the node reports its link to the node with this id as connected.

@@ -1,5 +1,7 @@
 //! The health of corosync's membership: who is in the cluster, and whether it has quorum.
 
+use std::collections::BTreeSet;
+
 use facts::corosync_conf::CorosyncConf;
 use facts::name::NodeName;
 use facts::name_list::listed;
@@ -7,7 +9,8 @@ use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
 use facts::text::counted;
 
-use super::{Health, State, Status};
+use super::votes::{PartitionVotes, partitions};
+use super::{Health, State, Status, knet};
 use crate::cluster::witness::nodelist;
 use crate::cluster::{FreshNode, witness};
 
@@ -150,6 +153,19 @@ impl VoteMargin {
 }
 
 impl Health<'_> {
+    /// Returns the names of the nodes that are enrolled or in the nodelist.
+    pub fn node_names(&self) -> BTreeSet<NodeName> {
+        let mut all = BTreeSet::from_iter(self.enrolled().map(|node| node.name.clone()));
+        if let Some((_, conf)) = nodelist(&self.nodes) {
+            all.extend(names(conf).map(|(_, name)| name));
+        }
+        all
+    }
+
+    pub fn partitions(&self) -> Vec<PartitionVotes> {
+        partitions(self.cluster, self.now)
+    }
+
     /// Judges the cluster as a whole by its quorum.
     pub(super) fn quorum_status(&self) -> Status {
         if let Some(votes) = VoteMargin::smallest(&self.nodes) {
@@ -219,6 +235,11 @@ impl Health<'_> {
             let words = format!("{name} is not among the members of {}", listed(peers));
             let since_ms = own.since_ms.filter(|_| own.state != State::Working);
             return Status::new(State::Broken, words).since(since_ms);
+        }
+
+        // Corosync takes several seconds to remove an unreachable node.
+        if own.state != State::Broken && knet::is_cut_off(&self.nodes, id, name) {
+            return Status::new(State::Broken, format!("no node reaches {name}"));
         }
 
         match (own.state, all_have(&self.nodes, id)) {

@@ -3,6 +3,7 @@
 //! Only this crate interprets carrier, LACP, knet's links, membership and Ceph's status. Each module
 //! here decides one kind of element, and also offers the typed details that rules put into words.
 
+pub mod bond;
 pub mod ceph;
 mod guest;
 pub mod ha;
@@ -16,14 +17,17 @@ pub mod need;
 pub mod port;
 pub mod proof;
 pub mod qdevice;
+mod route;
 mod saved;
 mod status;
 pub mod switch;
 #[cfg(test)]
 mod tests;
 pub mod vlan;
+pub mod votes;
 
-use std::collections::BTreeSet;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use facts::name::NodeName;
@@ -34,7 +38,7 @@ use crate::cluster::{Cluster, FreshNode, Node, Now};
 use crate::element::Element;
 use crate::fleet::Hearing;
 use crate::thresholds::Thresholds;
-use crate::topology::{Graph, Site};
+use crate::topology::{Graph, PortId, Site, Topology};
 
 pub use guest::Guest;
 pub use saved::CephCounts;
@@ -46,6 +50,7 @@ pub use status::{Observation, State, Status};
 #[derive(Debug, Clone)]
 pub struct Health<'a> {
     cluster: &'a Cluster,
+    now: Now,
     thresholds: &'a Thresholds,
     site: &'a Site,
     /// The nodes that report, ordered by name.
@@ -53,6 +58,8 @@ pub struct Health<'a> {
     /// For each of `nodes`, what its bridges have learnt.
     traffic: Vec<OnceLock<proof::NodeTraffic>>,
     graph: Arc<Graph>,
+    /// The ports that were judged so far. Many needs share one.
+    ports: RefCell<BTreeMap<PortId, Status>>,
 }
 
 impl<'a> Health<'a> {
@@ -60,12 +67,19 @@ impl<'a> Health<'a> {
         let nodes = Vec::from_iter(cluster.fresh(now));
         Self {
             cluster,
+            now,
             thresholds,
             site,
             traffic: vec![OnceLock::new(); nodes.len()],
             nodes,
             graph: cluster.graph(now),
+            ports: RefCell::default(),
         }
+    }
+
+    /// Returns the graph that the states follow from, with its switches.
+    pub fn topology(&self) -> Topology {
+        Topology::of_graph(Arc::clone(&self.graph), self.cluster, self.now, self.site)
     }
 
     pub fn state(&self, element: &Element) -> State {
@@ -168,7 +182,7 @@ impl<'a> Health<'a> {
     }
 
     /// Returns the nodes that should report, whether they do or not.
-    fn enrolled(&self) -> impl Iterator<Item = &'a Node> + use<'a> {
+    pub fn enrolled(&self) -> impl Iterator<Item = &'a Node> + use<'a> {
         let nodes = self.cluster.nodes.values().map(Arc::as_ref);
         nodes.filter(|node| node.seen.hearing != Hearing::Revoked)
     }
@@ -181,7 +195,11 @@ impl<'a> Health<'a> {
         if self.cluster.gone.contains(name) {
             return Status::absent();
         }
+        self.silence(name)
+    }
 
+    /// Returns the status of what only a node can see that does not report.
+    fn silence(&self, name: &NodeName) -> Status {
         let node = self.cluster.nodes.get(name);
         Status::new(State::Unknown, format!("{name} does not report"))
             .since(node.and_then(|node| node.past.silent_since_ms))

@@ -276,7 +276,7 @@ fn source_of(purpose: &Purpose) -> Family {
     }
 }
 
-fn lacks_bridge(need: &Need) -> bool {
+pub(super) fn lacks_bridge(need: &Need) -> bool {
     need.stacks()
         .any(|stack| matches!(stack.defect, Some(Defect::Missing(_))))
 }

@@ -71,6 +71,14 @@ pub fn hangs<'a>(
         return hangs;
     };
 
+    let has_hang = journal
+        .events
+        .iter()
+        .any(|event| event.meaning == Some(Meaning::CardHung));
+    if !has_hang {
+        return hangs;
+    }
+
     // The journal uses the node's clock, for which the newest entry is a lower bound.
     let newest_ms = journal.events.iter().filter_map(time_ms).max();
     let skew_ms = node.node.seen.skew_ms;

@@ -9,7 +9,9 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::FreshNode;
 
 /// How well an element works, from the best to the worst.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
     /// Seen working: traffic, a test, or its own daemon says so.
@@ -19,6 +21,7 @@ pub enum State {
     /// Works, with less redundancy or with loss.
     Degraded,
     /// An input failed, is stale, or was not understood. It may be broken.
+    #[default]
     Unknown,
     Broken,
 }
@@ -170,16 +173,34 @@ impl Status {
         self
     }
 
+    /// Returns the state, or `None` if the cluster does not have the element.
+    pub fn state_if_present(&self) -> Option<State> {
+        (!self.is_absent).then_some(self.state)
+    }
+
     /// Returns the evidence that speaks against the element, each clause once.
     pub fn problems(&self) -> Vec<&str> {
-        let mut problems = Vec::new();
+        self.clauses_from(State::Degraded)
+    }
+
+    /// Returns why the element is not known to work: its problems, or else why it is only assumed.
+    pub fn reasons(&self) -> Vec<&str> {
+        match self.state_if_present() {
+            None | Some(State::Working) => Vec::new(),
+            Some(State::Assumed) => self.clauses_from(State::Assumed),
+            Some(_) => self.problems(),
+        }
+    }
+
+    fn clauses_from(&self, mildest: State) -> Vec<&str> {
+        let mut clauses = Vec::new();
         for observation in &self.evidence {
             let words = observation.words.as_str();
-            if observation.state > State::Assumed && !problems.contains(&words) {
-                problems.push(words);
+            if observation.state >= mildest && !clauses.contains(&words) {
+                clauses.push(words);
             }
         }
-        problems
+        clauses
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use super::change::{self, Change};
 use super::directory::{Directory, GuestIndex, uses};
@@ -80,6 +80,8 @@ pub struct GraphNode {
     pub change_by_reload: Option<Change>,
     /// Whether some path passes through another node.
     pub(super) depends_on_nodes: bool,
+    /// The interfaces above the ports. They are traced when they are first asked for.
+    pub(super) interfaces: OnceLock<Vec<(IfaceName, Stack)>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -471,14 +473,34 @@ pub fn guest_need(node: &FreshNode<'_>, purpose: &Purpose) -> Option<Need> {
     reporter.view().map(|view| guest_network(&view, purpose))
 }
 
-/// Traces one interface down to its ports. `None` if the node does not have it.
-pub fn interface_stack(node: &FreshNode<'_>, name: &IfaceName) -> Option<Stack> {
-    let reporter = Reporter::new(node.cluster, node.node, node.now);
-    Stack::of_interface(&reporter.view()?, name)
+impl Graph {
+    /// Traces one interface down to its ports. `None` if the node does not have it.
+    pub fn interface_stack(&self, node: &FreshNode<'_>, name: &IfaceName) -> Option<Stack> {
+        if let Some((_, stack)) = self.interface_stacks(node).find(|(own, _)| own == name) {
+            return Some(stack.clone());
+        }
+
+        // The kernel does not list the bonds of Open vSwitch.
+        let reporter = Reporter::new(node.cluster, node.node, node.now);
+        Stack::of_interface(&reporter.view()?, name)
+    }
+
+    /// Returns the node's own interfaces above its ports, each traced down to them.
+    pub(crate) fn interface_stacks<'a>(
+        &'a self,
+        node: &FreshNode<'_>,
+    ) -> std::slice::Iter<'a, (IfaceName, Stack)> {
+        match self.nodes.get(node.name()) {
+            Some(traced) => traced
+                .interfaces
+                .get_or_init(|| trace_interfaces(node))
+                .iter(),
+            None => [].iter(),
+        }
+    }
 }
 
-/// Traces all of the node's own interfaces above its ports.
-pub(crate) fn interface_stacks(node: &FreshNode<'_>) -> Vec<Stack> {
+fn trace_interfaces(node: &FreshNode<'_>) -> Vec<(IfaceName, Stack)> {
     let reporter = Reporter::new(node.cluster, node.node, node.now);
     let Some(view) = reporter.view() else {
         return Vec::new();
@@ -488,7 +510,7 @@ pub(crate) fn interface_stacks(node: &FreshNode<'_>) -> Vec<Stack> {
         .iter()
         .filter(|link| !is_port(link) && !is_guest_interface(link.name.as_str()))
         .take(MAX_CARDS)
-        .map(|link| Stack::below(&view, &link.name))
+        .filter_map(|link| Some((link.name.clone(), Stack::of_interface(&view, &link.name)?)))
         .collect()
 }
 

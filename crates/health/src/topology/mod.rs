@@ -39,9 +39,8 @@ pub use change::{Change, Harm, HarmKind};
 pub use contradiction::{Contradiction, contradictions};
 pub use directory::{network_of, storages};
 pub use evaluate::{Effect, Failures, LostPeer, PortFailure};
-pub(crate) use graph::interface_stacks;
 pub use graph::{FarEnd, Graph, GraphNode, GraphPort};
-pub use graph::{Reporter, guest_need, interface_stack};
+pub use graph::{Reporter, guest_need};
 pub use need::{Basis, Host, Need, Path};
 pub use pattern::{BadPortPattern, PortPattern};
 pub use place::{claims, place};
@@ -72,8 +71,12 @@ pub struct Topology {
 
 impl Topology {
     pub fn from_cluster(cluster: &Cluster, now: Now, site: &Site) -> Self {
+        Self::of_graph(cluster.graph(now), cluster, now, site)
+    }
+
+    pub(crate) fn of_graph(graph: Arc<Graph>, cluster: &Cluster, now: Now, site: &Site) -> Self {
         let mut topology = Self {
-            graph: cluster.graph(now),
+            graph,
             ..Self::default()
         };
         switch::find(&mut topology, cluster, now, site);

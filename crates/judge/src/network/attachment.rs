@@ -3,33 +3,21 @@
 use core::net::IpAddr;
 
 use super::findings;
-use super::port::{BondSummary, Port, PortState, link};
+use super::port::{Port, link};
 use crate::finding::Finding;
 use crate::rule::RuleId;
 use crate::scene::Scene;
-use facts::name::{IfaceName, LinkNumber, NodeName};
+use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
-use health::fleet::Hearing;
 use health::purpose::Purpose;
-use health::topology::tested::{Loss, Tested};
-use health::topology::{Basis, Defect, Need, Path, PathState, Reporter, Topology};
+use health::state::bond::BondSummary;
+use health::state::{Health, State};
+use health::topology::{Basis, Need, Path, Reporter, Topology};
 
-/// How well a network works, from the best to the worst.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum NeedState {
-    /// The node does not have this bridge, and none of its running guests needs it.
-    Absent,
-    Working,
-    #[default]
-    Unknown,
-    Degraded,
-    Broken,
-}
-
-/// All paths of one need, side by side. The default is that of a node of which nothing is known.
+/// All paths of one need, side by side.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Attachment {
-    pub state: NeedState,
+    pub state: Option<State>,
     pub address: Option<IpAddr>,
     /// The interfaces above the ports, from the top down, each with its MTU.
     pub interfaces: Vec<(IfaceName, Option<u32>)>,
@@ -42,13 +30,29 @@ pub struct Attachment {
     pub bond: Option<BondSummary>,
     pub ports: Vec<Port>,
     pub is_internal: bool,
-    /// The faults. These do not name the node, so that equal faults compare equal.
+    /// The reasons for the state. These do not name the node, so that equal ones compare equal.
     pub problems: Vec<String>,
     /// The rule and the headline of each further fault.
     pub findings: Vec<(RuleId, String)>,
 }
 
 impl Attachment {
+    /// Returns the attachment of a node whose interfaces are unknown.
+    pub(super) fn unknown() -> Self {
+        Self {
+            state: Some(State::Unknown),
+            ..Self::default()
+        }
+    }
+
+    /// Returns the topmost interface, or else the first port.
+    pub(super) fn top(&self) -> Option<&IfaceName> {
+        match self.interfaces.first() {
+            Some((name, _)) => Some(name),
+            None => Some(&self.ports.first()?.name),
+        }
+    }
+
     pub(super) fn uses(&self, name: &IfaceName) -> bool {
         self.interfaces.iter().any(|(it, _)| it == name) || self.has_port(name)
     }
@@ -60,6 +64,7 @@ impl Attachment {
 
 /// Everything that attachments are built from.
 pub(super) struct Survey<'a> {
+    pub(super) health: Health<'a>,
     pub(super) topology: Topology,
     /// Sorted by name.
     pub(super) nodes: Vec<Reporter<'a>>,
@@ -68,13 +73,19 @@ pub(super) struct Survey<'a> {
 
 impl<'a> Survey<'a> {
     pub(super) fn new(scene: &Scene<'a>, found: &'a [Finding]) -> Self {
-        let (cluster, now) = (scene.cluster, scene.now);
-        let nodes = cluster.nodes.values();
-        let nodes = nodes.filter(|node| node.seen.hearing != Hearing::Revoked);
+        let health = scene.health();
+        let nodes = health.enrolled();
+
         Self {
-            topology: Topology::from_cluster(cluster, now, scene.site),
-            nodes: nodes.map(|it| Reporter::new(cluster, it, now)).collect(),
-            faults: found.iter().filter(|it| findings::is_fault(it)).collect(),
+            topology: health.topology(),
+            nodes: nodes
+                .map(|node| Reporter::new(scene.cluster, node, scene.now))
+                .collect(),
+            faults: found
+                .iter()
+                .filter(|finding| findings::is_fault(finding))
+                .collect(),
+            health,
         }
     }
 
@@ -99,176 +110,93 @@ impl<'a> Survey<'a> {
         need: &Need,
         peer: Option<&NodeName>,
     ) -> Attachment {
-        let traced = need.paths.iter().filter(|_| need.basis == Basis::Traced);
-        let mut paths: Vec<&Path> = traced.collect();
-        let is_direct = |path: &&Path| peer.is_some_and(|it| path.next_nodes.contains(it));
-        if paths.iter().any(is_direct) {
-            paths.retain(is_direct);
+        let mut attachment = self.describe(node, need, &shown_paths(need, peer));
+        let status = self.health.traced_need_status(node.name(), need);
+        attachment.state = status.state_if_present();
+
+        // The views say once that a node does not report, and not for each of its networks.
+        if !self.is_current(node.name()) {
+            return attachment;
         }
-        let mut attachment = self.describe(node, need, &paths);
-        if self.is_current(node.name()) {
-            self.judge(node, need, &paths, &mut attachment);
+        attachment.problems = status.reasons().into_iter().map(str::to_owned).collect();
+
+        // The evidence of a broken need says it all.
+        if !status.is_absent && status.state != State::Broken {
+            for fault in &self.faults {
+                if findings::concerns(fault, node.name(), &need.purpose, &attachment) {
+                    attachment
+                        .findings
+                        .push((fault.rule, fault.text.headline.clone()));
+                }
+            }
         }
+
         attachment
     }
 
     fn describe(&self, node: &Reporter<'_>, need: &Need, paths: &[&Path]) -> Attachment {
-        let mut it = Attachment::default();
-        for Path {
-            stack, is_backup, ..
-        } in paths.iter().copied()
-        {
-            for name in &stack.through {
-                if !it.uses(name) {
-                    let mtu = link(node, name).and_then(|link| link.mtu_bytes);
-                    it.interfaces.push((name.clone(), mtu));
-                }
-            }
-            for port in &stack.ports {
-                if !it.has_port(&port.name) {
-                    let is_standby = port.is_standby || *is_backup;
-                    let port = Port::new(&self.topology, node, &port.name, port.state, is_standby);
-                    it.ports.push(port);
-                }
-            }
-            for vlan in &stack.vlans {
-                add_once(&mut it.vlans, vlan.get());
-            }
+        let mut attachment = Attachment::default();
+        for path in paths {
+            self.add_path(&mut attachment, node, path);
         }
-        let stacks = || paths.iter().map(|path| &path.stack);
-        let narrowest = stacks().filter_map(|stack| stack.narrowest.clone());
-        it.narrowest = narrowest.min_by_key(|(_, mtu)| *mtu);
-        it.is_internal = !paths.is_empty() && stacks().all(|stack| stack.is_internal);
-        let mut interfaces = stacks().flat_map(|stack| &stack.through);
-        it.bond = interfaces.find_map(|name| BondSummary::find(node, name));
+
+        let stacks = Vec::from_iter(paths.iter().map(|path| &path.stack));
+        attachment.narrowest = stacks
+            .iter()
+            .filter_map(|stack| stack.narrowest.clone())
+            .min_by_key(|(_, mtu)| *mtu);
+        attachment.is_internal = !stacks.is_empty() && stacks.iter().all(|stack| stack.is_internal);
+        attachment.bond = stacks
+            .iter()
+            .flat_map(|stack| &stack.through)
+            .find_map(|name| BondSummary::find(node, name));
+
         if matches!(need.purpose, Purpose::Guests { .. }) {
-            it.allowed_vlans = allowed_vlans(node, &it);
+            attachment.allowed_vlans = allowed_vlans(node, &attachment);
         } else {
-            let mut tops = stacks().filter_map(|stack| stack.top());
-            it.address = need.address.or_else(|| address(node, tops.next()?));
+            let top = stacks.iter().find_map(|stack| stack.top());
+            attachment.address = need.address.or_else(|| address(node, top?));
         }
-        it
+
+        attachment
     }
 
-    /// Sets the state of a reporting node's attachment, and the reasons for it.
-    fn judge(&self, node: &Reporter<'_>, need: &Need, paths: &[&Path], it: &mut Attachment) {
-        let defects = || paths.iter().filter_map(|path| path.stack.defect.as_ref());
-        let failure = observed_failure(node, need, paths);
-        let tested = &self.topology.graph.tested;
-        let is_down =
-            failure.is_some() || tested.breaks_all(node.name(), need, paths.iter().copied());
-        let problems = defects().map(ToString::to_string);
-        let problems = problems.chain(it.ports.iter().filter_map(Port::problem));
-        let problems = problems.chain(test_problems(tested, node.name(), paths));
-        for problem in problems.chain(failure) {
-            add_once(&mut it.problems, problem);
+    fn add_path(&self, attachment: &mut Attachment, node: &Reporter<'_>, path: &Path) {
+        for name in &path.stack.through {
+            if !attachment.uses(name) {
+                let mtu = link(node, name).and_then(|link| link.mtu_bytes);
+                attachment.interfaces.push((name.clone(), mtu));
+            }
         }
-        let is_unneeded = matches!(need.purpose, Purpose::Guests { .. }) && need.guests.is_empty();
-        if is_unneeded && defects().any(|defect| matches!(defect, Defect::Missing(_))) {
-            it.state = NeedState::Absent;
-            return;
-        }
-        let state = self.topology.graph.state(node.name(), need);
-        if is_down || state == PathState::Down {
-            it.state = NeedState::Broken;
-            return;
-        }
-        let faults = self.faults.iter();
-        let faults = faults.filter(|one| findings::concerns(one, node.name(), &need.purpose, it));
-        let faults = Vec::from_iter(faults.map(|one| (one.rule, one.text.headline.clone())));
-        it.findings = faults;
-        let doubt = doubt(node, need, state, it);
-        it.state = match doubt {
-            _ if !it.problems.is_empty() || !it.findings.is_empty() => NeedState::Degraded,
-            Some(_) => NeedState::Unknown,
-            None => NeedState::Working,
-        };
-        it.problems.extend(doubt.map(str::to_owned));
-    }
-}
 
-/// Returns why the attachment is not known to work.
-fn doubt(
-    node: &Reporter<'_>,
-    need: &Need,
-    state: PathState,
-    attachment: &Attachment,
-) -> Option<&'static str> {
-    let filters = |(name, _): &(IfaceName, Option<u32>)| {
-        link(node, name).is_some_and(|link| link.vlan_filtering == Some(true))
-    };
-    let lacks_vlan_table = matches!(need.purpose, Purpose::Guests { .. })
-        && !attachment.vlans.is_empty()
-        && !attachment.is_internal
-        && attachment.allowed_vlans.is_empty()
-        && attachment.interfaces.iter().any(filters);
-    let mut ports = attachment.ports.iter();
-    if !need.is_traced() {
-        Some("the path cannot be traced to a port")
-    } else if state == PathState::Unknown || ports.any(|it| it.state == PortState::Unknown) {
-        Some("the state of a port is unknown")
-    } else {
-        lacks_vlan_table.then_some("the VLANs of the uplink are unknown")
-    }
-}
+        for port in &path.stack.ports {
+            if !attachment.has_port(&port.name) {
+                attachment.ports.push(Port {
+                    is_standby: port.is_standby || path.is_backup,
+                    ..Port::new(&self.health, &self.topology, node, &port.name)
+                });
+            }
+        }
 
-/// Describes where active tests lose the traffic of these paths, also on standby ports.
-fn test_problems(tested: &Tested, node: &NodeName, paths: &[&Path]) -> Vec<String> {
-    let mut problems = Vec::new();
-    for stack in paths.iter().map(|path| &path.stack) {
-        let of_vlan = stack.vlans.first().map(|id| format!(" in VLAN {id}"));
-        let of_vlan = of_vlan.unwrap_or_default();
-        let at = |name: &IfaceName| {
-            let size = match tested.loss(node, name, stack)? {
-                Loss::All => String::new(),
-                Loss::Large(bytes) => format!(" of {bytes} bytes"),
-            };
-            Some(format!("test packets{size}{of_vlan} are lost at {name}"))
-        };
-        // A fault of the whole bond stands for those of its ports.
-        match stack.card().and_then(at) {
-            Some(problem) => problems.push(problem),
-            None => problems.extend(stack.ports.iter().filter_map(|port| at(&port.name))),
-        }
-        if tested.is_split(node, stack) {
-            problems.push(format!("some test packets{of_vlan} are lost between nodes"));
-        }
-    }
-    problems
-}
-
-/// Returns what shows that the need fails, even if the node's own part of the path is in order.
-fn observed_failure(node: &Reporter<'_>, need: &Need, paths: &[&Path]) -> Option<String> {
-    let is_inactive = |id: &String| {
-        let inactive = node.storage().and_then(|it| it.inactive.as_ref());
-        inactive.is_some_and(|all| all.contains(id))
-    };
-    match &need.purpose {
-        Purpose::Corosync(link) => {
-            let is_alone = is_disconnected(node, *link, None);
-            is_alone.then(|| format!("corosync reaches no other node over link {link}"))
-        }
-        Purpose::Storage(id) if is_inactive(id) => Some(format!("storage {id} is inactive")),
-        purpose if purpose.is_between_nodes() => None,
-        _ => {
-            let routes = node.routes()?;
-            let failed = |path: &&Path| path.neighbour(routes).filter(|it| it.has_failed);
-            let entries = paths.iter().map(failed).collect::<Option<Vec<_>>>()?;
-            Some(format!("{} does not answer", entries.first()?.address))
+        for vlan in &path.stack.vlans {
+            add_once(&mut attachment.vlans, vlan.get());
         }
     }
 }
 
-/// Whether corosync has lost the node with this id on a link, or else all other nodes.
-pub(super) fn is_disconnected(node: &Reporter<'_>, link: LinkNumber, id: Option<u32>) -> bool {
-    let Some(corosync) = node.corosync() else {
-        return false;
-    };
-    let links = corosync.links.iter().flatten().filter(|it| it.link == link);
-    let peers = links.flat_map(|it| it.peers.iter().flatten());
-    let others = peers.filter(|it| it.local != Some(true) && Some(it.node_id) != corosync.node_id);
-    let wanted = others.filter(|it| id.is_none_or(|id| id == it.node_id));
-    wanted.map(|it| it.connected == Some(false)).min() == Some(true)
+/// Returns the traced paths. If some of them lead directly to `peer`, it returns only those.
+fn shown_paths<'a>(need: &'a Need, peer: Option<&NodeName>) -> Vec<&'a Path> {
+    if need.basis != Basis::Traced {
+        return Vec::new();
+    }
+
+    let mut paths = Vec::from_iter(&need.paths);
+    if let Some(peer) = peer
+        && paths.iter().any(|path| path.next_nodes.contains(peer))
+    {
+        paths.retain(|path| path.next_nodes.contains(peer));
+    }
+    paths
 }
 
 fn address(node: &Reporter<'_>, interface: &IfaceName) -> Option<IpAddr> {

@@ -59,7 +59,7 @@ fn is_shown_by_ports(found: &Finding, name: &NodeName, attachment: &Attachment) 
     let is_shown = |thing: &Element| {
         let mut ports = attachment.ports.iter();
         matches!(thing, Element::Iface(node, port)
-            if node == name && ports.any(|it| it.name == *port && it.problem().is_some()))
+            if node == name && ports.any(|it| it.name == *port && it.has_problem()))
     };
     !found.symptoms.is_empty() && found.symptoms.iter().all(is_shown)
 }

@@ -1,8 +1,9 @@
 //! The graph of needs and paths, prepared for display: all networks of a cluster ([`Overview`]),
 //! and the ways from one place to another ([`Trace`]).
 //!
-//! Nothing here raises an incident or affects a verdict. A state comes from the graph, and test
-//! results and the rules' findings can only make it worse.
+//! Nothing here raises an incident or affects a verdict. Every state is that of
+//! [`health::state::Health`], and `None` for an element that the cluster does not have. The rules'
+//! findings are listed beside the states, and do not change them.
 
 mod attachment;
 mod findings;
@@ -12,7 +13,7 @@ mod port;
 mod tests;
 mod trace;
 
-pub use attachment::{Attachment, NeedState};
+pub use attachment::Attachment;
 pub use overview::{GuestVlan, Network, Overview, OverviewNode};
-pub use port::{BondSummary, Port, PortState};
+pub use port::Port;
 pub use trace::{Route, Trace};

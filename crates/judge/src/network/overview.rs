@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::attachment::Survey;
-use super::{Attachment, NeedState, Port};
+use super::{Attachment, Port};
 use crate::finding::Finding;
 use crate::scene::Scene;
 use facts::name::{IfaceName, NodeName, enumerated};
 use facts::report::{Facts as _, Family};
 use health::purpose::Purpose;
+use health::state::State;
 use health::topology::{Need, Reporter, network_of};
 use health::unknown_name::UnknownName;
 
@@ -39,7 +40,7 @@ pub struct OverviewNode {
 pub struct Network {
     pub purposes: Vec<Purpose>,
     /// The worst state among the nodes that report.
-    pub state: NeedState,
+    pub state: Option<State>,
     pub attachments: BTreeMap<NodeName, Attachment>,
 }
 
@@ -49,7 +50,7 @@ pub struct GuestVlan {
     pub bridge: IfaceName,
     pub tag: Option<u16>,
     /// The worst state among the nodes that report.
-    pub state: NeedState,
+    pub state: Option<State>,
     /// The way that a guest has or would have on each node, and the number of guests that use it.
     pub nodes: BTreeMap<NodeName, (Attachment, usize)>,
 }
@@ -97,7 +98,7 @@ impl Overview {
 
 impl Network {
     pub fn name(&self) -> String {
-        name(&self.purposes)
+        name(&self.purposes, self.attachments.values())
     }
 
     /// Whether these attachments are the same as this network's, on all nodes that have both.
@@ -126,15 +127,28 @@ impl GuestVlan {
     }
 }
 
-/// Names all purposes: `corosync link 0, the gateway and storages nas, pbs`.
-pub(super) fn name(purposes: &[Purpose]) -> String {
+/// Names all purposes: `corosync link 0, management (vmbr0) and storages nas, pbs`.
+pub(super) fn name<'a>(
+    purposes: &[Purpose],
+    attachments: impl Iterator<Item = &'a Attachment>,
+) -> String {
+    let tops = BTreeSet::from_iter(attachments.map(Attachment::top));
+    let management = match tops.first() {
+        Some(Some(top)) if tops.len() == 1 => format!("management ({top})"),
+        _ => "management".to_owned(),
+    };
+
     let (mut names, mut storages) = (Vec::new(), Vec::new());
     for purpose in purposes {
         match purpose {
             Purpose::Storage(id) => storages.push(id.as_str()),
+            Purpose::Management => names.push(management.clone()),
+            // Everybody expects these on the management network.
+            Purpose::Gateway | Purpose::Collector if purposes.contains(&Purpose::Management) => {}
             other => names.push(other.to_string()),
         }
     }
+
     match storages.as_slice() {
         [] => {}
         [one] => names.push(format!("storage {one}")),
@@ -181,7 +195,7 @@ fn node_networks(survey: &Survey<'_>, nodes: &[Reporter<'_>]) -> Vec<Network> {
             }
             None => networks.push(Network {
                 purposes: vec![purpose.clone()],
-                state: NeedState::Unknown,
+                state: None,
                 attachments,
             }),
         }
@@ -195,9 +209,12 @@ fn node_networks(survey: &Survey<'_>, nodes: &[Reporter<'_>]) -> Vec<Network> {
 fn worst<'a>(
     survey: &Survey<'_>,
     attachments: impl Iterator<Item = (&'a NodeName, &'a Attachment)>,
-) -> NeedState {
-    let current = attachments.filter(|(node, _)| survey.is_current(node));
-    current.map(|(_, it)| it.state).max().unwrap_or_default()
+) -> Option<State> {
+    attachments
+        .filter(|(node, _)| survey.is_current(node))
+        .map(|(_, attachment)| attachment.state)
+        .max()
+        .unwrap_or(Some(State::Unknown))
 }
 
 /// Returns the networks of all guests, also of stopped ones.
@@ -261,7 +278,10 @@ fn guest_vlans(survey: &Survey<'_>, nodes: &[Reporter<'_>], wanted: &[Purpose]) 
                 .filter(|id| is_current || !reported.contains(*id))
                 .count();
             let cell = need.map(|it| (survey.attachment(node, it, None), guests));
-            cells.insert(node.name().clone(), cell.unwrap_or_default());
+            cells.insert(
+                node.name().clone(),
+                cell.unwrap_or((Attachment::unknown(), 0)),
+            );
         }
         Some(GuestVlan {
             bridge: bridge.clone(),
@@ -284,21 +304,46 @@ fn overview_node(
     node: &Reporter<'_>,
     networks: &[Network],
 ) -> OverviewNode {
-    let (name, topology) = (node.name(), &survey.topology);
+    let name = node.name();
     let is_current = survey.is_current(name);
-    let held = scene.cluster.nodes.get(name);
-    let held = held.and_then(|it| it.held(Family::Links));
-    let held = held.filter(|_| !is_current && node.links().is_some());
-    let age_ms = held.map(|it| it.age_ms(scene.now).cast_signed());
-    let ports = topology.graph.nodes.get(name).into_iter();
-    let ports = ports.flat_map(|it| &it.ports);
-    let unused = ports.filter(|(port, _)| !shows_port(networks, name, port));
-    let unused = unused.map(|(port, it)| Port::new(topology, node, port, it.state, false));
+
+    let mut last_read_unix_ms = None;
+    if !is_current
+        && node.links().is_some()
+        && let Some(known) = scene.cluster.nodes.get(name)
+        && let Some(held) = known.held(Family::Links)
+    {
+        // Whole seconds, because the two clocks drift and the page would be sent again each time.
+        let age_ms = held.age_ms(scene.now).cast_signed();
+        last_read_unix_ms = Some(scene.now.unix_ms.saturating_sub(age_ms) / 1_000 * 1_000);
+    }
+
     OverviewNode {
         name: name.clone(),
         is_current,
-        // Whole seconds, because the two clocks drift and the page would be sent again each time.
-        last_read_unix_ms: age_ms.map(|it| scene.now.unix_ms.saturating_sub(it) / 1_000 * 1_000),
-        unused_ports: unused.collect(),
+        last_read_unix_ms,
+        unused_ports: unused_ports(survey, node, networks),
     }
+}
+
+fn unused_ports(survey: &Survey<'_>, node: &Reporter<'_>, networks: &[Network]) -> Vec<Port> {
+    let mut ports = Vec::new();
+    let Some(traced) = survey.topology.graph.nodes.get(node.name()) else {
+        return ports;
+    };
+
+    let elements = survey.health.interfaces_of(node.name());
+    for name in traced.ports.keys() {
+        if shows_port(networks, node.name(), name) {
+            continue;
+        }
+
+        // A spare card without a cable is no element, so it is not broken.
+        let mut port = Port::new(&survey.health, &survey.topology, node, name);
+        if port.is_broken() && !elements.contains(name) {
+            port.state = None;
+        }
+        ports.push(port);
+    }
+    ports
 }

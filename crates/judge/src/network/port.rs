@@ -1,19 +1,21 @@
-//! The details of ports and bonds that the graph does not need.
+//! A port, with the details that the graph does not need.
 
-use facts::bond::LacpRate;
 use facts::link::Link;
 use facts::lldp::chassis_on;
 use facts::name::{IfaceName, NodeName};
-use facts::ovs::OvsLacpStatus;
 use facts::report::Facts as _;
-use health::state::lacp;
-use health::topology::{FarEnd, PathState, Reporter, SwitchId, SwitchOf, Topology};
+use health::element::Element;
+use health::state::port::Signal;
+use health::state::{Health, State};
+use health::topology::{FarEnd, Reporter, SwitchId, SwitchOf, Topology};
 
 /// A network card, and the other end of its cable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Port {
     pub name: IfaceName,
-    pub state: PortState,
+    pub state: Option<State>,
+    /// Whether it carries nothing until another port fails.
+    pub is_standby: bool,
     pub speed_mbps: Option<u32>,
     pub mtu_bytes: Option<u32>,
     /// The display name of the switch.
@@ -24,121 +26,60 @@ pub struct Port {
     pub peer: Option<NodeName>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PortState {
-    Up,
-    Standby,
-    Down,
-    NoLacpPartner,
-    NotAggregated,
-    Unknown,
-}
-
-/// A bond of Linux or Open vSwitch.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BondSummary {
-    pub name: IfaceName,
-    pub mode: Option<String>,
-    pub lacp_rate: Option<LacpRate>,
-    /// `None` without LACP, or if it is unknown.
-    pub has_lacp_partner: Option<bool>,
-}
-
 impl Port {
     pub(super) fn new(
+        health: &Health<'_>,
         topology: &Topology,
         node: &Reporter<'_>,
         name: &IfaceName,
-        state: PathState,
-        is_standby: bool,
     ) -> Self {
         let link = link(node, name);
-        let known = topology.graph.nodes.get(node.name());
-        let far_end = known.and_then(|it| it.ports.get(name));
-        let far_end = far_end.map(|port| &port.far_end);
+        let traced = topology.graph.nodes.get(node.name());
+        let far_end = traced.and_then(|traced| Some(&traced.ports.get(name)?.far_end));
+
         // The topology has the switches of reporting nodes only.
         let switch = match (topology.switch_of(node.name(), name), far_end) {
             (SwitchOf::Known(id) | SwitchOf::System(id), _) => Some(id.clone()),
             (SwitchOf::Unknown, Some(FarEnd::Switch(chassis))) => Some(SwitchId(chassis.clone())),
             _ => None,
         };
-        let label = |id: SwitchId| match topology.switches.get(&id) {
-            Some(switch) => switch.label.clone(),
-            None => id.0,
-        };
-        let speed_mbps = link.and_then(|it| it.speed_mbps);
+
+        // Some drivers keep reporting the last speed.
+        let connected = link.filter(|link| !Signal::of(link).is_down());
+
         Self {
             name: name.clone(),
-            state: match state {
-                PathState::Down => PortState::Down,
-                PathState::Unknown => PortState::Unknown,
-                PathState::Up if is_standby => PortState::Standby,
-                PathState::Up => lacp_fault(node, name).unwrap_or(PortState::Up),
-            },
-            // Some drivers keep reporting the last speed.
-            speed_mbps: speed_mbps.filter(|_| state != PathState::Down),
-            mtu_bytes: link.and_then(|it| it.mtu_bytes),
+            state: Some(health.state(&Element::Iface(node.name().clone(), name.clone()))),
+            is_standby: false,
+            speed_mbps: connected.and_then(|link| link.speed_mbps),
+            mtu_bytes: link.and_then(|link| link.mtu_bytes),
             switch_port: switch.as_ref().and_then(|_| switch_port(node, name)),
             peer: far_end
                 .and_then(FarEnd::node)
                 .filter(|_| switch.is_none())
                 .cloned(),
-            switch: switch.map(label),
+            switch: switch.map(|id| switch_label(topology, id)),
         }
     }
 
-    pub(super) fn problem(&self) -> Option<String> {
-        let what = match self.state {
-            PortState::Down => "is down",
-            PortState::NoLacpPartner => "has no LACP partner",
-            PortState::NotAggregated => "is not in the active LACP aggregator",
-            PortState::Up | PortState::Standby | PortState::Unknown => return None,
-        };
-        Some(format!("{} {what}", self.name))
+    pub(super) fn is_broken(&self) -> bool {
+        self.state == Some(State::Broken)
+    }
+
+    pub(super) fn has_problem(&self) -> bool {
+        matches!(self.state, Some(State::Degraded | State::Broken))
     }
 }
 
-impl BondSummary {
-    /// Describes the interface, if it is a bond.
-    pub(super) fn find(node: &Reporter<'_>, name: &IfaceName) -> Option<Self> {
-        let mut linux = node.bonds().into_iter().flatten();
-        if let Some(bond) = linux.find(|bond| bond.name == *name) {
-            return Some(Self {
-                name: name.clone(),
-                mode: bond.mode.as_ref().map(ToString::to_string),
-                lacp_rate: bond.lacp.as_ref().and_then(|it| it.rate.clone()),
-                has_lacp_partner: bond.partner_mac.as_ref().map(|mac| !mac.is_zero()),
-            });
-        }
-        let mut ovs = node.ovs()?.bonds.iter().flatten();
-        let bond = ovs.find(|bond| bond.name == name.as_str())?;
-        Some(Self {
-            name: name.clone(),
-            mode: bond.mode.as_ref().map(ToString::to_string),
-            lacp_rate: None,
-            has_lacp_partner: match bond.lacp_status {
-                Some(OvsLacpStatus::Negotiated) => Some(true),
-                Some(OvsLacpStatus::Configured) => Some(false),
-                _ => None,
-            },
-        })
+fn switch_label(topology: &Topology, id: SwitchId) -> String {
+    match topology.switches.get(&id) {
+        Some(switch) => switch.label.clone(),
+        None => id.0,
     }
 }
 
 pub(super) fn link<'a>(node: &'a Reporter<'_>, name: &IfaceName) -> Option<&'a Link> {
     node.links()?.iter().find(|link| link.name == *name)
-}
-
-fn lacp_fault(node: &Reporter<'_>, name: &IfaceName) -> Option<PortState> {
-    let mut bonds = node.bonds()?.iter().filter(|bond| lacp::is_lacp(bond));
-    bonds.find_map(|bond| {
-        let port = bond.slaves.iter().find(|port| port.name == *name)?;
-        if lacp::is_unanswered(port) {
-            return Some(PortState::NoLacpPartner);
-        }
-        let is_outside = lacp::outside(bond).contains(&port);
-        is_outside.then_some(PortState::NotAggregated)
-    })
 }
 
 fn switch_port(node: &Reporter<'_>, name: &IfaceName) -> Option<String> {

@@ -12,7 +12,7 @@ use health::element::Element;
 use health::fleet::Hearing;
 use health::purpose::Purpose;
 
-use NeedState::{Absent, Broken, Degraded, Unknown, Working};
+use health::state::State::{self, Assumed, Broken, Degraded, Unknown, Working};
 
 const RING: &str = "
 auto vmbr1
@@ -55,11 +55,15 @@ fn attachment(fixture: &ClusterFixture, purpose: &Purpose, node: &str) -> Attach
 }
 
 /// Returns the state of a guest VLAN on each node.
-fn grid_row(overview: &Overview, bridge: &str, tag: Option<u16>) -> Vec<NeedState> {
+fn grid_row(overview: &Overview, bridge: &str, tag: Option<u16>) -> Vec<State> {
+    let cells = guest_vlan(overview, bridge, tag).nodes.values();
+    cells.map(|(cell, _)| cell.state.unwrap()).collect()
+}
+
+fn guest_vlan<'a>(overview: &'a Overview, bridge: &str, tag: Option<u16>) -> &'a GuestVlan {
     let mut rows = overview.guest_vlans.iter();
-    let row = rows.find(|it| it.bridge.as_str() == bridge && it.tag == tag);
-    let cells = row.unwrap().nodes.values();
-    cells.map(|(it, _)| it.state).collect()
+    rows.find(|row| row.bridge.as_str() == bridge && row.tag == tag)
+        .unwrap()
 }
 
 fn link_0(fixture: &ClusterFixture, from: &str, to: &str) -> Route {
@@ -78,10 +82,10 @@ fn healthy_layouts_work_everywhere() {
         let overview = overview(&fixture);
         assert!(!overview.networks.is_empty() && !overview.guest_vlans.is_empty());
         for network in &overview.networks {
-            assert_eq!(network.state, Working, "{network:#?}");
+            assert_eq!(network.state, Some(Working), "{network:#?}");
         }
         for vlan in &overview.guest_vlans {
-            assert_eq!(vlan.state, Working, "{vlan:#?}");
+            assert_eq!(vlan.state, Some(Working), "{vlan:#?}");
         }
     }
 }
@@ -92,7 +96,7 @@ fn purposes_with_the_same_way_are_one_network() {
     let names = Vec::from_iter(overview.networks.iter().map(Network::name));
     let expected = [
         "corosync link 0",
-        "corosync link 1, the management network, the gateway, the collector and storage pbs",
+        "corosync link 1, management (vmbr0) and storage pbs",
         "storage nas",
         "guest network vmbr0",
         "guest network vmbr1",
@@ -123,8 +127,8 @@ fn attachment_has_bond_speed_mtu_vlan_and_switch_port() {
 fn standby_and_unused_ports_are_no_faults() {
     let fixture = trunk(ACTIVE_BACKUP);
     let ports = attachment(&fixture, &nas(), "pve-01").ports;
-    let states = Vec::from_iter(ports.iter().map(|port| port.state));
-    assert_eq!(states, [PortState::Up, PortState::Standby]);
+    assert!(!ports.iter().any(Port::has_problem));
+    assert_eq!((ports[0].is_standby, ports[1].is_standby), (false, true));
     let overview = overview(&fixture);
     let unused = overview.nodes[0].unused_ports.iter();
     let unused = Vec::from_iter(unused.map(|port| port.name.as_str()));
@@ -132,17 +136,46 @@ fn standby_and_unused_ports_are_no_faults() {
 }
 
 #[test]
+fn spare_card_without_a_cable_is_not_broken() {
+    let mut fixture = trunk(ACTIVE_BACKUP);
+    pull(&mut fixture, "pve-01", "nic3");
+    assert_eq!(overview(&fixture).nodes[0].unused_ports[1].state, None);
+}
+
+fn hang(fixture: &mut ClusterFixture, node: &str, card: &str) {
+    let message = format!("e1000e 0000:00:1f.6 {card}: Detected Hardware Unit Hang:");
+    fixture.log(node, "kernel", &message);
+}
+
+#[test]
+fn hung_card_is_broken_and_no_redundancy() {
+    let mut fixture = separate();
+    hang(&mut fixture, "pve-01", "nic2");
+    let shown = attachment(&fixture, &nas(), "pve-01");
+    assert_eq!(
+        (shown.state, shown.ports[0].state),
+        (Some(Broken), Some(Broken))
+    );
+    assert_eq!(shown.problems, ["nic2 hangs"]);
+
+    let mut fixture = trunk(LACP);
+    hang(&mut fixture, "pve-03", "nic1");
+    let route = link_0(&fixture, "pve-01", "pve-03");
+    assert_eq!(labels(&route.single_points), "pve-03/nic0, switch sw-a");
+}
+
+#[test]
 fn pulled_cable_degrades_a_bond_and_breaks_a_single_port() {
     let mut fixture = trunk(LACP);
     pull(&mut fixture, "pve-03", "nic1");
     let it = attachment(&fixture, &nas(), "pve-03");
-    assert_eq!((it.state, it.ports[1].speed_mbps), (Degraded, None));
+    assert_eq!((it.state, it.ports[1].speed_mbps), (Some(Degraded), None));
     assert_eq!(it.problems, ["nic1 is down"]);
-    assert_eq!(attachment(&fixture, &nas(), "pve-02").state, Working);
+    assert_eq!(attachment(&fixture, &nas(), "pve-02").state, Some(Working));
 
     let mut fixture = separate();
     pull(&mut fixture, "pve-03", "nic2");
-    assert_eq!(network(&overview(&fixture), &nas()).state, Broken);
+    assert_eq!(network(&overview(&fixture), &nas()).state, Some(Broken));
 }
 
 #[test]
@@ -152,8 +185,9 @@ fn port_outside_the_aggregator_is_named() {
         value(&mut report.bonds)[0].slaves[1].aggregator_id = Some(2);
     });
     let it = attachment(&fixture, &Purpose::Corosync(0), "pve-01");
-    assert_eq!(it.state, Degraded);
-    assert_eq!(it.ports[1].state, PortState::NotAggregated);
+    assert_eq!(it.state, Some(Degraded));
+    assert_eq!(it.ports[1].state, Some(Degraded));
+    assert_eq!(it.problems, ["eno2 is not in the active LACP aggregator"]);
 }
 
 #[test]
@@ -173,7 +207,7 @@ fn failure_beyond_the_node_is_not_shown_as_working() {
     ];
     for (purpose, node) in cases {
         let it = attachment(&fixture, &purpose, node);
-        assert_eq!((it.state, it.problems.len()), (Broken, 1), "{it:#?}");
+        assert_eq!((it.state, it.problems.len()), (Some(Broken), 1), "{it:#?}");
     }
 }
 
@@ -183,7 +217,7 @@ fn silent_node_keeps_its_ports_but_not_its_state() {
     let read_unix_ms = fixture.now.unix_ms;
     fixture.hearing("pve-02", Hearing::Silent).advance_s(600);
     let it = attachment(&fixture, &nas(), "pve-02");
-    assert_eq!((it.state, it.ports.len()), (Unknown, 2));
+    assert_eq!((it.state, it.ports.len()), (Some(Unknown), 2));
     assert_eq!(it.ports[0].switch.as_deref(), Some("sw-a"));
     let overview = overview(&fixture);
     let times = Vec::from_iter(overview.nodes.iter().map(|it| it.last_read_unix_ms));
@@ -205,8 +239,8 @@ fn grid_shows_where_a_stopped_guest_could_run() {
     let overview = overview(&fixture);
     let row = |bridge, tag| grid_row(&overview, bridge, tag);
     assert_eq!(row("vmbr0", Some(30)), [Working; 3]);
-    assert_eq!(row("vmbr0", Some(31)), [Working, Broken, Working]);
-    assert_eq!(row("dmz", None), [Absent; 3]);
+    assert_eq!(row("vmbr0", Some(31)), [Assumed, Broken, Assumed]);
+    assert_eq!(guest_vlan(&overview, "dmz", None).state, None);
 }
 
 #[test]
@@ -234,10 +268,15 @@ fn finding_about_one_vlan_leaves_the_others_alone() {
     let certain = found.takes([lost]);
     for found in [suspected, certain] {
         let overview = Overview::new(&fixture.scene(), &[found]);
-        let row = |tag| grid_row(&overview, "vmbr0", Some(tag));
-        assert_eq!(row(31), [Working, Degraded, Working]);
-        assert_eq!(row(30), [Working; 3]);
-        assert_eq!(network(&overview, &nas()).state, Working);
+        for (tag, expected) in [(31, [0, 1, 0]), (30, [0; 3])] {
+            let cells = guest_vlan(&overview, "vmbr0", Some(tag)).nodes.values();
+            assert_eq!(
+                Vec::from_iter(cells.map(|(cell, _)| cell.findings.len())),
+                expected
+            );
+        }
+        let mut storage = network(&overview, &nas()).attachments.values();
+        assert!(storage.all(|attachment| attachment.findings.is_empty()));
     }
 }
 
@@ -254,7 +293,7 @@ fn failed_test_breaks_a_vlan_only_at_the_active_port() {
             let row = |tag: u16| grid_row(&overview, "vmbr0", Some(tag));
             assert_eq!(row(tag), [Working, state, Working], "{tag} {card}");
             assert_eq!(row(other), [Working; 3]);
-            assert_eq!(network(&overview, &nas()).state, Working);
+            assert_eq!(network(&overview, &nas()).state, Some(Working));
         }
     }
 }
@@ -269,7 +308,7 @@ fn jumbo_frames_lost_at_standby_ports_degrade_only_the_storage() {
         }
     });
     let it = attachment(&fixture, &nas(), "pve-02");
-    assert_eq!(it.state, Degraded);
+    assert_eq!(it.state, Some(Degraded));
     assert_eq!(
         it.problems,
         ["test packets of 9000 bytes in VLAN 40 are lost at nic1"]
@@ -303,7 +342,7 @@ fn one_node_is_shown_with_the_vlans_of_all_guests() {
     fixture.edit("pve-01", |report| card(report).vlan = Some(vlan(31)));
     let of_node = |name| Overview::of_node(&fixture.scene(), &[], name);
     let overview = of_node("pve-03").unwrap();
-    assert_eq!(grid_row(&overview, "vmbr0", Some(31)), [Working]);
+    assert_eq!(grid_row(&overview, "vmbr0", Some(31)), [Assumed]);
     assert_eq!(
         of_node("pve-3").unwrap_err().to_string(),
         "cannot find node pve-3; did you mean pve-03?"
@@ -354,7 +393,10 @@ fn corosync_overrules_a_path_that_looks_whole() {
     disconnect(&mut fixture, 0, |one, other| (one, other) == (3, 1));
     let route = link_0(&fixture, "pve-01", "pve-03");
     assert_eq!(route.state, Broken);
-    assert_eq!(route.problems, ["corosync on pve-03 does not reach pve-01"]);
+    assert_eq!(
+        route.problems,
+        ["link 0 from pve-03 to pve-01 is disconnected"]
+    );
     assert_ne!(link_0(&fixture, "pve-01", "pve-02").state, Broken);
 }
 

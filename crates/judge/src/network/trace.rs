@@ -3,9 +3,9 @@
 use core::net::IpAddr;
 use std::collections::BTreeSet;
 
-use super::attachment::{Survey, add_once, is_disconnected};
+use super::attachment::{Survey, add_once};
 use super::overview::{name, rank};
-use super::{Attachment, NeedState, Port, PortState};
+use super::{Attachment, Port};
 use crate::finding::Finding;
 use crate::scene::Scene;
 use facts::guests::Guest;
@@ -14,6 +14,7 @@ use facts::report::Facts as _;
 use facts::storage::{StorageConfig, StorageKind};
 use health::element::Element;
 use health::purpose::Purpose;
+use health::state::{State, Status};
 use health::topology::{
     Failures, Need, PathState, PortFailure, Reporter, SwitchId, SwitchOf, storages,
 };
@@ -34,7 +35,7 @@ pub struct Trace {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Route {
     pub purposes: Vec<Purpose>,
-    pub state: NeedState,
+    pub state: State,
     /// The source, and the destination if that is a node. Empty for a local storage.
     pub ends: Vec<(NodeName, Attachment)>,
     /// The known switches, routers, nodes and guests between the ends.
@@ -106,14 +107,29 @@ impl Trace {
 
 impl Route {
     pub fn name(&self) -> String {
-        name(&self.purposes)
+        name(&self.purposes, self.ends.iter().map(|(_, end)| end))
     }
 
-    fn without_path(state: NeedState, problem: Option<&str>) -> Self {
+    fn without_path(state: State, problem: &str) -> Self {
         Self {
             state,
-            problems: problem.into_iter().map(str::to_owned).collect(),
+            problems: vec![problem.to_owned()],
             ..Self::default()
+        }
+    }
+
+    /// Takes over a state that is worse, and the reasons that no end lists.
+    fn include(&mut self, status: &Status) {
+        self.state = self.state.max(status.state);
+
+        for reason in status.reasons().into_iter().map(str::to_owned) {
+            if self
+                .ends
+                .iter()
+                .all(|(_, end)| !end.problems.contains(&reason))
+            {
+                add_once(&mut self.problems, reason);
+            }
         }
     }
 
@@ -187,30 +203,38 @@ fn to_storage(
     storage: Option<&StorageConfig>,
 ) -> Route {
     let Some(storage) = storage else {
-        return Route::without_path(NeedState::Unknown, Some("its configuration is unknown"));
+        return Route::without_path(State::Unknown, "its configuration is unknown");
     };
     if !storage.is_for(node.name()) {
-        return Route::without_path(NeedState::Broken, Some("it is not enabled on this node"));
+        return Route::without_path(State::Broken, "it is not enabled on this node");
     }
+
     let graph = &survey.topology.graph;
-    let is_ceph = matches!(storage.kind, StorageKind::Rbd | StorageKind::Cephfs);
-    let ceph = graph.need(node.name(), &Purpose::CephPublic);
-    let need = graph.need(node.name(), &Purpose::Storage(id.to_owned()));
-    let way = need.or(ceph.filter(|_| is_ceph)).map(|need| Way {
+    let purpose = Purpose::Storage(id.to_owned());
+    let own = graph.need(node.name(), &purpose);
+    let is_ceph = own.is_none() && matches!(storage.kind, StorageKind::Rbd | StorageKind::Cephfs);
+    let ceph = graph
+        .need(node.name(), &Purpose::CephPublic)
+        .filter(|_| is_ceph);
+
+    let way = own.or(ceph).map(|need| Way {
         survey,
         source: (node, need),
         peer: None,
     });
-    let mut route = match way.and_then(|way| way.route()) {
-        Some(route) => route,
-        None if storage.is_shared() == Some(false) && survey.is_current(node.name()) => {
-            Route::without_path(NeedState::Working, None)
+    let mut route = way.and_then(|way| way.route()).unwrap_or_else(|| {
+        let mut route = Route::without_path(State::Working, "the path cannot be traced");
+        if storage.is_shared() == Some(false) {
+            route.problems.clear();
         }
-        None => Route::without_path(NeedState::Unknown, Some("the path cannot be traced")),
-    };
-    if need.is_some() {
-        return route;
-    }
+        route
+    });
+    route.include(
+        &survey
+            .health
+            .status(&Element::Need(node.name().clone(), purpose)),
+    );
+
     // Ceph's clients talk to all OSDs.
     for name in graph.nodes.keys().filter(|_| is_ceph) {
         let need = graph.need(name, &Purpose::CephPublic);
@@ -218,11 +242,7 @@ fn to_storage(
             route.narrow(name, stack.narrowest.as_ref());
         }
     }
-    let inactive = node.storage().and_then(|it| it.inactive.as_ref());
-    if survey.is_current(node.name()) && inactive.is_some_and(|all| all.contains(&storage.id)) {
-        route.state = NeedState::Broken;
-        route.problems.push(format!("storage {id} is inactive"));
-    }
+
     route
 }
 
@@ -243,58 +263,39 @@ impl Way<'_> {
         }
     }
 
+    /// Returns `None` if the ends are in different networks.
     fn route(&self) -> Option<Route> {
-        let state = self.state(&Failures::default())?;
         let (survey, (node, need)) = (self.survey, self.source);
         let own = survey.attachment(node, need, self.peer.map(|(peer, _)| peer.name()));
         let mut ends = vec![(node.name().clone(), own)];
-        if let Some((peer, theirs)) = self.peer {
-            let theirs = survey.attachment(peer, theirs, Some(node.name()));
-            ends.push((peer.name().clone(), theirs));
-        }
-        let worst = ends.iter().map(|(_, it)| it.state).max();
+
+        let status = match self.peer {
+            Some((peer, theirs)) => {
+                let attachment = survey.attachment(peer, theirs, Some(node.name()));
+                ends.push((peer.name().clone(), attachment));
+                survey
+                    .health
+                    .route_status([(node.name(), need), (peer.name(), theirs)])?
+            }
+            None => survey.health.traced_need_status(node.name(), need),
+        };
+
         let mut route = Route {
-            state: worst.unwrap_or_default(),
+            state: status.state,
+            ends: ends.clone(),
             ..Route::default()
         };
+        route.include(&status);
         for (name, attachment) in &ends {
             route.narrow(name, attachment.narrowest.as_ref());
-            if !survey.is_current(name) {
-                let problem = format!("{name} does not report, so its hops may be out of date");
-                route.problems.push(problem);
-            }
         }
-        if let Some(problem) = self.disconnection(state)
-            && route.state != NeedState::Broken
-        {
-            route.state = NeedState::Broken;
-            route.problems.push(problem);
-        } else if state == PathState::Unknown {
-            route.state = route.state.max(NeedState::Unknown);
-        }
-        self.add_hops(&mut route, &ends, state);
-        if state == PathState::Up && route.state != NeedState::Broken {
+
+        let present = self.state(&Failures::default())?;
+        self.add_hops(&mut route, &ends, present);
+        if present == PathState::Up && route.state != State::Broken {
             self.add_redundancy(&mut route, &ends);
         }
-        Some(Route { ends, ..route })
-    }
-
-    /// Returns why the two nodes do not reach each other, though each may reach others.
-    fn disconnection(&self, state: PathState) -> Option<String> {
-        let ((node, need), (peer, _)) = (self.source, self.peer?);
-        let misses = |one: &Reporter<'_>, other: &Reporter<'_>| {
-            let Purpose::Corosync(link) = need.purpose else {
-                return None;
-            };
-            let id = other.corosync()?.node_id?;
-            let (name, other) = (one.name(), other.name());
-            let is_lost = self.survey.is_current(name) && is_disconnected(one, link, Some(id));
-            is_lost.then(|| format!("corosync on {name} does not reach {other}"))
-        };
-        match state {
-            PathState::Down => Some("no working path joins the two nodes".to_owned()),
-            PathState::Unknown | PathState::Up => misses(node, peer).or_else(|| misses(peer, node)),
-        }
+        Some(route)
     }
 
     /// Adds what lies between the ends, and the servers.
@@ -368,7 +369,14 @@ impl Way<'_> {
                 cases.push((hop.clone(), node_down(name)));
             }
         }
-        for (thing, failures) in cases {
+        for (thing, mut failures) in cases {
+            // The graph counts on a port that has a link, also if it hangs.
+            for (node, attachment) in ends {
+                for port in attachment.ports.iter().filter(|port| port.is_broken()) {
+                    failures.fail(node, &port.name, PortFailure::Dark);
+                }
+            }
+
             match self.state(&failures) {
                 Some(PathState::Up) => route.redundant.push(thing),
                 Some(PathState::Down) => route.single_points.push(thing),
@@ -380,7 +388,7 @@ impl Way<'_> {
 
 fn usable(attachment: &Attachment) -> impl Iterator<Item = &Port> {
     let ports = attachment.ports.iter();
-    ports.filter(|port| port.state != PortState::Down)
+    ports.filter(|port| !port.is_broken())
 }
 
 fn node_down(name: &NodeName) -> Failures {

@@ -1,13 +1,15 @@
-//! Conversions between the types of `judge` and protobuf messages.
+//! Conversions between the types of `health` or `judge` and protobuf messages.
 
 mod diagnosis;
 mod network;
 mod rollout;
+mod status;
 mod text;
 mod verdict;
 
 pub use diagnosis::{DiagnosisEntryExt, DiagnosisExt, diagnosis};
 pub use rollout::{RolloutExt, RolloutNodeExt};
+pub use status::{cluster_health, node_health};
 pub use text::{HasText, people};
 pub use verdict::{ReasonExt, VerdictExt};
 
@@ -25,4 +27,8 @@ impl<T, M: FromModel<T>> IntoMessage<M> for T {
     fn into_message(self) -> M {
         M::from_model(self)
     }
+}
+
+fn count(count: usize) -> u32 {
+    u32::try_from(count).unwrap_or(u32::MAX)
 }

@@ -1,12 +1,9 @@
 //! Converts the model's views of the network to messages.
 
-use super::FromModel;
+use super::{FromModel, count};
 use facts::name::NodeName;
 use health::element::Element;
-use judge::network::{
-    Attachment, GuestVlan, NeedState, Network, Overview, OverviewNode, Port, PortState, Route,
-    Trace,
-};
+use judge::network::{Attachment, GuestVlan, Network, Overview, OverviewNode, Port, Route, Trace};
 
 use proto::v1;
 
@@ -130,14 +127,8 @@ fn findings(attachment: &Attachment) -> Vec<v1::NetworkFinding> {
 fn port(port: &Port) -> v1::NetworkPort {
     v1::NetworkPort {
         name: port.name.to_string(),
-        state: i32::from(match port.state {
-            PortState::Up => v1::PortState::Up,
-            PortState::Standby => v1::PortState::Standby,
-            PortState::Down => v1::PortState::Down,
-            PortState::NoLacpPartner => v1::PortState::NoLacpPartner,
-            PortState::NotAggregated => v1::PortState::NotAggregated,
-            PortState::Unknown => v1::PortState::Unspecified,
-        }),
+        state: state(port.state),
+        is_standby: port.is_standby,
         speed_mbps: port.speed_mbps,
         mtu_bytes: port.mtu_bytes,
         switch: port.switch.clone(),
@@ -146,16 +137,6 @@ fn port(port: &Port) -> v1::NetworkPort {
     }
 }
 
-fn state(state: NeedState) -> i32 {
-    i32::from(match state {
-        NeedState::Absent => v1::NeedState::Absent,
-        NeedState::Working => v1::NeedState::Working,
-        NeedState::Unknown => v1::NeedState::Unspecified,
-        NeedState::Degraded => v1::NeedState::Degraded,
-        NeedState::Broken => v1::NeedState::Broken,
-    })
-}
-
-fn count(count: usize) -> u32 {
-    u32::try_from(count).unwrap_or(u32::MAX)
+fn state(state: impl Into<v1::State>) -> i32 {
+    state.into().into()
 }

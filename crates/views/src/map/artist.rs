@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 
 use askama::Template;
 use health::purpose::Purpose;
+use health::state::State;
 use proto::v1::failure::Part;
 use proto::v1::{Absent, Failure, NodeInterface};
 
 use super::MapMarks;
 use crate::cabling::{Cabling, CablingNode, CablingPort};
+use crate::parts::Symbol;
 use crate::text::cut;
 
 /// The side length of a port's square on the map, in SVG units.
@@ -121,7 +123,7 @@ impl Artist<'_> {
             let current = self.cabling.nodes.iter().filter(|node| node.is_current);
             let ports = current.flat_map(|node| &node.ports);
             let own = ports.filter(|port| port.switch.as_ref() == Some(&switch.id));
-            spot.marked_if_dead(own.map(|port| port.is_up == Some(false)))
+            spot.marked_if_dead(own.map(|port| port.state == State::Broken))
         });
         let mut ports = self.cabling.nodes.iter().flat_map(|node| &node.ports);
         let unknown = ports.any(|port| port.switch.is_none()).then(|| {
@@ -173,13 +175,16 @@ impl Artist<'_> {
         let kind = match fate {
             Some((_, symbol)) => format!("{} {}", spot.kind, symbol.name()),
             None if !node.is_current => format!("{} is-silent", spot.kind),
+            None if self.marks.down.is_empty() && !node.broken.is_empty() => {
+                format!("{} {}", spot.kind, Symbol::Bad.name())
+            }
             None => spot.kind,
         };
         Spot { kind, ..spot }
     }
 
     /// The port's state, including the effect of simulated failures.
-    pub(super) fn state(&self, node: &CablingNode, port: &CablingPort) -> &'static str {
+    pub(super) fn state(&self, node: &CablingNode, port: &CablingPort) -> State {
         let parts = [
             Part::Node(node.name.clone()),
             Part::Interface(interface(node, &port.name)),
@@ -190,21 +195,21 @@ impl Artist<'_> {
             },
         ];
         let mut down = self.marks.down.iter().filter_map(|it| it.part.as_ref());
-        match port.is_up {
-            _ if down.any(|part| parts.contains(part)) => "down",
-            _ if !node.is_current => "unknown",
-            Some(true) => "up",
-            Some(false) => "down",
-            None => "unknown",
+        if down.any(|part| parts.contains(part)) {
+            State::Broken
+        } else if node.is_current {
+            port.state
+        } else {
+            State::Unknown
         }
     }
 
     pub(super) fn cable(&self, node: &CablingNode, port: &CablingPort) -> &'static str {
         match self.state(node, port) {
-            "up" if port.links().is_empty() => "cable",
-            "up" => "cable corosync",
-            "down" => "cable broken",
-            _ => "cable doubtful",
+            State::Working | State::Assumed if port.links().is_empty() => "cable",
+            State::Working | State::Assumed => "cable corosync",
+            State::Degraded | State::Unknown => "cable doubtful",
+            State::Broken => "cable broken",
         }
     }
 

@@ -1,5 +1,7 @@
 //! Switches above, nodes with their ports below, and a line for each cable.
 
+use health::state::State;
+
 use std::ops::Range;
 
 use super::artist::{Artist, Cable, Drawing, PORT, Spot, size};
@@ -104,7 +106,9 @@ impl Artist<'_> {
                     height: BOND_HEIGHT,
                     ..self.interface(node, bond)
                 };
-                let are_down = ports.iter().map(|port| self.state(node, port) == "down");
+                let are_down = ports
+                    .iter()
+                    .map(|port| self.state(node, port) == State::Broken);
                 drawing.bonds.push(spot.marked_if_dead(are_down).fitted());
             }
             x += PORT_GAP;

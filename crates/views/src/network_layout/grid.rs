@@ -3,7 +3,7 @@
 use facts::name_list::listed;
 
 use super::table::{self, Line, Notes, Row, Table, Tone, grouped};
-use proto::v1::{GetNetworkResponse, GuestVlan, NeedState};
+use proto::v1::{GetNetworkResponse, GuestVlan, State};
 
 /// With more VLANs than this, those of one bridge that work on the same nodes share a row.
 const MAX_SEPARATE_ROWS: usize = 16;
@@ -36,15 +36,6 @@ pub fn guest_vlans(response: &GetNetworkResponse) -> Option<Table> {
         cells.extend(states.into_iter().map(|state| vec![answer(state)]));
         Row { node: None, cells }
     });
-    let mut notes = Notes::default();
-    for it in vlans.iter().flat_map(|vlan| &vlan.nodes) {
-        notes.add(&it.node, it.state(), &it.problems, &it.findings);
-    }
-    let mut notes = notes.lines();
-    if response.guest_vlans_omitted > 0 {
-        let text = format!("{} more are not shown", response.guest_vlans_omitted);
-        notes.push(Line::new(text, Tone::Unknown));
-    }
     let mut heads = Vec::from(["Bridge", "VLAN", "Guests"].map(str::to_owned));
     for (_, nodes) in &columns {
         heads.push(listed(nodes.iter().map(|(_, it)| &it.node)));
@@ -54,8 +45,32 @@ pub fn guest_vlans(response: &GetNetworkResponse) -> Option<Table> {
         state: None,
         heads,
         rows: rows.collect(),
-        notes,
+        notes: notes(response),
     })
+}
+
+/// Returns the notes that the tables of the networks do not have.
+fn notes(response: &GetNetworkResponse) -> Vec<Line> {
+    let mut notes = Notes::default();
+    for attachment in response
+        .networks
+        .iter()
+        .flat_map(|network| &network.attachments)
+    {
+        notes.add_attachment(attachment);
+    }
+    notes.take_lines();
+
+    for cell in response.guest_vlans.iter().flat_map(|vlan| &vlan.nodes) {
+        notes.add(&cell.node, cell.state(), &cell.problems, &cell.findings);
+    }
+
+    let mut lines = notes.take_lines();
+    if response.guest_vlans_omitted > 0 {
+        let text = format!("{} more are not shown", response.guest_vlans_omitted);
+        lines.push(Line::new(text, Tone::Unknown));
+    }
+    lines
 }
 
 fn id(vlan: &GuestVlan) -> String {
@@ -63,11 +78,9 @@ fn id(vlan: &GuestVlan) -> String {
     id.map_or_else(|| "untagged".to_owned(), |id| id.to_string())
 }
 
-fn answer(state: NeedState) -> Line {
+fn answer(state: State) -> Line {
     match state {
-        NeedState::Working => Line::new("yes", Tone::Good),
-        NeedState::Broken => Line::new("no", Tone::Bad),
-        NeedState::Absent => Line::plain("no bridge"),
-        NeedState::Degraded | NeedState::Unspecified => table::state(state),
+        State::Absent => Line::plain("no bridge"),
+        state => table::state(state),
     }
 }

@@ -1,9 +1,17 @@
-//! The table of one path, with a row for each hop.
+//! One table for each path, with a row for each hop.
 
 use super::table::{self, Line, Notes, Row, Table, Tone, capitalized, number};
-use proto::v1::{Attachment, NeedState, NetworkPath, Subject};
+use proto::v1::{Attachment, NetworkPath, Subject};
 
-pub fn path(path: &NetworkPath) -> Table {
+pub fn paths(paths: &[NetworkPath]) -> Vec<Table> {
+    let mut of_ends = Notes::default();
+    paths
+        .iter()
+        .map(|shown| path(shown, &mut of_ends))
+        .collect()
+}
+
+fn path<'a>(path: &'a NetworkPath, of_ends: &mut Notes<'a>) -> Table {
     let mut rows = Vec::from_iter(path.source.iter().flat_map(hops));
     for hop in &path.via {
         rows.push(row("network", Line::plain(&hop.label), None, &[]));
@@ -12,14 +20,14 @@ pub fn path(path: &NetworkPath) -> Table {
     for server in &path.servers {
         rows.push(row("server", Line::plain(server), None, &[]));
     }
-    let mut of_ends = Notes::default();
+
     for end in path.source.iter().chain(&path.destination) {
-        of_ends.add(&end.node, end.state(), &end.problems, &end.findings);
+        of_ends.add_attachment(end);
     }
     let state = table::state(path.state());
     let mut notes = Vec::from_iter(path.problems.iter().map(|it| Line::new(it, state.tone)));
-    notes.extend(of_ends.lines());
-    if path.source.is_none() && path.state() == NeedState::Working {
+    notes.extend(of_ends.take_lines());
+    if path.source.is_none() && path.problems.is_empty() {
         notes.push(Line::plain("it is local, and needs no network"));
     }
     if let Some((mtu, at)) = path.mtu_bytes.zip(path.narrowest.as_ref()) {

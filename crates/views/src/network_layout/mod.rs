@@ -8,6 +8,6 @@ mod table;
 mod tests;
 
 pub use grid::guest_vlans;
-pub use hops::path;
+pub use hops::paths;
 pub use networks::{networks, summary, unused_ports};
 pub use table::{Line, Row, Table, Tone};

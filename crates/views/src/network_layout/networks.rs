@@ -1,10 +1,15 @@
 //! One table for each network. Equal nodes share a row, and values that differ are marked.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use facts::name_list::listed;
 use facts::text::counted;
+use health::state::State;
 
 use super::table::{self, Line, Notes, Row, Table, Tone, capitalized, grouped, number};
-use proto::v1::{Attachment, GetNetworkResponse, Network, NetworkNode, NetworkPort, VlanRange};
+use proto::v1::{
+    self, Attachment, GetNetworkResponse, Network, NetworkNode, NetworkPort, VlanRange,
+};
 
 /// The longest list of switch ports in a shared row. The node's own view always has its port.
 const MAX_SWITCH_PORT_CHARS: usize = 24;
@@ -48,34 +53,73 @@ pub fn summary(response: &GetNetworkResponse) -> Line {
     if response.networks.is_empty() {
         return Line::new("No network is known yet", Tone::Unknown);
     }
-    let networks = Vec::from_iter(response.networks.iter().map(|it| it.state()));
-    let vlans = Vec::from_iter(response.guest_vlans.iter().map(|it| it.state()));
+
     let mut parts = Vec::new();
-    for (states, noun) in [(networks, "network"), (vlans, "guest VLAN")] {
-        let mut counts = grouped(&states, |it| table::state(**it));
-        counts.sort_by_key(|(line, _)| std::cmp::Reverse(line.tone));
-        let Some(((worst, those), milder)) = counts.split_first() else {
-            continue;
-        };
-        let total = counted(states.len(), noun);
-        let mut words = vec![match milder {
-            [] => format!("{total} {}", worst.text),
-            _ => format!("{} of {total} {}", those.len(), worst.text),
-        }];
-        let faults = milder.iter().filter(|(line, _)| line.tone != Tone::Good);
-        words.extend(faults.map(|(line, all)| format!("{} {}", all.len(), line.text)));
-        parts.push(Line::new(words.join(", "), worst.tone));
+    parts.extend(tally(
+        response.networks.iter().map(Network::state),
+        "network",
+    ));
+    parts.extend(tally(
+        response.guest_vlans.iter().map(v1::GuestVlan::state),
+        "guest VLAN",
+    ));
+
+    // A rule can find a fault in the settings of a network that works.
+    let findings = count_findings(response);
+    if findings > 0 {
+        parts.push(Line::new(counted(findings, "finding"), Tone::Doubtful));
     }
     parts.sort_by_key(|line| std::cmp::Reverse(line.tone));
-    let mut tone = parts
-        .iter()
-        .map(|line| line.tone)
-        .fold(Tone::Good, Ord::max);
+
+    let mut tone = parts.first().map_or(Tone::Good, |line| line.tone);
     if response.nodes.iter().any(|node| !node.is_current) {
         tone = tone.max(Tone::Unknown);
     }
+
     let texts = Vec::from_iter(parts.into_iter().map(|line| line.text));
     Line::new(texts.join("; "), tone)
+}
+
+/// Counts the states, the worst first: `1 of 5 networks broken, 2 degraded`. Those that work are
+/// named only if nothing is worse.
+fn tally(states: impl Iterator<Item = v1::State>, noun: &str) -> Option<Line> {
+    let mut counts: BTreeMap<Option<State>, usize> = BTreeMap::new();
+    for state in states {
+        *counts.entry(state.if_present()).or_default() += 1;
+    }
+
+    let total = counted(counts.values().sum::<usize>(), noun);
+    let (worst, count) = counts.pop_last()?;
+    let line = table::state(worst.into());
+    let mut clauses = vec![if counts.is_empty() {
+        format!("{total} {}", line.text)
+    } else {
+        format!("{count} of {total} {}", line.text)
+    }];
+
+    for (state, count) in counts.into_iter().rev() {
+        if state != Some(State::Working) || worst == Some(State::Assumed) {
+            clauses.push(format!("{count} {}", table::state(state.into()).text));
+        }
+    }
+
+    // A healthy cluster has networks that are only assumed, so they are no bad news.
+    Some(Line::new(clauses.join(", "), line.tone.max(Tone::Good)))
+}
+
+fn count_findings(response: &GetNetworkResponse) -> usize {
+    let mut headlines = BTreeSet::new();
+    for attachment in response
+        .networks
+        .iter()
+        .flat_map(|network| &network.attachments)
+    {
+        headlines.extend(attachment.findings.iter().map(|finding| &finding.headline));
+    }
+    for cell in response.guest_vlans.iter().flat_map(|vlan| &vlan.nodes) {
+        headlines.extend(cell.findings.iter().map(|finding| &finding.headline));
+    }
+    headlines.len()
 }
 
 /// Lays out each network. An answer about one node also gets that node's addresses.
@@ -84,8 +128,16 @@ pub fn networks(response: &GetNetworkResponse) -> Vec<Table> {
     // All tables have the state column or none has, so that their columns line up.
     let is_mixed = |one: &Network| one.attachments.iter().any(|it| it.state != one.state);
     let has_states = response.networks.iter().any(is_mixed);
-    let all = response.networks.iter();
-    all.map(|it| network(it, is_one_node, has_states)).collect()
+
+    let mut notes = Notes::default();
+    let mut tables = Vec::new();
+    for shown in &response.networks {
+        for attachment in &shown.attachments {
+            notes.add_attachment(attachment);
+        }
+        tables.push(network(shown, is_one_node, has_states, notes.take_lines()));
+    }
+    tables
 }
 
 /// Lists the ports that belong to no network. It is no fault if they are down.
@@ -111,7 +163,7 @@ pub fn unused_ports(node: &NetworkNode) -> Option<Table> {
     })
 }
 
-fn network(network: &Network, is_one_node: bool, has_states: bool) -> Table {
+fn network(network: &Network, is_one_node: bool, has_states: bool, notes: Vec<Line>) -> Table {
     let all = &network.attachments;
     let values = |it: &Attachment| COLUMNS.map(|column| (column.cell)(it));
     let usual = COLUMNS.map(|column| usual(&column, all));
@@ -141,10 +193,6 @@ fn network(network: &Network, is_one_node: bool, has_states: bool) -> Table {
         let node = only.filter(|_| !is_one_node).map(|it| it.node.clone());
         rows.push(Row { node, cells });
     }
-    let mut notes = Notes::default();
-    for it in all {
-        notes.add(&it.node, it.state(), &it.problems, &it.findings);
-    }
     let heads = ["Nodes"].into_iter().chain(has_states.then_some("State"));
     Table {
         title: capitalized(&network.name),
@@ -154,7 +202,7 @@ fn network(network: &Network, is_one_node: bool, has_states: bool) -> Table {
             .map(str::to_owned)
             .collect(),
         rows,
-        notes: notes.lines(),
+        notes,
     }
 }
 

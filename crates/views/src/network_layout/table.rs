@@ -1,8 +1,11 @@
 //! The parts of a table, and the words that all tables share.
 
-use facts::name_list::listed;
+use std::collections::BTreeSet;
+use std::mem::take;
 
-use proto::v1::{AttachedBond, NeedState, NetworkFinding, NetworkPort, PortState};
+use facts::name_list::listed;
+use health::state::State;
+use proto::v1::{self, AttachedBond, NetworkFinding, NetworkPort};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Table {
@@ -58,27 +61,34 @@ impl Line {
     }
 }
 
-pub(super) fn state(state: NeedState) -> Line {
-    match state {
-        NeedState::Working => Line::new("working", Tone::Good),
-        NeedState::Degraded => Line::new("degraded", Tone::Doubtful),
-        NeedState::Broken => Line::new("broken", Tone::Bad),
-        NeedState::Absent => Line::plain("absent"),
-        NeedState::Unspecified => Line::new("unknown", Tone::Unknown),
+pub(super) fn state(state: v1::State) -> Line {
+    match state.if_present() {
+        Some(state) => Line::new(state.to_string(), tone(state)),
+        None => Line::plain("absent"),
     }
 }
 
-/// Names a port, and its state unless it is up: `eno2 down`.
+pub(super) fn tone(state: State) -> Tone {
+    match state {
+        State::Working => Tone::Good,
+        State::Assumed => Tone::Plain,
+        State::Degraded => Tone::Doubtful,
+        State::Unknown => Tone::Unknown,
+        State::Broken => Tone::Bad,
+    }
+}
+
+/// Names a port, and its state unless it is in use and working: `eno2 broken`.
 pub(super) fn port(port: &NetworkPort) -> Line {
-    let (word, tone) = match port.state() {
-        PortState::Up => return Line::plain(&port.name),
-        PortState::Standby => ("standby", Tone::Plain),
-        PortState::Down => ("down", Tone::Bad),
-        PortState::NoLacpPartner => ("no LACP", Tone::Doubtful),
-        PortState::NotAggregated => ("not aggregated", Tone::Doubtful),
-        PortState::Unspecified => ("unknown", Tone::Unknown),
-    };
-    Line::new(format!("{} {word}", port.name), tone)
+    let name = &port.name;
+    match port.state().if_present() {
+        None => Line::plain(format!("{name} no link")),
+        Some(State::Working | State::Assumed) if port.is_standby => {
+            Line::plain(format!("{name} standby"))
+        }
+        Some(State::Working) => Line::plain(name),
+        Some(state) => Line::new(format!("{name} {state}"), tone(state)),
+    }
 }
 
 /// Formats a speed as `100M`, `2.5G` or `10G`. Empty if it is unknown.
@@ -145,40 +155,60 @@ pub(super) fn grouped<T, K: PartialEq>(
     groups
 }
 
-/// Collects what is wrong on several nodes, and says each problem once.
+/// Collects what is wrong on several nodes. Each problem is said once, below the first table that
+/// has it.
 #[derive(Default)]
 pub(super) struct Notes<'a> {
     problems: Vec<(&'a str, Line)>,
     findings: Vec<(&'a str, &'a NetworkFinding)>,
+    /// The nodes and texts of all notes so far.
+    said: BTreeSet<(&'a str, &'a str)>,
 }
 
 impl<'a> Notes<'a> {
     pub(super) fn add(
         &mut self,
         node: &'a str,
-        of: NeedState,
-        problems: &[String],
+        of: v1::State,
+        problems: &'a [String],
         findings: &'a [NetworkFinding],
     ) {
-        let tone = state(of).tone;
-        let problems = problems.iter().map(|it| (node, Line::new(it, tone)));
-        self.problems.extend(problems);
-        self.findings.extend(findings.iter().map(|it| (node, it)));
+        for problem in problems {
+            if self.said.insert((node, problem)) {
+                self.problems
+                    .push((node, Line::new(problem, state(of).tone)));
+            }
+        }
+
+        for finding in findings {
+            if self.said.insert((node, &finding.headline)) {
+                self.findings.push((node, finding));
+            }
+        }
     }
 
-    /// Returns the notes, the worst first.
-    pub(super) fn lines(self) -> Vec<Line> {
+    pub(super) fn add_attachment(&mut self, attachment: &'a v1::Attachment) {
+        self.add(
+            &attachment.node,
+            attachment.state(),
+            &attachment.problems,
+            &attachment.findings,
+        );
+    }
+
+    /// Returns the notes that were added since the last call, the worst first.
+    pub(super) fn take_lines(&mut self) -> Vec<Line> {
         let nodes = |mut nodes: Vec<&str>| {
             nodes.sort_unstable();
             nodes.dedup();
             listed(nodes)
         };
         let mut lines = Vec::new();
-        for (line, group) in grouped(self.problems, |(_, line)| line.clone()) {
+        for (line, group) in grouped(take(&mut self.problems), |(_, line)| line.clone()) {
             let nodes = nodes(group.iter().map(|(node, _)| *node).collect());
             lines.push(Line::new(format!("{nodes}: {}", line.text), line.tone));
         }
-        for (rule, group) in grouped(self.findings, |(_, it)| it.rule.clone()) {
+        for (rule, group) in grouped(take(&mut self.findings), |(_, it)| it.rule.clone()) {
             let headlines = grouped(&group, |(_, it)| it.headline.clone());
             let text = match headlines.as_slice() {
                 [] => continue,

@@ -1,10 +1,11 @@
 use super::*;
-use proto::v1::{self, NeedState};
+use proto::v1::{self, State};
 
 fn attachment(number: usize) -> v1::Attachment {
     let port = |name: &str, switch: &str| v1::NetworkPort {
         name: name.to_owned(),
-        state: v1::PortState::Up.into(),
+        state: State::Working.into(),
+        is_standby: false,
         speed_mbps: Some(10_000),
         mtu_bytes: Some(9_000),
         switch: Some(switch.to_owned()),
@@ -13,7 +14,7 @@ fn attachment(number: usize) -> v1::Attachment {
     };
     v1::Attachment {
         node: format!("pve-{number:02}"),
-        state: NeedState::Working.into(),
+        state: State::Working.into(),
         address: Some(format!("10.40.0.{number}")),
         interfaces: vec![v1::AttachedInterface {
             name: "bond0".to_owned(),
@@ -35,7 +36,7 @@ fn healthy(nodes: usize, vlans: u32) -> v1::GetNetworkResponse {
     };
     let cell = |it: &v1::Attachment| v1::GuestVlanNode {
         node: it.node.clone(),
-        state: NeedState::Working.into(),
+        state: State::Working.into(),
         guests: 1,
         ..v1::GuestVlanNode::default()
     };
@@ -43,7 +44,7 @@ fn healthy(nodes: usize, vlans: u32) -> v1::GetNetworkResponse {
         bridge: "vmbr0".to_owned(),
         tag: Some(100 + number),
         cable_vlan: Some(100 + number),
-        state: NeedState::Working.into(),
+        state: State::Working.into(),
         nodes: attachments.iter().map(cell).collect(),
     };
     v1::GetNetworkResponse {
@@ -53,7 +54,7 @@ fn healthy(nodes: usize, vlans: u32) -> v1::GetNetworkResponse {
         networks: vec![v1::Network {
             name: "storage nas".to_owned(),
             purposes: Vec::new(),
-            state: NeedState::Working.into(),
+            state: State::Working.into(),
             attachments: attachments.clone(),
         }],
     }
@@ -132,10 +133,10 @@ fn missing_port_is_marked() {
 #[test]
 fn dead_switch_is_one_row_and_one_note() {
     let mut response = healthy(8, 0);
-    response.networks[0].set_state(NeedState::Degraded);
+    response.networks[0].set_state(State::Degraded);
     for it in &mut response.networks[0].attachments {
-        it.set_state(NeedState::Degraded);
-        it.ports[1].set_state(v1::PortState::Down);
+        it.set_state(State::Degraded);
+        it.ports[1].set_state(State::Broken);
         it.ports[1].speed_mbps = None;
         it.problems.push("eno2 is down".to_owned());
     }
@@ -146,10 +147,59 @@ fn dead_switch_is_one_row_and_one_note() {
 }
 
 #[test]
+fn shared_fault_is_noted_once() {
+    let mut response = healthy(2, 1);
+    let problems = vec!["eno2 is down".to_owned()];
+    response.networks[0].attachments[0]
+        .problems
+        .clone_from(&problems);
+    response.guest_vlans[0].nodes[0]
+        .problems
+        .clone_from(&problems);
+    response.networks.push(response.networks[0].clone());
+    response.networks[1].attachments[1].problems = problems;
+
+    let tables = networks(&response);
+    assert_eq!(notes(&tables[0]), ["pve-01: eno2 is down"]);
+    assert_eq!(notes(&tables[1]), ["pve-02: eno2 is down"]);
+    assert_eq!(notes(&guest_vlans(&response).unwrap()), [""; 0]);
+}
+
+#[test]
+fn assumed_vlans_are_named_but_no_bad_news() {
+    let mut response = healthy(2, 3);
+    for vlan in &mut response.guest_vlans[1..] {
+        vlan.set_state(State::Assumed);
+        vlan.nodes[0].set_state(State::Assumed);
+        vlan.nodes[0].problems = vec!["no traffic was ever seen".to_owned()];
+    }
+
+    let words = "1 network working; 2 of 3 guest VLANs assumed, 1 working";
+    assert_eq!(summary(&response), Line::new(words, Tone::Good));
+    let grid = guest_vlans(&response).unwrap();
+    assert_eq!(rows(&grid)[1], "vmbr0|102|2|assumed|working");
+    assert_eq!(notes(&grid), ["pve-01: no traffic was ever seen"]);
+}
+
+#[test]
+fn finding_on_a_working_network_leads_the_summary() {
+    let mut response = healthy(2, 0);
+    for attachment in &mut response.networks[0].attachments {
+        attachment.findings = vec![v1::NetworkFinding {
+            rule: "rule".to_owned(),
+            headline: "the MTUs differ".to_owned(),
+        }];
+    }
+
+    let expected = Line::new("1 finding; 1 network working", Tone::Doubtful);
+    assert_eq!(summary(&response), expected);
+}
+
+#[test]
 fn silent_node_is_no_good_news() {
     let mut response = healthy(3, 0);
     response.nodes[2].is_current = false;
-    response.networks[0].attachments[2].set_state(NeedState::Unspecified);
+    response.networks[0].attachments[2].set_state(State::Unspecified);
     assert_eq!(summary(&response).tone, Tone::Unknown);
     assert!(rows(&networks(&response)[0])[1].starts_with("pve-03|unknown|"));
     let nothing = v1::GetNetworkResponse::default();
@@ -160,14 +210,17 @@ fn silent_node_is_no_good_news() {
 fn large_grid_folds_around_the_missing_vlan() {
     let mut response = healthy(32, 21);
     let vlan = &mut response.guest_vlans[20];
-    vlan.set_state(NeedState::Broken);
-    vlan.nodes[31].set_state(NeedState::Broken);
+    vlan.set_state(State::Broken);
+    vlan.nodes[31].set_state(State::Broken);
     vlan.nodes[31].problems = vec!["bond0 does not carry VLAN 121".to_owned()];
     let grid = guest_vlans(&response).unwrap();
     assert_eq!(grid.heads[3..], ["pve-01..31", "pve-32"]);
     assert_eq!(
         rows(&grid),
-        ["vmbr0|101..110/111..120|640|yes|yes", "vmbr0|121|32|yes|no"]
+        [
+            "vmbr0|101..110/111..120|640|working|working",
+            "vmbr0|121|32|working|broken"
+        ]
     );
     assert_eq!(notes(&grid), ["pve-32: bond0 does not carry VLAN 121"]);
     assert_eq!(
@@ -182,8 +235,8 @@ fn path_leads_down_one_node_and_up_the_other() {
         label: label.to_owned(),
         kind: None,
     };
-    let table = path(&v1::NetworkPath {
-        state: NeedState::Working.into(),
+    let tables = paths(&[v1::NetworkPath {
+        state: State::Working.into(),
         source: Some(attachment(1)),
         via: vec![subject("switch sw-a")],
         destination: Some(attachment(2)),
@@ -191,7 +244,8 @@ fn path_leads_down_one_node_and_up_the_other() {
         narrowest: Some(subject("pve-01/bond0")),
         single_points: vec![subject("switch sw-a")],
         ..v1::NetworkPath::default()
-    });
+    }]);
+    let table = tables[0].clone();
     assert_eq!(
         rows(&table),
         [

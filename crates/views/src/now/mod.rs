@@ -6,9 +6,7 @@ mod next;
 mod take_down;
 
 use askama::Template;
-use proto::v1::{
-    ClusterStatus, Incident, Lease, ListRisksResponse, PartitionVotes, Subsystem, SubsystemState,
-};
+use proto::v1::{ClusterStatus, Incident, Lease, ListRisksResponse, PartitionVotes};
 
 use crate::cabling::Cabling;
 use crate::causes::CauseList;
@@ -106,15 +104,6 @@ impl NowPage<'_> {
             },
         };
         (0..all).map(square).collect()
-    }
-
-    fn symbol_of_subsystem(subsystem: &Subsystem) -> Symbol {
-        match subsystem.state() {
-            SubsystemState::Ok => Symbol::Good,
-            SubsystemState::Degraded => Symbol::Doubtful,
-            SubsystemState::Failed => Symbol::Bad,
-            SubsystemState::Unspecified => Symbol::Unknown,
-        }
     }
 
     fn symbol_of(word: &PartitionVotes) -> Symbol {

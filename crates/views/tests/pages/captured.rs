@@ -6,17 +6,15 @@ use std::path::Path;
 use facts::name::NodeName;
 use health::element::Element;
 use health::risks::{self, Depth};
-use health::topology::Topology;
 use health::whatif::{Hypothesis, WhatIf};
 use judge::finding::{Finding, Severity};
 use judge::gate::Basis;
-use judge::glance::{Glance, LinkRows, LinkState};
 use judge::request::Request;
 use judge::rule;
 use judge::scene::Scene;
 use proto::v1;
 use views::cabling::Cabling;
-use views::convert::IntoMessage;
+use views::convert::{IntoMessage, cluster_health};
 use views::link_measures::LinkMeasures;
 use views::now::{TakeDown, TakeDownAnswer, TakeDownTarget};
 
@@ -46,10 +44,12 @@ fn captured(state: &'static str) -> Sample {
     };
     let scene = Scene::new(cluster, now, &basis.thresholds, &basis.site);
     let found = rule::findings(&scene);
-    look(&mut sample.status, &basis, &found);
+    let health = scene.health();
+    let status = cluster_health(&health);
+    sample.status.votes = status.votes;
+    sample.status.link_matrix = status.link_matrix;
     sample.status.incidents = found.iter().zip(1..).map(incident).collect();
-    let topology = Topology::from_cluster(cluster, now, &basis.site);
-    sample.cabling = Cabling::of(&topology, &basis.site, &names);
+    sample.cabling = Cabling::of(&health, &basis.site, &names);
     sample.measures = LinkMeasures::of(cluster, now);
     sample.take_downs = names.iter().map(|name| take_down(&basis, name)).collect();
     let mut what_if = WhatIf::new(cluster, now, &basis.site, 5_000).unwrap();
@@ -59,22 +59,6 @@ fn captured(state: &'static str) -> Sample {
     let outcome = what_if.play(&Hypothesis::dark([Element::Node(first)]));
     sample.played = outcome.unwrap().into();
     sample
-}
-
-fn look(status: &mut v1::ClusterStatus, basis: &Basis, found: &[Finding]) {
-    let glance = Glance::from_cluster(&basis.cluster, found, basis.now);
-    status.votes = glance.votes.iter().map(votes).collect();
-    let row = |row: &Vec<Option<LinkState>>| v1::LinkRow {
-        states: row.iter().map(|way| way_of(*way).into()).collect(),
-    };
-    let ways = |ways: &LinkRows| v1::LinkRows {
-        link: ways.link.into(),
-        rows: ways.rows.iter().map(row).collect(),
-    };
-    status.link_matrix = Some(v1::LinkMatrix {
-        nodes: glance.links.nodes.iter().map(ToString::to_string).collect(),
-        links: glance.links.links.iter().map(ways).collect(),
-    });
 }
 
 fn incident((finding, number): (&Finding, u64)) -> v1::Incident {
@@ -107,28 +91,5 @@ fn take_down(basis: &Basis, name: &str) -> TakeDown {
     TakeDown {
         target: TakeDownTarget::Node(name.to_owned()),
         answer: TakeDownAnswer::Verdict(basis.judge().into_message()),
-    }
-}
-
-fn votes(word: &judge::glance::PartitionVotes) -> v1::PartitionVotes {
-    v1::PartitionVotes {
-        sentence: word.to_string(),
-        quorate: word.quorate,
-        votes: word.votes,
-        needed: word.needed,
-        expected: word.expected,
-        spare_votes: word.may_be_lost(),
-        nodes: Vec::new(),
-        reported_by: word.whose(3),
-    }
-}
-
-fn way_of(way: Option<LinkState>) -> v1::LinkState {
-    match way {
-        None => v1::LinkState::SameNode,
-        Some(LinkState::Connected) => v1::LinkState::Connected,
-        Some(LinkState::Disconnected) => v1::LinkState::Disconnected,
-        Some(LinkState::Unknown) => v1::LinkState::Unspecified,
-        Some(LinkState::NotConfigured) => v1::LinkState::NotConfigured,
     }
 }

@@ -326,7 +326,7 @@ fn start_page_has_a_line_for_each_subsystem() {
     let mut sample = sample::healthy("three", &sample::numbered(3));
     sample.status.subsystems = vec![v1::Subsystem {
         name: "Ceph".to_owned(),
-        state: v1::SubsystemState::Degraded.into(),
+        state: v1::State::Degraded.into(),
         sentence: "degraded, 4 of 6 OSDs up".to_owned(),
     }];
     let links = Links {

@@ -7,7 +7,7 @@ use std::path::Path;
 use judge::gate::Basis;
 use judge::network::Overview;
 use judge::scene::Scene;
-use proto::v1::{self, NeedState};
+use proto::v1::{self, State};
 use views::PageContext;
 use views::convert::IntoMessage;
 use views::frame::Frame;
@@ -46,7 +46,7 @@ fn with_nodes(count: usize) -> v1::GetNetworkResponse {
     }
     let cell = |name: &String| v1::GuestVlanNode {
         node: name.clone(),
-        state: NeedState::Working.into(),
+        state: State::Working.into(),
         guests: 2,
         ..v1::GuestVlanNode::default()
     };
@@ -54,7 +54,7 @@ fn with_nodes(count: usize) -> v1::GetNetworkResponse {
         bridge: "vmbr0".to_owned(),
         tag: Some(tag),
         cable_vlan: Some(tag),
-        state: NeedState::Working.into(),
+        state: State::Working.into(),
         nodes: names.iter().map(cell).collect(),
     };
     response.guest_vlans = [20, 30, 40].map(vlan).into();
@@ -65,16 +65,16 @@ fn with_nodes(count: usize) -> v1::GetNetworkResponse {
 fn break_nodes(response: &mut v1::GetNetworkResponse) {
     response.networks[0].attachments[0].mtu_bytes = Some(1_280);
     let vlan = &mut response.guest_vlans[1];
-    vlan.set_state(NeedState::Broken);
-    vlan.nodes[0].set_state(NeedState::Broken);
+    vlan.set_state(State::Broken);
+    vlan.nodes[0].set_state(State::Broken);
     vlan.nodes[0].problems = vec!["bond0 does not carry VLAN 30".to_owned()];
     response.nodes[1].is_current = false;
     response.nodes[1].last_read_unix_ms = Some(sample::ago(300));
     for network in &mut response.networks {
-        network.attachments[1].set_state(NeedState::Unspecified);
+        network.attachments[1].set_state(State::Unspecified);
     }
     for vlan in &mut response.guest_vlans {
-        vlan.nodes[1].set_state(NeedState::Unspecified);
+        vlan.nodes[1].set_state(State::Unspecified);
     }
 }
 

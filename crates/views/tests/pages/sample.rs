@@ -1,8 +1,11 @@
 //! Sample clusters as the collector would report them. The sentences come from the model.
 
+use std::collections::BTreeSet;
+
 use facts::name::{IfaceName, NodeName};
 use health::element::Element;
 use health::purpose::Purpose;
+use health::state::State;
 use jiff::Timestamp;
 use proto::v1;
 use proto::v1::failure::Part;
@@ -60,6 +63,7 @@ fn node(name: &str) -> v1::NodeStatus {
         ports: 2,
         ports_up: 2,
         sentence: "bond0 2/2 802.3ad".to_owned(),
+        state: v1::State::Working.into(),
         ..v1::BondStatus::default()
     };
     v1::NodeStatus {
@@ -70,6 +74,7 @@ fn node(name: &str) -> v1::NodeStatus {
         skew_ms: Some(-3),
         corosync_age_ms: Some(900),
         quorate: Some(true),
+        membership: v1::State::Working.into(),
         bonds: Some(v1::BondsStatus {
             unknown_reason: None,
             bonds: vec![bond],
@@ -109,8 +114,8 @@ fn votes(have: usize, all: usize, whose: String) -> v1::PartitionVotes {
 
 fn link(number: u32, count: usize) -> v1::LinkRows {
     let state = |is_same: bool| match is_same {
-        true => i32::from(v1::LinkState::SameNode),
-        false => i32::from(v1::LinkState::Connected),
+        true => i32::from(v1::State::Absent),
+        false => i32::from(v1::State::Working),
     };
     let row = |from: usize| v1::LinkRow {
         states: (0..count).map(|to| state(from == to)).collect(),
@@ -121,7 +126,7 @@ fn link(number: u32, count: usize) -> v1::LinkRows {
     }
 }
 
-fn set(status: &mut v1::ClusterStatus, link: usize, from: usize, to: usize, way: v1::LinkState) {
+fn set(status: &mut v1::ClusterStatus, link: usize, from: usize, to: usize, way: v1::State) {
     let matrix = status.link_matrix.as_mut().unwrap();
     matrix.links[link].rows[from].states[to] = way.into();
 }
@@ -196,13 +201,15 @@ fn cabling(nodes: &[String], switches: &[&str]) -> Cabling {
         |name: &str, bond: Option<&str>, switch: Option<&&str>, purposes: &[Purpose]| CablingPort {
             name: name.to_owned(),
             bond: bond.map(str::to_owned),
-            is_up: Some(true),
+            state: State::Working,
+            had_link: None,
             switch: switch.map(|name| (*name).to_owned()),
             purposes: purposes.iter().cloned().collect(),
         };
     let node = |name: &String| CablingNode {
         name: name.clone(),
         is_current: true,
+        broken: BTreeSet::new(),
         ports: match switches {
             [] | [_] => vec![port("eno1", None, switches.first(), &ring(0))],
             _ => vec![
@@ -526,9 +533,14 @@ fn dead_switch() -> Sample {
         .iter_mut()
         .flat_map(|node| &mut node.ports);
     for port in ports.filter(|port| port.switch.as_deref() == Some("sw-b")) {
-        port.is_up = Some(false);
+        port.state = State::Broken;
     }
-    sample.cabling.nodes[6].is_current = false;
+    let silent = &mut sample.cabling.nodes[6];
+    silent.is_current = false;
+    for port in &mut silent.ports {
+        port.had_link = Some(port.state.is_usable());
+        port.state = State::Unknown;
+    }
     sample.history = story(&nodes);
     let alone = |name: &String| v1::Partition {
         nodes: vec![name.clone()],
@@ -560,16 +572,16 @@ fn dead_switch() -> Sample {
 fn lose_link(status: &mut v1::ClusterStatus) {
     for from in 0..8 {
         for to in (0..8).filter(|to| *to != from) {
-            set(status, 1, from, to, v1::LinkState::Disconnected);
+            set(status, 1, from, to, v1::State::Broken);
         }
     }
     for other in (0..8).filter(|other| *other != 6) {
         for link in 0..2 {
-            set(status, link, 6, other, v1::LinkState::Unspecified);
-            set(status, link, other, 6, v1::LinkState::Unspecified);
+            set(status, link, 6, other, v1::State::Unspecified);
+            set(status, link, other, 6, v1::State::Unspecified);
         }
     }
-    set(status, 0, 3, 2, v1::LinkState::Disconnected);
+    set(status, 0, 3, 2, v1::State::Broken);
     status.nodes[6].agent_state = v1::AgentState::Silent.into();
     status.nodes[6].last_seen_ago_ms = Some(9_000);
     for bonds in status
@@ -579,8 +591,9 @@ fn lose_link(status: &mut v1::ClusterStatus) {
     {
         let bond = &mut bonds.bonds[0];
         bond.ports_up = 1;
-        bond.problems = vec!["eno2 down".to_owned()];
-        bond.sentence = "bond0 1/2 802.3ad: eno2 down".to_owned();
+        bond.problems = vec!["eno2 is down".to_owned()];
+        bond.set_state(v1::State::Degraded);
+        bond.sentence = "bond0 1/2 802.3ad degraded: eno2 is down".to_owned();
     }
 }
 
@@ -772,8 +785,8 @@ fn troubled_three() -> Sample {
     status.votes = vec![votes(2, 3, "nuc-left, nuc-right say so".to_owned())];
     status.nodes[2].agent_state = v1::AgentState::Silent.into();
     for other in 0..2 {
-        set(status, 0, 2, other, v1::LinkState::Unspecified);
-        set(status, 0, other, 2, v1::LinkState::Disconnected);
+        set(status, 0, 2, other, v1::State::Unspecified);
+        set(status, 0, other, 2, v1::State::Broken);
     }
     status.incidents.push(v1::Incident {
         remedy: vec!["Check switch sw-b: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off.".to_owned()],
@@ -829,8 +842,8 @@ fn thirty_two() -> Sample {
     let mut sample = healthy("thirty-two", &nodes);
     let status = &mut sample.status;
     for other in (0..32).filter(|other| *other != 20) {
-        set(status, 1, 20, other, v1::LinkState::Disconnected);
-        set(status, 1, other, 20, v1::LinkState::Disconnected);
+        set(status, 1, 20, other, v1::State::Broken);
+        set(status, 1, other, 20, v1::State::Broken);
     }
     status.incidents.push(incident(
         3,

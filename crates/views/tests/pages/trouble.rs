@@ -77,7 +77,7 @@ fn map_names_ports_bonds_and_networks() {
 #[test]
 fn node_that_is_cabled_differently_has_its_own_rows() {
     let mut sample = sample("healthy");
-    sample.cabling.nodes[2].ports[0].is_up = Some(false);
+    sample.cabling.nodes[2].ports[0].state = health::state::State::Broken;
     let text = words(&sample, "/map");
     assert!(text.contains("pve-01, pve-02, pve-04..08"), "{text}");
 }

@@ -2,7 +2,6 @@
 
 use expect_test::{Expect, expect};
 
-use super::super::nodes::FRESH_MS;
 use super::*;
 
 const ID: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
@@ -16,6 +15,7 @@ fn node(name: &str) -> v1::NodeStatus {
         skew_ms: Some(-3),
         corosync_age_ms: Some(900),
         quorate: Some(true),
+        membership: v1::State::Working.into(),
         dropped: Some(v1::Dropped::default()),
         bonds: Some(v1::BondsStatus {
             unknown_reason: None,
@@ -28,7 +28,10 @@ fn node(name: &str) -> v1::NodeStatus {
 /// Builds the status of a two-port bond with these port problems, in the collector's wording.
 fn bond(wrong: &[&str]) -> v1::BondStatus {
     let up = 2 - u32::try_from(wrong.len()).unwrap();
-    let colon = if wrong.is_empty() { "" } else { ": " };
+    let (state, words) = match wrong {
+        [] => (v1::State::Working, ""),
+        _ => (v1::State::Degraded, " degraded: "),
+    };
     v1::BondStatus {
         name: "bond0".to_owned(),
         mode: Some("802.3ad".to_owned()),
@@ -36,7 +39,8 @@ fn bond(wrong: &[&str]) -> v1::BondStatus {
         ports_up: up,
         ports_unknown: 0,
         problems: wrong.iter().map(|what| (*what).to_owned()).collect(),
-        sentence: format!("bond0 {up}/2 802.3ad{colon}{}", wrong.join(", ")),
+        sentence: format!("bond0 {up}/2 802.3ad{words}{}", wrong.join(", ")),
+        state: state.into(),
     }
 }
 
@@ -50,8 +54,8 @@ fn names(count: usize) -> Vec<String> {
 fn cluster(names: &[String]) -> v1::ClusterStatus {
     let count = names.len();
     let way = |is_same: bool| match is_same {
-        true => i32::from(v1::LinkState::SameNode),
-        false => i32::from(v1::LinkState::Connected),
+        true => i32::from(v1::State::Absent),
+        false => i32::from(v1::State::Working),
     };
     let row = |from| v1::LinkRow {
         states: (0..count).map(|to| way(from == to)).collect(),
@@ -87,7 +91,7 @@ fn cluster(names: &[String]) -> v1::ClusterStatus {
     }
 }
 
-fn set(status: &mut v1::ClusterStatus, link: usize, from: usize, to: usize, way: v1::LinkState) {
+fn set(status: &mut v1::ClusterStatus, link: usize, from: usize, to: usize, way: v1::State) {
     let matrix = status.link_matrix.as_mut().unwrap();
     matrix.links[link].rows[from].states[to] = way.into();
 }
@@ -259,16 +263,16 @@ fn troubled() -> v1::ClusterStatus {
         reported_by: "pve-08 says so".to_owned(),
         ..v1::PartitionVotes::default()
     });
-    set(&mut status, 1, 1, 3, v1::LinkState::Disconnected);
+    set(&mut status, 1, 1, 3, v1::State::Broken);
     for other in 0..7 {
         for link in 0..2 {
-            set(&mut status, link, other, 7, v1::LinkState::Disconnected);
-            set(&mut status, link, 7, other, v1::LinkState::Disconnected);
+            set(&mut status, link, other, 7, v1::State::Broken);
+            set(&mut status, link, 7, other, v1::State::Broken);
         }
     }
     for to in (0..8).filter(|to| *to != 4) {
         for link in 0..2 {
-            set(&mut status, link, 4, to, v1::LinkState::Unspecified);
+            set(&mut status, link, 4, to, v1::State::Unspecified);
         }
     }
     let [one, _, three, four, silent, _, _, alone] = status.nodes.as_mut_slice() else {
@@ -279,7 +283,7 @@ fn troubled() -> v1::ClusterStatus {
         events: 12,
         announcements: 0,
     });
-    three.bonds.as_mut().unwrap().bonds = vec![bond(&["eno2 down"])];
+    three.bonds.as_mut().unwrap().bonds = vec![bond(&["eno2 is down"])];
     four.bonds = Some(v1::BondsStatus {
         unknown_reason: Some("permission denied".to_owned()),
         bonds: vec![],
@@ -287,10 +291,11 @@ fn troubled() -> v1::ClusterStatus {
     silent.agent_state = v1::AgentState::Silent.into();
     silent.last_seen_ago_ms = Some(190_000);
     silent.bonds = Some(v1::BondsStatus {
-        unknown_reason: Some("the node does not report".to_owned()),
+        unknown_reason: Some("pve-05 does not report".to_owned()),
         bonds: vec![],
     });
-    alone.quorate = Some(false);
+    silent.set_membership(v1::State::Unspecified);
+    alone.set_membership(v1::State::Broken);
     status.incidents = vec![
         incident(
             3,
@@ -337,11 +342,11 @@ fn wide_table_shows_all_faults() {
               NODE    REPORTED          QUORATE  1 2 3 4 5 6 7 8  1 2 3 4 5 6 7 8  CLOCK          DROPPED    BONDS
               pve-01  1 s ago           yes      . + + + + + + -  . + + + + + + -  2400 ms ahead  12 events  bond0 2/2 802.3ad
               pve-02  1 s ago           yes      + . + + + + + -  + . + > + + + -  within 100 ms  nothing    bond0 2/2 802.3ad
-              pve-03  1 s ago           yes      + + . + + + + -  + + . + + + + -  within 100 ms  nothing    bond0 1/2 802.3ad: eno2
-                                                                                                             down
+              pve-03  1 s ago           yes      + + . + + + + -  + + . + + + + -  within 100 ms  nothing    bond0 1/2 802.3ad
+                                                                                                             degraded: eno2 is down
               pve-04  1 s ago           yes      + + + . + + + -  + < + . + + + -  within 100 ms  nothing    unknown: permission
                                                                                                              denied
-              pve-05  silent for 3 min  unknown  ? ? ? ? . ? ? ?  ? ? ? ? . ? ? ?  within 100 ms  nothing    unknown: the node does
+              pve-05  silent for 3 min  unknown  ? ? ? ? . ? ? ?  ? ? ? ? . ? ? ?  within 100 ms  nothing    unknown: pve-05 does
                                                                                                              not report
               pve-06  1 s ago           yes      + + + + + . + -  + + + + + . + -  within 100 ms  nothing    bond0 2/2 802.3ad
               pve-07  1 s ago           yes      + + + + + + . -  + + + + + + . -  within 100 ms  nothing    bond0 2/2 802.3ad
@@ -381,9 +386,9 @@ fn narrow_table_separates_links_from_nodes() {
               corosync link 0: broken between pve-08 and pve-01..07
               corosync link 1: broken between 8 pairs of nodes
               pve-01: its clock is 2400 ms ahead; lost 12 events
-              pve-03: bond0 1/2 802.3ad: eno2 down
+              pve-03: bond0 1/2 802.3ad degraded: eno2 is down
               pve-04: bonds unknown: permission denied
-              pve-05: silent for 3 min; quorum unknown; bonds unknown: the node does not
+              pve-05: silent for 3 min; quorum unknown; bonds unknown: pve-05 does not
                 report
               pve-08: not quorate
               the other 3 nodes are reporting and quorate, all 6 ports of their bonds are up
@@ -394,9 +399,9 @@ fn narrow_table_separates_links_from_nodes() {
 #[test]
 fn thirty_two_nodes_fit_on_eighty_columns() {
     let mut status = cluster(&names(32));
-    set(&mut status, 1, 30, 2, v1::LinkState::Disconnected);
-    set(&mut status, 0, 0, 31, v1::LinkState::Unspecified);
-    status.nodes[6].bonds.as_mut().unwrap().bonds = vec![bond(&["eno2 down"])];
+    set(&mut status, 1, 30, 2, v1::State::Broken);
+    set(&mut status, 0, 0, 31, v1::State::Unspecified);
+    status.nodes[6].bonds.as_mut().unwrap().bonds = vec![bond(&["eno2 is down"])];
     check(
         vec![status],
         80,
@@ -443,7 +448,7 @@ fn thirty_two_nodes_fit_on_eighty_columns() {
                 itself)
               corosync link 0: partly unknown
               corosync link 1: one-way, pve-31 receives nothing from pve-03
-              pve-07: bond0 1/2 802.3ad: eno2 down
+              pve-07: bond0 1/2 802.3ad degraded: eno2 is down
               the other 31 nodes are reporting and quorate, all 62 ports of their bonds are
                 up
         "#]],
@@ -461,8 +466,8 @@ fn no_line_is_wider_than_the_terminal() {
 #[test]
 fn very_narrow_terminal_stacks_the_links() {
     let mut status = cluster(&names(3));
-    set(&mut status, 1, 0, 1, v1::LinkState::Disconnected);
-    set(&mut status, 0, 2, 1, v1::LinkState::Unspecified);
+    set(&mut status, 1, 0, 1, v1::State::Broken);
+    set(&mut status, 0, 2, 1, v1::State::Unspecified);
     check(
         vec![status],
         16,
@@ -517,8 +522,8 @@ fn very_narrow_terminal_stacks_the_links() {
 fn dissimilar_names_get_numbered_columns() {
     let names = ["alpha", "beta", "gamma"].map(str::to_owned);
     let mut status = cluster(&names);
-    set(&mut status, 0, 0, 2, v1::LinkState::NotConfigured);
-    set(&mut status, 0, 2, 0, v1::LinkState::NotConfigured);
+    set(&mut status, 0, 0, 2, v1::State::Absent);
+    set(&mut status, 0, 2, 0, v1::State::Absent);
     check(
         vec![status],
         80,
@@ -544,7 +549,7 @@ fn node_without_an_agent_has_a_row() {
     status.nodes.remove(1);
     for to in [0, 2] {
         for link in 0..2 {
-            set(&mut status, link, 1, to, v1::LinkState::Unspecified);
+            set(&mut status, link, 1, to, v1::State::Unspecified);
         }
     }
     check(
@@ -568,14 +573,15 @@ fn node_without_an_agent_has_a_row() {
 }
 
 #[test]
-fn stale_reading_is_shown_as_unknown() {
+fn unknown_membership_is_not_shown_as_quorate() {
     let mut status = cluster(&names(2));
     status.votes.clear();
-    status.nodes[0].corosync_age_ms = Some(FRESH_MS + 1);
-    status.nodes[1].corosync_age_ms = None;
+    for node in &mut status.nodes {
+        node.set_membership(v1::State::Unspecified);
+    }
     for link in 0..2 {
-        set(&mut status, link, 0, 1, v1::LinkState::Unspecified);
-        set(&mut status, link, 1, 0, v1::LinkState::Unspecified);
+        set(&mut status, link, 0, 1, v1::State::Unspecified);
+        set(&mut status, link, 1, 0, v1::State::Unspecified);
     }
     check(
         vec![status],
@@ -668,15 +674,15 @@ fn newest_backup_is_shown_on_the_last_line() {
 fn subsystems_get_a_line_each_below_the_votes() {
     let line = |name: &str, sentence: &str| v1::Subsystem {
         name: name.to_owned(),
-        state: v1::SubsystemState::Ok.into(),
+        state: v1::State::Working.into(),
         sentence: sentence.to_owned(),
     };
     let mut status = cluster(&["pve-01".to_owned()]);
-    status.subsystems = vec![line("HA", "OK, 1 guest"), line("Ceph", "OK")];
+    status.subsystems = vec![line("HA", "working, 1 guest"), line("Ceph", "working")];
     let mut text = String::new();
     render_cluster(&status, 80, &mut text);
     assert!(
-        text.starts_with("  HA OK, 1 guest\n  Ceph OK\n"),
+        text.starts_with("  HA working, 1 guest\n  Ceph working\n"),
         "{text:?}"
     );
 }

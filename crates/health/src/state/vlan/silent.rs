@@ -13,7 +13,6 @@ use super::{MissingVlan, VlanEvidence, is_carried, uplinks};
 use crate::cluster::FreshNode;
 use crate::state::Health;
 use crate::state::proof::{age, carried_at, listens};
-use crate::topology::interface_stack;
 
 /// The number of other nodes that must have traffic in a VLAN that this node has never used.
 const MIN_PEERS: usize = 3;
@@ -181,7 +180,8 @@ impl<'a> Listener<'a> {
 
     /// Returns the time since the uplink last carried the segment, if the agent remembers that it did.
     fn silent_for(&self, segment: Segment) -> Option<SignedDuration> {
-        let stack = interface_stack(self.node, &self.uplinks.first()?.0.name)?;
+        let graph = self.node.cluster.graph(self.node.now);
+        let stack = graph.interface_stack(self.node, &self.uplinks.first()?.0.name)?;
         let ports = stack.ports.iter().filter(|port| !port.is_standby);
         let times = ports.filter_map(|port| carried_at(self.node, &port.name, self.tag(segment)));
         Some(age(self.node, times.max()?))

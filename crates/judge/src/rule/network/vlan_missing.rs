@@ -17,7 +17,7 @@ use health::cluster::FreshNode;
 use health::element::Element;
 use health::state::vlan::{BridgeKind, MissingVlan, VlanEvidence};
 use health::state::{Health, impact};
-use health::topology::{Graph, Need, interface_stack};
+use health::topology::{Graph, Need};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "vlan-missing",
@@ -188,7 +188,8 @@ fn blamed(node: &FreshNode<'_>, missing: &MissingVlan, all: &[MissingVlan]) -> I
         VlanEvidence::Silent { .. } => port.clone(),
         VlanEvidence::NotAnnounced { .. } => {
             let master = node.link(port).and_then(|link| link.master.as_ref());
-            let stack = master.and_then(|master| interface_stack(node, master));
+            let graph = node.cluster.graph(node.now);
+            let stack = master.and_then(|master| graph.interface_stack(node, master));
             let Some(stack) = stack.filter(|stack| stack.bond().is_some()) else {
                 return port.clone();
             };

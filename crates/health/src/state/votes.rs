@@ -3,14 +3,45 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use facts::corosync::Corosync;
 use facts::name::NodeName;
 use facts::name_list::listed;
 use facts::report::Facts as _;
-use health::cluster::{Cluster, FreshNode, Now};
-use health::state::ha::pmxcfs_hangs;
+
+use super::ha::pmxcfs_hangs;
+use crate::cluster::{Cluster, FreshNode, Now, witness};
 
 /// The maximum number of nodes listed by name. More are only counted.
 const MAX_NAMED: usize = 4;
+
+/// The votes as the corosync of one node counts them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct VoteCount {
+    pub quorate: Option<bool>,
+    /// The node's own votes.
+    pub own: Option<u32>,
+    /// The votes of its partition.
+    pub total: Option<u32>,
+    pub needed: Option<u32>,
+    pub expected: Option<u32>,
+}
+
+impl VoteCount {
+    pub fn of(corosync: &Corosync) -> Self {
+        let own =
+            corosync.members.iter().flatten().find(|member| {
+                member.local == Some(true) || Some(member.node_id) == corosync.node_id
+            });
+
+        Self {
+            quorate: corosync.quorate,
+            own: own.and_then(|member| member.votes),
+            total: corosync.total_votes,
+            needed: corosync.quorum,
+            expected: corosync.expected_votes,
+        }
+    }
+}
 
 /// The votes of one partition, as its nodes agree on them. Two halves of the same size are separate
 /// values, because their members differ.
@@ -33,19 +64,12 @@ pub struct PartitionVotes {
 impl PartitionVotes {
     fn from_node(node: &FreshNode<'_>) -> Option<Self> {
         let corosync = node.corosync()?;
-        let mut members: Vec<u32> = corosync
-            .members
-            .iter()
-            .flatten()
-            .map(|member| member.node_id)
-            .collect();
-        members.sort_unstable();
         Some(Self {
             quorate: corosync.quorate?,
             votes: corosync.total_votes,
             needed: corosync.quorum,
             expected: corosync.expected_votes,
-            members,
+            members: witness::member_ids(node).unwrap_or_default(),
             has_heavy_member: false,
             is_pmxcfs_hanging: false,
             nodes: Vec::new(),
@@ -103,31 +127,43 @@ impl fmt::Display for PartitionVotes {
     }
 }
 
-pub(super) fn partitions(cluster: &Cluster, now: Now) -> Vec<PartitionVotes> {
-    let mut has_heavy_member = false;
-    let mut words: BTreeMap<PartitionVotes, Vec<NodeName>> = BTreeMap::new();
+/// Returns the votes of each partition, the quorate one first. Empty if no node reports them.
+///
+/// This needs no graph, so it is cheap enough for every message and every scrape of the metrics.
+pub fn partitions(cluster: &Cluster, now: Now) -> Vec<PartitionVotes> {
+    let (mut has_heavy_member, mut is_pmxcfs_hanging) = (false, false);
+    let mut reporters: BTreeMap<PartitionVotes, Vec<NodeName>> = BTreeMap::new();
     for node in cluster.fresh(now) {
-        let members = node
-            .corosync()
-            .and_then(|corosync| corosync.members.as_ref());
-        has_heavy_member |= members
-            .into_iter()
-            .flatten()
-            .any(|member| member.votes > Some(1));
-        if let Some(word) = PartitionVotes::from_node(&node) {
-            words.entry(word).or_default().push(node.name().clone());
+        has_heavy_member |= lists_heavy_member(&node);
+        is_pmxcfs_hanging |= pmxcfs_hangs(&node);
+        if let Some(votes) = PartitionVotes::from_node(&node) {
+            reporters
+                .entry(votes)
+                .or_default()
+                .push(node.name().clone());
         }
     }
-    let is_pmxcfs_hanging = cluster.fresh(now).any(|node| pmxcfs_hangs(&node));
-    let reported = words.into_iter().rev();
-    reported
-        .map(|(word, nodes)| PartitionVotes {
+
+    let mut partitions = Vec::new();
+    for (votes, nodes) in reporters.into_iter().rev() {
+        partitions.push(PartitionVotes {
             has_heavy_member,
             is_pmxcfs_hanging,
             nodes,
-            ..word
-        })
-        .collect()
+            ..votes
+        });
+    }
+    partitions
+}
+
+fn lists_heavy_member(node: &FreshNode<'_>) -> bool {
+    let members = node
+        .corosync()
+        .and_then(|corosync| corosync.members.as_ref());
+    members
+        .into_iter()
+        .flatten()
+        .any(|member| member.votes > Some(1))
 }
 
 #[cfg(test)]
@@ -135,8 +171,8 @@ mod tests {
     use expect_test::{Expect, expect};
 
     use super::*;
-    use crate::testing::{ClusterFixture, value};
-    use health::fleet::Hearing;
+    use crate::cluster::testing::{ClusterFixture, value};
+    use crate::fleet::Hearing;
 
     #[track_caller]
     fn check(fixture: &ClusterFixture, expect: &Expect) {
@@ -144,7 +180,7 @@ mod tests {
         let partitions = partitions(&fixture.cluster, fixture.now);
         let reported = partitions
             .iter()
-            .map(|word| format!("{word} ({})\n", word.whose(of)));
+            .map(|votes| format!("{votes} ({})\n", votes.whose(of)));
         expect.assert_eq(&reported.collect::<String>());
     }
 
@@ -200,7 +236,7 @@ mod tests {
         part(&mut fixture, 5..=8, false);
         let reported = partitions(&fixture.cluster, fixture.now);
         assert_eq!(reported.len(), 2);
-        assert!(reported.iter().all(|word| word.may_be_lost().is_none()));
+        assert!(reported.iter().all(|votes| votes.may_be_lost().is_none()));
     }
 
     #[test]
@@ -219,7 +255,7 @@ mod tests {
         check(&fixture, &expect![""]);
     }
 
-    const COROSYNC_AGE_MS: u64 = health::cluster::limit_ms(facts::report::Family::Corosync) + 1;
+    const COROSYNC_AGE_MS: u64 = crate::cluster::limit_ms(facts::report::Family::Corosync) + 1;
 
     #[test]
     fn missing_quorum_despite_enough_votes_is_pointed_out() {
@@ -240,8 +276,7 @@ mod tests {
             let error = facts::read_error::ReadError::timeout("did not answer");
             report.members = facts::reading::Reading::Failed(error);
         });
-        let scene = fixture.scene();
         expect!["OK, 3 of 3 votes, 2 needed"]
-            .assert_eq(&partitions(scene.cluster, scene.now)[0].to_string());
+            .assert_eq(&partitions(&fixture.cluster, fixture.now)[0].to_string());
     }
 }
