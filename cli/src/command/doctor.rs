@@ -33,7 +33,7 @@ Examples:
   quorate doctor --root captures/pve-01 captures/pve-02
 
 Exit codes (like Nagios plugins):
-   0  OK
+   0  OK: no fault was found; weak points do not count
    1  WARNING
    2  CRITICAL
    3  UNKNOWN: nothing critical was found, but a node or a source could

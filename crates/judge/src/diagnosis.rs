@@ -68,15 +68,6 @@ pub struct Entry {
     pub at: Option<Timestamp>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Status {
-    Ok,
-    Warning,
-    Critical,
-    /// Nothing critical was found, but something could not be read.
-    Unknown,
-}
-
 /// The results of reading the nodes, other than their facts.
 #[derive(Debug, Default)]
 pub struct Background {
@@ -144,14 +135,22 @@ impl Diagnosis {
         }
     }
 
-    pub fn status(&self) -> Status {
-        let is_unread = |entry: &Entry| entry.section == Section::Unread;
-        match self.entries.iter().map(Entry::severity).max() {
-            Some(Severity::Critical) => Status::Critical,
-            _ if self.read.is_empty() || self.entries.iter().any(is_unread) => Status::Unknown,
-            Some(Severity::Warning) => Status::Warning,
-            Some(Severity::Info) | None => Status::Ok,
-        }
+    /// Returns the severity of the worst entry. Weak points are advice, and do not count.
+    pub fn severity(&self) -> Severity {
+        self.entries
+            .iter()
+            .filter(|entry| entry.section != Section::WeakPoint)
+            .map(Entry::severity)
+            .fold(Severity::Info, Ord::max)
+    }
+
+    /// Whether all nodes and their sources could be read.
+    pub fn is_complete(&self) -> bool {
+        !self.read.is_empty()
+            && self
+                .entries
+                .iter()
+                .all(|entry| entry.section != Section::Unread)
     }
 
     /// `1 fault, 2 weak points; read 7 of 8 nodes`
@@ -399,7 +398,8 @@ mod tests {
     fn healthy_cluster_has_no_fault() {
         let diagnosis = diagnose(&ClusterFixture::healthy());
         assert!(!has(&diagnosis, Section::Broken), "{diagnosis:#?}");
-        assert!(matches!(diagnosis.status(), Status::Ok | Status::Warning));
+        assert_eq!(diagnosis.severity(), Severity::Info);
+        assert!(diagnosis.is_complete());
         assert_eq!((diagnosis.read.len(), diagnosis.nodes), (8, 8));
     }
 
@@ -408,7 +408,7 @@ mod tests {
         let mut fixture = ClusterFixture::healthy();
         fixture.leave(3);
         let diagnosis = diagnose(&fixture);
-        assert_eq!(diagnosis.status(), Status::Critical);
+        assert_eq!(diagnosis.severity(), Severity::Critical);
         assert_eq!(diagnosis.entries[0].severity(), Severity::Critical);
         let entries = diagnosis.entries.iter();
         let shown = entries.flat_map(|it| it.effects.iter().chain([&it.finding]));
@@ -429,14 +429,14 @@ mod tests {
             ..Background::default()
         };
         let diagnosis = Diagnosis::new(&fixture.scene(), background);
-        assert_eq!(diagnosis.status(), Status::Unknown);
+        assert!(!diagnosis.is_complete());
         assert_eq!((diagnosis.read.len(), diagnosis.nodes), (7, 8));
 
         let mut fixture = ClusterFixture::healthy();
         fixture.edit("pve-02", |report| {
             report.storage = Reading::Failed(ReadError::other("denied"));
         });
-        assert_eq!(diagnose(&fixture).status(), Status::Unknown);
+        assert!(!diagnose(&fixture).is_complete());
     }
 
     #[test]
@@ -447,14 +447,14 @@ mod tests {
                 problems.push(Problem::whole("proc/net/bonding/bond1", "denied"));
             }
         });
-        assert_eq!(diagnose(&fixture).status(), Status::Unknown);
+        assert!(!diagnose(&fixture).is_complete());
     }
 
     #[test]
     fn missing_node_is_unknown_unless_only_one_was_asked_for() {
         let mut fixture = ClusterFixture::healthy();
         fixture.cluster.forget(&name("pve-08"));
-        assert_eq!(diagnose(&fixture).status(), Status::Unknown);
+        assert!(!diagnose(&fixture).is_complete());
         let local = Background {
             is_local: true,
             ..Background::default()
@@ -501,7 +501,7 @@ mod tests {
         let facts = Arc::make_mut(&mut seen.facts);
         facts.get_mut(&Family::Storage).unwrap().read_at_ms = -86_400_000;
         fixture.base.cluster.apply(&node, seen, fixture.base.now);
-        assert_eq!(diagnose(&fixture).status(), Status::Unknown);
+        assert!(!diagnose(&fixture).is_complete());
     }
 
     #[test]
@@ -511,5 +511,6 @@ mod tests {
             it.finding.rule == rule::RuleId::UNKNOWN && it.severity() == Severity::Warning
         };
         assert!(diagnosis.entries.iter().any(is_simulated), "{diagnosis:#?}");
+        assert_eq!(diagnosis.severity(), Severity::Info);
     }
 }

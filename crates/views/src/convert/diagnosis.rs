@@ -1,6 +1,6 @@
 //! A diagnosis as a message, and the words that terminal and HTML report share.
 
-use judge::diagnosis::{Diagnosis, Entry, Section, Status};
+use judge::diagnosis::{Diagnosis, Entry, Section};
 use judge::finding::{Finding, Severity};
 use judge::rule::RuleId;
 use judge::text::Text;
@@ -10,12 +10,13 @@ use proto::fact::family_to_wire;
 use proto::v1::{self, DiagnosisSection, DiagnosisStatus};
 
 pub fn diagnosis(diagnosis: &Diagnosis, read_unix_ms: i64) -> v1::Diagnosis {
-    let status = match diagnosis.status() {
-        Status::Ok => DiagnosisStatus::Ok,
-        Status::Warning => DiagnosisStatus::Warning,
-        Status::Critical => DiagnosisStatus::Critical,
-        Status::Unknown => DiagnosisStatus::Unknown,
+    let status = match diagnosis.severity() {
+        Severity::Critical => DiagnosisStatus::Critical,
+        _ if !diagnosis.is_complete() => DiagnosisStatus::Unknown,
+        Severity::Warning => DiagnosisStatus::Warning,
+        Severity::Info => DiagnosisStatus::Ok,
     };
+
     v1::Diagnosis {
         status: status.into(),
         summary: diagnosis.summary(),
@@ -29,7 +30,7 @@ pub fn diagnosis(diagnosis: &Diagnosis, read_unix_ms: i64) -> v1::Diagnosis {
 }
 
 pub trait DiagnosisExt {
-    /// The first line: `WARNING - no fault found, 2 weak points; read 8 of 8 nodes`.
+    /// The first line: `OK - no fault found, 2 weak points; read 8 of 8 nodes`.
     fn sentence(&self) -> String;
 
     /// Returns the title and the entries of each section that has any.
