@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use facts::cmap::CmapValue;
 use facts::name::{NodeId, NodeName};
-use facts::report::Facts as _;
-use health::cluster::{Cluster, FreshNode, Now, TransitionTimes};
+use health::cluster::{Cluster, FreshNode, Now};
+use health::state::knet;
 
 use crate::text;
 
@@ -100,48 +99,49 @@ impl LinkMeasures {
 }
 
 fn latencies(node: &FreshNode<'_>) -> Vec<PairMeasure> {
-    let latency = |(key, value): (&str, &CmapValue)| {
-        let key = key.strip_suffix(facts::cmap::RECENT_LATENCY)?;
-        let (peer, link) = peer_and_link(key.strip_suffix('.')?, node)?;
-        (peer != *node.name()).then_some(PairMeasure {
-            node: node.name().to_string(),
-            peer: peer.to_string(),
-            link,
-            value: value.as_count()?,
-        })
-    };
-    let stats = node.cmap().into_iter();
-    stats
-        .flat_map(|cmap| cmap.below("stats.knet.node"))
-        .filter_map(latency)
-        .collect()
+    let mut latencies = Vec::new();
+    for (id, link, value) in knet::statistics(node, facts::cmap::RECENT_LATENCY) {
+        if let Some(peer) = peer(node, id)
+            && peer != *node.name()
+        {
+            latencies.push(PairMeasure {
+                node: node.name().to_string(),
+                peer: peer.to_string(),
+                link: link.into(),
+                value,
+            });
+        }
+    }
+    latencies
 }
 
 fn losses(node: &FreshNode<'_>) -> Vec<PairMeasure> {
-    let (past, now) = (&node.node.past, node.now);
-    let loss = |(key, changes): (&String, &TransitionTimes)| {
-        let key = key.strip_prefix("stats.knet.node")?;
-        let (peer, link) = peer_and_link(key, node)?;
-        let of_peer = &node.cluster.nodes.get(&peer)?.past;
-        let boots = of_peer.boots.within(DAY_MS, now) + past.boots.within(DAY_MS, now);
+    let own_boots = node.node.past.boots.within(DAY_MS, node.now);
+
+    let mut losses = Vec::new();
+    for (id, link, changes) in knet::all_transitions(node) {
+        let Some(peer) = peer(node, id).and_then(|name| node.cluster.nodes.get(&name)) else {
+            continue;
+        };
+
         // Each outage is two state changes, down and up; the latest may lack its up. Subtract the
         // changes that reboots caused.
-        let changes = changes.within(DAY_MS, now).saturating_sub(2 * boots);
-        (changes > 0).then(|| PairMeasure {
-            node: node.name().to_string(),
-            peer: peer.to_string(),
-            link,
-            value: changes.div_ceil(2) as u64,
-        })
-    };
-    past.knet.iter().filter_map(loss).collect()
+        let boots = own_boots + peer.past.boots.within(DAY_MS, node.now);
+        let changes = changes.within(DAY_MS, node.now).saturating_sub(2 * boots);
+        if changes > 0 {
+            losses.push(PairMeasure {
+                node: node.name().to_string(),
+                peer: peer.name.to_string(),
+                link: link.into(),
+                value: changes.div_ceil(2) as u64,
+            });
+        }
+    }
+    losses
 }
 
-/// Parses a cmap key suffix such as `2.link0`.
-fn peer_and_link(key: &str, node: &FreshNode<'_>) -> Option<(NodeName, u32)> {
-    let (id, link) = key.split_once(".link")?;
-    let id = NodeId::new(id.parse().ok()?).ok()?;
-    Some((node.cluster.name_of(id, node.now)?, link.parse().ok()?))
+fn peer(node: &FreshNode<'_>, id: u32) -> Option<NodeName> {
+    node.cluster.name_of(NodeId::new(id).ok()?, node.now)
 }
 
 fn ms(us: u64) -> String {

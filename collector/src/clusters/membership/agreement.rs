@@ -8,6 +8,7 @@ use facts::reading::Reading;
 use facts::report::{Fact, Family};
 use facts::shell;
 use health::fleet::Hearing;
+use health::state::votes::VoteCount;
 
 use crate::identity::nodelist::{MAX_NODES, Nodelist};
 use crate::keeper::Now;
@@ -119,7 +120,9 @@ fn is_quorate(node: &NodeView, now: Now) -> bool {
     };
     match &*aged.fact {
         Fact::Corosync(reading) => {
-            let quorate = reading.known().and_then(|corosync| corosync.quorate);
+            let quorate = reading
+                .known()
+                .and_then(|corosync| VoteCount::of(corosync).quorate);
             aged.age_ms(now) <= QUORATE_FOR_MS && quorate == Some(true)
         }
         _ => false,

@@ -64,6 +64,12 @@ pub fn osds_down(ceph: &Ceph) -> Option<Vec<u32>> {
     Some(ceph.osds_down.as_ref()?.iter().map(|osd| osd.id).collect())
 }
 
+/// Counts the OSDs that are not up. Unlike [`osds_down`], this includes those that were taken out.
+pub fn count_osds_not_up(ceph: &Ceph) -> Option<u64> {
+    let map = ceph.osdmap.as_ref()?;
+    Some(map.num_osds?.saturating_sub(map.num_up_osds?))
+}
+
 pub fn is_in_quorum(ceph: &Ceph, monitor: &str) -> Option<bool> {
     Some(
         ceph.quorum_names

@@ -227,6 +227,16 @@ pub fn transitions<'a>(
         .get(&format!("{STATISTICS}{id}.link{link}"))
 }
 
+/// Returns the transitions of each of the node's links, with the peer's id.
+pub fn all_transitions<'a>(
+    node: &FreshNode<'a>,
+) -> impl Iterator<Item = (u32, LinkNumber, &'a TransitionTimes)> + use<'a> {
+    node.node.past.knet.iter().filter_map(|(key, times)| {
+        let (id, link) = key.strip_prefix(STATISTICS)?.split_once(".link")?;
+        Some((id.parse().ok()?, link.parse().ok()?, times))
+    })
+}
+
 /// Returns the values that the two ends of each connected link report in this field of knet's
 /// statistics. Empty if no value reaches `limit`, so that a healthy cluster costs little.
 pub fn link_measures<'a>(

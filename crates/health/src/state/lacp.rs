@@ -183,6 +183,14 @@ pub(super) fn status(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Opti
     Some(Status::seen(state, node, Family::Bonds, words))
 }
 
+/// Formats a port's aggregator as evidence: `eno1: aggregator 2`.
+pub fn describe_aggregator(port: &BondPort) -> String {
+    match port.aggregator_id {
+        Some(id) => format!("{}: aggregator {id}", port.name),
+        None => format!("{}: aggregator unknown", port.name),
+    }
+}
+
 pub fn names(ports: &[&BondPort]) -> String {
     let names: BTreeSet<&str> = ports.iter().map(|port| port.name.as_str()).collect();
     Vec::from_iter(names).join(", ")

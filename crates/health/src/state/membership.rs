@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use facts::corosync::Member;
 use facts::corosync_conf::CorosyncConf;
 use facts::name::NodeName;
 use facts::name_list::listed;
@@ -31,6 +32,12 @@ pub fn names(conf: &CorosyncConf) -> impl Iterator<Item = (u32, NodeName)> {
     conf.nodes
         .iter()
         .filter_map(|entry| Some((entry.node_id?, NodeName::new(entry.name.clone()?).ok()?)))
+}
+
+/// Returns the entry of this id in the node's table of members.
+pub fn member<'a>(node: &'a FreshNode<'_>, id: u32) -> Option<&'a Member> {
+    let members = node.corosync()?.members.as_ref()?;
+    members.iter().find(|member| member.node_id == id)
 }
 
 /// Returns whether `node` reports this id as a member.

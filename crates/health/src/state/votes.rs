@@ -1,14 +1,16 @@
-//! The votes that each partition reports: present, needed and spare.
+//! The votes that each node and each partition reports: present, needed and spare.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use facts::corosync::Corosync;
+use facts::corosync_conf::CorosyncConf;
 use facts::name::NodeName;
 use facts::name_list::listed;
 use facts::report::Facts as _;
 
 use super::ha::pmxcfs_hangs;
+use super::membership::is_quorate;
 use crate::cluster::{Cluster, FreshNode, Now, witness};
 
 /// The maximum number of nodes listed by name. More are only counted.
@@ -41,6 +43,93 @@ impl VoteCount {
             expected: corosync.expected_votes,
         }
     }
+
+    /// Whether the node has all the votes that it expects.
+    pub fn is_complete(&self) -> bool {
+        self.total >= self.expected
+    }
+}
+
+/// Returns all that the node's corosync says about votes, to compare it with that of other nodes.
+pub fn content(node: &FreshNode<'_>) -> Option<impl PartialEq + use<>> {
+    let corosync = node.corosync()?;
+    let members = corosync.members.as_ref()?.iter();
+    let members = BTreeSet::from_iter(members.map(|member| (member.node_id, member.votes)));
+
+    let count = VoteCount {
+        own: None,
+        ..VoteCount::of(corosync)
+    };
+    Some((count, members))
+}
+
+/// Returns the votes of the nodelist, or `None` if the configuration lowers them on purpose.
+pub fn listed_votes(conf: &CorosyncConf) -> Option<u32> {
+    let quorum = &conf.quorum;
+    let is_on_purpose = quorum.last_man_standing == Some(true)
+        || quorum.allow_downscale == Some(true)
+        || quorum.expected_votes.is_some();
+    let votes = conf.nodes.iter().map(|entry| entry.votes.unwrap_or(1));
+    (!is_on_purpose).then(|| votes.fold(0, u32::saturating_add))
+}
+
+/// If the node has quorum only because its expected votes were lowered, returns the votes that it
+/// would need otherwise.
+pub fn forced_quorum(node: &FreshNode<'_>, conf: &CorosyncConf) -> Option<u32> {
+    let corosync = node.corosync()?;
+    let listed = listed_votes(conf)?;
+    let device = conf.quorum.device.as_ref().and_then(|device| device.votes);
+    let needed = listed.saturating_add(device.unwrap_or_default()) / 2 + 1;
+    // A node that is being added is in the file before corosync expects it.
+    let is_forced = node.node.past.regained_quorum_ms.is_some()
+        && corosync.config_version == conf.totem.config_version
+        && is_quorate(node)
+        && corosync.expected_votes? < listed
+        && corosync.total_votes? < needed;
+    is_forced.then_some(needed)
+}
+
+/// If corosync's libraries and `corosync-quorumtool` contradict each other, describes what each of
+/// them says, in this order.
+pub fn tool_disagreement(node: &FreshNode<'_>) -> Option<(String, String)> {
+    let (libraries, tool) = (node.corosync()?, node.quorumtool()?);
+    if are_equal(libraries, tool) {
+        return None;
+    }
+
+    let (libraries, tool) = (describe(libraries)?, describe(tool)?);
+    (libraries != tool).then_some((libraries, tool))
+}
+
+/// Detects the usual case without formatting. If this is `false`, the words can still be equal.
+fn are_equal(one: &Corosync, other: &Corosync) -> bool {
+    let ids = one.members.iter().flatten().map(|member| member.node_id);
+    let other_ids = other.members.iter().flatten().map(|member| member.node_id);
+
+    one.total_votes == other.total_votes
+        && one.expected_votes == other.expected_votes
+        && one.quorum == other.quorum
+        && ids.eq(other_ids)
+}
+
+/// Returns `3 of 4 votes, 3 needed, members 1 2 4`, or `None` if a value is unknown.
+fn describe(corosync: &Corosync) -> Option<String> {
+    let ids = BTreeSet::from_iter(
+        corosync
+            .members
+            .as_ref()?
+            .iter()
+            .map(|member| member.node_id),
+    );
+    let ids = Vec::from_iter(ids.iter().map(u32::to_string));
+
+    Some(format!(
+        "{} of {} votes, {} needed, members {}",
+        corosync.total_votes?,
+        corosync.expected_votes?,
+        corosync.quorum?,
+        ids.join(" ")
+    ))
 }
 
 /// The votes of one partition, as its nodes agree on them. Two halves of the same size are separate

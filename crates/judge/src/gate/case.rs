@@ -17,6 +17,7 @@ use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::cluster::witness::nodelist;
 use health::element::Element;
+use health::state::Health;
 use health::state::membership::{all_have, names};
 
 pub(super) struct Case<'a> {
@@ -24,6 +25,7 @@ pub(super) struct Case<'a> {
     pub(super) request: &'a Request,
     /// Whether the requester holds the maintenance lease for the requested nodes.
     pub(super) is_holder: bool,
+    pub(super) health: Health<'a>,
     /// All reporting nodes.
     pub(super) fresh_nodes: Vec<FreshNode<'a>>,
     /// The agreed nodelist.
@@ -38,6 +40,7 @@ impl<'a> Case<'a> {
             scene,
             request,
             is_holder,
+            health: scene.health(),
             names: agreed.unwrap_or_default(),
             fresh_nodes,
         }

@@ -17,6 +17,7 @@ use facts::name_list::listed;
 use facts::text::counted;
 use health::element::Element;
 use health::purpose::{self, Purpose};
+use health::state::State;
 use health::state::proof::has_carried;
 use health::topology::tested::End;
 use health::topology::{Failures, Graph, Host, PathState, Stack};
@@ -77,8 +78,8 @@ fn blocked_migration(case: &Case<'_>, graph: &Graph, target: &NodeName) -> Optio
         [Purpose::Migration, Purpose::Management]
             .into_iter()
             .find(|purpose| {
-                let need = graph.need(name, purpose);
-                need.is_some_and(|need| graph.state(name, need) == PathState::Down)
+                let need = Element::Need(name.clone(), purpose.clone());
+                case.health.state(&need) == State::Broken
             })
     };
     let names = case.names.iter().map(|(_, name)| name);
@@ -248,7 +249,10 @@ fn untested_standbys(case: &Case<'_>, what_if: &mut WhatIf, dark: &Outcome) -> V
                 .iter()
                 .any(|(it, ..)| it.node == name && it.need == need);
             let is_lost = dark.networks.iter().any(|loss| loss.link == link);
-            !moves && !is_lost && graph.state(name, need) == PathState::Up
+            !moves
+                && !is_lost
+                && graph.state(name, need) == PathState::Up
+                && case.health.traced_need_status(name, need).state.is_usable()
         })
     };
     let mut untested: BTreeMap<(&NodeName, &IfaceName), Vec<_>> = BTreeMap::new();

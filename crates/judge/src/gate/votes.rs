@@ -1,7 +1,6 @@
 //! Checks that enough votes remain for quorum. It simulates the request with vote counts that at
 //! least two nodes confirm.
 
-use std::collections::BTreeSet;
 use std::fmt;
 
 use super::case::Case;
@@ -15,7 +14,8 @@ use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::cluster::witness::{self, Dispute};
 use health::element::Element;
-use health::state::membership::{has_quorum, is_quorate, lacks_quorum};
+use health::state::membership::{is_quorate, lacks_quorum};
+use health::state::votes::{self, VoteCount};
 use health::whatif::{Certainty, Hypothesis, Outcome, Partition, WhatIf};
 
 /// Proof that the remaining nodes keep their quorum.
@@ -48,7 +48,7 @@ pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<E
     }
     let own = case.targets().find_map(|node| {
         let corosync = node.corosync().filter(|_| is_quorate(node))?;
-        corosync.total_votes
+        VoteCount::of(corosync).total
     });
     if own.is_none() {
         let text = format!(
@@ -149,10 +149,10 @@ fn unknown(why: impl Into<Text>) -> Reason {
 fn confirmed(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
     type VoteView = (u32, u32, Vec<u32>);
     let view = |node: &FreshNode<'_>| -> Option<VoteView> {
-        let corosync = node.corosync().filter(|_| is_quorate(node))?;
+        let count = VoteCount::of(node.corosync().filter(|_| is_quorate(node))?);
         let members = witness::member_ids(node)?;
-        let of_nodes = corosync.total_votes?.checked_sub(qdevice_votes(node))?;
-        Some((of_nodes, corosync.quorum?, members))
+        let of_nodes = count.total?.checked_sub(qdevice_votes(node))?;
+        Some((of_nodes, count.needed?, members))
     };
     let views: Vec<(&NodeName, VoteView)> = case
         .fresh_nodes
@@ -202,10 +202,7 @@ fn confirmed(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
 }
 
 fn qdevice_votes(node: &FreshNode<'_>) -> u32 {
-    let corosync = node.corosync();
-    corosync
-        .and_then(|it| it.qdevice.as_ref()?.votes)
-        .unwrap_or(0)
+    health::state::qdevice::votes(node).unwrap_or(0)
 }
 
 fn unconfirmed(case: &Case<'_>, text: Text) -> Reason {
@@ -217,13 +214,7 @@ fn unconfirmed(case: &Case<'_>, text: Text) -> Reason {
 /// Names the member whose numbers alone differ from those of the others, if there is one.
 fn with_dissenter(case: &Case<'_>, reason: Reason) -> Reason {
     let members = case.fresh_nodes.iter().filter(|it| !case.is_out(it.name()));
-    let dispute = Dispute::among(witness::accounts(members, |node| {
-        let corosync = node.corosync()?;
-        let rows = corosync.members.as_ref()?.iter();
-        let rows: BTreeSet<_> = rows.map(|row| (row.node_id, row.votes)).collect();
-        let votes = (corosync.total_votes, corosync.expected_votes);
-        Some((has_quorum(node), corosync.quorum, votes, rows))
-    }));
+    let dispute = Dispute::among(witness::accounts(members, votes::content));
     match dispute.filter(|dispute| dispute.dissenter().is_some()) {
         Some(dispute) => disputed(reason, &dispute),
         None => reason,

@@ -14,6 +14,7 @@ use facts::report::{Facts as _, Family};
 use facts::storage::{ReplicationJob, StorageConfig, StorageKind};
 use health::cluster::FreshNode;
 use health::purpose::Purpose;
+use health::state::State;
 use health::topology::{Defect, Need, PathState, Stack, guest_need, network_of};
 
 type Found = Option<(Cause, Impact)>;
@@ -299,7 +300,8 @@ impl Fit<'_> {
             ));
         }
         let need = self.placement.graph.need(self.to, &purpose);
-        if !disk.cdrom && (self.is_lost(&purpose) || need.is_some_and(|it| self.fails_tests(it))) {
+        if !disk.cdrom && (self.is_lost(&purpose) || need.is_some_and(|need| self.is_broken(need)))
+        {
             return Some((Cause::Broken(purpose), CutOff));
         }
         let mut seen = self
@@ -318,10 +320,13 @@ impl Fit<'_> {
         need.is_some_and(|need| graph.state(node, need) == PathState::Down)
     }
 
-    /// Whether active tests show that a need of the destination does not work.
-    fn fails_tests(&self, need: &Need) -> bool {
-        let tested = &self.placement.graph.tested;
-        tested.breaks_all(self.to, need, &need.paths)
+    /// Whether a need of the destination does not work, also if all its ports have a link.
+    fn is_broken(&self, need: &Need) -> bool {
+        self.placement
+            .health
+            .traced_need_status(self.to, need)
+            .state
+            == State::Broken
     }
 
     fn is_lost(&self, purpose: &Purpose) -> bool {
@@ -372,10 +377,7 @@ impl Fit<'_> {
         if card.is_unplugged {
             return None;
         }
-        if self.placement.graph.state(self.to, &need) == PathState::Down
-            || self.is_lost(&purpose)
-            || self.fails_tests(&need)
-        {
+        if self.is_lost(&purpose) || self.is_broken(&need) {
             return Some((Cause::Broken(purpose), CutOff));
         }
         let at_home = self.network(self.from, &purpose)?;
@@ -412,7 +414,8 @@ impl Fit<'_> {
 
     fn migration_network(&self) -> Found {
         let is_used = self.transfer != Transfer::Recovery;
-        let is_down = is_used && self.is_down(self.to, &Purpose::Migration);
+        let need = self.placement.graph.need(self.to, &Purpose::Migration);
+        let is_down = is_used && need.is_some_and(|need| self.is_broken(need));
         is_down.then_some((Cause::Broken(Purpose::Migration), Refused))
     }
 }

@@ -2,8 +2,8 @@
 
 use crate::lease::LeasedSwitch;
 use crate::scene::Scene;
-use facts::report::Facts as _;
-use health::topology::{PortId, Topology};
+use health::state::port::Signal;
+use health::topology::Topology;
 
 impl LeasedSwitch {
     /// Finds a switch by name or id. Only switches that a node is plugged into are known.
@@ -21,13 +21,16 @@ impl LeasedSwitch {
 
     /// Counts the switch's ports on reporting nodes, as (with link, without link).
     pub(crate) fn links(&self, scene: &Scene<'_>) -> (usize, usize) {
-        let has_link = |(node, iface): &PortId| {
-            let node = scene.node(node)?;
-            let mut links = node.links()?.iter();
-            links.find(|link| link.name == *iface)?.carrier
-        };
-        let known: Vec<bool> = self.ports.iter().filter_map(has_link).collect();
-        let up = known.iter().filter(|has_link| **has_link).count();
-        (up, known.len() - up)
+        let (mut up, mut down) = (0, 0);
+        for (name, port) in &self.ports {
+            if let Some(node) = scene.node(name)
+                && let Some(link) = node.link(port)
+            {
+                let signal = Signal::of(link);
+                up += usize::from(signal.is_up());
+                down += usize::from(signal.is_down());
+            }
+        }
+        (up, down)
     }
 }

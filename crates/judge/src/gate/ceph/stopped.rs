@@ -14,9 +14,10 @@ use facts::ceph::{Ceph, Daemon, DaemonKind};
 use facts::name::enumerated;
 use facts::report::Facts as _;
 use health::cluster::witness;
+use health::element::Element;
 use health::purpose::Purpose;
-use health::state::ceph::{is_in_quorum, osds_down};
-use health::topology::PathState;
+use health::state::State;
+use health::state::ceph::{count_osds_not_up, is_in_quorum, osds_down};
 
 pub(super) fn evaluate(
     case: &Case<'_>,
@@ -106,9 +107,8 @@ fn unnoticed(
         CephDaemons::Osd => {
             let down = osds_down(ceph).unwrap_or_default();
             // An OSD that was taken out is in no list of those that are down, so compare the numbers.
-            let counts = (ceph.osdmap.as_ref()).and_then(|map| map.num_osds.zip(map.num_up_osds));
             let stopped = u64::try_from(stopped.len()).unwrap_or(u64::MAX);
-            counts.is_some_and(|(all, up)| all.saturating_sub(up) < stopped)
+            count_osds_not_up(ceph).is_some_and(|count| count < stopped)
                 || (cut_off.iter()).any(|id| !id.parse::<u32>().is_ok_and(|id| down.contains(&id)))
         }
         // Ceph lists an MDS only while it counts on it.
@@ -137,14 +137,17 @@ fn unnoticed(
 
 /// Whether the daemon is on a remaining node that has no path to a network which the daemon needs.
 fn is_cut_off(case: &Case<'_>, daemon: &Daemon) -> bool {
-    let graph = case.scene.cluster.graph(case.scene.now);
-    let mut names = case.others().map(|node| node.name());
-    let Some(name) = names.find(|name| daemon.is_on(name)) else {
+    let Some(node) = case.others().find(|node| daemon.is_on(node.name())) else {
         return false;
     };
-    let is_cut = |network: Purpose| {
-        let need = graph.need(name, &network).filter(|need| need.is_traced());
-        need.is_some_and(|need| graph.state(name, need) == PathState::Down)
-    };
-    is_cut(Purpose::CephPublic) || (daemon.kind == DaemonKind::Osd && is_cut(Purpose::CephCluster))
+
+    let mut networks = vec![Purpose::CephPublic];
+    if daemon.kind == DaemonKind::Osd {
+        networks.push(Purpose::CephCluster);
+    }
+    networks.into_iter().any(|network| {
+        case.health
+            .state(&Element::Need(node.name().clone(), network))
+            == State::Broken
+    })
 }

@@ -59,14 +59,7 @@ fn apart(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         ))
         .undo("Put the switch ports back into their old groups.");
     for port in lacp::up(bond) {
-        let id = port
-            .aggregator_id
-            .map_or_else(|| "unknown".to_owned(), |id| id.to_string());
-        found = found.seen_in(
-            name,
-            Family::Bonds,
-            format!("{}: aggregator {id}", port.name),
-        );
+        found = found.seen_in(name, Family::Bonds, lacp::describe_aggregator(port));
     }
     Some(found)
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::lowered_votes::{forced_quorum, is_just_forced, listed_votes};
+use crate::rule::corosync::lowered_votes::is_just_forced;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::corosync_conf::CorosyncConf;
@@ -16,6 +16,7 @@ use health::cluster::witness::nodelist;
 use health::element::Element;
 use health::state::knet::between;
 use health::state::membership::{has_member, is_quorate, names};
+use health::state::votes::{VoteCount, forced_quorum, listed_votes};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-expected-lowered",
@@ -82,7 +83,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 fn given_up(scene: &Scene<'_>, lowered: &FreshNode<'_>, conf: &CorosyncConf) -> BTreeSet<Element> {
     let is_complete = lowered
         .corosync()
-        .is_some_and(|corosync| corosync.total_votes >= corosync.expected_votes);
+        .is_some_and(|corosync| VoteCount::of(corosync).is_complete());
     let mut things = BTreeSet::new();
     if !is_complete && !is_just_forced(lowered, conf) {
         return things;

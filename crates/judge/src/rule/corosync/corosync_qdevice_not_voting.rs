@@ -9,7 +9,7 @@ use facts::name::NodeName;
 use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
-use health::cluster::witness::nodelist;
+use health::cluster::witness::{self, nodelist};
 use health::element::Element;
 use health::state::membership::reforming_ms;
 use health::state::qdevice::{self, Fault};
@@ -57,8 +57,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     };
     // A qnetd that works votes for half of the nodes or more. It refuses fewer on purpose.
     let deserves_vote = |node: &FreshNode<'_>| {
-        let members = node.corosync().and_then(|it| it.members.as_ref());
-        members
+        witness::member_ids(node)
             .zip(conf)
             .is_some_and(|(it, conf)| it.len() * 2 >= conf.nodes.len())
     };

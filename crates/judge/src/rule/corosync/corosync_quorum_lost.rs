@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::lowered_votes::{forced_quorum, is_just_forced};
+use crate::rule::corosync::lowered_votes::is_just_forced;
 use crate::rule::outage::{
     RESTARTS_WITHIN_MS, exit_quote, lacks_corosync, may_be_restarting, resets,
 };
@@ -25,6 +25,7 @@ use health::element::Element;
 use health::fleet::Hearing;
 use health::state::knet::between;
 use health::state::membership::{corosync_failure, has_quorum, name_of, names};
+use health::state::votes::{VoteCount, forced_quorum};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-quorum-lost",
@@ -293,12 +294,11 @@ fn because_of(found: Finding, links: &BTreeSet<Element>) -> Finding {
 }
 
 fn partition(node: &FreshNode<'_>) -> Option<ReportedPartition> {
-    let corosync = node.corosync()?;
-    let members = corosync.members.iter().flatten();
+    let count = VoteCount::of(node.corosync()?);
     Some(ReportedPartition {
-        members: members.map(|member| member.node_id).collect(),
-        votes: corosync.total_votes,
-        needed: corosync.quorum,
+        members: witness::member_ids(node).unwrap_or_default(),
+        votes: count.total,
+        needed: count.needed,
     })
 }
 

@@ -1,17 +1,15 @@
 //! Finds nodes where `corosync-quorumtool` and corosync's libraries report different votes. One of
 //! the two is wrong.
 
-use std::collections::BTreeSet;
-
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
 use crate::rule_spec::*;
 use crate::text::Text;
-use facts::corosync::Corosync;
-use facts::report::{Facts as _, Family};
+use facts::report::Family;
 use facts::shell;
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::votes::tool_disagreement;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-tool-disagrees",
@@ -29,13 +27,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 });
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
-    let both = node.corosync().zip(node.quorumtool());
-    if both.is_none_or(|(libraries, tool)| are_equal(libraries, tool)) {
-        return Vec::new();
-    }
-    let libraries = node.corosync().and_then(words);
-    let tool = node.quorumtool().and_then(words);
-    let Some((libraries, tool)) = libraries.zip(tool).filter(|(one, other)| one != other) else {
+    let Some((libraries, tool)) = tool_disagreement(node) else {
         return Vec::new();
     };
     let name = node.name();
@@ -55,28 +47,6 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
             shell!("quorate check {}", name)
         ));
     vec![found]
-}
-
-/// Detects the usual case without formatting. If this is `false`, the words can still be equal.
-fn are_equal(one: &Corosync, other: &Corosync) -> bool {
-    let votes = |it: &Corosync| (it.total_votes, it.expected_votes, it.quorum);
-    let ids = one.members.iter().flatten().map(|it| it.node_id);
-    let other_ids = other.members.iter().flatten().map(|it| it.node_id);
-    votes(one) == votes(other) && ids.eq(other_ids)
-}
-
-/// Returns `3 of 4 votes, 3 needed, members 1 2 4`, or `None` if a value is unknown.
-fn words(reported: &Corosync) -> Option<String> {
-    let members = reported.members.as_ref()?.iter();
-    let members: BTreeSet<u32> = members.map(|member| member.node_id).collect();
-    let members: Vec<String> = members.iter().map(u32::to_string).collect();
-    Some(format!(
-        "{} of {} votes, {} needed, members {}",
-        reported.total_votes?,
-        reported.expected_votes?,
-        reported.quorum?,
-        members.join(" ")
-    ))
 }
 
 #[cfg(test)]

@@ -7,8 +7,8 @@ use crate::rule::Scene;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
-use facts::report::{Facts as _, Family};
-use health::cluster::FreshNode;
+use facts::report::Family;
+use health::cluster::{FreshNode, witness};
 use health::element::Element;
 use health::state::membership::is_quorate;
 
@@ -72,13 +72,7 @@ fn search(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Vec<Finding> {
 }
 
 fn part<'a>(node: &'a FreshNode<'_>) -> Option<(&'a NodeName, BTreeSet<u32>)> {
-    let corosync = node.corosync().filter(|_| is_quorate(node))?;
-    let members: BTreeSet<u32> = corosync
-        .members
-        .as_ref()?
-        .iter()
-        .map(|member| member.node_id)
-        .collect();
+    let members = BTreeSet::from_iter(witness::member_ids(node).filter(|_| is_quorate(node))?);
     (!members.is_empty()).then_some((node.name(), members))
 }
 

@@ -295,11 +295,7 @@ impl<'a> Running<'a> {
             // For a host name, only the member table has the address. It is not updated when a link
             // is replaced, so the member must still have that address.
             let resolved = |id: u32| {
-                let member = corosync
-                    .members
-                    .as_ref()?
-                    .iter()
-                    .find(|it| it.node_id == id)?;
+                let member = health::state::membership::member(node, id)?;
                 let all = member
                     .addresses
                     .as_ref()

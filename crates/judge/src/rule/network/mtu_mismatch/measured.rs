@@ -16,6 +16,7 @@ use facts::shell;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;
+use health::state::knet;
 use health::topology::tested::Loss;
 use health::topology::{Graph, Stack};
 
@@ -130,7 +131,10 @@ fn narrow_paths<'a>(scene: &Scene<'a>, graph: &Graph) -> BTreeMap<LinkNumber, Ve
                 };
                 let is_own = peer.local == Some(true) || to == Some(from);
                 let with_headers = passes.saturating_add(KNET_HEADERS_BYTES);
-                if is_own || peer.connected != Some(true) || with_headers >= here {
+                if is_own
+                    || with_headers >= here
+                    || knet::is_connected(&node, peer.node_id, link.link) != Some(true)
+                {
                     continue;
                 }
 
