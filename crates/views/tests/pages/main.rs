@@ -6,6 +6,7 @@
     reason = "tests may panic"
 )]
 
+mod agreement;
 mod captured;
 mod checks;
 mod network;
