@@ -53,6 +53,18 @@ pub fn errors(
     (!clauses.is_empty()).then(|| clauses.join(" and "))
 }
 
+/// If the card runs slower than it did before, returns its present and its best speed, in Mbit/s.
+pub fn slowdown(node: &FreshNode<'_>, link: &Link) -> Option<(u32, u32)> {
+    // A bond's speed is the sum of its ports', and a bridge has none of its own.
+    if link.kind.is_some() || !Signal::of(link).is_up() {
+        return None;
+    }
+
+    let mbps = link.speed_mbps?;
+    let best_mbps = node.node.past.ports.get(&link.name)?.best_speed_mbps?;
+    (mbps < best_mbps).then_some((mbps, best_mbps))
+}
+
 /// The recent hangs of one card. Its link stays up, so only the kernel's log shows them.
 #[derive(Debug)]
 pub struct Hang<'a> {
@@ -139,6 +151,15 @@ pub(super) fn status(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'
         }
     } else if node.bonds().is_none() && is_in_bond(node, link) {
         status.include(Status::unread(node, Family::Bonds));
+    }
+
+    if status.state == State::Working
+        && let Some((mbps, best_mbps)) = slowdown(node, link)
+    {
+        status.add(
+            State::Degraded,
+            format!("{name} runs at {mbps} of {best_mbps} Mbps"),
+        );
     }
 
     if let Some(hang) = hangs(node, tuned).get(name) {

@@ -12,7 +12,7 @@ use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::{FreshNode, RememberedValue};
 use health::element::Element;
-use health::state::port::Signal;
+use health::state::port::slowdown;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "link-slower-than-before",
@@ -35,15 +35,8 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 }
 
 fn slower(node: &FreshNode<'_>, link: &Link) -> Option<Finding> {
-    // A bond's speed is the sum of its ports', and a bridge has none of its own.
-    if link.kind.is_some() || !Signal::of(link).is_up() {
-        return None;
-    }
-    let is = link.speed_mbps?;
-    let was = node.node.past.ports.get(&link.name)?.best_speed_mbps?;
-    if is >= was {
-        return None;
-    }
+    let (is, was) = slowdown(node, link)?;
+
     let (name, port) = (node.name(), &link.name);
     let text = Text::new(
         format!("{port} of {name} runs at {is} Mbps"),
