@@ -14,7 +14,7 @@ use health::cluster::witness::{self, Topic};
 use health::element::Element;
 use health::purpose::Purpose;
 use health::state::knet::is_cut_off;
-use health::state::membership;
+use health::state::{State, membership};
 use health::topology::{Need, StackPort, SwitchBasis, Topology};
 
 /// Proof that all reporting nodes agree on the membership of every other node.
@@ -55,6 +55,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
             Some(true) if is_cut_off(&case.fresh_nodes, *id, name) => {
                 reasons.push(unreachable(case, name))
             }
+            Some(true) if has_lost_corosync(case, name) => reasons.push(leaving(case, name)),
             Some(true) if case.node(name).is_none() && !has_gone(case, name) => silent.push(name),
             Some(true) => {}
             Some(false) => reasons.push(down(case, name)),
@@ -145,6 +146,26 @@ fn unreachable(case: &Case<'_>, name: &NodeName) -> Reason {
     // operator can accept it.
     Reason::blocker(ReasonKind::NodeGoing, Element::Node(name.clone()), text).remedy(format!(
         "Bring {name} back first: check its console, and `systemctl status corosync` there."
+    ))
+}
+
+/// Whether a member reports that its corosync has ended. A member that only denies having quorum
+/// contradicts the others, which the check of the votes reports.
+fn has_lost_corosync(case: &Case<'_>, name: &NodeName) -> bool {
+    case.node(name)
+        .is_some_and(|node| node.corosync().is_none())
+        && case.health.state(&Element::Membership(name.clone())) == State::Broken
+}
+
+fn leaving(case: &Case<'_>, name: &NodeName) -> Reason {
+    let status = case.health.status(&Element::Membership(name.clone()));
+    let text = Text::new(
+        status.problems().join(", "),
+        "it is about to drop out of the cluster",
+    );
+
+    Reason::blocker(ReasonKind::NodeGoing, Element::Node(name.clone()), text).remedy(format!(
+        "Bring {name} back first: check `systemctl status corosync` there."
     ))
 }
 

@@ -361,6 +361,20 @@ fn unreachable_member_counts_as_down() {
     );
 }
 
+#[test]
+fn member_whose_corosync_just_ended_counts_as_down() {
+    let mut fixture = ordinary(8);
+    fixture.edit("pve-05", |report| {
+        let error = ReadError::new(facts::read_error::ReadErrorKind::Crashed, "killed");
+        report.corosync = Reading::Failed(error);
+    });
+    expect(
+        &reboot(&fixture, "pve-03"),
+        Answer::NoGo,
+        ReasonKind::NodeGoing,
+    );
+}
+
 fn task(kind: TaskKind, alive: Option<bool>) -> RunningTask {
     RunningTask {
         to: None,
