@@ -39,6 +39,9 @@ pub struct HaResource {
     pub group: Option<String>,
     /// The requested state. `None` means started.
     pub state: Option<RequestedState>,
+    /// The type and the options that are not understood, as they are written.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unknown: Vec<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +51,9 @@ pub struct HaGroup {
     pub nodes: Vec<(NodeName, Option<u32>)>,
     /// Whether resources may run only on these nodes. They stop if none is available.
     pub restricted: bool,
+    /// The type and the options that are not understood, as they are written.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unknown: Vec<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,8 +67,11 @@ pub struct HaRule {
     pub nodes: Vec<(NodeName, Option<u32>)>,
     /// For node affinity: whether only these nodes are allowed.
     pub strict: bool,
-    /// For resource affinity: whether to keep the resources together or apart.
+    /// Whether to keep the resources together or apart, or whether to use or avoid the nodes.
     pub affinity: Option<Affinity>,
+    /// The type and the options that are not understood, as they are written.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unknown: Vec<String>,
 }
 
 /// The relevant settings of `datacenter.cfg`.
@@ -72,46 +81,79 @@ pub struct Datacenter {
     pub shutdown_policy: Option<ShutdownPolicy>,
     /// The migration network as a CIDR. `None` means the network that the node's name resolves to.
     pub migration_network: Option<String>,
-    /// The fencing mode: `watchdog`, or one of two other modes that Proxmox VE never finished
-    /// implementing.
-    pub fencing: Option<String>,
     /// How HA picks a node: `basic`, `static` or `dynamic`. `None` means `basic`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheduler: Option<String>,
+    /// The settings for HA that are not understood, such as `crs: ha=fancy`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unknown: Vec<String>,
 }
 
 /// The nodes that a rule or a group prefers for a resource.
 #[derive(Debug, Clone, Copy)]
 pub struct NodePreference<'a> {
-    /// The group's name. `None` for a rule.
-    pub group: Option<&'a str>,
     /// The nodes with their priorities; higher is preferred.
     pub nodes: &'a [(NodeName, Option<u32>)],
     /// Whether no other node is allowed.
     pub is_strict: bool,
+    /// Whether `nodes` are those to avoid. All others are then preferred equally.
+    pub is_negative: bool,
+}
+
+impl NodePreference<'_> {
+    /// Returns the priority of a node, or `None` if it is not preferred.
+    pub fn priority(&self, node: &NodeName) -> Option<u32> {
+        let listed = self.nodes.iter().find(|(name, _)| name == node);
+        if self.is_negative {
+            return listed.is_none().then_some(0);
+        }
+        listed.map(|(_, priority)| priority.unwrap_or(0))
+    }
+}
+
+impl HaRule {
+    pub fn names(&self, resource: &str) -> bool {
+        self.resources.iter().any(|id| id == resource)
+    }
+
+    fn is_node_affinity(&self) -> bool {
+        let is_understood = !matches!(self.affinity, Some(Affinity::Other(_)));
+        self.kind == HaRuleKind::NodeAffinity && is_understood
+    }
 }
 
 impl HaConfig {
-    /// Returns the node affinity rules and the group of a resource such as `vm:100`.
-    pub fn node_preferences(&self, id: &str) -> impl Iterator<Item = NodePreference<'_>> {
-        let rules = self.rules.iter().flatten().filter(move |rule| {
-            let is_about = rule.resources.iter().any(|of| of == id);
-            !rule.disabled && rule.kind != HaRuleKind::ResourceAffinity && is_about
-        });
-        let rules = rules.map(|rule| NodePreference {
-            group: None,
-            nodes: &rule.nodes,
-            is_strict: rule.strict,
-        });
-        let groups = self.groups.iter().flatten().filter(move |group| {
-            let mut resources = self.resources.iter().flatten();
-            resources.any(|it| it.id == id && it.group.as_ref() == Some(&group.id))
-        });
-        rules.chain(groups.map(|group| NodePreference {
-            group: Some(&group.id),
+    pub fn resource(&self, id: &str) -> Option<&HaResource> {
+        self.resources.iter().flatten().find(|known| known.id == id)
+    }
+
+    pub fn group_of(&self, resource: &str) -> Option<&HaGroup> {
+        let groups = self.groups.as_ref().filter(|groups| !groups.is_empty())?;
+        let id = self.resource(resource)?.group.as_ref()?;
+        groups.iter().find(|group| group.id == *id)
+    }
+
+    pub fn enabled_rules(&self) -> impl Iterator<Item = &HaRule> {
+        self.rules.iter().flatten().filter(|rule| !rule.disabled)
+    }
+
+    /// Returns the node affinity rule of a resource such as `vm:100`, or else its group.
+    pub fn node_preference(&self, id: &str) -> Option<NodePreference<'_>> {
+        let mut rules = self.enabled_rules();
+        if let Some(rule) = rules.find(|rule| rule.is_node_affinity() && rule.names(id)) {
+            return Some(NodePreference {
+                nodes: &rule.nodes,
+                is_strict: rule.strict,
+                is_negative: rule.affinity == Some(Affinity::Negative),
+            });
+        }
+
+        let group = self.group_of(id)?;
+        Some(NodePreference {
             nodes: &group.nodes,
             is_strict: group.restricted,
-        }))
+            is_negative: false,
+        })
     }
 }
 
@@ -133,9 +175,9 @@ words! {
 
 words! {
     pub enum Affinity {
-        /// The resources must run on the same node.
+        /// The resources must run on the same node, or on the listed nodes.
         Positive = "positive",
-        /// The resources must run on different nodes.
+        /// The resources must run on different nodes, or avoid the listed nodes.
         Negative = "negative",
     }
 }

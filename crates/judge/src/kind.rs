@@ -139,6 +139,8 @@ kinds! {
     HaMaster = "ha-master" => Guests,
     WatchdogArmed = "watchdog-armed" => Quorum,
     HaUnknown = "ha-unknown" => Guests,
+    /// HA's configuration has a key, type or value that this version does not know.
+    HaSettingUnknown = "ha-setting-unknown" => Guests,
     CephNotAsked = "ceph-not-asked" => Network,
     /// Ceph was asked but gave no usable answer.
     CephNoAnswer = "ceph-no-answer" => Network,

@@ -9,8 +9,8 @@ use crate::ha_config::{
     ShutdownPolicy,
 };
 use crate::name::NodeName;
-use crate::parse::section_config::{flag, property, sections};
-use crate::text::{BadLine, BadLines, Parsed, Unreadable, lines};
+use crate::parse::section_config::{Section, flag, properties, property, sections};
+use crate::text::{BadLine, BadLines, MAX_BAD_LINE_CHARS, Parsed, Unreadable, lines};
 
 /// The keys of `datacenter.cfg` that are read; others can hold a password.
 pub const DATACENTER_KEYS: &[&str] = &["ha", "migration", "fencing", "crs"];
@@ -18,15 +18,19 @@ pub const DATACENTER_KEYS: &[&str] = &["ha", "migration", "fencing", "crs"];
 pub const MAPPING_OPTIONS: &[&str] = &["map", "live-migration-capable"];
 /// The maximum number of mappings of one kind, and of nodes in one mapping.
 const MAX_MAPPINGS: usize = 1024;
+/// The maximum number of settings in `datacenter.cfg` that are quoted as not understood.
+const MAX_UNKNOWN: usize = 16;
 
 pub fn parse_resources(text: &str) -> Result<Parsed<Vec<HaResource>>, Unreadable> {
     let mut bad_lines = BadLines::default();
     let mut resources = Vec::new();
     for section in sections(text, &mut bad_lines)? {
+        let is_guest = matches!(section.kind, "vm" | "ct");
         resources.push(HaResource {
             id: format!("{}:{}", section.kind, section.id),
             group: section.text("group"),
             state: section.text("state").map(RequestedState::from),
+            unknown: unknown(&section, is_guest, is_resource_option),
         });
     }
     Ok(bad_lines.with(resources))
@@ -40,6 +44,7 @@ pub fn parse_groups(text: &str) -> Result<Parsed<Vec<HaGroup>>, Unreadable> {
             id: section.id.to_owned(),
             nodes: section.nodes("nodes", &mut bad_lines).unwrap_or_default(),
             restricted: section.flag("restricted", &mut bad_lines) == Some(true),
+            unknown: unknown(&section, section.kind == "group", is_group_option),
         });
     }
     Ok(bad_lines.with(groups))
@@ -49,17 +54,103 @@ pub fn parse_rules(text: &str) -> Result<Parsed<Vec<HaRule>>, Unreadable> {
     let mut bad_lines = BadLines::default();
     let mut rules = Vec::new();
     for section in sections(text, &mut bad_lines)? {
+        let kind = HaRuleKind::from_word(section.kind);
+        let is_known = !matches!(kind, HaRuleKind::Other(_));
         rules.push(HaRule {
             id: section.id.to_owned(),
-            kind: HaRuleKind::from_word(section.kind),
             resources: section.list("resources"),
             disabled: section.flag("disable", &mut bad_lines) == Some(true),
             nodes: section.nodes("nodes", &mut bad_lines).unwrap_or_default(),
             strict: section.flag("strict", &mut bad_lines) == Some(true),
             affinity: section.text("affinity").map(Affinity::from),
+            unknown: unknown(&section, is_known, |key, value| {
+                is_rule_option(&kind, key, value)
+            }),
+            kind,
         });
     }
     Ok(bad_lines.with(rules))
+}
+
+/// Quotes the header of a section of an unknown type, or else the options that are not known.
+fn unknown(
+    section: &Section<'_>,
+    is_known_type: bool,
+    is_known_option: impl Fn(&str, &str) -> bool,
+) -> Vec<String> {
+    if !is_known_type {
+        return vec![quote(&format!("{}: {}", section.kind, section.id))];
+    }
+
+    let mut unknown = Vec::new();
+    for (key, value) in section.options() {
+        if key != "comment" && !is_known_option(key, value) {
+            unknown.push(quote(&format!("{key} {value}")));
+        }
+    }
+    unknown
+}
+
+fn quote(text: &str) -> String {
+    text.trim().chars().take(MAX_BAD_LINE_CHARS).collect()
+}
+
+fn is_resource_option(key: &str, value: &str) -> bool {
+    match key {
+        "group" => true,
+        "state" => !matches!(RequestedState::from_word(value), RequestedState::Other(_)),
+        // These act after a failed start, or when the node is back.
+        "max_restart" | "max_relocate" | "failback" => true,
+        _ => false,
+    }
+}
+
+fn is_group_option(key: &str, _value: &str) -> bool {
+    matches!(key, "nodes" | "restricted" | "nofailback")
+}
+
+fn is_rule_option(kind: &HaRuleKind, key: &str, value: &str) -> bool {
+    match key {
+        "resources" | "disable" => true,
+        "affinity" => !matches!(Affinity::from_word(value), Affinity::Other(_)),
+        "nodes" | "strict" => *kind == HaRuleKind::NodeAffinity,
+        _ => false,
+    }
+}
+
+/// Whether a property of a line in `datacenter.cfg` is understood, or has no effect on a shutdown.
+fn is_datacenter_property(key: &str, name: &str, value: &str) -> bool {
+    match (key, name) {
+        ("ha", "shutdown_policy") => {
+            !matches!(ShutdownPolicy::from_word(value), ShutdownPolicy::Other(_))
+        }
+        ("crs", "ha") => matches!(value, "basic" | "static" | "dynamic"),
+        (
+            "crs",
+            "ha-rebalance-on-start"
+            | "ha-auto-rebalance"
+            | "ha-auto-rebalance-threshold"
+            | "ha-auto-rebalance-method"
+            | "ha-auto-rebalance-hold-duration"
+            | "ha-auto-rebalance-margin",
+        ) => true,
+        // Proxmox VE never finished the other two modes.
+        ("fencing", "") => value == "watchdog",
+        ("migration", "" | "type") => matches!(value, "secure" | "insecure"),
+        ("migration", "network") => true,
+        _ => false,
+    }
+}
+
+fn unknown_properties(key: &str, text: &str) -> Vec<String> {
+    let mut unknown = Vec::new();
+    for (name, value) in properties(text) {
+        if !is_datacenter_property(key, name, value) {
+            let sign = if name.is_empty() { "" } else { "=" };
+            unknown.push(quote(&format!("{key}: {name}{sign}{value}")));
+        }
+    }
+    unknown
 }
 
 /// Reads `datacenter.cfg`: `key: value` lines, of which each is optional. Lines with other keys are
@@ -79,9 +170,13 @@ pub fn parse_datacenter(text: &str) -> Result<Parsed<Datacenter>, Unreadable> {
         match key {
             "ha" => datacenter.shutdown_policy = part("shutdown_policy").map(ShutdownPolicy::from),
             "migration" => datacenter.migration_network = part("network"),
-            "fencing" => datacenter.fencing = Some(value.to_owned()),
             "crs" => datacenter.scheduler = part("ha"),
             _ => {}
+        }
+
+        if DATACENTER_KEYS.contains(&key) {
+            datacenter.unknown.extend(unknown_properties(key, value));
+            datacenter.unknown.truncate(MAX_UNKNOWN);
         }
     }
     if !anything && lines(text).any(|line| !line.is_blank() && !line.text.starts_with('#')) {

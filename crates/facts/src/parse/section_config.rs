@@ -88,6 +88,11 @@ impl<'a> Section<'a> {
         found.map(|(_, value, line)| (*value, *line))
     }
 
+    /// Returns each key with its value.
+    pub(super) fn options(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
+        self.options.iter().map(|(key, value, _)| (*key, *value))
+    }
+
     pub(super) fn text(&self, key: &str) -> Option<String> {
         let (value, _) = self.find(key)?;
         (!value.is_empty()).then(|| value.to_owned())

@@ -75,7 +75,7 @@ iface bond0.40 inet static
 pub const LACP: &str = "bond-mode 802.3ad\n bond-lacp-rate 1";
 pub const ACTIVE_BACKUP: &str = "bond-mode active-backup\n bond-primary nic0";
 
-const OPEN_VSWITCH: &str = "
+pub const OPEN_VSWITCH: &str = "
 auto bond0
 iface bond0 inet manual
  ovs_bonds nic0 nic1
@@ -204,6 +204,7 @@ pub fn migrate_by_ha(fixture: &mut ClusterFixture) {
             id: id(node),
             group: None,
             state: None,
+            unknown: Vec::new(),
         };
         ha.config.resources = Some(nodes.iter().map(resource).collect());
         ha.config.datacenter = Some(Datacenter {

@@ -71,7 +71,7 @@ impl GuestIndex {
         // A silent node's guests may run elsewhere by now, so the reporting nodes come last.
         for is_reporting in [false, true] {
             for node in nodes.iter().filter(|it| it.fresh.is_some() == is_reporting) {
-                index.add(node);
+                index.add(node, nodes);
             }
         }
         let cards = index.by_mac.iter();
@@ -80,7 +80,7 @@ impl GuestIndex {
         index
     }
 
-    fn add(&mut self, node: &Reporter<'_>) {
+    fn add(&mut self, node: &Reporter<'_>, all: &[Reporter<'_>]) {
         let ha = node.ha().map(|ha| &ha.config);
         let resources = ha.into_iter().flat_map(|it| it.resources.iter().flatten());
         let started =
@@ -108,7 +108,7 @@ impl GuestIndex {
                 self.managed.entry(purpose).or_default().push(HaGuest {
                     node: node.name().clone(),
                     id: guest.id,
-                    allowed: allowed_nodes(ha, service),
+                    allowed: allowed_nodes(ha, service, all),
                     mtu_bytes,
                 });
             }
@@ -200,9 +200,15 @@ pub fn storages(guest: &Guest) -> impl Iterator<Item = &str> {
     used.filter_map(|disk| disk.storage.as_deref())
 }
 
-fn allowed_nodes(config: &HaConfig, service: &str) -> Option<Vec<NodeName>> {
-    let preference = config.node_preferences(service).find(|it| it.is_strict)?;
-    Some(preference.nodes.iter().map(|it| it.0.clone()).collect())
+fn allowed_nodes(config: &HaConfig, service: &str, all: &[Reporter<'_>]) -> Option<Vec<NodeName>> {
+    let preference = config.node_preference(service)?;
+    if !preference.is_strict {
+        return None;
+    }
+
+    let names = all.iter().map(Reporter::name);
+    let allowed = names.filter(|name| preference.priority(name).is_some());
+    Some(allowed.cloned().collect())
 }
 
 type Nodes<'a, 'b> = &'b [(Reporter<'a>, Option<NodeView<'a>>)];

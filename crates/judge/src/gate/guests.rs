@@ -1,6 +1,6 @@
 //! Says what happens to the targets' guests, and whether one of them holds up the shutdown.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
 use super::case::Case;
@@ -8,7 +8,9 @@ use super::verdict::Reason;
 use super::witnesses::worst;
 use crate::answer::Answer;
 use crate::kind::ReasonKind;
-use crate::placement::{Cause, Fate, GuestOutcome, Impact, Obstacle, Placement, Transfer};
+use crate::placement::{
+    Cause, Fate, GuestOutcome, Impact, Obstacle, Placement, Transfer, unknown_settings,
+};
 use crate::request::Action;
 use crate::text::Text;
 use facts::guests::Guest;
@@ -51,6 +53,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
         }
         let mut found = problems(case, &outcomes);
         found.extend(super::unproven::reasons(case, &outcomes));
+        found.extend(not_understood(case, witness));
         // The gaps in an incomplete report are no cause for a warning.
         if witness.ha().is_some() && !case.is_whole(witness, Family::Ha) {
             found.retain(|reason| reason.answer == Answer::NoGo);
@@ -58,6 +61,30 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
         results.extend(group.iter().map(|it| (it.name(), found.clone())));
     }
     reasons.extend(worst(results));
+}
+
+/// Warns if HA's configuration for a target's guest has a setting that the simulation ignores.
+fn not_understood(case: &Case<'_>, witness: &FreshNode<'_>) -> Option<Reason> {
+    let settings = unknown_settings(witness.ha()?, &case.request.nodes);
+    if settings.is_empty() {
+        return None;
+    }
+
+    let services = BTreeSet::from_iter(settings.values().flatten().copied());
+    let services = listed(services.into_iter(), MAX_IN_HEADLINE);
+    let quotes = Vec::from_iter(settings.keys().map(ToString::to_string));
+    let quotes = listed(quotes.iter().map(String::as_str), MAX_LISTED);
+
+    let text = Text::new(
+        format!("HA might treat {services} differently"),
+        format!("Quorate does not know {quotes}"),
+    );
+    let reason = Reason::warning(ReasonKind::HaSettingUnknown, subject(case), text)
+        .seen(case.evidence(witness, Family::Ha, quotes))
+        .remedy(
+            "Check what the setting does, or move these guests first. A newer Quorate may know it.",
+        );
+    Some(reason)
 }
 
 fn listed<'a>(ids: impl ExactSizeIterator<Item = &'a str>, max: usize) -> String {

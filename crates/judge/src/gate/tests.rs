@@ -27,6 +27,7 @@ mod ceph_captures;
 mod findings;
 mod guests;
 mod ha;
+mod ha_settings;
 mod local;
 mod network;
 mod outages;

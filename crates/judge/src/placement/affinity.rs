@@ -1,11 +1,61 @@
 //! HA's rules, and the nodes that they leave for a service (pve-ha-manager, `select_service_node`).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use super::Cause;
-use facts::ha::Ha;
+use facts::ha::{Ha, ServiceState};
 use facts::ha_config::{Affinity, HaConfig, HaRule, HaRuleKind};
 use facts::name::NodeName;
+
+/// A key, type or value in HA's configuration that is not understood.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct UnknownSetting<'a> {
+    place: SettingPlace<'a>,
+    quote: &'a str,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum SettingPlace<'a> {
+    Rule(&'a str),
+    Group(&'a str),
+    Resources,
+    Datacenter,
+}
+
+impl fmt::Display for UnknownSetting<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "`{}` in ", self.quote)?;
+        match self.place {
+            SettingPlace::Rule(id) => write!(f, "HA rule {id}"),
+            SettingPlace::Group(id) => write!(f, "HA group {id}"),
+            SettingPlace::Resources => f.write_str("resources.cfg"),
+            SettingPlace::Datacenter => f.write_str("datacenter.cfg"),
+        }
+    }
+}
+
+/// Returns each unknown setting that can affect a service on these nodes, with those services.
+pub fn unknown_settings<'a>(
+    ha: &'a Ha,
+    nodes: &BTreeSet<NodeName>,
+) -> BTreeMap<UnknownSetting<'a>, Vec<&'a str>> {
+    let rules = Rules::new(ha);
+    let mut settings: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+
+    for (id, service) in ha.services() {
+        let is_here = service
+            .node
+            .as_ref()
+            .is_none_or(|node| nodes.contains(node));
+        if is_here && service.state != Some(ServiceState::Stopped) {
+            for setting in rules.unknown_settings(id) {
+                settings.entry(setting).or_default().push(id);
+            }
+        }
+    }
+    settings
+}
 
 pub(super) struct Rules<'a> {
     config: &'a HaConfig,
@@ -47,6 +97,33 @@ impl<'a> Rules<'a> {
         found.cloned().unwrap_or_else(|| BTreeSet::from([service]))
     }
 
+    /// Returns the settings that can affect a service, and that are not understood.
+    pub(super) fn unknown_settings(&self, service: &'a str) -> BTreeSet<UnknownSetting<'a>> {
+        let mut settings = BTreeSet::new();
+        let mut add = |place: SettingPlace<'a>, quotes: &'a [String]| {
+            settings.extend(quotes.iter().map(|quote| UnknownSetting { place, quote }));
+        };
+
+        if let Some(datacenter) = &self.config.datacenter {
+            add(SettingPlace::Datacenter, &datacenter.unknown);
+        }
+        if let Some(resource) = self.config.resource(service) {
+            add(SettingPlace::Resources, &resource.unknown);
+        }
+        if let Some(group) = self.config.group_of(service) {
+            add(SettingPlace::Group(&group.id), &group.unknown);
+        }
+
+        // A rule that lists no resources can choose them in a way that is not known.
+        let together = self.group(service);
+        for rule in self.config.enabled_rules() {
+            if rule.resources.is_empty() || together.iter().any(|id| rule.names(id)) {
+                add(SettingPlace::Rule(&rule.id), &rule.unknown);
+            }
+        }
+        settings
+    }
+
     /// Returns the nodes among which HA chooses by load. `placed` has the node of each active service.
     pub(super) fn candidates(
         &self,
@@ -60,19 +137,15 @@ impl<'a> Rules<'a> {
         // Services that stay together share their node affinity and their negative rules.
         let group = self.group(service);
         let mut nodes = online.to_vec();
-        if let Some(preference) = group
-            .iter()
-            .find_map(|it| self.config.node_preferences(it).next())
-        {
-            let priority = |node: &NodeName| {
-                let found = preference.nodes.iter().find(|(it, _)| it == node);
-                found.map(|(_, priority)| priority.unwrap_or(0))
-            };
-            let highest = nodes.iter().filter_map(|node| priority(node)).max();
+        if let Some(preference) = group.iter().find_map(|id| self.config.node_preference(id)) {
+            let highest = nodes
+                .iter()
+                .filter_map(|node| preference.priority(node))
+                .max();
             if highest.is_none() && preference.is_strict {
                 return Err(Cause::Pinned);
             }
-            nodes.retain(|node| priority(node) == highest);
+            nodes.retain(|node| preference.priority(node) == highest);
         }
         // HA does not fall back to a lower priority if these rules exclude the highest one.
         for rule in &self.apart {

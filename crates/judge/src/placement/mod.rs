@@ -24,6 +24,7 @@ use health::purpose::Purpose;
 use health::state::Health;
 use health::topology::Graph;
 
+pub use affinity::{UnknownSetting, unknown_settings};
 pub use destinations::Destinations;
 pub(crate) use evacuation::migrates_first;
 pub use evacuation::{Fate, GuestOutcome};

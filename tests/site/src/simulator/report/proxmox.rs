@@ -97,6 +97,7 @@ impl Sources<'_> {
                 id,
                 group: None,
                 state: Some(requested),
+                unknown: Vec::new(),
             });
         }
         if !resources.is_empty() {

@@ -96,6 +96,7 @@ impl Shared {
                     nodes: vec![(node_name(target), None)],
                     strict: true,
                     affinity: None,
+                    unknown: Vec::new(),
                 }]);
             }
             Self::LrmLostLock(on) => lrm(ha, on).state = Some(LrmState::LostAgentLock),
