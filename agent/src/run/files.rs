@@ -23,6 +23,8 @@ const MODULES: &str = "/usr/lib/modules";
 const WATCHED: &[(&str, Wake)] = &[
     ("/etc/network", Wake::Boot),
     ("/etc/network/interfaces.d", Wake::Boot),
+    // ifupdown2 saves its state here after it has applied the files.
+    ("/run/network", Wake::Boot),
     ("/etc/systemd/network", Wake::Boot),
     ("/usr/local/lib/systemd/network", Wake::Boot),
     ("/run/systemd/network", Wake::Boot),

@@ -3,11 +3,13 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
 
-use facts::interfaces::{Configuration, IncludeLine, Interfaces};
+use facts::interfaces::{Configuration, IncludeLine, Interfaces, LastApplied};
 use facts::parse::interfaces::parse_onto;
 use facts::reading::Reading;
 use facts::text::{BadLine, Line};
+use jiff::Timestamp;
 
 use crate::host::Host;
 use crate::secret::cleaned;
@@ -22,6 +24,32 @@ pub(crate) const FILES: &[&str] = &[CURRENT, PENDING, "etc/network/interfaces.d/
 const WITHIN: &str = "etc/network/";
 /// The maximum number of files in one configuration. More are reported as a problem.
 const MAX_FILES: usize = 200;
+/// ifupdown2 writes this file at the end of each run. Only its time is used.
+const STATE: &str = "run/network/ifstatenew";
+
+static LAST_RUN: Mutex<Option<Run>> = Mutex::new(None);
+
+/// A run of ifupdown2.
+struct Run {
+    at: Timestamp,
+    /// The configuration that it applied. `None` if the files were edited before they were read.
+    applied: Option<Configuration>,
+}
+
+impl Run {
+    fn new(at: Timestamp, current: &Configuration, edited_at: Option<Timestamp>) -> Self {
+        let applied = (edited_at <= Some(at)).then(|| current.clone());
+        Self { at, applied }
+    }
+
+    fn compare(&self, current: &Configuration) -> LastApplied {
+        match &self.applied {
+            Some(applied) if applied == current => LastApplied::Same,
+            Some(applied) => LastApplied::Earlier(Box::new(applied.clone())),
+            None => LastApplied::Unknown,
+        }
+    }
+}
 
 /// Reads the network configuration. Returns `Absent` if this node does not use
 /// `/etc/network/interfaces`.
@@ -30,7 +58,36 @@ pub(crate) fn collect(host: &Host) -> Reading<Interfaces> {
     let current = configuration(host, &mut builder, CURRENT);
     let pending = configuration(host, &mut builder, PENDING);
     let something = current.is_some() || pending.is_some();
-    builder.finish(something.then_some(Interfaces { current, pending }))
+    let mut reading = builder.finish(something.then_some(Interfaces { current, pending }));
+
+    if let Reading::Known {
+        value, problems, ..
+    } = &mut reading
+        && let Some(current) = &mut value.current
+        && problems.is_empty()
+        && !host.is_captured()
+    {
+        let mut last_run = LAST_RUN.lock().unwrap_or_else(PoisonError::into_inner);
+        current.last_applied = last_applied(host, &mut last_run, current);
+    }
+    reading
+}
+
+/// Remembers the files after each run of ifupdown2, so that an edit in place can be compared with them.
+fn last_applied(host: &Host, last_run: &mut Option<Run>, current: &Configuration) -> LastApplied {
+    let Some(at) = host.written_at(STATE) else {
+        return LastApplied::Same;
+    };
+
+    last_run.take_if(|run| run.at != at);
+    let run = last_run.get_or_insert_with(|| {
+        let times = current
+            .files
+            .iter()
+            .filter_map(|file| host.written_at(file));
+        Run::new(at, current, times.max())
+    });
+    run.compare(current)
 }
 
 /// Returns all files of the current and the pending configuration.
@@ -181,6 +238,36 @@ mod tests {
 
     fn files(configuration: Option<Configuration>) -> Vec<String> {
         configuration.unwrap().files
+    }
+
+    #[test]
+    fn edit_is_compared_with_the_last_run() {
+        let root = tempfile::tempdir().unwrap();
+        let host = Host::captured(root.path()).unwrap();
+        let write = |path: &str, text: &str, second: u64| {
+            let path = root.path().join(path);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(&path, text).unwrap();
+            let at = std::time::UNIX_EPOCH + std::time::Duration::from_secs(second);
+            fs::File::open(path).unwrap().set_modified(at).unwrap();
+        };
+        let current = || collect(&host).known().unwrap().current.clone().unwrap();
+        let mut run = None;
+
+        write(CURRENT, "iface a\n", 10);
+        let first = current();
+        assert_eq!(last_applied(&host, &mut run, &first), LastApplied::Same);
+        write(STATE, "", 20);
+        assert_eq!(last_applied(&host, &mut run, &first), LastApplied::Same);
+
+        write(CURRENT, "iface a\n mtu 9000\n", 30);
+        let earlier = LastApplied::Earlier(Box::new(first));
+        assert_eq!(last_applied(&host, &mut run, &current()), earlier);
+        let after_restart = last_applied(&host, &mut None, &current());
+        assert_eq!(after_restart, LastApplied::Unknown);
+
+        write(STATE, "", 40);
+        assert_eq!(last_applied(&host, &mut run, &current()), LastApplied::Same);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 //! names (`altname`), which can be longer than an interface name.
 
 use core::net::IpAddr;
+use std::fmt;
 
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
@@ -36,9 +37,44 @@ pub struct Configuration {
     /// `mapping`, `inherits` or `rename`, or include files outside `/etc/network`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_incomplete: bool,
+    /// Set only on [`Interfaces::current`].
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub last_applied: LastApplied,
+}
+
+/// The contents of the files when ifupdown2 last ran.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LastApplied {
+    /// Nothing shows that the files were edited since.
+    #[default]
+    Same,
+    /// The files were edited since, and said this before.
+    Earlier(Box<Configuration>),
+    /// The files were edited since, and the agent did not see them before.
+    Unknown,
 }
 
 impl Configuration {
+    /// Returns the configuration that the running network was built from, as far as it is known.
+    pub fn applied(&self) -> &Self {
+        match &self.last_applied {
+            LastApplied::Earlier(earlier) => earlier,
+            LastApplied::Same | LastApplied::Unknown => self,
+        }
+    }
+
+    /// Whether the files were edited after they were last applied.
+    pub fn is_edited(&self) -> bool {
+        self.last_applied != LastApplied::Same
+    }
+
+    /// Whether some option has an effect that is not judged.
+    pub fn has_unjudged_options(&self) -> bool {
+        let mut details = self.interfaces.iter().flat_map(|own| &own.details);
+        details.any(|details| !details.unjudged.is_empty())
+    }
+
     pub fn interface(&self, name: &str) -> Option<&Interface> {
         self.interfaces.iter().find(|known| known.name == name)
     }
@@ -139,6 +175,49 @@ sparse! {
         pub drops_untagged: bool,
         pub ovs: ConfOvs,
         pub hooks: Hooks,
+        /// The options that are neither judged nor known to be harmless.
+        pub unjudged: Vec<ConfOption>,
+    }
+}
+
+/// An option of a stanza, for comparing and quoting.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ConfOption {
+    pub key: String,
+    /// The value, or the part of it that is short and cannot be a secret.
+    pub value: String,
+    /// A checksum of the whole value, if a part of it is left out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checksum: Option<u32>,
+}
+
+impl ConfOption {
+    /// The options whose value is a command that runs when the interface comes up.
+    pub(crate) const UP_HOOKS: [&str; 3] = ["pre-up", "up", "post-up"];
+
+    pub(crate) fn new(key: &str, value: impl fmt::Display) -> Self {
+        Self {
+            key: key.to_owned(),
+            value: value.to_string(),
+            checksum: None,
+        }
+    }
+
+    pub(crate) fn is_command(&self) -> bool {
+        Self::UP_HOOKS.contains(&self.key.as_str())
+    }
+}
+
+impl fmt::Display for ConfOption {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.key)?;
+        if !self.value.is_empty() {
+            write!(f, " {}", self.value)?;
+        }
+        if self.checksum.is_some() {
+            f.write_str(" ...")?;
+        }
+        Ok(())
     }
 }
 

@@ -155,6 +155,8 @@ fn plainly(before: &Fact, after: &Fact) -> Vec<Change> {
         let mut found = value::differences(before, after);
         // The result of the start check also changes with other files, and with DNS.
         found.retain(|it| family != Family::CorosyncConf || !it.is_below("start"));
+        // This part changes when the files are applied.
+        found.retain(|difference| !difference.is_below("current.last_applied"));
         let sentence = (!found.is_empty()).then_some(news);
         let change = sentence.map(|news| Change::new(family, family.key(), news).with(found));
         change.into_iter().collect()

@@ -8,6 +8,7 @@
 mod addresses;
 mod bonds;
 mod bridges;
+mod doubts;
 mod files;
 mod links;
 mod ovs;
@@ -18,6 +19,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use self::doubts::{Doubt, DoubtKind};
 use self::files::Files;
 use self::running::Index;
 use crate::bond::Bond;
@@ -48,12 +50,14 @@ pub struct Planned {
     /// (bond or bridge, port) for ports of interfaces that come up, which neither exist nor are
     /// created.
     pub missing_ports: Vec<(String, String)>,
+    /// The changed options whose harm the state above does not show.
+    pub doubts: Vec<Doubt>,
 }
 
 /// Predicts the state after `next` is applied.
 ///
-/// `current` is `/etc/network/interfaces`. `next` is either the same, which may have been edited
-/// since it was applied, or `interfaces.new`. Returns `None` if the files do not describe this node
+/// `current` is what was last applied. If that is not known it is `/etc/network/interfaces`, which
+/// may have been edited since. `next` is that file or `interfaces.new`. Returns `None` if the files do not describe this node
 /// or their effect cannot be predicted, as with templates and port patterns.
 pub fn plan(
     next: &Configuration,
@@ -80,6 +84,7 @@ pub fn plan(
     let bonds = bonds::with_carriers(&change, bonds, &links);
     let bridges = bridges::plan(&change, &mut links)?;
     let routes = routes::plan(&change, &links, running.routes);
+    let doubts = doubts::find(&change, &links, &bonds);
     let names = running.links.iter().map(|link| link.name.as_str());
     let missing_ports = change.next.missing_ports.iter();
     Some(Planned {
@@ -91,6 +96,7 @@ pub fn plan(
         missing_ports: missing_ports
             .map(|(owner, port)| ((*owner).to_owned(), (*port).to_owned()))
             .collect(),
+        doubts,
     })
 }
 

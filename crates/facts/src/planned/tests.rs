@@ -75,6 +75,7 @@ fn state(links: Vec<Link>) -> Planned {
         ovs: None,
         routes: Routes::default(),
         missing_ports: Vec::new(),
+        doubts: Vec::new(),
     }
 }
 
@@ -103,7 +104,11 @@ fn boot(text: &str) -> Planned {
 
 #[track_caller]
 fn assert_stable(state: &Planned, text: &str) {
-    assert_eq!(apply(state, &file(text), &file(text)).as_ref(), Some(state));
+    let quiet = Planned {
+        doubts: Vec::new(),
+        ..state.clone()
+    };
+    assert_eq!(apply(state, &file(text), &file(text)), Some(quiet));
 }
 
 fn find<'a>(state: &'a mut Planned, name: &str) -> &'a mut Link {
@@ -248,6 +253,9 @@ fn applied_files_of_real_nodes_change_nothing() {
         let mut planned = apply(&running, &configuration, &configuration).unwrap();
         // The recordings have neither routes nor `stp`.
         planned.routes = Routes::default();
+        planned
+            .doubts
+            .retain(|doubt| doubt.kind != DoubtKind::SpanningTree);
         for (planned, running) in planned.links.iter_mut().zip(&running.links) {
             planned.stp = running.stp;
             assert_eq!(planned, running);

@@ -3,13 +3,18 @@
 //! A difference counts only if it breaks a need, or moves it to a path that nobody has seen working.
 
 use core::net::IpAddr;
+use std::collections::BTreeSet;
 use std::fmt;
 
 use super::directory::Directory;
 use super::view::NodeView;
 use super::{Basis, Defect, FarEnd, Graph, GraphNode, Need, Path, PathState, PortGrouping, Stack};
 use crate::purpose::Purpose;
+use facts::link::Link;
 use facts::name::{IfaceName, NodeName, VlanId, enumerated};
+use facts::planned::Doubt;
+
+const DEFAULT_MTU: u32 = 1_500;
 
 /// The effect of applying a node's network files, by `ifreload -a` or at a boot.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -19,6 +24,7 @@ pub struct Change {
     pub conflicts: Vec<(IpAddr, NodeName)>,
     /// Ports that the files name and that do not exist, each after its bond or bridge.
     pub missing_ports: Vec<(String, String)>,
+    pub doubts: Vec<Doubt>,
 }
 
 /// The harm that a change does to one need.
@@ -64,6 +70,10 @@ pub enum HarmKind {
         is_certain: bool,
     },
     FewerPorts(usize),
+    /// The node takes the address of a server or a router.
+    AddressTaken(IpAddr),
+    /// This bridge stops being VLAN-aware. A guest has no VLAN then, until it starts again.
+    TagLost(IfaceName),
 }
 
 impl HarmKind {
@@ -79,6 +89,8 @@ impl HarmKind {
             | Self::BondMode(_)
             | Self::PossibleLoop(_)
             | Self::PossiblePath(_)
+            | Self::AddressTaken(_)
+            | Self::TagLost(_)
             | Self::FewerPorts(_) => false,
         }
     }
@@ -145,6 +157,13 @@ impl fmt::Display for HarmKind {
             }
             Self::FewerPorts(1) => f.write_str("only one port is left"),
             Self::FewerPorts(left) => write!(f, "only {left} ports are left"),
+            Self::AddressTaken(address) => write!(f, "{address} is in use already"),
+            Self::TagLost(bridge) => {
+                write!(
+                    f,
+                    "{bridge} loses `bridge-vlan-aware`, and running guests lose their tag"
+                )
+            }
         }
     }
 }
@@ -167,6 +186,54 @@ impl Change {
         let conflicts =
             conflicts.map(|(address, node)| format!("{address} is the address of {node}"));
         conflicts.chain(harms).collect()
+    }
+
+    /// Whether a reload cuts off running guests, although they would work after a boot.
+    pub fn cuts_off_running_guests(&self) -> bool {
+        let mut kinds = self.harms.iter().map(|harm| &harm.kind);
+        kinds.any(|kind| matches!(kind, HarmKind::TagLost(_)))
+    }
+
+    /// Adds a harm for each VLAN of running guests whose bridge stops filtering.
+    pub(super) fn add_lost_tags(&mut self, needs: &[Need], before: &[Link], after: &NodeView<'_>) {
+        for need in needs.iter().filter(|need| !need.guests.is_empty()) {
+            let Purpose::Guests {
+                bridge,
+                vlan: Some(_),
+            } = &need.purpose
+            else {
+                continue;
+            };
+
+            let running = before.iter().find(|link| link.name == *bridge);
+            let was_aware = running.is_some_and(|link| link.vlan_filtering == Some(true));
+            let planned = after.link(bridge.as_str());
+            if was_aware && planned.is_some_and(|link| link.vlan_filtering != Some(true)) {
+                self.harms.push(Harm {
+                    purpose: need.purpose.clone(),
+                    kind: HarmKind::TagLost(bridge.clone()),
+                    is_fatal: false,
+                });
+            }
+        }
+    }
+
+    /// Adds a harm for each need of any node whose server or router has one of these addresses.
+    pub(super) fn add_taken_addresses(&mut self, graph: &Graph, name: &NodeName, new: &[IpAddr]) {
+        for &address in new {
+            for (owner, node) in &graph.nodes {
+                for need in node.needs.iter().filter(|need| leads_to(need, address)) {
+                    let harm = Harm {
+                        purpose: need.purpose.clone(),
+                        kind: HarmKind::AddressTaken(address),
+                        is_fatal: owner == name && need.is_vital(),
+                    };
+                    if !self.harms.contains(&harm) {
+                        self.harms.push(harm);
+                    }
+                }
+            }
+        }
     }
 
     pub(super) fn add_conflicts(
@@ -194,8 +261,26 @@ impl Change {
     }
 }
 
+/// Returns the addresses that the files give the node, and that it does not have now.
+pub(super) fn new_addresses(before: &[Link], after: &NodeView<'_>) -> Vec<IpAddr> {
+    let running = before
+        .iter()
+        .flat_map(|link| link.addresses.iter().flatten());
+    let running = BTreeSet::from_iter(running.map(|own| own.address));
+
+    let planned = after.addresses().map(|(_, own)| own.address);
+    planned
+        .filter(|address| !running.contains(address))
+        .collect()
+}
+
+fn leads_to(need: &Need, address: IpAddr) -> bool {
+    let mut paths = need.paths.iter();
+    paths.any(|path| path.destination == Some(address) || path.gateway == Some(address))
+}
+
 /// Returns the harm to each need that works now. `after` are the needs that the files give.
-pub(super) fn compare(graph: &Graph, name: &NodeName, after: &[Need]) -> Option<Change> {
+pub(super) fn compare(graph: &Graph, name: &NodeName, after: &[Need]) -> Option<Vec<Harm>> {
     let node = graph.nodes.get(name)?;
     let comparison = Comparison { graph, name, node };
     let is_working = |need: &&Need| {
@@ -229,10 +314,7 @@ pub(super) fn compare(graph: &Graph, name: &NodeName, after: &[Need]) -> Option<
             .iter_mut()
             .for_each(|harm| harm.is_fatal |= broken(harm));
     }
-    Some(Change {
-        harms,
-        ..Change::default()
-    })
+    Some(harms)
 }
 
 /// Returns a harm if any of the paths that an untraced need might use does not stay as it is.
@@ -394,9 +476,12 @@ impl Comparison<'_> {
             .filter(|(from, to)| from != to)?;
         let is_certain = match need.purpose {
             Purpose::Guests { .. } => {
-                need.guest_mtu
-                    .filter(|(wanted, _)| to < *wanted && *wanted <= from)?;
-                true
+                // A card without a setting probably has the default, but its guest can choose less.
+                let wanted = need.guest_mtu.map_or(DEFAULT_MTU, |(wanted, _)| wanted);
+                if to >= wanted || from < wanted {
+                    return None;
+                }
+                need.guest_mtu.is_some()
             }
             _ if self
                 .peers(&need.purpose)

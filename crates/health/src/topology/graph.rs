@@ -1,5 +1,6 @@
 //! The graph of all nodes' needs and paths, and its cache.
 
+use core::net::IpAddr;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -231,7 +232,7 @@ impl<'a> Reporter<'a> {
             links,
             ..self.running()?
         };
-        Some((next, plan(next, current, &running)?))
+        Some((next, plan(next, current.applied(), &running)?))
     }
 
     fn view(&self) -> Option<NodeView<'_>> {
@@ -282,8 +283,20 @@ struct NodeTrace {
 /// A node as its network files would make it.
 struct Prediction {
     needs: Arc<Vec<Need>>,
-    /// The change without its harms, which depend on the other nodes' paths.
+    /// The change without the harms that depend on the other nodes' paths.
     change: Change,
+    new_addresses: Vec<IpAddr>,
+}
+
+impl Prediction {
+    fn complete(&self, graph: &Graph, name: &NodeName) -> Option<Change> {
+        let mut change = self.change.clone();
+        change
+            .harms
+            .extend(change::compare(graph, name, &self.needs)?);
+        change.add_taken_addresses(graph, name, &self.new_addresses);
+        Some(change)
+    }
 }
 
 impl NodeTrace {
@@ -347,14 +360,20 @@ impl NodeTrace {
         let view = NodeView::new(&state, Some(next));
         let mut change = Change::default();
         change.add_conflicts(node.name(), &view, directory);
+        change.add_lost_tags(&self.needs, links, &view);
         change.missing_ports.clone_from(&planned.missing_ports);
+        change.doubts.clone_from(&planned.doubts);
         let needs = self.needs_in(node, &view, directory);
         // The files of most nodes change nothing, so one copy is enough.
         let needs = match needs == *self.needs {
             true => Arc::clone(&self.needs),
             false => Arc::new(needs),
         };
-        Some(Prediction { needs, change })
+        Some(Prediction {
+            needs,
+            change,
+            new_addresses: change::new_addresses(links, &view),
+        })
     }
 }
 
@@ -388,13 +407,8 @@ impl Graph {
         cables::find(&mut graph, views);
         graph.tested = Tested::new(&graph, views);
         for (name, trace) in traces {
-            let changes = trace.predictions.each_ref().map(|prediction| {
-                let prediction = prediction.as_ref()?;
-                Some(Change {
-                    harms: change::compare(&graph, name, &prediction.needs)?.harms,
-                    ..prediction.change.clone()
-                })
-            });
+            let predictions = trace.predictions.each_ref();
+            let changes = predictions.map(|prediction| prediction.as_ref()?.complete(&graph, name));
             if let Some(part) = graph.nodes.get_mut(name) {
                 [part.change, part.change_by_reload] = changes;
             }

@@ -7,10 +7,17 @@ use super::{Action, inputs};
 use crate::answer::Answer;
 use crate::kind::ReasonKind;
 use crate::text::Text;
+use facts::interfaces::{Configuration, LastApplied};
+use facts::name::NodeName;
 use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
+use facts::text::counted;
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::topology::Change;
+
+/// The maximum number of changed options that a reason quotes.
+const MAX_DOUBTS: usize = 5;
 
 /// Proof that every target node is running and has reported all data that the rules about its
 /// return read.
@@ -58,6 +65,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
     let is_clear = reasons.len() == before;
     for node in case.targets() {
         reasons.extend(early_reload(case, node).or_else(|| network(case, node)));
+        reasons.extend(unseen_edits(node));
     }
     is_any |= case.targets().next().is_some();
     (is_any && is_clear).then_some(ComesBack(()))
@@ -144,52 +152,90 @@ fn network(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let (name, files) = (node.name(), node.interfaces()?);
     let graph = case.scene.cluster.graph(case.scene.now);
     let change = graph.nodes.get(name)?.change.as_ref();
+    if change.is_some_and(|change| !change.describe(true).is_empty()) {
+        return None;
+    }
+
     let is_pending = files.pending.is_some();
-    let mut risks = change
-        .map(|change| change.describe(false))
-        .unwrap_or_default();
-    let missing = change
-        .into_iter()
-        .flat_map(|change| &change.missing_ports)
-        .filter(|_| is_pending);
-    risks.extend(missing.map(|(owner, port)| format!("port {port} of {owner} does not exist")));
-    let is_fatal = change.is_some_and(|change| !change.describe(true).is_empty());
+    let is_edited = files.current.as_ref().is_some_and(Configuration::is_edited);
+    let is_reload = case.request.action == Action::Network;
     let (answer, detail) = match change {
-        _ if is_fatal => return None,
-        _ if !risks.is_empty() => (Answer::Warn, risks.join("; ")),
-        _ if !is_pending => return None,
-        Some(_) => (Answer::Go, "no path that is in use changes".to_owned()),
-        None => (Answer::Warn, "their effect cannot be predicted".to_owned()),
+        Some(change) => match risks(change, is_pending) {
+            Some(risks) if is_reload && change.cuts_off_running_guests() => (Answer::NoGo, risks),
+            Some(risks) => (Answer::Warn, risks),
+            None if is_pending => (Answer::Go, "no path that is in use changes".to_owned()),
+            None => return None,
+        },
+        None if is_pending || is_edited => {
+            (Answer::Warn, "their effect cannot be predicted".to_owned())
+        }
+        None => return None,
     };
+
     let (what, file) = match is_pending {
         true => ("the pending network changes", "interfaces.new"),
         false => ("the edits to /etc/network/interfaces", "interfaces"),
     };
     let text = Text::new(format!("this applies {what} on {name}"), detail);
-    let reason = Reason::new(
-        answer,
-        ReasonKind::NetworkWaits,
-        Element::Node(name.clone()),
-        text,
-    )
-    .seen(case.evidence(node, Family::Interfaces, file));
+    let subject = Element::Node(name.clone());
+    let reason = Reason::new(answer, ReasonKind::NetworkWaits, subject, text).seen(case.evidence(
+        node,
+        Family::Interfaces,
+        file,
+    ));
+    Some(with_remedy(reason, name, is_pending, is_reload))
+}
+
+/// Describes the harms that are not fatal, and the options whose effect is in doubt.
+fn risks(change: &Change, is_pending: bool) -> Option<String> {
+    let mut risks = change.describe(false);
+    if is_pending {
+        for (owner, port) in &change.missing_ports {
+            risks.push(format!("port {port} of {owner} does not exist"));
+        }
+    }
+
+    let doubts = change.doubts.iter().take(MAX_DOUBTS);
+    risks.extend(doubts.map(ToString::to_string));
+    if change.doubts.len() > MAX_DOUBTS {
+        let more = counted(change.doubts.len() - MAX_DOUBTS, "more option");
+        risks.push(format!("likewise {more}"));
+    }
+
+    (!risks.is_empty()).then(|| risks.join("; "))
+}
+
+fn with_remedy(reason: Reason, name: &NodeName, is_pending: bool, is_reload: bool) -> Reason {
     if !is_pending {
-        return Some(reason.remedy(format!(
+        return reason.remedy(format!(
             "`ifquery -a -c` on {name} shows how the file differs from the running network."
-        )));
+        ));
     }
-    if case.request.action != Action::Network {
-        return Some(reason.remedy(format!(
+    if !is_reload {
+        return reason.remedy(format!(
             "`rm /etc/network/interfaces.new` on {name} discards them."
-        )));
+        ));
     }
-    Some(
-        reason
-            .remedy(format!(
-                "Set up an automatic rollback on {name} first: `cp /etc/network/interfaces /root/interfaces.old`, then \
-                 `systemd-run --unit=network-back --on-active=3min sh -c 'cp /root/interfaces.old /etc/network/interfaces; \
-                 ifreload -a'`."
-            ))
-            .undo("`systemctl stop network-back.timer` keeps the new network."),
-    )
+
+    reason
+        .remedy(format!(
+            "Set up an automatic rollback on {name} first: `cp /etc/network/interfaces /root/interfaces.old`, then \
+             `systemd-run --unit=network-back --on-active=3min sh -c 'cp /root/interfaces.old /etc/network/interfaces; \
+             ifreload -a'`."
+        ))
+        .undo("`systemctl stop network-back.timer` keeps the new network.")
+}
+
+/// Notes that an edit may have changed options that are not judged, and nobody knows which.
+fn unseen_edits(node: &FreshNode<'_>) -> Option<Reason> {
+    let current = node.interfaces()?.current.as_ref()?;
+    if current.last_applied != LastApplied::Unknown || !current.has_unjudged_options() {
+        return None;
+    }
+
+    let name = node.name();
+    let detail = format!("edits to hooks and uncommon options in the network files of {name}");
+    let text = Text::new("not checked", detail);
+    let subject = Element::Node(name.clone());
+    Some(Reason::note(ReasonKind::NotChecked, subject, text))
 }

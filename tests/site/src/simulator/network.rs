@@ -61,6 +61,7 @@ impl Network {
                 ovs: None,
                 routes: Routes::default(),
                 missing_ports: Vec::new(),
+                doubts: Vec::new(),
             },
         })
     }

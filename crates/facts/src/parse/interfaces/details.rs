@@ -1,5 +1,6 @@
 //! The options in [`Details`]. An invalid value is skipped, as if the option were not set.
 
+use super::unjudged;
 use crate::bond::{BondMode, LacpRate};
 use crate::interfaces::{Details, OvsType};
 use crate::name::VlanId;
@@ -8,18 +9,31 @@ use crate::ovs::OvsBondMode;
 /// Applies the `FAMILY METHOD` of an `iface` line.
 pub(super) fn method(details: &mut Details, text: &str) {
     let mut words = text.split_whitespace();
-    match (words.next(), words.next()) {
-        (_, None | Some("static" | "manual" | "loopback")) => {}
-        (_, Some("tunnel" | "v4tunnel" | "6to4")) => details.hooks.has_unknown = true,
-        (Some("inet6"), _) => details.is_dynamic_v6 = true,
+    let (Some(family), Some(method)) = (words.next(), words.next()) else {
+        return;
+    };
+
+    match method {
+        "static" | "manual" | "loopback" => return,
+        "tunnel" | "v4tunnel" | "6to4" => details.hooks.has_unknown = true,
+        _ if family == "inet6" => details.is_dynamic_v6 = true,
         _ => details.is_dynamic_v4 = true,
+    }
+    unjudged::option(details, family, method);
+}
+
+pub(super) fn flag(value: &str) -> Option<bool> {
+    match value {
+        "yes" | "on" | "1" | "true" => Some(true),
+        "no" | "off" | "0" | "false" => Some(false),
+        _ => None,
     }
 }
 
 /// Applies one option. The first value of a repeated option wins.
 pub(super) fn read(details: &mut Details, key: &str, value: &str) {
     let name = || Some(value.to_owned());
-    let is_on = matches!(value, "yes" | "on" | "1" | "true");
+    let is_on = flag(value) == Some(true);
     let vlan = || VlanId::new(value.parse().ok()?).ok();
     match key {
         "autoconf" | "accept-ra" => details.is_dynamic_v6 |= value != "0",
@@ -78,7 +92,7 @@ fn set<T>(slot: &mut Option<T>, value: Option<T>) {
     }
 }
 
-fn bond_mode(value: &str) -> BondMode {
+pub(super) fn bond_mode(value: &str) -> BondMode {
     match value {
         "0" => BondMode::BalanceRr,
         "1" => BondMode::ActiveBackup,

@@ -7,15 +7,20 @@ use ipnet::IpNet;
 
 use super::addressing::{address, prefix_len};
 use super::details::ovs_stp;
-use crate::interfaces::{ConfAddress, ConfRoute, Details, Hooks};
+use crate::interfaces::{ConfAddress, ConfOption, ConfRoute, Details, Hooks};
 use crate::name::IfaceName;
 
-pub(super) const UP: [&str; 3] = ["pre-up", "up", "post-up"];
+pub(super) const UP: [&str; 3] = ConfOption::UP_HOOKS;
 pub(super) const DOWN: [&str; 3] = ["pre-down", "down", "post-down"];
 
 /// Programs that change no link, address or route.
 const HARMLESS: &str = "[ : arptables conntrack ebtables ethtool exit ip6tables ip6tables-restore \
     ipset iptables iptables-restore logger modprobe nft sleep sysctl systemctl tc test true";
+
+pub(super) fn is_known_program(word: &str) -> bool {
+    let is_followed = matches!(word, "ip" | "route" | "bridge" | "echo" | "ovs-vsctl");
+    is_followed || HARMLESS.split(' ').any(|program| program == word)
+}
 
 /// Reads the commands of one hook of the interface `own`.
 pub(super) fn read(details: &mut Details, own: &str, text: &str) {

@@ -14,6 +14,7 @@ mod hooks;
 mod options;
 #[cfg(test)]
 mod tests;
+mod unjudged;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

@@ -4,7 +4,7 @@
 use core::net::IpAddr;
 
 use super::addressing::Addressing;
-use super::{details, hooks};
+use super::{details, hooks, unjudged};
 use crate::interfaces::{Interface, VlanSpan};
 use crate::name::VlanId;
 use crate::text::{BadLine, BadLines, Line};
@@ -20,11 +20,7 @@ pub(super) fn read(
 ) {
     // The values of these options are shell commands, which may contain `#` comments.
     if hooks::UP.contains(&key) {
-        hooks::read(
-            interface.details.get_or_insert_default(),
-            &interface.name,
-            value,
-        );
+        hook(interface, key, value);
         return;
     }
     if hooks::DOWN.contains(&key) {
@@ -39,6 +35,7 @@ pub(super) fn read(
         None => value,
     };
     details::read(interface.details.get_or_insert_default(), key, value);
+    unjudged::option(interface.details.get_or_insert_default(), key, value);
     let done = match key {
         "mtu" | "ovs-mtu" => first(&mut interface.mtu_bytes, line.number(value, "the MTU")),
         "address" | "netmask" | "pointopoint" | "gateway" | "metric" => {
@@ -62,6 +59,18 @@ pub(super) fn read(
         }
     };
     bad_lines.keep(done);
+}
+
+/// Applies a hook. Of all commands, only one that adds a route to the main table is judged.
+fn hook(interface: &mut Interface, key: &str, text: &str) {
+    let details = interface.details.get_or_insert_default();
+    let routes = details.hooks.routes.len();
+    hooks::read(details, &interface.name, text);
+
+    let is_one_route = details.hooks.routes.len() > routes && !text.contains([';', '&', '|']);
+    if !is_one_route {
+        unjudged::command(details, key, text);
+    }
 }
 
 /// Applies the options that make the interface a bond, a bridge or an Open vSwitch interface.

@@ -2,6 +2,7 @@
 
 mod changes;
 mod meshes;
+mod options;
 mod tested;
 
 use super::*;

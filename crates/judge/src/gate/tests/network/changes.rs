@@ -5,13 +5,20 @@ use crate::rule::boot::boot_problems::testing::healthy_kernels;
 use facts::kernel::{Loader, Naming};
 use facts::packages::Packages;
 
+#[track_caller]
+pub(super) fn edited(text: &str, edits: &[(&str, &str)]) -> String {
+    let mut text = text.to_owned();
+    for (old, new) in edits {
+        assert!(text.contains(old), "{old}");
+        text = text.replace(old, new);
+    }
+    text
+}
+
 /// Returns the answer for a pending change, and checks that a hand-edited file gets the same one.
 #[track_caller]
 fn judge(mut fixture: ClusterFixture, text: &str, edits: &[(&str, &str)]) -> (Answer, String) {
-    let edited = edits.iter().fold(text.to_owned(), |text, (old, new)| {
-        assert!(text.contains(old), "{old}");
-        text.replace(old, new)
-    });
+    let edited = edited(text, edits);
     fixture.edit("pve-02", |report| {
         value(&mut report.interfaces).pending = Some(configuration(&edited, 2))
     });
