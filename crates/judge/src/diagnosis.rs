@@ -8,13 +8,13 @@ use std::mem::discriminant;
 
 use facts::name::NodeName;
 use facts::name_list::listed;
-use facts::reading::Problem;
 use facts::report::{Facts as _, Family};
 use facts::text::counted;
 use jiff::Timestamp;
 
 use crate::cause::Causes;
 use crate::finding::{Finding, Severity};
+use crate::input::Gap;
 use crate::kind::Scope;
 use crate::network::Overview;
 use crate::rule::{self, GateEffect, Urgency};
@@ -252,22 +252,19 @@ fn missing_node(name: &NodeName) -> Entry {
 /// Returns an entry if sources of the node are stale, or if they or whole files of them could not be
 /// read. The rules find nothing in them.
 fn unread_sources(node: &FreshNode<'_>) -> Option<Entry> {
-    let why = |family: &Family| {
-        // The tool only confirms corosync's answer, and also fails on a node that is in no cluster.
-        let is_needed = *family != Family::Quorumtool || node.corosync().is_some();
-        let Some(fact) = node.fact(*family) else {
-            let why = "the agent has no current reading".to_owned();
-            return is_needed.then(|| (family.key(), why));
-        };
-        let standing = fact.standing();
-        // The journal's problems are about its past, such as a gap.
-        let is_file = |it: &&Problem| it.line_number.is_none() && *family != Family::Journal;
-        let file = standing.problems.iter().find(is_file);
-        let file = file.map(|it| format!("{}: {}", it.source, it.why));
-        let why = standing.failed.map(|error| error.detail.clone()).or(file)?;
-        is_needed.then(|| (family.key(), why))
-    };
-    let (sources, reasons): (Vec<&str>, Vec<String>) = Family::ALL.iter().filter_map(why).unzip();
+    let (mut sources, mut reasons) = (Vec::new(), Vec::new());
+    for &family in Family::ALL {
+        reasons.push(match Gap::of(node, family) {
+            Some(Gap::NeverSent | Gap::Stale) => "the agent has no current reading".to_owned(),
+            Some(Gap::Failed(error)) => error.detail.clone(),
+            Some(Gap::Partial(problem)) if problem.line_number.is_none() => {
+                format!("{}: {}", problem.source, problem.why)
+            }
+            Some(Gap::Partial(_)) | None => continue,
+        });
+        sources.push(family.key());
+    }
+
     let name = node.name();
     let headline = format!("cannot read {} on {name}", sources.join(", "));
     let remedy = format!("`quorate-agent snapshot` on {name} shows the error of each source.");
@@ -379,7 +376,7 @@ mod tests {
     use std::sync::Arc;
 
     use facts::read_error::ReadError;
-    use facts::reading::Reading;
+    use facts::reading::{Problem, Reading};
     use facts::report::NodeReport;
 
     use super::*;

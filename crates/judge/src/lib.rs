@@ -17,6 +17,7 @@ pub mod text;
 
 // Maintenance: modules that judge requests and track the resulting leases.
 pub mod answer;
+mod input;
 pub mod kind;
 pub mod lookup;
 pub mod request;

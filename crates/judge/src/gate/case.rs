@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use super::Request;
 use super::verdict::{Reason, ReasonEvidence};
 use crate::finding::Finding;
+use crate::input::{self, Gap};
 use crate::kind::ReasonKind;
 use crate::lease::accepted::Acceptance;
 use crate::rule::findings_of;
@@ -134,22 +135,7 @@ impl<'a> Case<'a> {
 
     /// Explains why a node's fact is unusable as evidence: `pve-03 does not report its tasks`.
     pub(super) fn gap(&self, node: &FreshNode<'_>, family: Family) -> Text {
-        let (name, what) = (node.name(), called(family));
-        let Some(fact) = node.fact(family) else {
-            return match node.node.held(family) {
-                Some(_) => format!("{name} last reported its {what} too long ago").into(),
-                None => format!("{name} does not report its {what}").into(),
-            };
-        };
-        let state = fact.standing();
-        match state.failed {
-            Some(error) => Text::new(
-                format!("{name} cannot read its {what}"),
-                error.detail.as_str(),
-            ),
-            None if state.known => format!("{name} reports only a part of its {what}").into(),
-            None => format!("{name} does not report its {what}").into(),
-        }
+        input::describe(node.name(), family, Gap::of(node, family))
     }
 
     /// Whether the node's data of this kind is known, fresh and completely read. An unread file
@@ -166,25 +152,5 @@ impl<'a> Case<'a> {
     pub(super) fn is_absent(&self, node: &FreshNode<'_>, family: Family) -> bool {
         node.fact(family)
             .is_some_and(|fact| *fact == family.absent())
-    }
-}
-
-/// Returns the user-facing name for a kind of data.
-pub(super) fn called(family: Family) -> &'static str {
-    match family {
-        Family::Power => "boot state",
-        Family::Boot => "boot files",
-        Family::Interfaces => "network configuration",
-        Family::Links => "network ports",
-        Family::CorosyncConf => "corosync.conf",
-        Family::Ha => "HA state",
-        Family::Ceph => "Ceph daemons",
-        Family::Corosync => "corosync state",
-        Family::Cmap => "running corosync settings",
-        Family::Members => "cluster membership",
-        Family::Ovs => "Open vSwitch",
-        Family::Tests => "network tests",
-        Family::Host => "load",
-        other => other.key(),
     }
 }

@@ -5,15 +5,15 @@
 
 use super::case::Case;
 use super::ceph::ceph_asking;
+use super::inputs;
 use super::promises::Promise;
 use super::verdict::Reason;
 use crate::answer::Answer;
 use crate::kind::ReasonKind;
 use crate::scene::{CephDaemons, CephQuestion};
 use facts::name::{NodeName, enumerated};
-use facts::report::{Facts as _, Family};
+use facts::report::Facts as _;
 use facts::text::counted;
-use health::cluster::FreshNode;
 
 /// Which checks have returned their proofs.
 pub(super) struct Proven {
@@ -133,50 +133,28 @@ fn guests(case: &Case<'_>, reasons: &[Reason]) -> Claim {
     })
 }
 
-/// A part of the next boot that rules judge, and whether a node reports enough for them.
-type BootPart = (&'static str, fn(&Case<'_>, &FreshNode<'_>) -> bool);
-
-const NETWORK_FILES: BootPart = ("network files", |case, node| {
-    let graph = case.scene.cluster.graph(case.scene.now);
-    let own = graph.nodes.get(node.name());
-    own.is_some_and(|it| it.change.is_some())
-});
-
-const BOOT_PARTS: &[BootPart] = &[
-    ("kernel", |_, node| {
-        node.boot().is_some_and(|it| it.kernels.is_some())
-    }),
-    NETWORK_FILES,
-    ("corosync files", |_, node| {
-        node.corosync_conf().is_some_and(|it| it.start.is_some())
-    }),
-    ("packages", |case, node| {
-        node.packages().is_some_and(|it| it.unsettled.is_some())
-            || case.is_absent(node, Family::Packages)
-    }),
-    ("disk space", |_, node| {
-        node.boot().is_some_and(|it| it.file_systems.is_some())
-    }),
-];
-
 fn next_boot(case: &Case<'_>) -> Claim {
     if case.request.nodes.is_empty() {
         return Claim::Checked(Some("no node restarts".to_owned()));
     }
-    // Without a boot, a fault in the other parts is only a note, so they may not be in order.
-    let parts = match case.request.action.stops_guests() {
-        true => BOOT_PARTS,
-        false => &[NETWORK_FILES],
-    };
-    let is_unread = |(_, is_read): &&BootPart| !case.targets().all(|node| is_read(case, node));
-    let (unread, read): (Vec<_>, Vec<_>) = parts.iter().partition(is_unread);
-    let names = |parts: &[&BootPart]| enumerated(parts.iter().map(|(name, _)| name));
-    if unread.is_empty() {
-        return Claim::Checked(Some(format!("{} are in order", names(&read))));
+
+    let (mut read, mut unread) = (Vec::new(), Vec::new());
+    for node in case.targets() {
+        for (part, is_read) in inputs::return_parts(case, node) {
+            let list = if is_read { &mut read } else { &mut unread };
+            if !list.contains(&part) {
+                list.push(part);
+            }
+        }
     }
-    let mut text = format!("too little is known about the {}", names(&unread));
+    read.retain(|part| !unread.contains(part));
+
+    if unread.is_empty() {
+        return Claim::Checked(Some(format!("{} are in order", enumerated(read))));
+    }
+    let mut text = format!("too little is known about the {}", enumerated(unread));
     if !read.is_empty() {
-        text += &format!("; nothing is wrong with the {}", names(&read));
+        text += &format!("; nothing is wrong with the {}", enumerated(read));
     }
     Claim::Unchecked(text)
 }

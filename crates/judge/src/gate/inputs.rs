@@ -1,128 +1,140 @@
-//! The effect of a missing reading on a verdict.
-//!
-//! A rule finds nothing in a reading that it lacks, so its silence is no good news then. Each family
-//! of facts is declared here, and a new one does not compile until it is.
+//! The effect of missing readings on a verdict, as [`crate::input`] declares it.
 
 use super::case::Case;
 use super::verdict::Reason;
 use super::votes;
 use crate::answer::Answer;
+use crate::input::{Dependence, Gap, Input};
 use crate::kind::ReasonKind;
 use crate::text::Text;
 use facts::name::enumerated;
+use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
 
-/// How much a verdict depends on one reading of one node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Dependence {
-    /// Every node has this fact, and any part of it can be a reason to refuse.
-    Whole,
-    /// The fact can be a reason to refuse. If the node does not have it, that is an answer.
-    Answer,
-    /// Its loss only warns: the action can be the cure, or the fact is optional evidence.
-    Warning,
-    /// A check reports the gap itself, because it can take the fact from other nodes or needs more.
-    OwnCheck,
-    /// The fact is never a reason to refuse.
-    Nothing,
-}
+/// Proof that no reading is missing without which the request cannot be judged.
+#[derive(Debug)]
+pub(super) struct AllRead(());
 
-/// Returns the dependence on a target's reading, and on that of a node that stays.
-fn dependence(family: Family) -> (Dependence, Dependence) {
-    use Dependence::{Answer, Nothing, OwnCheck, Warning, Whole};
-
-    match family {
-        Family::Links => (Whole, Answer),
-        Family::Power => (Whole, OwnCheck),
-        Family::Boot | Family::Interfaces => (Whole, Nothing),
-        Family::Bonds
-        | Family::Bridges
-        | Family::Ovs
-        | Family::Routes
-        | Family::Storage
-        | Family::Members
-        | Family::CorosyncConf
-        | Family::Cmap => (Answer, Answer),
-        Family::Packages => (Answer, Nothing),
-        Family::Corosync => (Warning, Answer),
-        Family::Ha | Family::Tasks | Family::Guests => (OwnCheck, Answer),
-        Family::Tests => (Nothing, Warning),
-        Family::Ceph => (OwnCheck, OwnCheck),
-        Family::Journal | Family::Host => (Nothing, Answer),
-        Family::Quorumtool | Family::Certificates | Family::Lldp | Family::Time | Family::Agent => {
-            (Nothing, Nothing)
-        }
-    }
-}
-
-/// Returns a reason for each reading without which a target's return cannot be judged.
-pub(super) fn missing_on_target(case: &Case<'_>, node: &FreshNode<'_>) -> Vec<Reason> {
-    let mut reasons = Vec::new();
-    for &family in Family::ALL {
-        let is_missing = match dependence(family).0 {
-            Dependence::Whole => !case.is_whole(node, family),
-            Dependence::Answer => lacks(node, family),
-            _ => false,
-        };
-        if is_missing {
-            let text = case.gap(node, family);
-            reasons.push(unread(
-                node,
-                Answer::Unknown,
-                ReasonKind::ReturnUnknown,
-                text,
-            ));
-        }
-    }
-    reasons
-}
-
-/// Adds the reasons for all other missing readings.
-pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
-    for node in &case.fresh_nodes {
-        let is_target = case.is_target(node.name());
+pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<AllRead> {
+    let mut found = Vec::new();
+    for node in case.targets() {
         for &family in Family::ALL {
-            let (on_target, elsewhere) = dependence(family);
-            let dependence = if is_target { on_target } else { elsewhere };
-            let is_doubtful = match dependence {
-                Dependence::Answer => is_target && lacks_a_file(node, family),
-                Dependence::Warning => lacks(node, family),
-                _ => false,
-            };
-            if is_doubtful {
-                let text = case.gap(node, family);
-                reasons.push(unread(node, Answer::Warn, ReasonKind::ReadingMissing, text));
-            }
+            found.extend(missing_on_target(case, node, family));
+        }
+        found.extend(guests_left_out(node));
+        if case.request.action.stops_guests() {
+            found.extend(corosync_start_unknown(case, node));
         }
     }
-
     for node in case.others() {
-        reasons.extend(missing_on_other(case, node));
+        found.extend(missing_on_other(case, node));
     }
+    for &family in Family::ALL {
+        found.extend(not_checked(case, family));
+    }
+
+    let is_clear = found.iter().all(|reason| reason.answer < Answer::Unknown);
+    reasons.extend(found);
+    is_clear.then_some(AllRead(()))
 }
 
-fn missing_on_other(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
-    let mut topics = Vec::new();
-    for &family in Family::ALL {
-        if dependence(family).1 == Dependence::Answer && lacks(node, family) {
-            topics.push(super::case::called(family));
+fn missing_on_target(case: &Case<'_>, node: &FreshNode<'_>, family: Family) -> Option<Reason> {
+    use Dependence::{Advice, Doubt, ForShutdown, Refusal, Required, Unused};
+
+    let (answer, kind) = match (Input::of(family).on_target, Gap::of(node, family)) {
+        (Required, _) if !case.is_whole(node, family) => {
+            (Answer::Unknown, ReasonKind::ReturnUnknown)
         }
-    }
-    if topics.is_empty() {
+        (Required | Advice | Unused, _) | (_, None) => return None,
+        (ForShutdown, Some(_)) => (Answer::Unknown, ReasonKind::TasksUnknown),
+        (Refusal, Some(Gap::Partial(_))) | (Doubt, Some(_)) => {
+            (Answer::Warn, ReasonKind::ReadingMissing)
+        }
+        (Refusal, Some(_)) => (Answer::Unknown, ReasonKind::ReturnUnknown),
+    };
+    Some(unread(node, answer, kind, case.gap(node, family)))
+}
+
+fn guests_left_out(node: &FreshNode<'_>) -> Option<Reason> {
+    if node.guests()?.left_out == 0 {
         return None;
     }
 
-    let answer = if has_quorum_without(case, node) {
-        Answer::Warn
+    let text = format!("{} reports only a part of its guests", node.name());
+    Some(unread(
+        node,
+        Answer::Unknown,
+        ReasonKind::TasksUnknown,
+        text.into(),
+    ))
+}
+
+/// Returns a reason if the agent failed to check corosync's next start.
+fn corosync_start_unknown(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
+    let why = if case.is_absent(node, Family::CorosyncConf) {
+        "it has no corosync.conf".to_owned()
     } else {
-        Answer::Unknown
+        node.corosync_conf()?.start.as_ref()?.errors.join("; ")
     };
-    let text = Text::new(
-        format!("{} cannot be checked fully", node.name()),
-        format!("it has sent no recent data on its {}", enumerated(topics)),
-    );
+    if why.is_empty() {
+        return None;
+    }
+
+    let headline = format!("{} cannot check if corosync would start", node.name());
+    let text = Text::new(headline, why);
+    Some(unread(
+        node,
+        Answer::Unknown,
+        ReasonKind::ReturnUnknown,
+        text,
+    ))
+}
+
+/// Returns one reason for all gaps of a node that stays.
+fn missing_on_other(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
+    let (mut lost, mut partial) = (Vec::new(), Vec::new());
+    let mut could_refuse = false;
+    for &family in Family::ALL {
+        let input = Input::of(family);
+        if matches!(input.elsewhere, Dependence::Advice | Dependence::Unused) {
+            continue;
+        }
+        match Gap::of(node, family) {
+            Some(gap) if gap.is_partial() => partial.push(input.name),
+            Some(_) => {
+                lost.push(input.name);
+                could_refuse |= input.elsewhere != Dependence::Doubt;
+            }
+            None => {}
+        }
+    }
+
+    let mut clauses = Vec::new();
+    if !lost.is_empty() {
+        clauses.push(format!(
+            "it has sent no recent data on its {}",
+            enumerated(lost)
+        ));
+    }
+    if !partial.is_empty() {
+        clauses.push(format!(
+            "it reports only a part of its {}",
+            enumerated(partial)
+        ));
+    }
+    if clauses.is_empty() {
+        return None;
+    }
+
+    let answer = if could_refuse && !has_quorum_without(case, node) {
+        Answer::Unknown
+    } else {
+        Answer::Warn
+    };
+    let headline = format!("{} cannot be checked fully", node.name());
+    let text = Text::new(headline, clauses.join("; "));
     Some(unread(node, answer, ReasonKind::ReadingMissing, text))
 }
 
@@ -135,41 +147,60 @@ fn has_quorum_without(case: &Case<'_>, node: &FreshNode<'_>) -> bool {
     votes::evaluate(&without, &mut Vec::new()).is_some()
 }
 
-/// Whether the reading failed, is stale or was never sent.
-fn lacks(node: &FreshNode<'_>, family: Family) -> bool {
-    // Both come from the running corosync, and its stop is one gap.
-    if family == Family::Cmap && lacks(node, Family::Corosync) {
-        return false;
+/// Names the nodes that lack a reading which could only have warned.
+fn not_checked(case: &Case<'_>, family: Family) -> Option<Reason> {
+    let input = Input::of(family);
+    let mut nodes = Vec::new();
+    for node in &case.fresh_nodes {
+        let dependence = match case.is_target(node.name()) {
+            true => input.on_target,
+            false => input.elsewhere,
+        };
+        if dependence == Dependence::Advice && Gap::of(node, family).is_some() {
+            nodes.push(node.name());
+        }
+    }
+    if nodes.is_empty() {
+        return None;
     }
 
-    // An agent has no test results before its first round.
-    if family == Family::Tests && node.node.held(family).is_none() {
-        return false;
-    }
-
-    match node.fact(family) {
-        Some(fact) => !fact.standing().known && *fact != family.absent(),
-        None => true,
-    }
+    let detail = format!("the {} of {}", input.name, listed(&nodes));
+    let text = Text::new("not checked", detail);
+    Some(Reason::note(ReasonKind::NotChecked, Element::Cluster, text))
 }
 
-/// Whether one source of the reading failed as a whole, as opposed to a line of it.
-fn lacks_a_file(node: &FreshNode<'_>, family: Family) -> bool {
-    // These problems are lasting limits, or are about files that other families report too.
-    if family == Family::Routes {
-        return false;
-    }
-
-    let Some(fact) = node.fact(family) else {
-        return false;
-    };
-    let problems = fact.standing().problems;
-    problems.iter().any(|problem| problem.line_number.is_none())
-}
-
-pub(super) fn unread(node: &FreshNode<'_>, answer: Answer, kind: ReasonKind, text: Text) -> Reason {
+fn unread(node: &FreshNode<'_>, answer: Answer, kind: ReasonKind, text: Text) -> Reason {
     let name = node.name();
     Reason::new(answer, kind, Element::Node(name.clone()), text).remedy(format!(
         "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
     ))
+}
+
+/// Returns each part of a target's return that the action depends on, and whether the node has it.
+/// A healthy reading can lack one, as that of a container has no kernel.
+pub(super) fn return_parts(case: &Case<'_>, node: &FreshNode<'_>) -> Vec<(&'static str, bool)> {
+    let graph = case.scene.cluster.graph(case.scene.now);
+    let own = graph.nodes.get(node.name());
+    let network = ("network files", own.is_some_and(|own| own.change.is_some()));
+    // Without a boot, a fault in the other parts is only a note, so they may not be in order.
+    if !case.request.action.stops_guests() {
+        return vec![network];
+    }
+
+    let (boot, files) = (node.boot(), node.corosync_conf());
+    let has_packages = node.packages().is_some_and(|all| all.unsettled.is_some())
+        || case.is_absent(node, Family::Packages);
+    vec![
+        ("kernel", boot.is_some_and(|boot| boot.kernels.is_some())),
+        network,
+        (
+            "corosync files",
+            files.is_some_and(|files| files.start.is_some()),
+        ),
+        ("packages", has_packages),
+        (
+            "disk space",
+            boot.is_some_and(|boot| boot.file_systems.is_some()),
+        ),
+    ]
 }

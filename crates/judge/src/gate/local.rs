@@ -35,7 +35,7 @@ pub fn check_local(
     let ha = ha::evaluate(&case, found, &mut reasons);
     let ceph = ceph::evaluate(&case, &mut reasons);
     dependencies::look_alone(&case, &mut reasons);
-    inputs::evaluate(&case, &mut reasons);
+    let inputs = inputs::evaluate(&case, &mut reasons);
     findings::evaluate(&case, found, &mut reasons);
     guests::evaluate(&case, &mut reasons);
     backups::evaluate(&case, &mut reasons);
@@ -48,7 +48,7 @@ pub fn check_local(
     let claims = Claims::new(&case, &proven, &reasons);
     let evidence = || {
         Some(WarnProof::new(
-            votes?, members?, returns?, tasks?, ha?, ceph?,
+            votes?, members?, returns?, tasks?, ha?, ceph?, inputs?,
         ))
     };
     Verdict::of_own_word(&request, evidence().as_ref(), &claims, whose(node), reasons)

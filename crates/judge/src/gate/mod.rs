@@ -114,7 +114,7 @@ fn judge(case: &Case<'_>, found: &[Finding]) -> Verdict {
     backups::evaluate(case, &mut reasons);
     canary::evaluate(case, &mut reasons);
     accepting::evaluate(case, &mut reasons);
-    inputs::evaluate(case, &mut reasons);
+    let inputs = inputs::evaluate(case, &mut reasons);
     findings::evaluate(case, found, &mut reasons);
     let proven = Proven {
         quorum: votes.is_some() && members.is_some(),
@@ -125,7 +125,7 @@ fn judge(case: &Case<'_>, found: &[Finding]) -> Verdict {
     let claims = Claims::new(case, &proven, &reasons);
     let evidence = || {
         Some(GoProof::new(
-            votes?, members?, returns?, tasks?, ha?, ceph?, leases?,
+            votes?, members?, returns?, tasks?, ha?, ceph?, inputs?, leases?,
         ))
     };
     Verdict::new(request, evidence().as_ref(), &claims, reasons)

@@ -1,9 +1,9 @@
 //! Checks that each target is up, and that its files, packages and disks let it come back
 //! unchanged.
 
+use super::Action;
 use super::case::Case;
 use super::verdict::Reason;
-use super::{Action, inputs};
 use crate::answer::Answer;
 use crate::kind::ReasonKind;
 use crate::text::Text;
@@ -19,8 +19,7 @@ use health::topology::Change;
 /// The maximum number of changed options that a reason quotes.
 const MAX_DOUBTS: usize = 5;
 
-/// Proof that every target node is running and has reported all data that the rules about its
-/// return read.
+/// Proof that every target node reports and is running.
 #[derive(Debug)]
 pub(super) struct ComesBack(());
 
@@ -57,11 +56,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
     }
     for node in case.targets() {
         state(case, node, reasons);
-        reasons.extend(inputs::missing_on_target(case, node));
     }
-    let restarts = case.request.action.stops_guests();
-    let restarted = case.targets().filter(|_| restarts);
-    reasons.extend(restarted.filter_map(corosync_unknown));
     let is_clear = reasons.len() == before;
     for node in case.targets() {
         reasons.extend(early_reload(case, node).or_else(|| network(case, node)));
@@ -69,27 +64,6 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
     }
     is_any |= case.targets().next().is_some();
     (is_any && is_clear).then_some(ComesBack(()))
-}
-
-/// Returns a reason if the agent failed to check corosync's next start.
-fn corosync_unknown(node: &FreshNode<'_>) -> Option<Reason> {
-    let headline = format!("{} cannot check if corosync would start", node.name());
-    let why = if *node.fact(Family::CorosyncConf)? == Family::CorosyncConf.absent() {
-        "it has no corosync.conf".to_owned()
-    } else {
-        node.corosync_conf()?.start.as_ref()?.errors.join("; ")
-    };
-    if why.is_empty() {
-        return None;
-    }
-
-    let text = Text::new(headline, why);
-    Some(inputs::unread(
-        node,
-        Answer::Unknown,
-        ReasonKind::ReturnUnknown,
-        text,
-    ))
 }
 
 fn state(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {

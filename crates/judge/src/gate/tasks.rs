@@ -1,9 +1,7 @@
 //! Checks for work that a reboot would interrupt: migrations, backups and locked guests.
 
 use super::case::Case;
-use super::inputs;
 use super::verdict::Reason;
-use crate::answer::Answer;
 use crate::kind::ReasonKind;
 use crate::text::Text;
 use facts::guests::{Guest, GuestLock};
@@ -14,34 +12,19 @@ use facts::tasks::RunningTask;
 use health::cluster::FreshNode;
 use health::element::Element;
 
-/// Proof that the tasks and guests of every target are known, and that no task or lock is in the
-/// way.
+/// Proof that no task or lock is in the way.
 #[derive(Debug)]
 pub(super) struct NothingRuns(());
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<NothingRuns> {
     let before = reasons.len();
     for node in case.targets() {
-        for family in [Family::Tasks, Family::Guests] {
-            // A node without Proxmox VE has neither tasks nor guests, so absent data is fine.
-            if !case.is_whole(node, family) && !case.is_absent(node, family) {
-                reasons.push(unknown(case, node, family));
-            }
-        }
-        if node.guests().is_some_and(|guests| guests.left_out > 0) {
-            reasons.push(unknown(case, node, Family::Guests));
-        }
         running(case, node, reasons);
         held(case, node, reasons);
     }
     let is_clear = reasons.len() == before;
     elsewhere(case, reasons);
     is_clear.then_some(NothingRuns(()))
-}
-
-fn unknown(case: &Case<'_>, node: &FreshNode<'_>, family: Family) -> Reason {
-    let text = case.gap(node, family);
-    inputs::unread(node, Answer::Unknown, ReasonKind::TasksUnknown, text)
 }
 
 /// Whether a reboot would interrupt this task. A killed task stays listed as running, and only its

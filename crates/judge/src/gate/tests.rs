@@ -1,5 +1,4 @@
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use expect_test::expect;
 use jiff::Timestamp;
@@ -29,6 +28,7 @@ mod guests;
 mod ha;
 mod ha_settings;
 mod local;
+mod lost_readings;
 mod network;
 mod outages;
 mod promises;
@@ -71,41 +71,10 @@ fn judged(fixture: &ClusterFixture, nodes: &[&str], action: Action) -> Verdict {
         crate::testing::assert_short(&reason.text);
     }
     promises::assert_consistent(&verdict);
-    assert_refusal_survives_a_lost_reading(fixture, &verdict);
+    if verdict.answer == Answer::NoGo {
+        lost_readings::check_losses(&scene, &verdict, 1);
+    }
     verdict
-}
-
-/// Fails each reading that a refusal quotes, in turn. With `QUORATE_LONG`, also every reading of
-/// the first three nodes.
-fn assert_refusal_survives_a_lost_reading(fixture: &ClusterFixture, verdict: &Verdict) {
-    let mut readings = BTreeSet::new();
-    for reason in verdict.reasons_for(Answer::NoGo) {
-        readings.extend(reason.evidence.iter().map(|seen| (&seen.node, seen.family)));
-    }
-    if verdict.answer == Answer::NoGo && std::env::var_os("QUORATE_LONG").is_some() {
-        for node in fixture.cluster.nodes.keys().take(3) {
-            readings.extend(Family::ALL.iter().map(|family| (node, *family)));
-        }
-    }
-
-    for (node, family) in readings {
-        let mut fixture = fixture.clone();
-        let mut seen = fixture.cluster.nodes[node].seen.clone();
-        let Some(held) = Arc::make_mut(&mut seen.facts).get_mut(&family) else {
-            continue;
-        };
-        held.fact = Arc::new(family.failed(ReadError::other("it failed")));
-        fixture.base.cluster.apply(node, seen, fixture.base.now);
-
-        let scene = fixture.scene();
-        let after = check(&scene, &rule::findings(&scene), &verdict.request);
-        let before = verdict.sentence();
-        assert_ne!(
-            after.answer,
-            Answer::Go,
-            "without {family:?} of {node}: {before}"
-        );
-    }
 }
 
 #[test]
@@ -461,7 +430,11 @@ fn partly_read_data_of_the_target_makes_the_verdict_unknown() {
             Answer::Unknown,
             "{family}"
         );
-        assert_eq!(reboot(&fixture, "pve-04").answer, Answer::Go, "{family}");
+        let elsewhere = match family {
+            "power" | "boot" => Answer::Go,
+            _ => Answer::Warn,
+        };
+        assert_eq!(reboot(&fixture, "pve-04").answer, elsewhere, "{family}");
     }
 }
 
@@ -588,7 +561,12 @@ fn without_these(fixture: &ClusterFixture, things: &[Element]) -> Verdict {
     let scene = fixture.scene();
     let mut request = request(&[], Action::Reboot);
     request.things.extend(things.iter().cloned());
-    check(&scene, &rule::findings(&scene), &request)
+
+    let verdict = check(&scene, &rule::findings(&scene), &request);
+    if verdict.answer == Answer::NoGo {
+        lost_readings::check_losses(&scene, &verdict, 1);
+    }
+    verdict
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::fmt;
 
 use super::claims::Claims;
 use super::promises::{self, PromiseLine, Visibility};
-use super::{Request, ceph, ha, leases, members, next_boot, tasks, votes};
+use super::{Request, ceph, ha, inputs, leases, members, next_boot, tasks, votes};
 use crate::answer::Answer;
 use crate::kind::ReasonKind;
 use crate::rule::RuleId;
@@ -139,6 +139,7 @@ pub(super) struct GoProof {
 }
 
 impl GoProof {
+    #[expect(clippy::too_many_arguments, reason = "one proof for each check")]
     pub(super) fn new(
         votes: votes::EnoughVotes,
         _: members::AllThere,
@@ -146,6 +147,7 @@ impl GoProof {
         _: tasks::NothingRuns,
         _: ha::NothingStuck,
         _: ceph::MayStop,
+        _: inputs::AllRead,
         _: leases::NobodyElse,
     ) -> Self {
         Self { votes }
@@ -166,6 +168,7 @@ impl WarnProof {
         _: tasks::NothingRuns,
         _: ha::NothingStuck,
         _: ceph::MayStop,
+        _: inputs::AllRead,
     ) -> Self {
         Self { votes }
     }

@@ -170,6 +170,21 @@ fn corrupting_a_report_never_turns_a_verdict_into_go() {
 }
 
 #[test]
+fn lost_readings_never_lift_a_refusal() {
+    let mut random = Rng::with_seed(12);
+    for _ in 0..case_count(100) {
+        let (situation, target) = draw::everyday(&mut random);
+        let question = Question::of(target, draw::action(&mut random));
+        let fixture = situation.fixture();
+        let verdict = question.ask(&fixture);
+
+        let answers = question.ceph.answers(&fixture.scene(), &verdict.request);
+        let scene = fixture.scene().with_ceph_answers(&answers);
+        lost_readings::check_losses(&scene, &verdict, 10);
+    }
+}
+
+#[test]
 fn allowed_request_leaves_enough_votes() {
     let mut random = Rng::with_seed(7);
     let (mut answers, mut wrong) = (BTreeMap::<Answer, u32>::new(), Table::default());

@@ -4,9 +4,10 @@
 use expect_test::expect;
 use site::{Event, NotSimulated, Simulator, Site};
 
-use super::reboot;
+use super::lost_readings::{check_losses, is_long};
+use super::{Element, reboot, request};
 use crate::finding::Severity;
-use crate::gate::{Answer, Reason, ReasonKind};
+use crate::gate::{Action, Answer, Reason, ReasonKind, Request, check};
 use crate::rule;
 use crate::testing::{ClusterFixture, START_UNIX_MS, mac, value};
 use facts::network_tests::{Arrival, Delivery, Flow, FrameTests, TestPort};
@@ -254,4 +255,49 @@ fn readable_faults_raise_an_alarm_and_harmless_events_none() {
         }
     }
     assert_eq!(wrong, [""; 0]);
+}
+
+/// Returns a request to reboot each of two nodes, and to take down the first switch.
+fn requests(site: &Site) -> Vec<Request> {
+    let mut requests = vec![
+        request(&["pve-01"], Action::Reboot),
+        request(&["pve-02"], Action::Reboot),
+    ];
+    if let Some(switch) = site.switches().into_iter().next() {
+        requests.push(Request {
+            things: [Element::Switch(switch.to_owned())].into(),
+            ..request(&[], Action::Reboot)
+        });
+    }
+    requests
+}
+
+#[test]
+fn lost_readings_never_lift_a_refusal() {
+    let mut random = fastrand::Rng::with_seed(13);
+    let mut sites = Site::load_all().unwrap();
+    random.shuffle(&mut sites);
+    sites.truncate(if is_long() { usize::MAX } else { 3 });
+
+    for site in sites {
+        let healthy = start(site.clone());
+        let mut faults = Event::all(&site);
+        faults.retain(|event| event.is_fault() && !event.is_hidden(&site));
+        random.shuffle(&mut faults);
+
+        for fault in faults.iter().take(2) {
+            let (mut simulator, mut fixture) = healthy.clone();
+            match simulator.inject(fault) {
+                Err(error) if error.is::<NotSimulated>() => continue,
+                injected => injected.unwrap(),
+            }
+            advance(&mut simulator, &mut fixture, NOTICED_S);
+
+            let scene = fixture.scene();
+            let found = rule::findings(&scene);
+            for request in requests(&site) {
+                check_losses(&scene, &check(&scene, &found, &request), 5);
+            }
+        }
+    }
 }

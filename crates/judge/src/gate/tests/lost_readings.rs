@@ -1,0 +1,161 @@
+//! The loss of a reading never turns NO-GO into GO, and an answer that it changes names it.
+//!
+//! Every refusal in the gate's tests is checked with a few losses, and so are random clusters and the
+//! simulated sites with their faults. `QUORATE_LONG` tries every loss.
+
+use std::sync::Arc;
+
+use fastrand::Rng;
+use serde_json::Value;
+
+use super::*;
+use crate::input::Input;
+use health::cluster::limit_ms;
+
+#[derive(Debug, Clone, Copy)]
+enum Loss {
+    Failed,
+    Stale,
+    NeverSent,
+    /// The part at this index is unreadable. The index wraps around.
+    Partial(usize),
+}
+
+/// The number of different parts of a reading that a long run removes.
+const PARTS: usize = 6;
+
+pub(super) fn is_long() -> bool {
+    std::env::var_os("QUORATE_LONG").is_some()
+}
+
+/// Loses `samples` readings, one at a time: first those that the verdict quotes, then random ones.
+pub(super) fn check_losses(scene: &Scene<'_>, before: &Verdict, samples: usize) {
+    let mut random = Rng::with_seed(before.sentence().bytes().map(u64::from).sum());
+    let mut losses = vec![Loss::Failed, Loss::Stale, Loss::NeverSent];
+    losses.extend((0..PARTS).map(Loss::Partial));
+
+    let mut cases = Vec::new();
+    for node in chosen_nodes(scene, before) {
+        for &family in Family::ALL {
+            cases.extend(losses.iter().map(|loss| (node, family, *loss)));
+        }
+    }
+    if !is_long() {
+        random.shuffle(&mut cases);
+        cases.truncate(samples);
+    }
+    for reason in before.reasons_for(Answer::NoGo) {
+        for seen in &reason.evidence {
+            cases.push((&seen.node, seen.family, losses[random.usize(..4)]));
+        }
+    }
+
+    for (node, family, loss) in cases {
+        let Some(cluster) = without(scene, node, family, loss) else {
+            continue;
+        };
+        let scene = Scene::new(&cluster, scene.now, scene.thresholds, scene.site)
+            .with_leases(scene.leases)
+            .with_ceph_answers(scene.ceph_answers);
+        let after = check(&scene, &rule::findings(&scene), &before.request);
+
+        let is_lifted = before.answer == Answer::NoGo && after.answer == Answer::Go;
+        let is_unexplained = after.answer != before.answer && !names(&after, node, family);
+        assert!(
+            !is_lifted && !is_unexplained,
+            "{family:?} of {node} is {loss:?}:\n{}\n{}",
+            before.sentence(),
+            after.sentence()
+        );
+    }
+}
+
+/// Returns the targets, the nodes that the verdict's objections quote, and the first other node.
+fn chosen_nodes<'a>(scene: &Scene<'a>, verdict: &'a Verdict) -> BTreeSet<&'a NodeName> {
+    let mut nodes = BTreeSet::from_iter(&verdict.request.nodes);
+    for reason in verdict
+        .reasons
+        .iter()
+        .filter(|reason| reason.answer > Answer::Go)
+    {
+        nodes.extend(reason.evidence.first().map(|seen| &seen.node));
+        nodes.extend(reason.subject.nodes());
+    }
+
+    let other = scene
+        .cluster
+        .nodes
+        .keys()
+        .find(|name| !nodes.contains(name));
+    nodes.extend(other);
+    nodes
+}
+
+fn without(
+    scene: &Scene<'_>,
+    node: &NodeName,
+    family: Family,
+    loss: Loss,
+) -> Option<health::cluster::Cluster> {
+    let mut seen = scene.node(node)?.node.seen.clone();
+    let facts = Arc::make_mut(&mut seen.facts);
+    let held = facts.get_mut(&family)?;
+    match loss {
+        Loss::Failed => held.fact = Arc::new(family.failed(ReadError::other("it failed"))),
+        Loss::Stale => held.read_at_ms -= limit_ms(family).cast_signed() + 1,
+        // Such a reading does not exist yet, so it cannot be lost.
+        Loss::NeverSent if Input::of(family).is_sent_late => return None,
+        Loss::NeverSent => drop(facts.remove(&family)),
+        Loss::Partial(index) => held.fact = Arc::new(without_part(&held.fact, index)?),
+    }
+
+    let mut cluster = scene.cluster.clone();
+    cluster.apply(node, seen, scene.now);
+    Some(cluster)
+}
+
+/// Removes one field or entry, and reports a problem. `None` if the fact cannot lack that part.
+fn without_part(fact: &facts::report::Fact, index: usize) -> Option<facts::report::Fact> {
+    let family = fact.family();
+    let Reading::Known { mut value, at, .. } = fact.to_json() else {
+        return None;
+    };
+
+    match &mut value {
+        // These sources are read as a whole, or fail.
+        _ if Input::of(family).has_lasting_problems => return None,
+        Value::Array(entries) => drop(entries.remove(index.checked_rem(entries.len())?)),
+        Value::Object(fields) => {
+            let index = index.checked_rem(fields.len())?;
+            match fields.values_mut().nth(index)? {
+                Value::Array(entries) => entries.clear(),
+                Value::Object(entries) if index % 2 == 0 => entries.clear(),
+                field => *field = Value::Null,
+            }
+        }
+        _ => return None,
+    }
+
+    let problems = vec![Problem::whole("a file", "it could not be read")];
+    family.known(&value.to_string(), at, problems).ok()
+}
+
+fn names(verdict: &Verdict, node: &NodeName, family: Family) -> bool {
+    let name = Input::of(family).name;
+    let mut texts = verdict.reasons.iter().map(|reason| reason.text.to_string());
+    texts.any(|text| text.contains(name) && text.contains(node.as_str()))
+}
+
+#[test]
+fn advice_that_is_missing_is_not_checked() {
+    let mut fixture = ordinary(4);
+    fixture.edit_all(|_, report| {
+        report.lldp = Reading::Failed(ReadError::timeout("stuck"));
+        report.time = Reading::Failed(ReadError::timeout("stuck"));
+        report.ovs = Reading::Absent;
+    });
+
+    let verdict = reboot(&fixture, "pve-02");
+    assert_eq!(verdict.answer, Answer::Go);
+    expect_test::expect!["firmware; whether quorate-collector runs on pve-02; services that guests provide to other guests; the LLDP neighbours of pve-01..04"].assert_eq(&verdict.not_checked);
+}
