@@ -1,4 +1,5 @@
-//! Reads each source at its own interval, and early when a change notification wakes it.
+//! Reads each source at its own interval, and early when a change notification wakes it or its last
+//! reading showed trouble.
 //!
 //! Every read has its own thread, so a source that hangs or panics affects only its own data. A
 //! hanging source fails at its deadline and is not read again until the call returns.
@@ -6,7 +7,7 @@
 use std::time::{Duration, Instant};
 
 use facts::read_error::ReadError;
-use facts::reading::ReadingState;
+use facts::recheck::Recheck;
 use facts::report::{Fact, MISSING_EVERY_S};
 use jiff::Timestamp;
 use tokio::sync::mpsc;
@@ -18,19 +19,15 @@ use crate::cost;
 use crate::host::{Host, Timeouts};
 use crate::run::hub::HubEvent;
 use crate::run::wakes::{Subscriber, Wakes};
-use crate::source::{Source, due_in, faults_to_recheck, next_turn};
+use crate::source::{Source, due_in, next_turn};
 
 /// Minimum idle time after a read, as a multiple of the read's CPU time. This limits each data
 /// source to 5 % of a core.
 const REST_PER_WORK: u32 = 20;
 /// Upper limit for the enforced idle time between a read and the next triggered read.
 const MAX_REST: Duration = Duration::from_secs(30);
-const FIRST_RETRY: Duration = Duration::from_secs(1);
-/// Poll interval for a data source that does not exist on this node.
+/// Poll interval for a data source that has failed, or does not exist on this node.
 const ABSENT_POLL_INTERVAL: Duration = Duration::from_secs(MISSING_EVERY_S);
-/// The interval and the number of the extra reads after a new fault.
-const RECHECK_INTERVAL: Duration = Duration::from_secs(15);
-const RECHECKS: u32 = 8;
 
 /// State shared by the polling loops of all data sources.
 #[derive(Debug, Clone)]
@@ -55,8 +52,7 @@ impl Sampler {
             source,
             wakes: self.wakes.listen(source.woken_by),
             sampler: self.clone(),
-            failures: 0,
-            rechecks: Rechecks::default(),
+            recheck: Recheck::default(),
         };
         task::spawn(asking.keep_on());
     }
@@ -74,29 +70,11 @@ struct SourceLoop {
     source: &'static Source,
     wakes: Subscriber,
     sampler: Sampler,
-    /// Number of consecutive failures.
-    failures: u32,
-    rechecks: Rechecks,
+    recheck: Recheck,
 }
 
-/// Extra reads after a new fault, which tell a restart from a failure. They end after a while, so
-/// that a lasting fault costs no CPU time.
-#[derive(Debug, Default)]
-struct Rechecks {
-    faults: usize,
-    left: u32,
-}
-
-impl Rechecks {
-    fn due_in(&mut self, faults: usize) -> Option<Duration> {
-        self.left = match faults {
-            0 => 0,
-            _ if faults > self.faults => RECHECKS,
-            _ => self.left.saturating_sub(1),
-        };
-        self.faults = faults;
-        (self.left > 0).then_some(RECHECK_INTERVAL)
-    }
+fn rest_after(cost: Duration) -> Duration {
+    (cost * REST_PER_WORK).min(MAX_REST)
 }
 
 impl SourceLoop {
@@ -106,7 +84,7 @@ impl SourceLoop {
             let Some(SampleTiming { pause, cost }) = self.ask(noticed).await else {
                 return;
             };
-            let rest = (cost * REST_PER_WORK).min(MAX_REST).min(pause);
+            let rest = rest_after(cost).min(pause);
             noticed = self.wait(pause, rest).await;
         }
     }
@@ -130,7 +108,7 @@ impl SourceLoop {
             ),
             Err(_) => {
                 let failed = self.late();
-                let pause = self.pause_after(&failed.standing());
+                let pause = self.pause_after(&failed, Duration::ZERO);
                 self.hand_on(failed, noticed, began).await?;
                 // Wait for the timed-out read to return, and discard its stale result.
                 let _ = asked.await;
@@ -140,12 +118,7 @@ impl SourceLoop {
                 });
             }
         };
-        let pause = self.pause_after(&fact.standing());
-        let pause = next_turn(&Host::live(&self.sampler.timeouts), &fact).unwrap_or(pause);
-        let recheck = self.rechecks.due_in(faults_to_recheck(&fact));
-        let pause = due_in(&fact)
-            .or(recheck)
-            .map_or(pause, |due| due.min(pause));
+        let pause = self.pause_after(&fact, cost);
         self.hand_on(fact, noticed, began).await?;
         Some(SampleTiming { pause, cost })
     }
@@ -171,18 +144,18 @@ impl SourceLoop {
         self.sampler.news.send(news).await.ok()
     }
 
-    fn pause_after(&mut self, standing: &ReadingState<'_>) -> Duration {
-        let every = self.source.every;
-        if standing.failed.is_some() {
-            let pause = FIRST_RETRY * 2_u32.saturating_pow(self.failures.min(16));
-            self.failures = self.failures.saturating_add(1);
-            return pause.min(every.max(ABSENT_POLL_INTERVAL));
-        }
-        self.failures = 0;
-        if standing.is_absent() {
-            every.max(ABSENT_POLL_INTERVAL)
-        } else {
-            every
+    /// Returns the time until the next read. `cost` is the CPU time of this one.
+    fn pause_after(&mut self, fact: &Fact, cost: Duration) -> Duration {
+        let usual = match fact.standing().known {
+            true => self.source.every,
+            false => self.source.every.max(ABSENT_POLL_INTERVAL),
+        };
+        let usual = next_turn(&Host::live(&self.sampler.timeouts), fact).unwrap_or(usual);
+        let usual = due_in(fact).map_or(usual, |due| due.min(usual));
+
+        match self.recheck.pause(fact, boottime_ms()) {
+            Some(pause) => pause.max(rest_after(cost)).min(usual),
+            None => usual,
         }
     }
 
@@ -268,11 +241,21 @@ mod tests {
         }
     }
 
-    #[test]
-    fn only_a_new_fault_is_rechecked() {
-        let mut rechecks = Rechecks::default();
-        let mut count = |faults| (0..100).filter_map(|_| rechecks.due_in(faults)).count();
-        assert_eq!([0, 1, 1, 3, 2, 0].map(&mut count), [0, 8, 0, 8, 0, 0]);
+    #[tokio::test]
+    async fn trouble_is_read_again_soon() {
+        static ASKED: AtomicU32 = AtomicU32::new(0);
+        static CLOCK: Source = source(Family::Time, |_| {
+            let is_synchronised = ASKED.fetch_add(1, Ordering::SeqCst) > 0;
+            let json = format!(r#"{{"synchronised":{is_synchronised}}}"#);
+            let fact = Family::Time.known(&json, Timestamp::UNIX_EPOCH, Vec::new());
+            fact.unwrap()
+        });
+        let (sampler, _wakes, mut news) = sampler();
+        sampler.begin(&CLOCK);
+
+        assert_eq!(next(&mut news, Family::Time).await.faults(), 1);
+        let again = timeout(Duration::from_secs(600), next(&mut news, Family::Time));
+        assert_eq!(again.await.unwrap().faults(), 0);
     }
 
     #[tokio::test]

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use facts::ceph::{Ceph, DaemonKind, HealthStatus, LocalCeph};
+use facts::ceph::{Ceph, DaemonKind, LocalCeph};
 use facts::name::NodeName;
 use facts::parse::ceph;
 use facts::read_error::ReadError;
@@ -183,20 +183,14 @@ fn ask(host: &Host, builder: &mut ReadingBuilder) -> Option<Ceph> {
     answers.into_iter().reduce(Ceph::or)
 }
 
-/// Counts the monitors and OSDs that are down.
-pub(super) fn daemons_down(ceph: &Ceph) -> usize {
-    ceph.monitors_down().map_or(0, |down| down.len()) + ceph.osds_down.as_ref().map_or(0, Vec::len)
-}
-
 /// Returns the time until this node's next turn, or `None` if it must read at the usual interval.
 ///
 /// A reading is the agent's most expensive work, and all nodes get the same answer. So the hosts of
 /// a quiet Ceph take turns, by the wall clock.
 pub(super) fn next_turn(host: &Host, ceph: &Ceph, now: Timestamp) -> Option<Duration> {
-    let is_quiet = daemons_down(ceph) == 0
-        && ceph.blocked_pgs()? == 0
-        && ceph.slow_heartbeats.as_ref()?.is_empty()
-        && ceph.health.as_ref()?.status != Some(HealthStatus::Err);
+    let is_known =
+        ceph.blocked_pgs().is_some() && ceph.slow_heartbeats.is_some() && ceph.health.is_some();
+    let is_quiet = is_known && ceph.faults() == 0;
     let name = host.read("proc/sys/kernel/hostname").ok()??.text;
     let name = NodeName::new(name.trim().split('.').next()?).ok()?;
     let daemons = ceph.daemons.as_ref()?;
@@ -213,7 +207,7 @@ pub(super) fn next_turn(host: &Host, ceph: &Ceph, now: Timestamp) -> Option<Dura
 mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
-    use facts::ceph::{CephHealth, Daemon, DownOsd, PgMap};
+    use facts::ceph::{CephHealth, Daemon, DownOsd, HealthStatus, PgMap};
 
     use super::*;
     use crate::host::Timeouts;

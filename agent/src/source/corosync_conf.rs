@@ -5,7 +5,6 @@ use core::net::IpAddr;
 use std::collections::BTreeSet;
 use std::io::Read as _;
 use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
 
 use facts::corosync_conf::{
     ConfCopy, CorosyncConf, CorosyncConfFiles, HostName, KeyFile, KeyState, NextStart,
@@ -34,8 +33,6 @@ const MAX_KEY_BYTES: u64 = 4096;
 const MIN_PORT: u16 = 1024;
 /// Maximum number of ring names that are resolved.
 const MAX_NAMES: usize = 256;
-/// The delay before a failed check or lookup is tried again.
-const RETRY_AFTER: Duration = Duration::from_secs(30);
 /// Errors that the agent's lack of privileges can cause, and that the real corosync would not get.
 const DENIALS: [&str; 3] = [
     "Permission denied",
@@ -105,13 +102,6 @@ pub(crate) fn collect(host: &Host) -> Reading<Box<CorosyncConfFiles>> {
     }
     let value = (files.cluster.is_some() || files.local.is_some()).then_some(files);
     builder.finish(value.map(Box::new))
-}
-
-pub(super) fn due_in(files: &CorosyncConfFiles) -> Option<Duration> {
-    let start = files.start.as_ref()?;
-    let is_unresolved = start.ring_names.values().any(Option::is_none)
-        || start.host.as_ref().is_some_and(|it| it.address.is_none());
-    (is_unresolved || !start.errors.is_empty()).then_some(RETRY_AFTER)
 }
 
 /// Fills in `start`. A failed check is no problem of the reading, because the files were read.
@@ -280,6 +270,7 @@ pub(super) fn choose(addresses: &[IpAddr], ip_version: Option<&str>) -> Option<I
 #[cfg(test)]
 mod tests {
     use std::fs::{self, File};
+    use std::time::Duration;
     use std::time::SystemTime;
 
     use super::*;

@@ -161,8 +161,6 @@ impl Source {
 /// family's interval.
 pub(crate) fn due_in(fact: &Fact) -> Option<Duration> {
     match fact {
-        Fact::Boot(reading) => boot::due_in(reading),
-        Fact::CorosyncConf(reading) => corosync_conf::due_in(reading.known()?),
         Fact::Storage(reading) => storage::due_in(reading.known()?),
         Fact::Tasks(reading) => tasks::due_in(reading.known()?),
         _ => None,
@@ -174,15 +172,6 @@ pub(crate) fn next_turn(host: &Host, fact: &Fact) -> Option<Duration> {
     match fact {
         Fact::Ceph(reading) => ceph::next_turn(host, reading.known()?, jiff::Timestamp::now()),
         _ => None,
-    }
-}
-
-/// Counts the faults in a fact that may be only a start or restart, and whose end nothing announces.
-pub(crate) fn faults_to_recheck(fact: &Fact) -> usize {
-    match fact {
-        Fact::Ceph(reading) => reading.known().map_or(0, ceph::daemons_down),
-        Fact::Time(Reading::Known { value, .. }) => usize::from(value.synchronised == Some(false)),
-        _ => 0,
     }
 }
 
@@ -276,15 +265,6 @@ mod tests {
     fn every_kind_of_data_has_exactly_one_source() {
         let families: Vec<Family> = SOURCES.iter().map(|source| source.family).collect();
         assert_eq!(families, Family::ALL);
-    }
-
-    #[test]
-    fn unsynchronised_clock_is_read_again_soon() {
-        for (synchronised, faults) in [(false, 1), (true, 0)] {
-            let json = format!(r#"{{"synchronised":{synchronised}}}"#);
-            let fact = Family::Time.known(&json, jiff::Timestamp::UNIX_EPOCH, Vec::new());
-            assert_eq!(faults_to_recheck(&fact.unwrap()), faults);
-        }
     }
 
     #[test]

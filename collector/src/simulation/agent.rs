@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use facts::corosync_conf::{CorosyncConf, CorosyncConfFiles};
 use facts::reading::Reading;
+use facts::recheck::Recheck;
 use facts::report::{Fact, Family};
 use proto::fact::ReadFact;
 use proto::v1;
@@ -47,6 +48,7 @@ pub(super) struct Agent {
     /// The facts that are sent in place of the node's own.
     forged: BTreeMap<Family, Arc<Fact>>,
     read_at_ms: BTreeMap<Family, u64>,
+    rechecks: BTreeMap<Family, Recheck>,
     site_revision: u64,
     /// The spool's events, numbered from 1.
     pub(super) events: Vec<String>,
@@ -72,6 +74,7 @@ impl Agent {
             facts: BTreeMap::new(),
             forged: BTreeMap::new(),
             read_at_ms: Family::ALL.iter().map(|family| (*family, 0)).collect(),
+            rechecks: BTreeMap::new(),
             site_revision: 0,
             events: Vec::new(),
             acknowledged: 0,
@@ -146,6 +149,7 @@ impl Agent {
         self.hang_up(now_ms, collector_knows_ms);
         self.instance += 1;
         self.facts.clear();
+        self.rechecks.clear();
         for at_ms in self.read_at_ms.values_mut() {
             *at_ms = 0;
         }
@@ -209,12 +213,18 @@ impl Agent {
         let mut next_ms = u64::MAX;
         for (family, at_ms) in &mut self.read_at_ms {
             if *at_ms <= now_ms {
-                // On the full second, so that idle nodes share their wake-ups.
-                *at_ms = now_ms - now_ms % 1_000 + family.read_every_s() * 1_000;
                 let fact = match self.forged.get(family) {
                     Some(forged) => Arc::clone(forged),
                     None => Arc::new(site.read(self.node, *family).unwrap()),
                 };
+                let pause = self
+                    .rechecks
+                    .entry(*family)
+                    .or_default()
+                    .pause(&fact, now_ms);
+                let pause_s = pause.map_or(u64::MAX, |pause| pause.as_secs());
+                // On the full second, so that idle nodes share their wake-ups.
+                *at_ms = now_ms - now_ms % 1_000 + family.read_every_s().min(pause_s) * 1_000;
                 let read = Arc::new(ReadFact {
                     fact,
                     read_at_boottime_ms: site.uptime_ms(self.node),

@@ -46,3 +46,11 @@ pub struct FileSystem {
     /// files.
     pub used_percent: Option<u8>,
 }
+
+impl FileSystem {
+    const FULL_PERCENT: u8 = 98;
+
+    pub fn is_full(&self) -> bool {
+        self.used_percent >= Some(Self::FULL_PERCENT)
+    }
+}

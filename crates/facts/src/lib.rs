@@ -54,3 +54,4 @@ pub mod report;
 
 pub mod change;
 pub mod measure;
+pub mod recheck;

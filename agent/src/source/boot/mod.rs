@@ -6,8 +6,6 @@ mod files;
 mod kernels;
 mod units;
 
-use std::time::Duration;
-
 use facts::boot::{Boot, FileSystem, RequiredMount};
 use facts::parse::mounts;
 use facts::reading::Reading;
@@ -69,13 +67,6 @@ pub(crate) fn collect(host: &Host) -> Reading<Boot> {
         builder.value(Timestamp::now(), ());
     }
     builder.finish(Some(boot))
-}
-
-/// Returns the time after which to try again if something was unreadable. Verdicts are UNKNOWN
-/// until then.
-pub(crate) fn due_in(reading: &Reading<Boot>) -> Option<Duration> {
-    let is_partial = matches!(reading, Reading::Known { problems, .. } if !problems.is_empty());
-    is_partial.then_some(Duration::from_secs(30))
 }
 
 /// Reads `/etc/fstab` itself, because the generated units are as old as the last `daemon-reload`.

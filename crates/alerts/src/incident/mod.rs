@@ -7,6 +7,7 @@
 //! after a restart nothing is known about any node, so nothing closes.
 
 mod cause;
+mod confirm;
 mod cost;
 mod group;
 mod intermittent;

@@ -27,7 +27,6 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the boot problem is fixed",
 });
 
-const FULL_PERCENT: u8 = 98;
 /// Half-installed packages are normal during an upgrade, so wait this long before reporting them.
 pub(crate) const UPGRADE_MS: u64 = 1_800_000;
 
@@ -162,9 +161,7 @@ fn file_systems(node: &FreshNode<'_>) -> Vec<Reason> {
         let description = if file_system.read_only && at == "/" {
             "/ is read-only".to_owned()
         } else {
-            let used = file_system
-                .used_percent
-                .filter(|used| *used >= FULL_PERCENT)?;
+            let used = file_system.used_percent.filter(|_| file_system.is_full())?;
             format!("{at} is {used} % full")
         };
         Some((Family::Boot, description))
