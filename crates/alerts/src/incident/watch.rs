@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::cause::{CauseTree, Move, Numbers, moves};
+use super::confirm::is_confirmed;
 use super::cost::CostWatch;
 use super::intermittent::Intermittent;
 use super::past::FindingPast;
@@ -376,6 +377,9 @@ impl IncidentWatch {
         let left_ms =
             will_be.map(|finding| settles_ms(finding).saturating_sub(found_for_ms(finding)));
         let settled_ms = left_ms.min().map(|left_ms| now_ms.saturating_add(left_ms));
+        let is_settled = |finding: &Finding| {
+            is_settled(finding) && is_confirmed(finding, found_for_ms(finding), scene)
+        };
         let cause_settles = |finding: &Finding| {
             let cause = causes.cause_of(finding);
             cause.is_some_and(|cause| !is_open(cause) && !is_settled(cause))

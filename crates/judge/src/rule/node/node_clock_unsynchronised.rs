@@ -1,6 +1,7 @@
 //! Finds nodes whose kernel reports an unsynchronised clock. All are one finding, because one lost
 //! time server affects them all.
 
+use crate::delay::Delay;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule_spec::*;
@@ -47,6 +48,8 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         Element::Cluster,
         Text::new(format!("{clocks} not synchronised"), server),
     )
+    // After a boot, chrony needs some seconds to choose a server.
+    .delay(Delay::LASTING)
     .remedy(format!("`chronyc sources -v` on {first}: is a server reachable (UDP 123)? `timedatectl` shows if NTP is active."));
     let seen = |found: Finding, name: &&NodeName| {
         let words = "the kernel's clock state: not synchronised";
