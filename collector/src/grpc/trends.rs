@@ -148,7 +148,7 @@ fn marks(view: &ClusterView, node: Option<&NodeName>, now_ms: i64) -> Vec<v1::Tr
             .is_open()
             .then(|| (incident.since_unix_ms(), now_ms));
         for (from_ms, to_ms) in over.chain(current) {
-            let headline = incident.said.text.headline.clone();
+            let headline = incident.said.text.title();
             marks.push(v1::TrendMark {
                 incident: Some(incident.number),
                 ..mark(TrendMarkKind::Incident, from_ms, to_ms, headline)

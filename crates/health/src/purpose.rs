@@ -36,6 +36,16 @@ pub enum Purpose {
 }
 
 impl Purpose {
+    /// Whether guests reach their disks over it.
+    pub fn is_storage(&self) -> bool {
+        matches!(self, Self::Storage(_) | Self::CephPublic)
+    }
+
+    /// Whether it carries the traffic of guests' network cards.
+    pub fn is_guest_network(&self) -> bool {
+        matches!(self, Self::Guests { .. } | Self::ZoneExit(_))
+    }
+
     /// Whether the far ends are other nodes of the cluster.
     pub fn is_between_nodes(&self) -> bool {
         match self {

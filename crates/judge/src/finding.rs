@@ -13,6 +13,8 @@ use facts::name::NodeName;
 use facts::report::Family;
 use health::cluster::RememberedValue;
 use health::element::Element;
+use health::purpose::Purpose;
+use health::state::Harm;
 
 /// The severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -59,6 +61,7 @@ pub struct Finding {
     /// operator has accepted the finding, it warns again when they change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<u32>,
+    /// The description. The guests that it names as hurt follow from `subject` and `takes`.
     pub text: Text,
     pub evidence: Vec<Evidence>,
     /// The cluster components that this finding reports as lost or impaired. Another finding counts
@@ -218,6 +221,33 @@ impl Finding {
         nodes.into_iter().cloned().collect()
     }
 
+    /// Returns the lost elements through which this fault can hurt guests. A plan hurts nobody.
+    pub(crate) fn harmful_losses(&self) -> Vec<Element> {
+        if self.is_plan() {
+            return Vec::new();
+        }
+
+        let mut losses = Vec::new();
+        if let Element::Service(_) = self.subject {
+            losses.push(self.subject.clone());
+        }
+        losses.extend(
+            self.takes
+                .iter()
+                .filter(|lost| Harm::can_come_from(lost))
+                .cloned(),
+        );
+
+        for lost in self.takes.iter().chain([&self.subject]) {
+            if let Element::Storage(id) = lost {
+                let need =
+                    |node: &NodeName| Element::Need(node.clone(), Purpose::Storage(id.clone()));
+                losses.extend(self.nodes.iter().map(need));
+            }
+        }
+        losses
+    }
+
     /// The nodes whose reports are the evidence.
     pub fn reporters(&self) -> BTreeSet<&NodeName> {
         self.evidence.iter().map(|seen| &seen.node).collect()
@@ -301,7 +331,9 @@ impl Finding {
 
     fn with_texts_of(mut self, others: &[&Self]) -> Self {
         for other in others {
-            self.text = self.text.and(&other.text.to_string());
+            let fault = Text::new(&other.text.headline, &other.text.detail);
+            self.text = self.text.and(&format!("also {fault}"));
+            self.text.add_hurt(&other.text.hurt);
         }
         self
     }

@@ -56,6 +56,8 @@ pub fn texts(parts: &[(&NodeName, &Text)]) -> Text {
         }
     }
 
+    let hurt = parts.iter().flat_map(|(_, text)| text.hurt.iter().cloned());
+    merged.add_hurt(&Vec::from_iter(hurt));
     for person in parts.iter().flat_map(|(_, text)| &text.people) {
         if !merged.people.contains(person) {
             merged.people.push(person.clone());

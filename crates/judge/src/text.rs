@@ -1,25 +1,32 @@
 //! Structured, human-readable text for findings, reasons, incidents and messages.
 //!
 //! Each field is written where the facts are known. Terminal, web UI and chats combine the fields;
-//! no code parses them. Names of people, and whatever they typed, are only ever in an
+//! no code parses them. [`Text::title`] and [`Text::details`] put the hurt guests into words.
+//!
+//! Names of people, and whatever they typed, are only ever in an
 //! [`Attribution`], so a view can hide personal data by dropping those.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use facts::identity::short_name;
+use health::state::{Guest, Harm, HurtGuest};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The description of a finding, a reason, an incident or a message.
 ///
-/// `Display` gives `headline: detail`, without people. [`Text::attributed`] adds them.
+/// `Display` gives `title: details`, without people. [`Text::attributed`] adds them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Text {
-    /// The news, in about twelve words at most. It makes sense alone.
+    /// The fault or other news, in about twelve words at most. It makes sense alone.
     pub headline: String,
     /// Numbers, lists and consequences. It can be empty.
     pub detail: String,
     pub people: Vec<Attribution>,
+    /// The guests that suffer from the fault now, the worst first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hurt: Vec<HurtGuest>,
 }
 
 /// A person's part in something, with the reason that the person gave.
@@ -49,6 +56,7 @@ impl Text {
             headline: headline.into(),
             detail: detail.into(),
             people: Vec::new(),
+            hurt: Vec::new(),
         }
     }
 
@@ -75,15 +83,93 @@ impl Text {
         Self::new(headline, self.to_string()).by(self.people.clone())
     }
 
-    /// Everything in one line: `headline: detail; begun by anna (new kernel)`.
-    pub fn attributed(&self) -> String {
-        Self::new(&self.headline, self.body()).to_string()
+    /// Puts a label such as `already over` before the title. The guests become plain words.
+    #[must_use]
+    pub fn labelled(&self, label: &str) -> Self {
+        Self::new(format!("{label}: {}", self.title()), self.details()).by(self.people.clone())
     }
 
-    /// Formats the detail and the people, for views that show the headline separately.
+    /// Appends the fault that causes this one. The guests are named once.
+    #[must_use]
+    pub fn caused_by(mut self, cause: &Self) -> Self {
+        self.add_hurt(&cause.hurt);
+
+        let fault = Self::new(&cause.headline, &cause.detail);
+        self.and(&format!("cause: {fault}"))
+            .by(cause.people.clone())
+    }
+
+    /// Adds hurt guests. Each guest is listed once, with its worst harm.
+    pub fn add_hurt(&mut self, more: &[HurtGuest]) {
+        self.hurt.extend_from_slice(more);
+        self.hurt.sort();
+
+        let mut seen = BTreeSet::new();
+        self.hurt.retain(|hurt| seen.insert(hurt.guest.id));
+    }
+
+    /// The consequence, then the headline: `VM 402 "db" has no network: vmbr0 of pve-04 is down`.
+    pub fn title(&self) -> String {
+        match self.by_harm().next() {
+            Some(worst) => format!("{}: {}", consequence(worst), self.headline),
+            None => self.headline.clone(),
+        }
+    }
+
+    /// The detail, then the guests that the title only counts or leaves out.
+    pub fn details(&self) -> String {
+        let mut clauses = vec![self.detail.clone()];
+        for (index, group) in self.by_harm().enumerate() {
+            let names = Guest::name_some(group.iter().map(|hurt| &hurt.guest), group.len());
+            match (index, group.len()) {
+                (0, 1) => {}
+                (0, _) => clauses.push(format!("affects {names}")),
+                (_, 1) => clauses.push(consequence(group)),
+                (_, _) => clauses.push(format!("{} ({names})", consequence(group))),
+            }
+        }
+        join_clauses(clauses)
+    }
+
+    /// Everything in one line: `title: details; begun by anna (new kernel)`.
+    pub fn attributed(&self) -> String {
+        Self::new(self.title(), self.body()).to_string()
+    }
+
+    /// Formats the details and the people, for views that show the title separately.
     pub fn body(&self) -> String {
-        let people = self.people.iter().map(ToString::to_string);
-        people.fold(self.clone(), |text, one| text.and(&one)).detail
+        let mut clauses = vec![self.details()];
+        clauses.extend(self.people.iter().map(ToString::to_string));
+        join_clauses(clauses)
+    }
+
+    fn by_harm(&self) -> impl Iterator<Item = &[HurtGuest]> {
+        self.hurt.chunk_by(|first, next| first.harm == next.harm)
+    }
+}
+
+fn join_clauses(mut clauses: Vec<String>) -> String {
+    clauses.retain(|clause| !clause.is_empty());
+    clauses.join("; ")
+}
+
+/// Describes guests with the same harm: `VM 402 "db" has no network`, `3 guests are stopped`.
+fn consequence(group: &[HurtGuest]) -> String {
+    let Some(first) = group.first() else {
+        return String::new();
+    };
+
+    let (who, is, has) = match group.len() {
+        1 => (first.guest.to_string(), "is", "has"),
+        count => (format!("{count} guests"), "are", "have"),
+    };
+    match first.harm {
+        Harm::Stopped => format!("{who} {is} stopped"),
+        Harm::StorageAndNetwork => format!("{who} lost storage and network"),
+        Harm::Storage => format!("{who} lost storage"),
+        Harm::NoNetwork => format!("{who} {has} no network"),
+        Harm::OneNetwork => format!("{who} lost a network"),
+        Harm::MayBeOffline => format!("{who} might be offline"),
     }
 }
 
@@ -102,9 +188,9 @@ impl From<&str> for Text {
 
 impl fmt::Display for Text {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.detail.as_str() {
-            "" => f.write_str(&self.headline),
-            detail => write!(f, "{}: {detail}", self.headline),
+        match self.details().as_str() {
+            "" => f.write_str(&self.title()),
+            details => write!(f, "{}: {details}", self.title()),
         }
     }
 }
@@ -145,7 +231,65 @@ pub fn numbered(steps: &[String]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+    use facts::guests::{GuestConfig, GuestKind};
+
     use super::*;
+    use crate::testing::name;
+
+    fn hurt(id: u32, guest_name: &str, harm: Harm) -> HurtGuest {
+        let report = facts::guests::Guest {
+            id,
+            kind: GuestKind::Machine,
+            running: Some(true),
+            config: Some(GuestConfig {
+                name: Some(guest_name.to_owned()),
+                ..GuestConfig::default()
+            }),
+        };
+        let guest = Guest::new(&name("pve-04"), &report);
+        HurtGuest { harm, guest }
+    }
+
+    fn text(guests: &[HurtGuest]) -> Text {
+        let mut text = Text::new("switch sw-a is down", "8 ports lost link");
+        text.add_hurt(guests);
+        text
+    }
+
+    #[test]
+    fn consequence_comes_first() {
+        let db = [hurt(402, "db", Harm::NoNetwork)];
+        expect![[r#"VM 402 "db" has no network: switch sw-a is down: 8 ports lost link"#]]
+            .assert_eq(&text(&db).to_string());
+        expect![[r#"already over: VM 402 "db" has no network: switch sw-a is down"#]]
+            .assert_eq(&text(&db).labelled("already over").title());
+
+        let mut many = Vec::from_iter((101..=132).map(|id| hurt(id, "web", Harm::Storage)));
+        many.extend(db);
+        expect![[r#"32 guests lost storage: switch sw-a is down: 8 ports lost link; affects VM 101 "web", VM 102 "web", VM 103 "web" and 29 more; VM 402 "db" has no network"#]]
+            .assert_eq(&text(&many).to_string());
+    }
+
+    #[test]
+    fn guest_is_named_once_with_its_cause() {
+        let mut effect = Text::from("storage nas is down");
+        effect.add_hurt(&[hurt(402, "db", Harm::Storage)]);
+        let cause = text(&[hurt(402, "db", Harm::StorageAndNetwork)]);
+        expect![[r#"VM 402 "db" lost storage and network: storage nas is down: cause: switch sw-a is down: 8 ports lost link"#]]
+            .assert_eq(&effect.caused_by(&cause).to_string());
+    }
+
+    #[test]
+    fn hostile_guest_name_is_defused() {
+        let hostile = format!("\"`rm`\n<b>@all\u{202e}{}", "x".repeat(500));
+        let title = text(&[hurt(402, &hostile, Harm::StorageAndNetwork)]).title();
+        expect![[
+            r#"VM 402 "??rm???b??all?xxxxxx…" lost storage and network: switch sw-a is down"#
+        ]]
+        .assert_eq(&title);
+        assert!(title.chars().position(|letter| letter == ':') < Some(60));
+    }
 
     #[test]
     fn people_are_printed_by_attributed_but_not_by_display() {

@@ -53,7 +53,7 @@ impl Message {
     }
 
     fn mark_as_past(&mut self, label: &str) {
-        self.text.headline = format!("{label}: {}", self.text.headline);
+        self.text = self.text.labelled(label);
         // The details of urgent incidents predict resets, which have happened or not by now.
         if !self.alarms.is_empty() {
             self.text.detail.clear();

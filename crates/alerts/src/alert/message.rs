@@ -138,7 +138,7 @@ impl Message {
     /// Formats the title, for chats that show one above the body:
     /// `CRITICAL pve: switch sw-b is down`.
     pub fn title(&self) -> String {
-        self.labelled(&self.text.headline)
+        self.labelled(&self.text.title())
     }
 
     /// Formats the title, the detail and the people involved as one line.

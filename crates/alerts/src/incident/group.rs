@@ -129,10 +129,7 @@ impl Incident {
     /// Returns the text and repair steps for an effect that is worse than its `cause`. The headline
     /// is about the effect, and the first step repairs the cause.
     pub fn described_with(&self, cause: &Self, findings: &[Finding]) -> (Text, Vec<String>) {
-        let (text, cause_text) = (self.text(findings).clone(), cause.text(findings));
-        let text = text
-            .and(&format!("cause: {cause_text}"))
-            .by(cause_text.people.clone());
+        let text = self.text(findings).clone().caused_by(cause.text(findings));
         (
             text,
             [cause.remedy(findings), self.remedy(findings)].concat(),

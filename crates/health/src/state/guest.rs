@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use facts::guests::GuestKind;
-use facts::name::NodeName;
+use facts::name::{NodeName, enumerated};
 use facts::report::{Facts as _, Family};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Health, State, Status};
@@ -14,24 +15,56 @@ use crate::element::Element;
 use crate::purpose::Purpose;
 use crate::topology::Need;
 
+/// The longest name that is shown. With it, the harm still fits into 60 characters.
+const MAX_NAME_CHARS: usize = 20;
+/// The number of guests that a sentence names. It counts the rest.
+const MAX_NAMED: usize = 3;
+
 /// A guest, as messages name it.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct Guest {
     pub id: u32,
+    #[schemars(with = "String")]
     pub kind: GuestKind,
+    /// The name, shortened and reduced to the characters of a host name.
     pub name: Option<String>,
     pub node: NodeName,
 }
 
 impl Guest {
     pub fn new(node: &NodeName, guest: &facts::guests::Guest) -> Self {
+        let config = guest.config.as_ref();
         Self {
             id: guest.id,
             kind: guest.kind.clone(),
-            name: guest.config.as_ref().and_then(|config| config.name.clone()),
+            name: config.and_then(|config| config.name.as_deref().map(harmless_name)),
             node: node.clone(),
         }
     }
+
+    /// Names the first few of `count` guests: `VM 101 "web", VM 102, CT 103 and 29 more`.
+    pub fn name_some(guests: impl IntoIterator<Item = impl fmt::Display>, count: usize) -> String {
+        let first = guests.into_iter().take(MAX_NAMED);
+        let mut names = Vec::from_iter(first.map(|guest| guest.to_string()));
+        if count > names.len() {
+            names.push(format!("{} more", count - names.len()));
+        }
+        enumerated(names)
+    }
+}
+
+/// A guest's owner chooses its name, which must not pass for markup, a command or our own words.
+fn harmless_name(name: &str) -> String {
+    let mut harmless = String::new();
+    for letter in name.chars().take(MAX_NAME_CHARS) {
+        let is_allowed = letter.is_ascii_alphanumeric() || "-._".contains(letter);
+        harmless.push(if is_allowed { letter } else { '?' });
+    }
+
+    if name.chars().nth(MAX_NAME_CHARS).is_some() {
+        harmless.push('…');
+    }
+    harmless
 }
 
 /// Formats the guest as `VM 402 "db"`.

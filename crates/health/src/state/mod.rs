@@ -7,6 +7,7 @@ pub mod bond;
 pub mod ceph;
 mod guest;
 pub mod ha;
+mod harm;
 pub mod impact;
 mod interface;
 pub mod knet;
@@ -41,6 +42,7 @@ use crate::thresholds::Thresholds;
 use crate::topology::{Graph, PortId, Site, Topology};
 
 pub use guest::Guest;
+pub use harm::{Harm, HurtGuest};
 pub use saved::CephCounts;
 pub use status::{Observation, State, Status};
 

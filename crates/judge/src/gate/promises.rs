@@ -160,7 +160,7 @@ pub(super) fn summarize(claims: &Claims, reasons: &mut [Reason]) -> Vec<PromiseL
 fn line(promise: Promise, claim: &Claim, reasons: &mut [Reason]) -> PromiseLine {
     let is_own = |it: &Reason| it.promise() == Some(promise) && it.visibility == Visibility::Shown;
     let first = reasons.iter().find(|it| is_own(it));
-    let first = first.map(|it| (it.answer, it.text.headline.clone()));
+    let first = first.map(|it| (it.answer, it.text.title()));
     let notes = reasons
         .iter_mut()
         .filter(|it| is_own(it) && it.is_for_line());

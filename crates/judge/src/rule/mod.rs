@@ -87,7 +87,7 @@ fn evaluate(rule: RuleId, function: RuleFn, scene: &Scene<'_>) -> Vec<Finding> {
     };
     limited(found)
         .into_iter()
-        .map(|finding| complete(rule, finding))
+        .map(|finding| with_hurt_guests(complete(rule, finding), scene))
         .collect()
 }
 
@@ -117,6 +117,15 @@ fn complete(rule: RuleId, mut finding: Finding) -> Finding {
     }
     if finding.nodes.is_empty() {
         finding.nodes = finding.implied_nodes();
+    }
+    finding
+}
+
+/// Names the guests that suffer from the fault now. Most findings can hurt none, and cost nothing.
+fn with_hurt_guests(mut finding: Finding, scene: &Scene<'_>) -> Finding {
+    let losses = finding.harmful_losses();
+    if !losses.is_empty() {
+        finding.text.hurt = scene.health().hurt_by(&losses);
     }
     finding
 }
@@ -250,6 +259,7 @@ registry! {
 #[cfg(test)]
 mod tests {
     mod cluster;
+    mod guests;
     mod ordinary;
     mod stories;
 

@@ -11,7 +11,6 @@ use facts::name_list::listed;
 use facts::power::PowerState;
 use facts::read_error::ReadErrorKind;
 use facts::report::{Fact, Facts as _, Family};
-use facts::text::counted;
 use health::element::Element;
 use health::state::ha::best;
 use health::state::membership::{VoteMargin, corosync_failure};
@@ -142,28 +141,22 @@ pub(super) fn guests_of(nodes: &[FreshNode<'_>], gone: &NodeName) -> Option<Stri
     let there = ha
         .services()
         .filter(|(_, service)| service.node.as_ref() == Some(gone));
-    let (mut waiting, mut moving) = (Vec::new(), 0_u64);
+    let mut waiting = Vec::new();
+    let mut is_any_moving = false;
     for (id, service) in there {
         match &service.state {
             // The master looks for a new node at once, so a service that stays in recovery has
             // found none.
             Some(ServiceState::Recovery) => waiting.push(id),
-            Some(state) if runs(state) => moving += 1,
+            Some(state) if runs(state) => is_any_moving = true,
             _ => {}
         }
     }
-    match (waiting.len() as u64, moving) {
-        (0, 0) => None,
-        (0, 1) => Some("1 HA guest starts on another node within 3 min".to_owned()),
-        (0, moving) => Some(format!(
-            "{moving} HA guests start on other nodes within 3 min"
-        )),
-        (count, _) => Some(format!(
-            "{} found no other node: {}",
-            counted(count, "HA guest"),
-            listed(waiting)
-        )),
+
+    if !waiting.is_empty() {
+        return Some(format!("HA found no other node for {}", listed(waiting)));
     }
+    is_any_moving.then(|| "its HA guests start on other nodes within 3 min".to_owned())
 }
 
 /// Describes the HA guests of a dead node that fit on no other node, and the remedy. The largest
@@ -208,9 +201,8 @@ pub(super) fn guests_without_room(
         }
     }
     let (max_free, roomiest) = free.iter().max().filter(|_| !left.is_empty())?;
-    let guests = counted(left.len() as u64, "HA guest");
     Some((
-        format!("no other node has memory for {guests} ({})", listed(&left)),
+        format!("no other node has memory for {}", listed(&left)),
         format!(
             "Free {} GiB on {roomiest}.",
             left_mib.saturating_sub(*max_free).div_ceil(1 << 10)

@@ -10,7 +10,7 @@ mod verdict;
 pub use diagnosis::{DiagnosisEntryExt, DiagnosisExt, diagnosis};
 pub use rollout::{RolloutExt, RolloutNodeExt};
 pub use status::{cluster_health, node_health};
-pub use text::{HasText, people};
+pub use text::{HasText, guests, people};
 pub use verdict::{ReasonExt, VerdictExt};
 
 /// Like `From`, which the orphan rule forbids between the types of two other crates.

@@ -1,8 +1,13 @@
 //! Conversions between the model's texts and the fields of messages.
 
+use facts::guests::GuestKind;
+use health::state::Harm;
 use judge::text::{Attribution, PersonAction, Text};
 
 use proto::v1;
+
+/// The limit of guests in one message. The headline counts all of them.
+const MAX_GUESTS: usize = 100;
 
 pub trait HasText {
     fn text(&self) -> Text;
@@ -35,6 +40,29 @@ pub fn people(text: &Text) -> Vec<v1::Attribution> {
         }
     };
     text.people.iter().map(message).collect()
+}
+
+/// Converts the guests that a text reports as hurt, the worst first.
+pub fn guests(text: &Text) -> Vec<v1::HurtGuest> {
+    let mut guests = Vec::new();
+    for hurt in text.hurt.iter().take(MAX_GUESTS) {
+        let harm = match hurt.harm {
+            Harm::Stopped => v1::Harm::Stopped,
+            Harm::StorageAndNetwork => v1::Harm::StorageAndNetwork,
+            Harm::Storage => v1::Harm::Storage,
+            Harm::NoNetwork => v1::Harm::NoNetwork,
+            Harm::OneNetwork => v1::Harm::OneNetwork,
+            Harm::MayBeOffline => v1::Harm::MayBeOffline,
+        };
+        guests.push(v1::HurtGuest {
+            id: hurt.guest.id,
+            is_container: hurt.guest.kind == GuestKind::Container,
+            name: hurt.guest.name.clone(),
+            node: hurt.guest.node.to_string(),
+            harm: harm.into(),
+        });
+    }
+    guests
 }
 
 /// Builds a `Text` from message fields. Omits any person whose action this version does not know.

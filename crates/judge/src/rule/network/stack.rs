@@ -1,11 +1,8 @@
 //! Describes the needs that a network fault breaks, and picks the interface to blame.
 
-use std::collections::BTreeSet;
-
 use crate::finding::Severity;
 use crate::scene::Scene;
 use facts::name::{IfaceName, LinkNumber, NodeName};
-use facts::text::counted;
 use health::element::Element;
 use health::purpose::{self, Purpose};
 use health::topology::{Failures, Graph, Need, PathState, Stack};
@@ -48,7 +45,7 @@ impl<'a> Damage<'a> {
         }
     }
 
-    /// Returns `no path to storage nas1, 12 guests affected`. Empty if no need is broken.
+    /// Returns `no path to storage nas1, corosync link 1 is down`. Empty if no need is broken.
     pub(crate) fn describe(&self) -> String {
         let purposes = self.0.iter().map(|need| &need.purpose);
         let (links, others): (Vec<&Purpose>, Vec<&Purpose>) =
@@ -57,13 +54,9 @@ impl<'a> Damage<'a> {
         if !others.is_empty() {
             clauses.push(format!("no path to {}", purpose::listed(others)));
         }
-        let guests: BTreeSet<&u32> = self.0.iter().flat_map(|need| &need.guests).collect();
-        if !guests.is_empty() {
-            clauses.push(format!(
-                "{} affected",
-                counted(guests.len() as u64, "guest")
-            ));
-        } else if let Some(guest) = self.0.iter().find_map(|need| need.arriving_guest) {
+        let has_no_guests = self.0.iter().all(|need| need.guests.is_empty());
+        let arriving = self.0.iter().find_map(|need| need.arriving_guest);
+        if has_no_guests && let Some(guest) = arriving {
             clauses.push(format!("HA could move guest {guest} there"));
         }
         clauses.extend(links.iter().map(|link| format!("{link} is down")));

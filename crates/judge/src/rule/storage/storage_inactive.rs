@@ -13,7 +13,6 @@ use facts::name::NodeName;
 use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use facts::shell;
-use facts::text::counted;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;
@@ -40,7 +39,7 @@ struct Loss<'a> {
     node: &'a NodeName,
     /// The path to the server. `None` for a local storage.
     need: Option<&'a Need>,
-    running_guests: usize,
+    has_running_guests: bool,
     /// Whether the server, or the router before it, does not answer ARP.
     is_unreachable: bool,
 }
@@ -109,25 +108,19 @@ fn loss<'a>(graph: &'a Graph, node: &FreshNode<'a>, id: &str) -> Option<Loss<'a>
     Some(Loss {
         node: name,
         need: traced.or(ceph),
-        running_guests: own.guests.len(),
+        has_running_guests: !own.guests.is_empty(),
         is_unreachable: failed_neighbour(node, own).is_some(),
     })
 }
 
 fn finding(scene: &Scene<'_>, id: &str, losses: &[Loss<'_>]) -> Finding {
     let names = listed(losses.iter().map(|loss| loss.node));
-    let guests: usize = losses.iter().map(|loss| loss.running_guests).sum();
-    let (severity, who) = match guests {
-        0 => (
-            Severity::Warning,
-            "an HA guest or a running job needs it".to_owned(),
-        ),
-        _ => (
-            Severity::Critical,
-            format!("{} affected", counted(guests as u64, "guest")),
-        ),
+    let (severity, detail) = if losses.iter().any(|loss| loss.has_running_guests) {
+        (Severity::Critical, "")
+    } else {
+        (Severity::Warning, "an HA guest or a running job needs it")
     };
-    let mut text = Text::new(format!("storage {id} is down on {names}"), who);
+    let mut text = Text::new(format!("storage {id} is down on {names}"), detail);
     let unreachable = losses.iter().filter(|loss| loss.is_unreachable);
     let first_hop = unreachable
         .filter_map(|loss| loss.need?.paths.first())

@@ -1,0 +1,149 @@
+//! The guests that a fault hurts now, and how.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use facts::name::NodeName;
+use facts::report::Facts as _;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{Guest, Health, State};
+use crate::element::Element;
+use crate::purpose::Purpose;
+
+/// What a fault does to a guest, from the worst to the mildest.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "snake_case")]
+pub enum Harm {
+    Stopped,
+    /// It lost at least one storage and one network.
+    StorageAndNetwork,
+    /// It lost at least one storage.
+    Storage,
+    /// It lost all its networks.
+    NoNetwork,
+    /// It lost a network, and has another.
+    OneNetwork,
+    /// Its node does not report, and the fault probably reaches the guest.
+    MayBeOffline,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+pub struct HurtGuest {
+    pub harm: Harm,
+    pub guest: Guest,
+}
+
+impl Harm {
+    /// Whether the loss of such an element can hurt a guest. This needs no [`Health`].
+    pub fn can_come_from(element: &Element) -> bool {
+        match element {
+            Element::Node(_) | Element::Service(_) => true,
+            Element::Need(_, purpose) => purpose.is_storage() || purpose.is_guest_network(),
+            _ => false,
+        }
+    }
+}
+
+impl Health<'_> {
+    /// Returns the guests that suffer now from the loss of these elements, the worst first.
+    ///
+    /// An element that is only degraded hurts nobody, even if the caller counts it as lost.
+    pub fn hurt_by(&self, lost: &[Element]) -> Vec<HurtGuest> {
+        let mut hurt = Vec::new();
+        let mut broken: BTreeMap<Guest, BTreeSet<&Purpose>> = BTreeMap::new();
+        for element in lost.iter().filter(|element| Harm::can_come_from(element)) {
+            let guests = self.guests_on(element);
+            if guests.is_empty() {
+                continue;
+            }
+
+            match element {
+                Element::Need(name, purpose) if self.node(name).is_some() => {
+                    if self.state(element) == State::Broken {
+                        for guest in guests {
+                            broken.entry(guest).or_default().insert(purpose);
+                        }
+                    }
+                }
+                _ => hurt.extend(self.hurt_without_path(element, guests)),
+            }
+        }
+
+        for (guest, purposes) in broken {
+            let harm = self.harm_of_losing(&guest, &purposes);
+            hurt.push(HurtGuest { harm, guest });
+        }
+
+        let mut seen = BTreeSet::new();
+        hurt.sort();
+        hurt.retain(|hurt| seen.insert(hurt.guest.id));
+        hurt
+    }
+
+    /// Judges the guests of an HA service, or of a node that may be silent.
+    fn hurt_without_path(&self, element: &Element, mut guests: Vec<Guest>) -> Vec<HurtGuest> {
+        let harm = match element {
+            Element::Service(_) if self.state(element) == State::Broken => Harm::Stopped,
+            Element::Need(name, _) if self.has_vanished(name) => Harm::MayBeOffline,
+            Element::Node(name)
+                if self.has_vanished(name) && self.state(element) == State::Broken =>
+            {
+                Harm::MayBeOffline
+            }
+            _ => return Vec::new(),
+        };
+
+        guests.retain(|guest| {
+            let runs = self.reported_guest(guest.id).map(|report| report.running);
+            match harm {
+                Harm::Stopped => runs == Some(Some(false)),
+                // HA may have recovered it on another node.
+                _ => runs != Some(Some(true)),
+            }
+        });
+        guests
+            .into_iter()
+            .map(|guest| HurtGuest { harm, guest })
+            .collect()
+    }
+
+    /// Whether a node went silent without an orderly shutdown, which stops or moves its guests.
+    fn has_vanished(&self, name: &NodeName) -> bool {
+        let node = self.cluster.nodes.get(name);
+        self.node(name).is_none() && node.is_some_and(|node| node.going_down().is_none())
+    }
+
+    fn reported_guest(&self, id: u32) -> Option<&facts::guests::Guest> {
+        let reports = self.nodes.iter().filter_map(|node| node.guests());
+        reports
+            .flat_map(|guests| &guests.here)
+            .find(|guest| guest.id == id)
+    }
+
+    fn harm_of_losing(&self, guest: &Guest, lost: &BTreeSet<&Purpose>) -> Harm {
+        let lost_storage = lost.iter().any(|purpose| purpose.is_storage());
+        let lost_network = lost.iter().any(|purpose| purpose.is_guest_network());
+        match (lost_storage, lost_network) {
+            (true, true) => Harm::StorageAndNetwork,
+            (true, false) => Harm::Storage,
+            (false, _) if self.keeps_a_network(guest, lost) => Harm::OneNetwork,
+            (false, _) => Harm::NoNetwork,
+        }
+    }
+
+    fn keeps_a_network(&self, guest: &Guest, lost: &BTreeSet<&Purpose>) -> bool {
+        let keeps_a_bridge = self.needs_of(&guest.node).any(|need| {
+            matches!(need.purpose, Purpose::Guests { .. })
+                && need.guests.contains(&guest.id)
+                && !lost.contains(&need.purpose)
+        });
+
+        // A device that is passed through can be a network card.
+        let report = self.reported_guest(guest.id);
+        let config = report.and_then(|report| report.config.as_ref());
+        keeps_a_bridge || config.is_some_and(|config| !config.passthrough.is_empty())
+    }
+}
