@@ -29,6 +29,9 @@ pub(super) fn hide_people(
         if let TakeDownAnswer::Verdict(verdict) = &mut take_down.answer {
             for reason in &mut verdict.reasons {
                 reason.people.clear();
+                if let Some(merged) = &mut reason.merged {
+                    merged.people.clear();
+                }
             }
         }
     }

@@ -16,6 +16,7 @@ use crate::cause::Causes;
 use crate::finding::{Finding, Severity};
 use crate::input::Gap;
 use crate::kind::Scope;
+use crate::merge;
 use crate::network::Overview;
 use crate::rule::{self, GateEffect, Urgency};
 use crate::scene::Scene;
@@ -124,6 +125,7 @@ impl Diagnosis {
             let others = listed(Vec::from_iter(&others));
             not_checked.push(format!("the state of {others}"));
         }
+        let mut entries = merge_nodes(entries);
         entries.sort_by_key(|entry| (entry.section, Reverse(entry.severity())));
         Self {
             cluster: (conf.and_then(|conf| conf.totem.cluster_name.clone())).unwrap_or_default(),
@@ -220,6 +222,45 @@ fn by_cause(found: &[Finding]) -> Vec<Entry> {
     entries
 }
 
+/// Makes one entry of the same fault on several nodes.
+fn merge_nodes(entries: Vec<Entry>) -> Vec<Entry> {
+    let groups = merge::group(entries, |first, other| {
+        first.section == other.section && is_same_line(&first.finding, &other.finding)
+    });
+
+    let mut merged = Vec::new();
+    for group in &groups {
+        let findings = Vec::from_iter(group.iter().map(|entry| &entry.finding));
+        let (Some(first), Some(finding)) = (group.first(), Finding::merged(&findings)) else {
+            continue;
+        };
+
+        let effects = group.iter().flat_map(|entry| &entry.effects);
+        let effects = merge::group(effects, |first, other| is_same_line(first, other));
+        merged.push(Entry {
+            effects: effects
+                .iter()
+                .filter_map(|same| Finding::merged(same))
+                .collect(),
+            at: first.at,
+            ..Entry::new(first.section, finding)
+        });
+    }
+    merged
+}
+
+fn is_same_line(first: &Finding, other: &Finding) -> bool {
+    let (Some(node), Some(other_node)) = (first.subject.node(), other.subject.node()) else {
+        return false;
+    };
+
+    first.is_same_fault(other)
+        && merge::is_same_sentence(
+            (node, &first.text.headline),
+            (other_node, &other.text.headline),
+        )
+}
+
 fn section(finding: &Finding) -> Section {
     match finding.rule.gate {
         _ if finding.rule.urgency == Urgency::WeakPoint => Section::WeakPoint,
@@ -240,13 +281,8 @@ fn unread_node(node: &UnreadNode) -> Entry {
 }
 
 fn missing_node(name: &NodeName) -> Entry {
-    let headline = format!("{name} was not read");
     let remedy = format!("Run `quorate-agent capture` on {name}, and add its tree to --root.");
-    unread(
-        name,
-        Text::new(headline, "it is a node of this cluster"),
-        &remedy,
-    )
+    unread(name, format!("no capture of {name}").into(), &remedy)
 }
 
 /// Returns an entry if sources of the node are stale, or if they or whole files of them could not be
@@ -375,6 +411,7 @@ fn restarts(all: Vec<Restart>) -> Vec<Entry> {
 mod tests {
     use std::sync::Arc;
 
+    use expect_test::expect;
     use facts::read_error::ReadError;
     use facts::reading::{Problem, Reading};
     use facts::report::NodeReport;
@@ -389,6 +426,21 @@ mod tests {
 
     fn has(diagnosis: &Diagnosis, section: Section) -> bool {
         diagnosis.entries.iter().any(|it| it.section == section)
+    }
+
+    fn lines(diagnosis: &Diagnosis, section: Section) -> String {
+        let entries = diagnosis
+            .entries
+            .iter()
+            .filter(|entry| entry.section == section);
+        let line = |entry: &Entry| {
+            format!(
+                "{} | {}",
+                entry.finding.text,
+                entry.finding.remedy.join(" ")
+            )
+        };
+        Vec::from_iter(entries.map(line)).join("\n")
     }
 
     #[test]
@@ -434,6 +486,15 @@ mod tests {
             report.storage = Reading::Failed(ReadError::other("denied"));
         });
         assert!(!diagnose(&fixture).is_complete());
+    }
+
+    #[test]
+    fn missing_captures_are_one_entry() {
+        let mut fixture = ClusterFixture::healthy();
+        for node in ["pve-06", "pve-07", "pve-08"] {
+            fixture.cluster.forget(&name(node));
+        }
+        expect![[""]].assert_eq(&lines(&diagnose(&fixture), Section::Unread));
     }
 
     #[test]

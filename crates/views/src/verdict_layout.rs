@@ -23,6 +23,7 @@ pub struct Row<'a> {
 
 impl<'a> Row<'a> {
     fn of_reason(reason: &'a Reason) -> Self {
+        let reason = reason.merged.as_deref().unwrap_or(reason);
         Self {
             answer: Some(reason.answer()).filter(|answer| *answer != Answer::Go),
             text: &reason.headline,
@@ -100,7 +101,10 @@ fn rows(verdict: &Verdict, select: impl Fn(&Reason) -> bool) -> (usize, Vec<Row<
     let mut reasons = verdict.reasons.iter();
     let place = reasons.position(|it| select(it) && it.answer() != Answer::Go);
     let shown = verdict.reasons.iter().filter(|it| {
-        select(it) && !is_note(it, Visibility::Detail) && !is_note(it, Visibility::Covered)
+        let is_left_out = it.visibility() == Visibility::Merged
+            || is_note(it, Visibility::Detail)
+            || is_note(it, Visibility::Covered);
+        select(it) && !is_left_out
     });
     let rows = shown.map(Row::of_reason).collect();
     (place.unwrap_or(usize::MAX), rows)

@@ -21,6 +21,7 @@ mod lease_end;
 mod leases;
 mod local;
 mod members;
+mod merging;
 mod next_boot;
 mod outcome;
 mod paths;

@@ -48,7 +48,8 @@ impl fmt::Display for PromiseLine {
     }
 }
 
-/// Whether to show a reason below the lines of the promises. Only notes are ever left out.
+/// Whether to show a reason below the lines of the promises. Only notes and merged reasons are ever
+/// left out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Visibility {
     Shown,
@@ -56,6 +57,8 @@ pub enum Visibility {
     Detail,
     /// Another line of the verdict says the same.
     Covered,
+    /// The same reason on another node. An earlier reason includes it in [`Reason::merged`].
+    Merged,
 }
 
 impl Reason {
@@ -149,6 +152,8 @@ pub(super) fn summarize(claims: &Claims, reasons: &mut [Reason]) -> Vec<PromiseL
         };
         earlier.push(reason);
     }
+    super::merging::merge_nodes(reasons);
+
     vec![
         line(Promise::Quorum, &claims.quorum, reasons),
         line(Promise::Network, &claims.network, reasons),
@@ -160,7 +165,7 @@ pub(super) fn summarize(claims: &Claims, reasons: &mut [Reason]) -> Vec<PromiseL
 fn line(promise: Promise, claim: &Claim, reasons: &mut [Reason]) -> PromiseLine {
     let is_own = |it: &Reason| it.promise() == Some(promise) && it.visibility == Visibility::Shown;
     let first = reasons.iter().find(|it| is_own(it));
-    let first = first.map(|it| (it.answer, it.text.title()));
+    let first = first.map(|it| (it.answer, it.as_shown().text.title()));
     let notes = reasons
         .iter_mut()
         .filter(|it| is_own(it) && it.is_for_line());
@@ -169,7 +174,7 @@ fn line(promise: Promise, claim: &Claim, reasons: &mut [Reason]) -> PromiseLine 
         (Some((answer, text)), _) if answer > Answer::Go => (Some(answer), text),
         (_, Claim::Unchecked(why)) => (None, why.clone()),
         (_, Claim::Checked(more)) => {
-            let parts = notes.iter().map(|it| it.text.to_string());
+            let parts = notes.iter().map(|note| note.as_shown().text.to_string());
             let parts = Vec::from_iter(parts.chain(more.clone()));
             (Some(Answer::Go), parts.join("; "))
         }
@@ -194,10 +199,10 @@ fn line(promise: Promise, claim: &Claim, reasons: &mut [Reason]) -> PromiseLine 
 pub(super) fn not_checked(claims: &Claims, reasons: &[Reason]) -> String {
     let notes = reasons
         .iter()
-        .filter(|it| it.is_note_of(NoteStyle::NotChecked));
+        .filter(|it| it.is_note_of(NoteStyle::NotChecked) && it.visibility != Visibility::Merged);
     let parts = claims
         .unknowable
         .iter()
-        .chain(notes.map(|it| &it.text.detail));
+        .chain(notes.map(|note| &note.as_shown().text.detail));
     Vec::from_iter(parts.map(String::as_str)).join("; ")
 }

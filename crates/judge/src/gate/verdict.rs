@@ -43,6 +43,8 @@ pub struct Reason {
     pub undo: String,
     /// Set when the verdict is built, because it depends on the other reasons.
     pub visibility: Visibility,
+    /// This reason and the same one on other nodes, as one. Also set when the verdict is built.
+    pub merged: Option<Box<Reason>>,
 }
 
 impl Reason {
@@ -62,6 +64,7 @@ impl Reason {
             remedy: Vec::new(),
             undo: String::new(),
             visibility: Visibility::Shown,
+            merged: None,
         }
     }
 
@@ -264,6 +267,7 @@ impl Verdict {
             .iter()
             .map(|reason| reason.answer)
             .fold(best, Ord::max);
+        let promises = promises::summarize(claims, &mut reasons);
 
         Self {
             id: None,
@@ -271,7 +275,7 @@ impl Verdict {
             request: request.clone(),
             headline: headline(request, answer),
             summary: summary(answer, votes, &reasons),
-            promises: promises::summarize(claims, &mut reasons),
+            promises,
             not_checked: promises::not_checked(claims, &reasons),
             reasons,
             valid_ms: VALID_MS,
@@ -336,11 +340,13 @@ fn summary(answer: Answer, votes: Option<&votes::EnoughVotes>, reasons: &[Reason
         return votes.map_or_else(String::new, ToString::to_string);
     }
 
-    let mut deciding = reasons.iter().filter(|reason| reason.answer == answer);
+    let mut deciding = reasons
+        .iter()
+        .filter(|reason| reason.answer == answer && reason.visibility != Visibility::Merged);
     let Some(first) = deciding.next() else {
         return String::new();
     };
-    let first = &first.text;
+    let first = &first.as_shown().text;
     match deciding.count() {
         0 => first.to_string(),
         1 => format!("{first} (and 1 more reason)"),

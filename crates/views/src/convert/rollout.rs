@@ -1,8 +1,12 @@
 //! The parts of a rollout that the terminal and the web page show in the same way.
 
 use super::{HasText, ReasonExt};
+use std::collections::BTreeSet;
+
+use facts::name::NodeName;
 use facts::name_list::listed;
 use judge::kind::ReasonKind;
+use judge::merge;
 
 use proto::v1::{Reason, Rollout, RolloutNode, RolloutNodeState};
 
@@ -32,7 +36,7 @@ pub trait RolloutExt {
     fn next_node(&self) -> Option<&RolloutNode>;
 
     /// Returns the obstacles that the verdict does not show, each once, with the nodes that have it.
-    fn later_obstacles(&self) -> Vec<(String, &Reason)>;
+    fn later_obstacles(&self) -> Vec<(String, Reason)>;
 }
 
 impl RolloutExt for Rollout {
@@ -40,25 +44,47 @@ impl RolloutExt for Rollout {
         self.nodes.iter().find(|node| node.name == self.next())
     }
 
-    fn later_obstacles(&self) -> Vec<(String, &Reason)> {
-        let mut groups: Vec<(Vec<&str>, &Reason)> = Vec::new();
-        let nodes = self.nodes.iter();
-        for node in nodes.filter(|it| self.verdict.is_none() || it.name != self.next()) {
-            for reason in node
-                .obstacles
-                .iter()
-                .filter(|it| !it.is(ReasonKind::CephNotAsked))
-            {
-                match groups.iter_mut().find(|(_, it)| it.text() == reason.text()) {
-                    Some((names, _)) => names.push(node.name.as_str()),
-                    None => groups.push((vec![node.name.as_str()], reason)),
+    fn later_obstacles(&self) -> Vec<(String, Reason)> {
+        let mut obstacles = Vec::new();
+        for node in &self.nodes {
+            let has_verdict = self.verdict.is_some() && node.name == self.next();
+            let (false, Ok(name)) = (has_verdict, NodeName::new(node.name.as_str())) else {
+                continue;
+            };
+            for reason in &node.obstacles {
+                if !reason.is(ReasonKind::CephNotAsked) {
+                    obstacles.push((name.clone(), reason));
                 }
             }
         }
+
+        let groups = merge::group(obstacles, |(node, first), (other_node, other)| {
+            first.kind == other.kind
+                && merge::is_same_sentence((node, &first.headline), (other_node, &other.headline))
+        });
         groups
-            .iter_mut()
-            .for_each(|(names, _)| names.sort_unstable());
-        let groups = groups.into_iter();
-        groups.map(|(names, it)| (listed(names), it)).collect()
+            .iter()
+            .filter_map(|group| shared_obstacle(group))
+            .collect()
     }
+}
+
+/// Returns the nodes that share an obstacle, and one reason for all of them.
+fn shared_obstacle(group: &[(NodeName, &Reason)]) -> Option<(String, Reason)> {
+    let (_, first) = group.first()?;
+    let owned = Vec::from_iter(group.iter().map(|(node, reason)| (node, reason.text())));
+    let texts = Vec::from_iter(owned.iter().map(|(node, text)| (*node, text)));
+    let remedies = group
+        .iter()
+        .map(|(node, reason)| (node, reason.remedy.as_slice()));
+
+    let text = merge::texts(&texts);
+    let reason = Reason {
+        headline: text.headline,
+        detail: text.detail,
+        remedy: merge::steps(&Vec::from_iter(remedies)),
+        ..(*first).clone()
+    };
+    let nodes = BTreeSet::from_iter(group.iter().map(|(node, _)| node));
+    Some((listed(nodes), reason))
 }

@@ -116,6 +116,7 @@ impl FromModel<Reason> for v1::Reason {
             Visibility::Shown => v1::Visibility::Shown,
             Visibility::Detail => v1::Visibility::Detail,
             Visibility::Covered => v1::Visibility::Covered,
+            Visibility::Merged => v1::Visibility::Merged,
         };
         Self {
             promise: reason
@@ -133,6 +134,9 @@ impl FromModel<Reason> for v1::Reason {
             answer: v1::Answer::from_model(reason.answer).into(),
             evidence: reason.evidence.into_iter().map(evidence).collect(),
             rule: reason.rule.map(|rule| rule.to_string()),
+            merged: reason
+                .merged
+                .map(|merged| Box::new(Self::from_model(*merged))),
         }
     }
 }

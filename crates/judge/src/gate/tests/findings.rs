@@ -327,3 +327,61 @@ fn effect_of_every_rule_on_verdicts_matches_snapshot() {
     }
     expect_test::expect_file!["../../../testdata/gate-effects.txt"].assert_eq(&table);
 }
+
+#[test]
+fn same_fault_on_seven_nodes_is_one_line() {
+    use crate::rule::node::node_overloaded::tests::strain;
+
+    let mut fixture = ClusterFixture::healthy();
+    strain(&mut fixture, 40.0, 32, [85.0, 0.0, 0.0]);
+    let mut host = None;
+    fixture.edit("pve-02", |report| host = Some(report.host.clone()));
+    fixture.edit_all(|_, report| report.host = host.clone().unwrap());
+    fixture.edit("pve-08", |report| {
+        crate::testing::value(&mut report.host).load.over_5_min = 70.0;
+    });
+
+    let found = crate::rule::findings(&fixture.scene());
+    let verdict = check(
+        &fixture.scene(),
+        &found,
+        &request(&[TARGET], Action::Reboot),
+    );
+    let warnings = Vec::from_iter(verdict.reasons_for(Answer::Warn));
+    let merged = warnings
+        .iter()
+        .filter(|reason| reason.visibility == Visibility::Merged);
+    assert_eq!((warnings.len(), merged.count()), (7, 6));
+    expect_test::expect![[""]].assert_eq(&verdict.sentence());
+    expect_test::expect![[""]].assert_eq(&warnings[0].as_shown().remedy.join("\n"));
+}
+
+#[test]
+fn different_faults_of_one_rule_keep_their_lines() {
+    let fixture = ClusterFixture::healthy();
+    let rule = crate::rule::node::node_overloaded::RULE;
+    let found = [
+        finding_of(
+            rule,
+            Severity::Warning,
+            node("pve-01"),
+            "pve-01 lacks VLAN 30",
+        ),
+        finding_of(
+            rule,
+            Severity::Warning,
+            node("pve-02"),
+            "pve-02 lacks VLAN 40",
+        ),
+    ];
+
+    let verdict = check(
+        &fixture.scene(),
+        &found,
+        &request(&[TARGET], Action::Reboot),
+    );
+    assert!(
+        verdict.summary.ends_with("(and 1 more reason)"),
+        "{verdict:#?}"
+    );
+}
