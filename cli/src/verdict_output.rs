@@ -180,12 +180,8 @@ mod tests {
               network   no other node depends on pve-02
               guests    1 stays down until its node is back (vm:100)
               return    not checked: too little is known about the kernel and corosync files; nothing is wrong with the network files, packages and disk space
-              note: the clock of pve-01 is not synchronised
-                What to do: `chronyc sources -v` on pve-01: is a server reachable (UDP 123)? `timedatectl` shows who keeps the clock.
-              note: the clock of pve-02 is not synchronised
-                What to do: `chronyc sources -v` on pve-02: is a server reachable (UDP 123)? `timedatectl` shows who keeps the clock.
-              note: the clock of pve-03 is not synchronised
-                What to do: `chronyc sources -v` on pve-03: is a server reachable (UDP 123)? `timedatectl` shows who keeps the clock.
+              note: the clock of pve-01..03 is not synchronised
+                What to do: `chronyc sources -v` on pve-01..03: is a server reachable (UDP 123)? `timedatectl` shows who keeps the clock.
               not checked: firmware; whether quorate-collector runs on pve-02; services that guests provide to other guests
               this answer is valid for 30 s
         "#]].assert_eq(&plain(&render(&judged(HEALTHY), None)));
@@ -199,15 +195,9 @@ mod tests {
               network   no other node depends on pve-02
               guests    1 stays down until its node is back (vm:100)
               return    not checked: too little is known about the kernel and corosync files; nothing is wrong with the network files, packages and disk space
-              note: the clock of pve-01 is not synchronised
-                seen on pve-01: the kernel's clock state: not synchronised (14 s ago)
-                What to do: `chronyc sources -v` on pve-01: is a server reachable (UDP 123)? `timedatectl` shows who keeps the clock.
-              note: the clock of pve-02 is not synchronised
-                seen on pve-02: the kernel's clock state: not synchronised (13 s ago)
-                What to do: `chronyc sources -v` on pve-02: is a server reachable (UDP 123)? `timedatectl` shows who keeps the clock.
-              note: the clock of pve-03 is not synchronised
-                seen on pve-03: the kernel's clock state: not synchronised (11 s ago)
-                What to do: `chronyc sources -v` on pve-03: is a server reachable (UDP 123)? `timedatectl` shows who keeps the clock.
+              note: the clock of pve-01..03 is not synchronised
+                seen on pve-01..03: the kernel's clock state: not synchronised (14 s ago)
+                What to do: `chronyc sources -v` on pve-01..03: is a server reachable (UDP 123)? `timedatectl` shows who keeps the clock.
               not checked: firmware; whether quorate-collector runs on pve-02; services that guests provide to other guests
               note: not checked
                 whether quorate-collector runs on pve-02
@@ -241,15 +231,9 @@ mod tests {
               return    not checked: too little is known about the kernel and corosync
                           files; nothing is wrong with the network files, packages and disk
                           space
-              note: the clock of pve-01 is not synchronised
-                What to do: `chronyc sources -v` on pve-01: is a server reachable (UDP 123)?
-                  `timedatectl` shows who keeps the clock.
-              note: the clock of pve-02 is not synchronised
-                What to do: `chronyc sources -v` on pve-02: is a server reachable (UDP 123)?
-                  `timedatectl` shows who keeps the clock.
-              note: the clock of pve-03 is not synchronised
-                What to do: `chronyc sources -v` on pve-03: is a server reachable (UDP 123)?
-                  `timedatectl` shows who keeps the clock.
+              note: the clock of pve-01..03 is not synchronised
+                What to do: `chronyc sources -v` on pve-01..03: is a server reachable (UDP
+                  123)? `timedatectl` shows who keeps the clock.
               not checked: firmware; whether quorate-collector runs on pve-02; services that
                 guests provide to other guests
         "#]]

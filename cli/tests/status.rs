@@ -149,7 +149,7 @@ impl Query for Collector {
                 failures: Some(1),
                 is_uncertain: false,
                 example: vec![node],
-                summary: "1".to_owned(),
+                summary: "Losing node pve-01 ends quorum.".to_owned(),
             }),
             simulated: if request.into_inner().with_pairs {
                 3
@@ -733,7 +733,7 @@ fn what_if_shows_outcome_reasons_and_unknowns() {
         &["what-if", "--down", "pve-01,pve-02", "--network", "0"],
         &expect![[r#"
             Simulation: Some(Node("pve-01")) and Some(Node("pve-02")) and Some(Network(0)) fail
-            Result: quorum holds, no vote to spare; at worst, HA fences nodes
+            Result: might make HA fence nodes; at best, quorum holds, no vote to spare
               - because of this
               ? whether that
             Not checked: the rest.
@@ -752,7 +752,7 @@ fn risks_command_shows_failures_until_quorum_loss_and_hides_mild_cases() {
     check_answer(
         &["risks", "--depth", "2"],
         &expect![[r#"
-            Failures until quorum is lost: 1, for example node pve-01
+            Losing node pve-01 ends quorum.
 
             Result of each failure below: all nodes lose quorum
               - the worst

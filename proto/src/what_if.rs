@@ -102,12 +102,23 @@ impl v1::Rank {
         }
     }
 
-    /// Returns this rank's label, followed by the worst case if that differs:
-    /// `quorum holds, no vote to spare; at worst, HA fences nodes`.
+    /// Returns this rank's label, and the worst case if that differs. A mere loss of redundancy is
+    /// then left out: `might stop the whole cluster`.
     pub fn label_with_worst(self, worst: Self) -> String {
-        match self == worst {
-            true => self.label().to_owned(),
-            false => format!("{}; at worst, {}", self.label(), worst.label()),
+        let risk = match worst {
+            _ if worst == self => return self.label().to_owned(),
+            Self::Unspecified | Self::Nothing => "the worst case is unknown",
+            Self::RedundancyLost => "might cost redundancy",
+            Self::NoMargin => "might leave no vote to spare",
+            Self::NetworkLost => "might cost a network or storage",
+            Self::QuorumLostForSome => "might cost some nodes their quorum",
+            Self::Fencing => "might make HA fence nodes",
+            Self::QuorumLostEverywhere => "might stop the whole cluster",
+        };
+
+        match self {
+            Self::Nothing | Self::RedundancyLost => risk.to_owned(),
+            _ => format!("{risk}; at best, {}", self.label()),
         }
     }
 }

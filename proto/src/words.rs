@@ -5,7 +5,8 @@ use std::fmt;
 use facts::name_list::listed;
 
 use crate::v1::{
-    Answer, Incident, Lease, LeaseResponse, LeaseState, Outcome, OutcomeStatus, RolloutNodeState,
+    Answer, Harm, HurtGuest, Incident, Lease, LeaseResponse, LeaseState, Outcome, OutcomeStatus,
+    RolloutNodeState,
 };
 
 impl Answer {
@@ -65,6 +66,28 @@ impl Lease {
             "" => state.to_owned(),
             detail => format!("{state}: {detail}"),
         }
+    }
+}
+
+/// Formats the guest as a line of a list: `VM 402 "db" on pve-04: no network`.
+impl fmt::Display for HurtGuest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kind = if self.is_container { "CT" } else { "VM" };
+        write!(f, "{kind} {}", self.id)?;
+        if let Some(name) = &self.name {
+            write!(f, " \"{name}\"")?;
+        }
+
+        let harm = match self.harm() {
+            Harm::Stopped => "stopped",
+            Harm::StorageAndNetwork => "lost storage and network",
+            Harm::Storage => "lost storage",
+            Harm::NoNetwork => "no network",
+            Harm::OneNetwork => "lost a network",
+            Harm::MayBeOffline => "might be offline",
+            Harm::Unspecified => "affected",
+        };
+        write!(f, " on {}: {harm}", self.node)
     }
 }
 

@@ -3,7 +3,6 @@
 use std::fmt::Write as _;
 use std::process::ExitCode;
 
-use facts::name::enumerated;
 use proto::v1;
 
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
@@ -61,19 +60,7 @@ fn ask(args: &Args) -> Result<String, ClientError> {
 
 fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> String {
     let margin = found.margin.clone().unwrap_or_default();
-    let parts: Vec<String> = margin
-        .example
-        .iter()
-        .map(|failure| terminal::foreign(&failure.to_string()))
-        .collect();
-    let mut line = format!(
-        "Failures until quorum is lost: {}",
-        terminal::foreign(&margin.summary)
-    );
-    if !parts.is_empty() {
-        let _ = write!(line, ", for example {}", enumerated(parts));
-    }
-    let mut text = terminal::wrap(&line, 2, width);
+    let mut text = terminal::wrap(&terminal::foreign(&margin.summary), 2, width);
     if margin.failures > Some(1) && found.risks.iter().all(is_harmless) {
         text.insert_str(
             0,

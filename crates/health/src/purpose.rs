@@ -109,13 +109,18 @@ pub fn names<'a>(purposes: impl IntoIterator<Item = &'a Purpose>) -> Vec<String>
 
 /// Lists the first few purposes, and counts the rest.
 pub fn listed<'a>(purposes: impl IntoIterator<Item = &'a Purpose>) -> String {
+    facts::name::enumerated(shortened(purposes))
+}
+
+/// Returns the entries of [`listed`].
+pub(crate) fn shortened<'a>(purposes: impl IntoIterator<Item = &'a Purpose>) -> Vec<String> {
     const MAX_NAMED: usize = 3;
     let mut names = names(purposes);
     if names.len() > MAX_NAMED + 1 {
         let more = names.split_off(MAX_NAMED).len();
         names.push(format!("{more} more"));
     }
-    facts::name::enumerated(names)
+    names
 }
 
 #[cfg(test)]

@@ -32,6 +32,9 @@ const NEVER_CHECKED: [&str; 2] = [
     "faults that need history or network tests, such as flapping links",
 ];
 
+const UNKNOWN_SWITCHES: &str =
+    "whether one switch carries everything (install lldpd on every node)";
+
 /// The result of one look at a cluster.
 #[derive(Debug)]
 pub struct Diagnosis {
@@ -63,6 +66,8 @@ pub struct Entry {
     pub section: Section,
     /// Its rule is [`rule::RuleId::UNKNOWN`] if the entry does not come from a rule.
     pub finding: Finding,
+    /// The subjects on other nodes that have the same fault. The finding's text includes them.
+    pub other_subjects: Vec<Element>,
     /// The findings that this one explains, the worst first.
     pub effects: Vec<Finding>,
     /// The time of a past event.
@@ -102,7 +107,7 @@ impl Diagnosis {
             // Without the others' cabling, every link would look like the last one.
             let points = match background.is_local && conf.nodes.len() > 1 {
                 true => Err("only this node was read".to_owned()),
-                false => single_points(scene, &nodes),
+                false => single_points(scene, &nodes, &mut not_checked),
             };
             match points {
                 Ok(points) => entries.extend(points),
@@ -183,6 +188,7 @@ impl Entry {
         Self {
             section,
             finding,
+            other_subjects: Vec::new(),
             effects: Vec::new(),
             at: None,
         }
@@ -225,7 +231,7 @@ fn by_cause(found: &[Finding]) -> Vec<Entry> {
 /// Makes one entry of the same fault on several nodes.
 fn merge_nodes(entries: Vec<Entry>) -> Vec<Entry> {
     let groups = merge::group(entries, |first, other| {
-        first.section == other.section && is_same_line(&first.finding, &other.finding)
+        first.section == other.section && first.finding.shares_line_with(&other.finding)
     });
 
     let mut merged = Vec::new();
@@ -235,30 +241,17 @@ fn merge_nodes(entries: Vec<Entry>) -> Vec<Entry> {
             continue;
         };
 
-        let effects = group.iter().flat_map(|entry| &entry.effects);
-        let effects = merge::group(effects, |first, other| is_same_line(first, other));
+        let subjects = findings.iter().skip(1).map(|other| other.subject.clone());
+        let mut effects = Vec::from_iter(group.iter().flat_map(|entry| entry.effects.clone()));
+        effects.sort_by_key(|effect| Reverse((effect.severity, effect.rule.urgency)));
         merged.push(Entry {
-            effects: effects
-                .iter()
-                .filter_map(|same| Finding::merged(same))
-                .collect(),
+            other_subjects: subjects.collect(),
+            effects,
             at: first.at,
             ..Entry::new(first.section, finding)
         });
     }
     merged
-}
-
-fn is_same_line(first: &Finding, other: &Finding) -> bool {
-    let (Some(node), Some(other_node)) = (first.subject.node(), other.subject.node()) else {
-        return false;
-    };
-
-    first.is_same_fault(other)
-        && merge::is_same_sentence(
-            (node, &first.text.headline),
-            (other_node, &other.text.headline),
-        )
 }
 
 fn section(finding: &Finding) -> Section {
@@ -322,7 +315,11 @@ fn partly_read(nodes: &[FreshNode<'_>]) -> Vec<String> {
 }
 
 /// Simulates every single failure. Returns an entry for each kind that can cost a network or quorum.
-fn single_points(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Result<Vec<Entry>, String> {
+fn single_points(
+    scene: &Scene<'_>,
+    nodes: &[FreshNode<'_>],
+    not_checked: &mut Vec<String>,
+) -> Result<Vec<Entry>, String> {
     if witness::quorate(nodes).is_empty() {
         return Err("no node reports quorum".to_owned());
     }
@@ -336,6 +333,12 @@ fn single_points(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Result<Vec<Entry
     };
     let mut groups: Vec<(&Risk, usize)> = Vec::new();
     for risk in all.iter().filter(|risk| risk.worst >= Rank::NetworkLost) {
+        let mut failures = risk.failures.iter();
+        if failures.any(|failure| failure.part == Element::UnknownSwitches) {
+            not_checked.push(UNKNOWN_SWITCHES.to_owned());
+            continue;
+        }
+
         match groups.iter_mut().find(|it| kind(it.0) == kind(risk)) {
             Some((_, similar)) => *similar += 1,
             None => groups.push((risk, 0)),
@@ -346,26 +349,41 @@ fn single_points(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Result<Vec<Entry
 }
 
 fn single_point(risk: &Risk, similar: usize) -> Option<Entry> {
-    let remedy = match &risk.failures.first()?.part {
-        Element::Node(_) | Element::Qdevice => {
-            "Add a node or a QDevice outside the cluster, and let no node depend on another one."
-        }
-        Element::Iface(..) => "Give this network a second card: a bond, or another corosync link.",
-        Element::Switch(_) | Element::LacpSystem(_) | Element::SwitchLink(..) => {
-            "Connect the nodes to a second, independent switch."
-        }
-        Element::UnknownSwitches => "Install lldpd on every node, so that the switches are known.",
-        Element::SiteVlan(_) | Element::Network(_) => "Add a corosync link on a separate network.",
+    let add_vote =
+        "Add a node or a QDevice outside the cluster, and let no node depend on another one.";
+    let add_card = "Give this network a second card: a bond, or another corosync link.";
+    let add_switch = "Connect the nodes to a second, independent switch.";
+    let add_link = "Add a corosync link on a separate network.";
+    let (part, remedy) = match &risk.failures.first()?.part {
+        Element::Node(_) => ("one node", add_vote),
+        Element::Qdevice => ("the QDevice", add_vote),
+        Element::Iface(..) => ("one interface", add_card),
+        Element::Switch(_) => ("one switch", add_switch),
+        Element::LacpSystem(_) => ("one switch pair", add_switch),
+        Element::SwitchLink(..) => ("one link between switches", add_switch),
+        Element::SiteVlan(_) | Element::Network(_) => ("one network", add_link),
         _ => return None,
     };
-    let sentence = &risk.sentence;
-    let text = match similar {
-        0 => sentence.clone(),
-        _ => format!(
-            "{sentence} Likewise for {}.",
-            counted(similar, "similar failure")
-        ),
+
+    let what = match risk.worst {
+        Rank::QuorumLostEverywhere => "quorum",
+        Rank::QuorumLostForSome | Rank::Fencing => "a node's quorum",
+        _ => "a network or storage",
     };
+    let verb = if risk.rank == risk.worst {
+        "depends"
+    } else {
+        "might depend"
+    };
+    let mut detail = risk.sentence.clone();
+    if similar > 0 {
+        detail = format!(
+            "{detail} Likewise for {}.",
+            counted(similar, "similar failure")
+        );
+    }
+    let text = Text::new(format!("{what} {verb} on {part}"), detail);
+
     // A result that depends on unknown cabling is no reason for a warning.
     let severity = if risk.rank >= Rank::NetworkLost {
         Severity::Warning
@@ -494,7 +512,7 @@ mod tests {
         for node in ["pve-06", "pve-07", "pve-08"] {
             fixture.cluster.forget(&name(node));
         }
-        expect![[""]].assert_eq(&lines(&diagnose(&fixture), Section::Unread));
+        expect!["no capture of pve-06..08 | Run `quorate-agent capture` on pve-06..08, and add its tree to --root."].assert_eq(&lines(&diagnose(&fixture), Section::Unread));
     }
 
     #[test]
@@ -560,6 +578,30 @@ mod tests {
         facts.get_mut(&Family::Storage).unwrap().read_at_ms = -86_400_000;
         fixture.base.cluster.apply(&node, seen, fixture.base.now);
         assert!(!diagnose(&fixture).is_complete());
+    }
+
+    #[test]
+    fn unknown_switches_are_only_not_checked() {
+        let diagnosis = diagnose(&crate::network_testing::stock(3));
+        assert!(
+            diagnosis
+                .not_checked
+                .iter()
+                .any(|line| line == UNKNOWN_SWITCHES)
+        );
+        assert!(!lines(&diagnosis, Section::WeakPoint).contains("unknown switches"));
+    }
+
+    #[test]
+    fn shared_switch_pair_leads_its_entry() {
+        let mut fixture = crate::network_testing::trunk(crate::network_testing::LACP);
+        fixture.edit_all(|_, report| report.lldp = Reading::Absent);
+        fixture.restart_collector();
+        let entries = diagnose(&fixture).entries;
+        let simulated = entries
+            .iter()
+            .find(|entry| entry.finding.rule == rule::RuleId::UNKNOWN);
+        expect![[r#"quorum depends on one switch pair: If all switches of LACP system 02:1c:73:aa:01:00 die, all three nodes lose corosync link 0, storage nas, storage pbs, guest VLAN 30 on vmbr0 and 3 more (affects VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3"); quorum is lost everywhere: every node is isolated; all three nodes will keep running with a read-only /etc/pve."#]].assert_eq(&simulated.unwrap().finding.text.to_string());
     }
 
     #[test]

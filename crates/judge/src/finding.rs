@@ -64,6 +64,9 @@ pub struct Finding {
     /// The description. The guests that it names as hurt follow from `subject` and `takes`.
     pub text: Text,
     pub evidence: Vec<Evidence>,
+    /// Further readings that the finding rests on. They have nothing to show to a reader.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_inputs: Vec<(NodeName, Family)>,
     /// The cluster components that this finding reports as lost or impaired. Another finding counts
     /// as its cause if that finding's `takes` covers all of them.
     pub symptoms: BTreeSet<Element>,
@@ -111,6 +114,7 @@ impl Finding {
             subject,
             text: text.into(),
             evidence: Vec::new(),
+            other_inputs: Vec::new(),
             takes: BTreeSet::new(),
             remedy: Vec::new(),
             undo: String::new(),
@@ -221,9 +225,10 @@ impl Finding {
         nodes.into_iter().cloned().collect()
     }
 
-    /// Returns the lost elements through which this fault can hurt guests. A plan hurts nobody.
+    /// Returns the lost elements through which this fault can hurt guests. A plan hurts nobody,
+    /// and below [`Severity::Critical`] nothing has stopped.
     pub(crate) fn harmful_losses(&self) -> Vec<Element> {
-        if self.is_plan() {
+        if self.is_plan() || self.severity < Severity::Critical {
             return Vec::new();
         }
 
@@ -296,6 +301,19 @@ impl Finding {
             && self.subject.is_counterpart_of(&other.subject)
             && self.severity == other.severity
             && self.values == other.values
+    }
+
+    /// Whether `other` is this fault on another node, with the same headline.
+    pub fn shares_line_with(&self, other: &Self) -> bool {
+        let (Some(node), Some(other_node)) = (self.subject.node(), other.subject.node()) else {
+            return false;
+        };
+
+        self.is_same_fault(other)
+            && merge::is_same_sentence(
+                (node, &self.text.headline),
+                (other_node, &other.text.headline),
+            )
     }
 
     /// Combines findings into one for display, with the rule and the subject of the first.

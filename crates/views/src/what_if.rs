@@ -93,10 +93,6 @@ impl WhatIfPage<'_> {
     fn ranked(&self) -> Option<Ranking> {
         let found = self.risks.filter(|_| self.failures.is_empty())?;
         let margin = found.margin.as_ref()?;
-        let example = match margin.example.as_slice() {
-            [] => String::new(),
-            failures => format!(", for example {}", failure::names(failures, self.cabling)),
-        };
         let not_checked = match found.not_checked.as_slice() {
             [] => String::new(),
             things => format!(" Not checked: {}.", things.join("; ")),
@@ -104,7 +100,7 @@ impl WhatIfPage<'_> {
         let rows = risks::rows(&found.risks, self.cabling, self.context.links, |_| true);
         let (worst, milder) = rows.split_at(rows.len().min(MAX_OPEN_RISKS));
         Some(Ranking {
-            margin: format!("{}{example}", margin.summary),
+            margin: margin.summary.clone(),
             worst: risks::table(worst, true),
             milder: (!milder.is_empty()).then(|| risks::table(milder, true)),
             scope: format!("{} failures were simulated.{not_checked}", found.simulated),

@@ -524,6 +524,27 @@ pub struct Attribution {
     #[prost(string, tag = "3")]
     pub reason: ::prost::alloc::string::String,
 }
+/// A guest that suffers from a fault now.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HurtGuest {
+    #[prost(uint32, tag = "1")]
+    pub id: u32,
+    #[prost(bool, tag = "2")]
+    pub is_container: bool,
+    /// At most 20 characters and an ellipsis. A character that no host name has becomes `?`.
+    #[prost(string, optional, tag = "3")]
+    pub name: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, tag = "4")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(enumeration = "Harm", tag = "5")]
+    #[serde(
+        rename = "harm",
+        serialize_with = "crate::json::field::word::<crate::v1::Harm, _>"
+    )]
+    #[schemars(with = "crate::v1::Harm")]
+    pub harm: i32,
+}
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -560,6 +581,60 @@ impl PersonAction {
             "PERSON_ACTION_BEGAN" => Some(Self::Began),
             "PERSON_ACTION_BROKE" => Some(Self::Broke),
             "PERSON_ACTION_ACCEPTED" => Some(Self::Accepted),
+            _ => None,
+        }
+    }
+}
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Harm {
+    #[serde(rename = "unknown")]
+    Unspecified = 0,
+    #[serde(rename = "stopped")]
+    Stopped = 1,
+    /// It lost at least one storage and one network.
+    #[serde(rename = "storage_and_network")]
+    StorageAndNetwork = 2,
+    /// It lost at least one storage.
+    #[serde(rename = "storage")]
+    Storage = 3,
+    /// It lost all its networks.
+    #[serde(rename = "no_network")]
+    NoNetwork = 4,
+    /// It lost a network, and has another.
+    #[serde(rename = "one_network")]
+    OneNetwork = 5,
+    /// Its node does not report, and the fault probably reaches the guest.
+    #[serde(rename = "may_be_offline")]
+    MayBeOffline = 6,
+}
+impl Harm {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "HARM_UNSPECIFIED",
+            Self::Stopped => "HARM_STOPPED",
+            Self::StorageAndNetwork => "HARM_STORAGE_AND_NETWORK",
+            Self::Storage => "HARM_STORAGE",
+            Self::NoNetwork => "HARM_NO_NETWORK",
+            Self::OneNetwork => "HARM_ONE_NETWORK",
+            Self::MayBeOffline => "HARM_MAY_BE_OFFLINE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "HARM_UNSPECIFIED" => Some(Self::Unspecified),
+            "HARM_STOPPED" => Some(Self::Stopped),
+            "HARM_STORAGE_AND_NETWORK" => Some(Self::StorageAndNetwork),
+            "HARM_STORAGE" => Some(Self::Storage),
+            "HARM_NO_NETWORK" => Some(Self::NoNetwork),
+            "HARM_ONE_NETWORK" => Some(Self::OneNetwork),
+            "HARM_MAY_BE_OFFLINE" => Some(Self::MayBeOffline),
             _ => None,
         }
     }
@@ -673,6 +748,9 @@ pub struct Reason {
     pub detail: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "5")]
     pub people: ::prost::alloc::vec::Vec<Attribution>,
+    /// The guests that are hurt now, the worst first; at most 100.
+    #[prost(message, repeated, tag = "20")]
+    pub guests: ::prost::alloc::vec::Vec<HurtGuest>,
     /// What to do, step by step.
     #[prost(string, repeated, tag = "6")]
     pub remedy: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -707,6 +785,9 @@ pub struct Reason {
     )]
     #[schemars(with = "crate::v1::Visibility")]
     pub visibility: i32,
+    /// This reason and the same one on other nodes, as one. If it is set, show it instead.
+    #[prost(message, optional, boxed, tag = "21")]
+    pub merged: ::core::option::Option<::prost::alloc::boxed::Box<Reason>>,
 }
 /// A reading that supports a reason or an incident.
 #[derive(serde::Serialize, schemars::JsonSchema)]
@@ -1347,7 +1428,7 @@ impl Promise {
         }
     }
 }
-/// Whether to show a reason below the lines of the promises. Only notes are ever left out.
+/// Whether to show a reason below the lines of the promises. Only notes and merged reasons are ever left out.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -1362,6 +1443,9 @@ pub enum Visibility {
     /// Another line of the verdict says the same.
     #[serde(rename = "covered")]
     Covered = 3,
+    /// The same reason on another node. An earlier reason includes it in `merged`.
+    #[serde(rename = "merged")]
+    Merged = 4,
 }
 impl Visibility {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1374,6 +1458,7 @@ impl Visibility {
             Self::Shown => "VISIBILITY_SHOWN",
             Self::Detail => "VISIBILITY_DETAIL",
             Self::Covered => "VISIBILITY_COVERED",
+            Self::Merged => "VISIBILITY_MERGED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1383,6 +1468,7 @@ impl Visibility {
             "VISIBILITY_SHOWN" => Some(Self::Shown),
             "VISIBILITY_DETAIL" => Some(Self::Detail),
             "VISIBILITY_COVERED" => Some(Self::Covered),
+            "VISIBILITY_MERGED" => Some(Self::Merged),
             _ => None,
         }
     }
@@ -5074,6 +5160,9 @@ pub struct Incident {
     pub detail: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "31")]
     pub people: ::prost::alloc::vec::Vec<Attribution>,
+    /// The guests that are hurt now, the worst first; at most 100.
+    #[prost(message, repeated, tag = "32")]
+    pub guests: ::prost::alloc::vec::Vec<HurtGuest>,
     #[prost(int64, tag = "6")]
     #[serde(rename = "opened", serialize_with = "crate::json::field::unix_ms")]
     #[schemars(with = "jiff::Timestamp")]
@@ -5128,7 +5217,7 @@ pub struct Incident {
     /// How long the fault lasted in the periods that are over, without any healthy time.
     #[prost(uint64, tag = "43")]
     pub lasted_ms: u64,
-    /// For people: `pve-02 was reset; vm:102 was down for 2 min`. Empty if no damage was observed.
+    /// For people: `pve-02 was reset; VM 102 was down for 2 min`. Empty if no damage was observed.
     #[prost(string, tag = "44")]
     pub cost: ::prost::alloc::string::String,
 }
@@ -5622,7 +5711,7 @@ pub struct FailureMargin {
     /// One such set of failures.
     #[prost(message, repeated, tag = "3")]
     pub example: ::prost::alloc::vec::Vec<Failure>,
-    /// For people: `4`, `at most 3 (switches of 6 ports unknown)`.
+    /// For people: `Quorum survives the loss of any one node or switch. Losing switch a and switch b ends it.`
     #[prost(string, tag = "4")]
     pub summary: ::prost::alloc::string::String,
 }
@@ -7070,7 +7159,14 @@ pub struct DiagnosisEntry {
     #[serde(rename = "at", serialize_with = "crate::json::field::unix_ms")]
     #[schemars(with = "Option<jiff::Timestamp>")]
     pub at_unix_ms: ::core::option::Option<i64>,
+    /// The guests that are hurt now, the worst first; at most 100.
+    #[prost(message, repeated, tag = "12")]
+    pub guests: ::prost::alloc::vec::Vec<HurtGuest>,
+    /// The subjects on other nodes that have the same fault. Headline, detail and remedy include them.
+    #[prost(message, repeated, tag = "13")]
+    pub other_subjects: ::prost::alloc::vec::Vec<Subject>,
 }
+/// The exit status, as monitoring plugins have it. Weak points do not change it.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

@@ -69,11 +69,19 @@ fn start_sshd(rack: &Rack) -> Vec<Program> {
 fn findings(diagnosis: &Value) -> BTreeSet<(String, String)> {
     let entries = diagnosis["entries"].as_array().unwrap().iter();
     let all = entries.flat_map(|it| it["effects"].as_array().unwrap().iter().chain([it]));
-    let key = |entry: &Value| {
-        let (rule, subject) = (entry["rule"].as_str()?, entry["subject"]["label"].as_str()?);
-        Some((rule.to_owned(), subject.to_owned()))
-    };
-    all.filter_map(key).collect()
+
+    let mut found = BTreeSet::new();
+    for entry in all {
+        let Some(rule) = entry["rule"].as_str() else {
+            continue;
+        };
+        let others = entry["other_subjects"].as_array().unwrap();
+        for subject in others.iter().chain([&entry["subject"]]) {
+            let label = subject["label"].as_str().unwrap();
+            found.insert((rule.to_owned(), label.to_owned()));
+        }
+    }
+    found
 }
 
 /// `QUORATE_DOCTOR_NODES=8` measures the time on a cluster of that size.

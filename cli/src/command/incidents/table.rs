@@ -114,6 +114,11 @@ pub(super) fn render_incident(
         shell!("quorate explain {}", one.rule)
     ));
     waiting(status, width, &mut text);
+    let guests = one
+        .guests
+        .iter()
+        .map(|guest| terminal::foreign(&guest.to_string()));
+    section("Guests", guests, width, &mut text);
     section("Evidence", evidence(one), width, &mut text);
     let line = |line: &str| Some(terminal::foreign(line)).filter(|line| !line.is_empty());
     section(

@@ -109,12 +109,10 @@ fn commands(rollout: &v1::Rollout) -> String {
         format!("To update {}{when}:", rollout.next()),
     ];
     for (number, it) in (1..).zip(&rollout.commands) {
-        let place = it.node.as_ref().map(|node| format!(" (on {node})"));
-        lines.push(format!(
-            "  {number}. {}{}",
-            it.purpose,
-            place.unwrap_or_default()
-        ));
+        match &it.node {
+            Some(node) => lines.push(format!("  {number}. On {node}: {}", it.purpose)),
+            None => lines.push(format!("  {number}. {}", it.purpose)),
+        }
         lines.push(format!("       {}", it.command));
         if !it.undo.is_empty() {
             lines.push(format!("       # to undo: {}", it.undo));
@@ -170,7 +168,7 @@ mod tests {
               b, c: storage nfs is not active
 
             To update a:
-              1. Keep Ceph from moving data (on a)
+              1. On a: Keep Ceph from moving data
                    ceph osd set noout
                    # to undo: ceph osd unset noout
         "#]]

@@ -9,29 +9,28 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use facts::guests::{Guest, GuestKind};
+use facts::guests::Guest;
 use facts::ha::Armed;
 use facts::name::NodeName;
 use facts::name_list::listed;
 use facts::report::{Fact, Facts as _, Family};
 use health::cluster::witness::nodelist;
 use health::cluster::{Cluster, FreshNode, Node, Now};
+use health::state;
 use health::state::membership::{all_have, id_of};
 use judge::scene::Scene;
 use judge::text::lasting;
 
 /// A node with an armed watchdog that goes silent this long after a loss was reset by it.
 const RESET_AFTER_MS: std::ops::Range<u64> = 40_000..90_000;
-/// The limit of guests named in one clause.
-const MAX_NAMED: usize = 3;
 /// The limit of guests recorded for one node.
 const MAX_GUESTS: usize = 1_000;
 
-/// The damage of an outage. `Display` gives `pve-02 was reset; vm:102 was down for 2 min`.
+/// The damage of an outage. `Display` gives `pve-02 was reset; VM 102 was down for 2 min`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cost {
     pub nodes: BTreeMap<NodeName, NodeRestart>,
-    /// By name, such as `vm:102`.
+    /// By name, such as `VM 102 "db"`.
     pub guests: BTreeMap<String, Downtime>,
 }
 
@@ -129,8 +128,10 @@ fn named(guests: &[&String], one: &str, many: &str) -> Option<String> {
     match guests {
         [] => None,
         [guest] => Some(format!("{guest} {one}")),
-        _ if guests.len() <= MAX_NAMED => Some(format!("{} {many}", listed(guests))),
-        _ => Some(format!("{} guests {many}", guests.len())),
+        _ => Some(format!(
+            "{} {many}",
+            state::Guest::name_some(guests, guests.len())
+        )),
     }
 }
 
@@ -227,7 +228,10 @@ impl Absence {
         };
         let here = last.guests().into_iter().flat_map(|guests| &guests.here);
         let running = here.filter(|guest| guest.running == Some(true));
-        let guests = running.map(|guest| (guest.id, (name_of(guest), Downtime::Ongoing)));
+        let guests = running.map(|guest| {
+            let name = state::Guest::new(last.name(), guest).to_string();
+            (guest.id, (name, Downtime::Ongoing))
+        });
         Some(Self {
             boot_id: last.node.seen.boot_id.clone(),
             heard_ms,
@@ -297,18 +301,11 @@ fn is_reset_due(node: &FreshNode<'_>) -> bool {
     has_alarm || (is_armed && lost_for_ms.is_some_and(|ms| RESET_AFTER_MS.contains(&ms)))
 }
 
-fn name_of(guest: &Guest) -> String {
-    match guest.kind {
-        GuestKind::Container => format!("ct:{}", guest.id),
-        _ => format!("vm:{}", guest.id),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use expect_test::expect;
-    use facts::guests::Guests;
+    use facts::guests::{GuestKind, Guests};
     use facts::journal::{Journal, JournalEvent, Meaning};
     use health::fleet::Hearing;
     use judge::testing::{ClusterFixture, known, name};
@@ -395,7 +392,7 @@ mod tests {
         watched.after_s(130);
         watched.boots(&[102]);
         expect![
-            "pve-02 was reset; vm:102 was down for 2 min; vm:101 has not been seen running since"
+            "pve-02 was reset; VM 102 was down for 2 min; VM 101 has not been seen running since"
         ]
         .assert_eq(&watched.cost());
     }
@@ -408,6 +405,6 @@ mod tests {
         watched.runs("pve-01", &[101]);
         watched.after_s(70);
         watched.boots(&[102]);
-        expect!["pve-02 restarted; vm:102 was down for up to 3 min"].assert_eq(&watched.cost());
+        expect!["pve-02 restarted; VM 102 was down for up to 3 min"].assert_eq(&watched.cost());
     }
 }

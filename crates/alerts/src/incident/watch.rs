@@ -608,6 +608,7 @@ fn details(finding: &Finding) -> IncidentDetails {
         recovery: finding.recovery.clone(),
         rests_on: rests_on
             .map(|evidence| (evidence.node.clone(), evidence.family))
+            .chain(finding.other_inputs.iter().cloned())
             .collect(),
         nodes: finding.nodes.clone(),
         is_over_by_any: finding.is_over_by_any,

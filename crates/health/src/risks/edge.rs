@@ -6,6 +6,10 @@
 
 use std::fmt;
 
+use facts::name::enumerated;
+use facts::name_list::listed;
+use facts::text::counted;
+
 use crate::element::Element;
 use crate::whatif::{FailureMode, Rank, WhatIf};
 
@@ -21,6 +25,8 @@ pub struct FailureMargin {
     pub failures: Option<usize>,
     /// The parts that would have to fail.
     pub parts: Vec<Element>,
+    /// The same parts as people know them, with switches by name.
+    pub names: Vec<String>,
     /// Whether `failures` is uncertain because it depends on something unknown, such as the switch
     /// behind a port.
     pub at_most: bool,
@@ -28,20 +34,35 @@ pub struct FailureMargin {
     pub unknown_ports: usize,
 }
 
+/// Formats the margin as sentences:
+/// `Quorum survives the loss of any one node or switch. Losing switch a and switch b ends it.`
 impl fmt::Display for FailureMargin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Some(failures) = self.failures else {
-            return f.write_str("no simulated failure costs quorum");
+        match self.failures {
+            None => return f.write_str("No simulated failure costs quorum."),
+            Some(0) if self.at_most => return f.write_str("The cluster might have no quorum."),
+            Some(0) => return f.write_str("The cluster has no quorum."),
+            Some(1) if self.at_most => f.write_str("Quorum might not survive one failure.")?,
+            Some(1) => f.write_str("Quorum does not survive every single failure.")?,
+            Some(2) => f.write_str("Quorum survives the loss of any one node or switch.")?,
+            Some(count) => write!(
+                f,
+                "Quorum survives the loss of any {} nodes or switches.",
+                count - 1
+            )?,
+        }
+
+        let ends = if self.at_most { "might end" } else { "ends" };
+        let parts = match self.names.len() {
+            ..=3 => enumerated(&self.names),
+            _ => listed(&self.names),
         };
-        if self.at_most {
-            f.write_str("at most ")?;
+        write!(f, " Losing {parts} {ends} it.")?;
+        if self.at_most && self.unknown_ports > 0 {
+            let ports = counted(self.unknown_ports, "port");
+            write!(f, " The switch is unknown for {ports}.")?;
         }
-        write!(f, "{failures}")?;
-        match (self.at_most, self.unknown_ports) {
-            (true, 1) => f.write_str(" (switch of 1 port unknown)"),
-            (true, 2..) => write!(f, " (switches of {} ports unknown)", self.unknown_ports),
-            _ => Ok(()),
-        }
+        Ok(())
     }
 }
 
@@ -60,6 +81,11 @@ pub fn edge(what_if: &mut WhatIf) -> FailureMargin {
     let found = if fewer { possible } else { certain };
     FailureMargin {
         failures: found.as_ref().map(Vec::len),
+        names: found
+            .iter()
+            .flatten()
+            .map(|part| what_if.name_of(part))
+            .collect(),
         parts: found.unwrap_or_default(),
         at_most: fewer,
         unknown_ports,

@@ -35,8 +35,8 @@ fn eight_ordinary_nodes_survive_every_single_failure() {
     assert_eq!(actual.risks[0].worst, Rank::RedundancyLost);
     let actual = risks(&mut what_if, Depth::Pairs);
     assert_eq!(actual.risks[0].rank, Rank::QuorumLostEverywhere);
-    expect!["If switch sw-a dies and switch sw-b dies, all eight nodes lose the management network and the collector; all eight nodes lose corosync link 0, all eight nodes lose corosync link 1; quorum is lost everywhere: the largest of 8 parts has 1 of 8 votes, 5 needed; all eight nodes will keep running with a read-only /etc/pve."].assert_eq(&actual.risks[0].sentence);
-    assert_eq!(edge(&mut what_if).to_string(), "2");
+    expect!["If switch sw-a dies and switch sw-b dies, all eight nodes lose corosync links 0 and 1, the management network and the collector; quorum is lost everywhere: every node is isolated; all eight nodes will keep running with a read-only /etc/pve."].assert_eq(&actual.risks[0].sentence);
+    expect!["Quorum survives the loss of any one node or switch. Losing switch sw-a and switch sw-b ends it."].assert_eq(&edge(&mut what_if).to_string());
 }
 
 #[test]
@@ -49,7 +49,9 @@ fn two_failures_are_needed_to_lose_quorum_with_two_networks() {
         ("c", &["pve-0[1-4]/eno3"]),
         ("d", &["pve-0[5-8]/eno3"]),
     ]);
-    assert_eq!(edge(&mut what_if(&fixture, &site)).to_string(), "2");
+    let margin = edge(&mut what_if(&fixture, &site));
+    assert_eq!((margin.failures, margin.at_most), (Some(2), false));
+    expect!["Quorum survives the loss of any one node or switch. Losing switch c and corosync network 0 ends it."].assert_eq(&margin.to_string());
 }
 
 #[test]
@@ -69,7 +71,7 @@ fn unknown_switches_make_the_margin_an_upper_bound() {
             .clear()
     });
     let actual = edge(&mut what_if(&fixture, &Site::default()));
-    expect!["at most 1 (switches of 24 ports unknown)"].assert_eq(&actual.to_string());
+    expect!["Quorum might not survive one failure. Losing the unknown switches might end it. The switch is unknown for 24 ports."].assert_eq(&actual.to_string());
 }
 
 #[test]
@@ -77,8 +79,8 @@ fn one_failure_can_cost_quorum_with_one_network() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
     corosync_only_over_link_0(&mut fixture);
-    assert_eq!(
-        edge(&mut what_if(&fixture, &Site::default())).to_string(),
-        "1"
-    );
+    let margin = edge(&mut what_if(&fixture, &Site::default()));
+    assert_eq!((margin.failures, margin.at_most), (Some(1), false));
+    expect!["Quorum does not survive every single failure. Losing corosync network 0 ends it."]
+        .assert_eq(&margin.to_string());
 }

@@ -23,13 +23,14 @@ mod sentence;
 #[cfg(test)]
 pub(crate) mod tests;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use crate::cluster::{Cluster, Now};
+use crate::cluster::{Cluster, Node, Now};
 use crate::purpose::Purpose;
 use crate::topology::{PathState, ServicePlace, SharedService, Site, Topology, place};
 use crate::unknown_name::UnknownName;
-use facts::name::{LinkNumber, NodeName};
+use facts::name::NodeName;
 
 use crate::element::Element;
 use failure::kind_and_name;
@@ -58,6 +59,8 @@ pub struct WhatIf {
     present: Present,
     topology: Topology,
     catalog: Catalog,
+    /// The nodes' reports, for the names of guests.
+    nodes: BTreeMap<NodeName, Arc<Node>>,
     /// The nodes that neither report nor are in a membership.
     absent: BTreeSet<NodeName>,
     ballot: ballot::Ballot,
@@ -106,6 +109,7 @@ impl WhatIf {
         let absent = absent.map(|(_, name)| name.clone()).collect();
         Ok(Self {
             catalog: Catalog::new(&present, &absent, &topology, cluster, now),
+            nodes: cluster.nodes.clone(),
             absent,
             present,
             topology,
@@ -188,12 +192,5 @@ impl WhatIf {
         of.iter()
             .filter_map(|place| self.name(place).cloned())
             .collect()
-    }
-
-    fn link(&self, index: usize) -> Option<LinkNumber> {
-        self.present
-            .links
-            .get(index)
-            .map(|link_state| link_state.link)
     }
 }

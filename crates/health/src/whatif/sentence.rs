@@ -9,15 +9,26 @@ use super::play::{PlayResult, RawPartition, UnknownReason};
 use super::{Certainty, LossGroup, WhatIf};
 use crate::element::Element;
 use crate::purpose::{self, Purpose};
+use crate::state::Guest;
 use crate::topology::{Need, ServicePlace, SwitchOf};
 use facts::ha::Armed;
-use facts::name::{IfaceName, NodeName, enumerated};
+use facts::name::{IfaceName, LinkNumber, NodeName, enumerated};
+use facts::report::Facts as _;
 use quorum::partition::QuorumReason;
 
 /// The maximum number of nodes that are listed without ranges.
-const MAX_NAMES: usize = 4;
+const MAX_NAMES: usize = 3;
 /// The maximum number of reasons of one kind that are listed.
 const MAX_REASONS: usize = 8;
+
+/// Everything that one set of nodes loses.
+struct Loss {
+    nodes: NodeMask,
+    is_certain: bool,
+    /// The names of the storages and networks.
+    needs: Vec<String>,
+    links: Vec<LinkNumber>,
+}
 
 impl WhatIf {
     /// Describes the failures and their consequence: `If switch sw-a dies, all eight nodes lose
@@ -33,13 +44,22 @@ impl WhatIf {
     /// Describes each consequence in a clause: `all eight nodes lose corosync link 0`,
     /// `quorum is kept: 8 of 8 votes, 5 needed`.
     pub(super) fn consequences(&self, result: &PlayResult) -> Vec<String> {
-        let mut clauses = self.lost_needs(result);
-        clauses.push(self.losses(result));
+        let mut clauses = self.losses(result);
         clauses.extend(self.cuts(result));
         clauses.extend(self.quorum(result));
         clauses.extend(self.resets(result));
         clauses.retain(|clause| !clause.is_empty());
         clauses
+    }
+
+    /// Names a part, and a switch by its label: an id from LLDP is a hardware address.
+    pub(crate) fn name_of(&self, part: &Element) -> String {
+        let item = self.catalog.items.iter().find(|item| item.part == *part);
+        match (part, item) {
+            (Element::Switch(_), Some(item)) => format!("switch {}", item.label),
+            (Element::SwitchLink(..), Some(item)) => format!("the link between {}", item.label),
+            _ => part.to_string(),
+        }
     }
 
     /// Describes the failures: `switch sw-a dies and node pve-01 fails`.
@@ -55,30 +75,89 @@ impl WhatIf {
         words.join(" and ")
     }
 
-    /// Describes the lost storages and networks: `pve-03 loses storage nas1 (12 guests)`.
-    fn lost_needs(&self, result: &PlayResult) -> Vec<String> {
-        let clause = |group: &LossGroup<'_>| {
-            let places = group
-                .nodes
-                .iter()
-                .filter_map(|name| self.present.place(name));
-            let verb = match (group.first.is_certain, group.nodes.len()) {
-                (false, _) => "might lose",
-                (true, 1) => "loses",
-                (true, _) => "lose",
-            };
-            let guests = match group.guests.len() {
-                0 => String::new(),
-                guests => format!(" ({})", facts::text::counted(guests as u64, "guest")),
-            };
-            let what = purpose::listed(group.purposes.iter().copied());
-            format!(
-                "{} {verb} {what}{guests}",
-                self.who(&NodeMask::from_places(places))
-            )
-        };
+    /// Describes what nodes lose, with one clause for each set of nodes:
+    /// `pve-03 loses corosync link 0 and storage nas (affects VM 103 "db")`.
+    fn losses(&self, result: &PlayResult) -> Vec<String> {
+        let mut losses = self.lost_needs(result);
+        for (index, state) in self.present.links.iter().enumerate() {
+            for is_certain in [true, false] {
+                let nodes = self.losing(result, index, !is_certain);
+                let same = losses
+                    .iter_mut()
+                    .find(|loss| loss.nodes == nodes && loss.is_certain == is_certain);
+                match same {
+                    Some(loss) => loss.links.push(state.link),
+                    None if nodes.is_empty() => {}
+                    None => losses.push(Loss {
+                        nodes,
+                        is_certain,
+                        needs: Vec::new(),
+                        links: vec![state.link],
+                    }),
+                }
+            }
+        }
+
+        losses.iter().map(|loss| self.loss_clause(loss)).collect()
+    }
+
+    /// Returns the lost storages and networks other than corosync's.
+    fn lost_needs(&self, result: &PlayResult) -> Vec<Loss> {
         let groups = LossGroup::of(&result.affected.needs, |_| ());
-        groups.iter().take(MAX_REASONS).map(clause).collect()
+
+        let mut losses = Vec::new();
+        for group in groups.iter().take(MAX_REASONS) {
+            let mut needs = purpose::shortened(group.purposes.iter().copied());
+            if let Some(last) = needs.last_mut()
+                && !group.guests.is_empty()
+            {
+                *last = format!("{last} (affects {})", self.guest_names(group));
+            }
+
+            let nodes = group.nodes.iter();
+            losses.push(Loss {
+                nodes: NodeMask::from_places(nodes.filter_map(|name| self.present.place(name))),
+                is_certain: group.first.is_certain,
+                needs,
+                links: Vec::new(),
+            });
+        }
+        losses
+    }
+
+    fn loss_clause(&self, loss: &Loss) -> String {
+        let verb = match (loss.is_certain, loss.nodes.len()) {
+            (false, _) => "might lose",
+            (true, 1) => "loses",
+            (true, _) => "lose",
+        };
+
+        let mut what = Vec::new();
+        match loss.links.as_slice() {
+            [] => {}
+            [link] => what.push(format!("corosync link {link}")),
+            links => what.push(format!("corosync links {}", enumerated(links))),
+        }
+        what.extend(loss.needs.iter().cloned());
+        format!("{} {verb} {}", self.who(&loss.nodes), enumerated(what))
+    }
+
+    /// Names the first few guests of a group, and counts the rest.
+    pub fn guest_names(&self, group: &LossGroup<'_>) -> String {
+        let names = group.guests.iter().map(|id| {
+            let mut nodes = group.nodes.iter().filter_map(|name| self.nodes.get(*name));
+            let guest = nodes.find_map(|node| {
+                let report = node
+                    .seen
+                    .guests()?
+                    .here
+                    .iter()
+                    .find(|guest| guest.id == *id)?;
+                Some(Guest::new(&node.name, report))
+            });
+            guest.map_or_else(|| format!("guest {id}"), |guest| guest.to_string())
+        });
+        Guest::name_some(names, group.guests.len())
     }
 
     /// Describes the nodes that lose each other on a corosync link that both still have.
@@ -104,30 +183,6 @@ impl WhatIf {
             }
         }
         clauses
-    }
-
-    fn losses(&self, result: &PlayResult) -> String {
-        let mut losses = Vec::new();
-        for (index, _) in self.present.links.iter().enumerate() {
-            let Some(link) = self.link(index) else {
-                continue;
-            };
-            let (lost, perhaps) = (
-                self.losing(result, index, false),
-                self.losing(result, index, true),
-            );
-            if !lost.is_empty() {
-                let verb = if lost.len() == 1 { "loses" } else { "lose" };
-                losses.push(format!("{} {verb} corosync link {link}", self.who(&lost)));
-            }
-            if !perhaps.is_empty() {
-                losses.push(format!(
-                    "{} might lose corosync link {link}",
-                    self.who(&perhaps)
-                ));
-            }
-        }
-        losses.join(", ")
     }
 
     fn quorum(&self, result: &PlayResult) -> Vec<String> {
@@ -163,6 +218,8 @@ impl WhatIf {
                 };
                 clauses.push(if result.camps.len() == 1 {
                     format!("{lost}: {}", numbers(camp))
+                } else if result.camps.iter().all(|camp| camp.nodes.len() == 1) {
+                    format!("{lost}: every node is isolated")
                 } else {
                     format!(
                         "{lost}: the largest of {} parts has {}",
@@ -182,22 +239,43 @@ impl WhatIf {
             (None, None) => clauses.push("no node is left".to_owned()),
         }
         if kept.is_some() {
-            for camp in &result.camps {
-                let who = || self.who(&camp.nodes);
-                let be = if camp.nodes.len() == 1 { "is" } else { "are" };
-                let parted = camp.vote.quorate;
-                match parted {
-                    Certainty::No => clauses.push(format!(
-                        "{} {be} cut off without quorum: {}",
-                        who(),
-                        numbers(camp)
-                    )),
-                    Certainty::Unknown => {
-                        clauses.push(format!("{} might lose quorum", who()));
+            clauses.extend(self.minorities(result));
+        }
+        clauses
+    }
+
+    /// Describes the partitions beside the quorate one. Those with the same fate share a clause.
+    fn minorities(&self, result: &PlayResult) -> Vec<String> {
+        let mut cut_off: Vec<(String, NodeMask, usize)> = Vec::new();
+        let mut doubtful = NodeMask::default();
+        for camp in &result.camps {
+            match camp.vote.quorate {
+                Certainty::Yes => {}
+                Certainty::Unknown => doubtful = doubtful.or(&camp.nodes),
+                Certainty::No => {
+                    let votes = numbers(camp);
+                    match cut_off.iter_mut().find(|(other, ..)| *other == votes) {
+                        Some((_, nodes, parts)) => {
+                            *nodes = nodes.or(&camp.nodes);
+                            *parts += 1;
+                        }
+                        None => cut_off.push((votes, camp.nodes, 1)),
                     }
-                    Certainty::Yes => {}
                 }
             }
+        }
+
+        let mut clauses = Vec::new();
+        for (votes, nodes, parts) in cut_off {
+            let who = self.who(&nodes);
+            let verb = if nodes.len() == 1 { "is" } else { "are" };
+            let each = if parts == 1 { "" } else { "each part has " };
+            clauses.push(format!(
+                "{who} {verb} cut off without quorum: {each}{votes}"
+            ));
+        }
+        if !doubtful.is_empty() {
+            clauses.push(format!("{} might lose quorum", self.who(&doubtful)));
         }
         clauses
     }
@@ -303,7 +381,9 @@ impl WhatIf {
         for (id, mode) in &result.failed {
             trace.extend(self.what_it_carries(*id, *mode));
         }
-        let paths = self.lost_needs(result).into_iter().chain(self.cuts(result));
+        let needs = self.lost_needs(result);
+        let needs = needs.iter().map(|loss| self.loss_clause(loss));
+        let paths = needs.chain(self.cuts(result));
         trace.extend(paths.map(|clause| clause + "."));
         for loss in &outcome.networks {
             let places = loss.nodes.iter().filter_map(|it| self.present.place(it));
@@ -533,9 +613,7 @@ impl WhatIf {
             );
         }
         if any(|it| !matches!(it, Element::Node(_) | Element::Qdevice)) {
-            lines.push(
-                "traffic that no setting of Proxmox VE names, such as a manual mount".to_owned(),
-            );
+            lines.push("manual mounts and other traffic outside Proxmox VE".to_owned());
         }
         if any(|it| matches!(it, Element::Node(_))) {
             lines.push("services that guests provide to other guests".to_owned());

@@ -144,7 +144,7 @@ fn losing_both_switches_fences_nodes_with_an_active_watchdog() {
     armed(&mut fixture, 6);
     let both = [Failure::dark(switch("sw-a")), Failure::dark(switch("sw-b"))];
     let outcome = play(&fixture, both);
-    expect!["If switch sw-a dies and switch sw-b dies, all eight nodes lose the management network and the collector; all eight nodes lose corosync link 0, all eight nodes lose corosync link 1; quorum is lost everywhere: the largest of 8 parts has 1 of 8 votes, 5 needed; pve-01..06 reset themselves (HA fencing) 44 s or more after corosync reports the loss; pve-07 and pve-08 will keep running with a read-only /etc/pve (only nodes with active HA are fenced)."].assert_eq(&outcome.sentence);
+    expect!["If switch sw-a dies and switch sw-b dies, all eight nodes lose corosync links 0 and 1, the management network and the collector; quorum is lost everywhere: every node is isolated; pve-01..06 reset themselves (HA fencing) 44 s or more after corosync reports the loss; pve-07 and pve-08 will keep running with a read-only /etc/pve (only nodes with active HA are fenced)."].assert_eq(&outcome.sentence);
     assert_eq!(outcome.rank, Rank::QuorumLostEverywhere);
     assert_eq!(outcome.fencing.len(), 6);
     assert!(
@@ -178,7 +178,7 @@ fn losing_half_the_nodes_to_a_switch_costs_quorum() {
         ("right", &["pve-0[5-8]/eno[12]"]),
     ]);
     let outcome = play_at(&fixture, &site, [Failure::dark(switch("left"))]);
-    expect!["If switch left dies, pve-01, pve-02, pve-03 and pve-04 lose the management network and the collector; pve-01, pve-02, pve-03 and pve-04 lose corosync link 0; quorum is lost everywhere: the largest of 5 parts has 4 of 8 votes, 5 needed; all eight nodes will keep running with a read-only /etc/pve."].assert_eq(&outcome.sentence);
+    expect!["If switch left dies, pve-01..04 lose corosync link 0, the management network and the collector; quorum is lost everywhere: the largest of 5 parts has 4 of 8 votes, 5 needed; all eight nodes will keep running with a read-only /etc/pve."].assert_eq(&outcome.sentence);
     assert_eq!(outcome.rank, Rank::QuorumLostEverywhere);
 }
 
@@ -405,7 +405,7 @@ fn watchdog_in_unknown_state_counts_as_active() {
     let outcome = play(&fixture, [Failure::dark(port("pve-01", "bond0"))]);
     let fencing = &outcome.fencing[0];
     assert_eq!((fencing.armed, fencing.is_certain), (Armed::Unknown, false));
-    expect!["If bond0 of pve-01 fails, pve-01 loses the management network and the collector; pve-01 loses corosync link 0; quorum is kept: 7 of 8 votes, 5 needed; pve-01 is cut off without quorum: 1 of 8 votes, 5 needed; pve-01 might reset itself (HA fencing) 44 s or more after corosync reports the loss."].assert_eq(&outcome.sentence);
+    expect!["If bond0 of pve-01 fails, pve-01 loses corosync link 0, the management network and the collector; quorum is kept: 7 of 8 votes, 5 needed; pve-01 is cut off without quorum: 1 of 8 votes, 5 needed; pve-01 might reset itself (HA fencing) 44 s or more after corosync reports the loss."].assert_eq(&outcome.sentence);
 }
 
 #[test]

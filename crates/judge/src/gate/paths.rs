@@ -14,7 +14,6 @@ use crate::request::Action;
 use crate::text::Text;
 use facts::name::{IfaceName, NodeName, enumerated};
 use facts::name_list::listed;
-use facts::text::counted;
 use health::element::Element;
 use health::purpose::{self, Purpose};
 use health::state::State;
@@ -32,7 +31,7 @@ pub(super) fn evaluate(
     reasons: &mut Vec<Reason>,
 ) {
     let groups = LossGroup::of(&dark.needs, |loss| answer(case, loss));
-    reasons.extend(groups.iter().map(|group| lost(case, group, dark)));
+    reasons.extend(groups.iter().map(|group| lost(case, what_if, group, dark)));
     let unread = unread(case, what_if);
     reasons.extend(kept(case, &groups).filter(|_| unread.is_none()));
     if !dark.not_checked.is_empty() {
@@ -132,25 +131,66 @@ fn answer(case: &Case<'_>, loss: &NeedLoss) -> Answer {
     }
 }
 
-fn lost(case: &Case<'_>, group: &LossGroup<'_>, outcome: &Outcome) -> Reason {
-    let (first, names) = (group.first, case.request.names());
-    let verb = if first.is_certain { "would" } else { "might" };
-    let what = match group.purposes.len() {
-        1 => first.purpose.to_string(),
-        _ => format!("{} and more", first.purpose),
+/// Describes a loss, with the guests first: `32 guests would lose storage and network`.
+fn loss_text(what_if: &WhatIf, group: &LossGroup<'_>, outcome: &Outcome) -> Text {
+    let verb = if group.first.is_certain {
+        "would"
+    } else {
+        "might"
     };
-    let mut text = Text::from(format!("{} {verb} lose {what}", listed(&group.nodes)));
-    if let [_, others @ ..] = group.purposes.as_slice()
-        && !others.is_empty()
-    {
-        text = text.and(&format!("also {}", purpose::listed(others.iter().copied())));
+    let nodes = listed(&group.nodes);
+    let all = format!(
+        "{nodes} {verb} lose {}",
+        purpose::listed(group.purposes.iter().copied())
+    );
+
+    let names = what_if.guest_names(group);
+    let harm = harm(group, outcome);
+    match (group.guests.len(), group.purposes.len()) {
+        (0, 1) => Text::from(all),
+        (0, count) => {
+            let first = &group.first.purpose;
+            let others = purpose::listed(group.purposes.iter().skip(1).copied());
+            let headline = format!("{nodes} {verb} lose {first} and {} more", count - 1);
+            Text::new(headline, format!("also {others}"))
+        }
+        (1, _) => Text::new(format!("{names} {verb} lose {harm}"), all),
+        (count, _) => Text::new(format!("{count} guests {verb} lose {harm}"), all)
+            .and(&format!("affects {names}")),
     }
-    if !group.guests.is_empty() {
-        text = text.and(&format!(
-            "{} affected",
-            counted(group.guests.len() as u64, "guest")
-        ));
+}
+
+/// Says what each guest of the group loses.
+fn harm(group: &LossGroup<'_>, outcome: &Outcome) -> &'static str {
+    let (mut without_storage, mut without_network) = (BTreeSet::new(), BTreeSet::new());
+    for loss in &outcome.needs {
+        if !group.purposes.contains(&&loss.purpose) {
+            continue;
+        }
+
+        let guests = loss
+            .guests
+            .iter()
+            .copied()
+            .filter(|id| group.guests.contains(id));
+        if loss.purpose.is_guest_network() {
+            without_network.extend(guests);
+        } else {
+            without_storage.extend(guests);
+        }
     }
+
+    match (without_storage.len(), without_network.len()) {
+        (_, 0) => "storage",
+        (0, _) => "a network",
+        _ if without_storage == without_network => "storage and network",
+        _ => "storage or network",
+    }
+}
+
+fn lost(case: &Case<'_>, what_if: &WhatIf, group: &LossGroup<'_>, outcome: &Outcome) -> Reason {
+    let (first, names) = (group.first, case.request.names());
+    let mut text = loss_text(what_if, group, outcome);
     if first.has_job {
         text = text.and("a running job writes to it");
     }

@@ -176,15 +176,19 @@ fn migration(guest: &PlannedGuest) -> Option<Command> {
     // The undo passes through two shells, so one level of quotes would not be enough.
     let number: u32 = number.parse().ok()?;
     let (purpose, program, options) = match kind {
-        "ct" => ("Restart", shell!("pct migrate {}", number), "--restart"),
+        "ct" => (
+            format!("Migrate CT {number} to {to}, which restarts it"),
+            shell!("pct migrate {}", number),
+            "--restart",
+        ),
         _ => (
-            "Move",
+            format!("Migrate VM {number} to {to}"),
             shell!("qm migrate {}", number),
             "--online --with-local-disks",
         ),
     };
     let command = Command::new(
-        &format!("{purpose} {id}, so that it runs on {to}"),
+        &purpose,
         program.clone().arg(to).words(options),
         shell!("ssh {}", to)
             .append(&program)

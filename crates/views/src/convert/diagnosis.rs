@@ -2,6 +2,7 @@
 
 use judge::diagnosis::{Diagnosis, Entry, Section};
 use judge::finding::{Finding, Severity};
+use judge::merge;
 use judge::rule::RuleId;
 use judge::text::Text;
 
@@ -103,13 +104,25 @@ fn entry(entry: &Entry) -> v1::DiagnosisEntry {
         Section::WeakPoint => DiagnosisSection::WeakPoint,
         Section::Restart => DiagnosisSection::Restart,
     };
-    let effects = entry.effects.iter();
+    let effects = merge::group(&entry.effects, |first, other| first.shares_line_with(other));
     v1::DiagnosisEntry {
         severity: v1::Severity::from_model(entry.severity()).into(),
-        effects: effects.map(|effect| finding(section, effect)).collect(),
+        other_subjects: entry.other_subjects.iter().map(Into::into).collect(),
+        effects: effects
+            .iter()
+            .filter_map(|same| effect(section, same))
+            .collect(),
         at_unix_ms: entry.at.map(|at| at.as_millisecond()),
         ..finding(section, &entry.finding)
     }
+}
+
+fn effect(section: DiagnosisSection, same: &[&Finding]) -> Option<v1::DiagnosisEntry> {
+    let others = same.iter().skip(1);
+    Some(v1::DiagnosisEntry {
+        other_subjects: others.map(|other| (&other.subject).into()).collect(),
+        ..finding(section, &Finding::merged(same)?)
+    })
 }
 
 fn finding(section: DiagnosisSection, found: &Finding) -> v1::DiagnosisEntry {
@@ -127,7 +140,7 @@ fn finding(section: DiagnosisSection, found: &Finding) -> v1::DiagnosisEntry {
         headline: found.text.title(),
         detail: found.text.details(),
         guests: super::text::guests(&found.text),
-        nodes: found.nodes.iter().map(ToString::to_string).collect(),
+        other_subjects: Vec::new(),
         evidence: evidence.collect(),
         remedy: found.remedy.clone(),
         undo: found.undo.clone(),

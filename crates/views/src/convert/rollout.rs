@@ -1,8 +1,8 @@
 //! The parts of a rollout that the terminal and the web page show in the same way.
 
-use super::{HasText, ReasonExt};
 use std::collections::BTreeSet;
 
+use super::{HasText, ReasonExt};
 use facts::name::NodeName;
 use facts::name_list::listed;
 use judge::kind::ReasonKind;

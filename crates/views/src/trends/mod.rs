@@ -85,8 +85,10 @@ pub fn region(
         }
     }
     let truncated = trends.truncated_nodes.clone();
+    if !zero.is_empty() {
+        section.notes.push(format!("No {}.", zero.join(", no ")));
+    }
     for (what, names) in [
-        ("Zero whenever it was measured", zero),
         ("No measurements", unknown),
         ("Incomplete, because a limit was reached", truncated),
     ] {

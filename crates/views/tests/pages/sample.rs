@@ -354,7 +354,7 @@ fn risks(nodes: &[String], switches: &[&str]) -> v1::ListRisksResponse {
                 .take(edge)
                 .map(|name| Part::Node(name.clone()).into())
                 .collect(),
-            summary: edge.to_string(),
+            summary: format!("Losing {edge} nodes ends quorum."),
         }),
     }
 }

@@ -132,7 +132,7 @@ fn history_shows_slow_corosync_during_a_backup() {
             "link 0 up to 4 ms on pve-01",
             "pve-01 eno1 up to 900 Mbit/s",
             "pve-02 bond0 MTU 9000 → 1500",
-            "Zero whenever it was measured: packet loss.",
+            "No packet loss.",
             "No measurements: retransmits,",
         ] {
             assert!(words.contains(expected), "{expected}: {words}");

@@ -85,7 +85,7 @@ fn node_that_is_cabled_differently_has_its_own_rows() {
 #[test]
 fn what_if_ranks_single_failures_until_one_is_chosen() {
     let sample = sample("dead-switch");
-    let margin = "Failures until quorum is lost: 4";
+    let margin = "Losing 4 nodes ends quorum.";
     let text = words(&sample, "/what-if-ranking");
     assert!(text.contains(margin) && text.contains("any node"), "{text}");
     assert!(!words(&sample, "/what-if").contains(margin));

@@ -352,8 +352,8 @@ fn same_fault_on_seven_nodes_is_one_line() {
         .iter()
         .filter(|reason| reason.visibility == Visibility::Merged);
     assert_eq!((warnings.len(), merged.count()), (7, 6));
-    expect_test::expect![[""]].assert_eq(&verdict.sentence());
-    expect_test::expect![[""]].assert_eq(&warnings[0].as_shown().remedy.join("\n"));
+    expect_test::expect!["WARN - risky to reboot pve-03: each of pve-01, pve-02, pve-04..08 is overloaded: on pve-01, pve-02, pve-04..07, processes wait for a CPU 85 % of the time, at load 40 on 16 threads (similar on pve-08)"].assert_eq(&verdict.sentence());
+    expect_test::expect!["Wait, or stop or move guests: `top` on pve-01, pve-02, pve-04..08 shows the cause. An overloaded node can miss its HA watchdog when another node leaves."].assert_eq(&warnings[0].as_shown().remedy.join("\n"));
 }
 
 #[test]

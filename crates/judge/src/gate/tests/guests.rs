@@ -564,7 +564,7 @@ fn lost_node_finding_says_where_to_free_memory() {
         .find(|found| found.rule == crate::rule::corosync::corosync_node_left::RULE)
         .unwrap();
     expect![[r#"
-        pve-03 runs, but is cut off from the others: no other node has memory for 1 HA guest (vm:100); 3 of 3 votes left, can lose 1 more
+        pve-03 runs, but is cut off from the others: no other node has memory for vm:100; 3 of 3 votes left, can lose 1 more
         Free 32 GiB on pve-02. Check the cables and switch ports of pve-03's corosync networks; `corosync-cfgtool -s` there shows which are down."#]].assert_eq(&format!("{}\n{}", left.text, left.remedy.concat()));
 }
 

@@ -60,8 +60,8 @@ fn healthy_layouts_are_quiet_and_safe_to_reboot() {
 #[test]
 fn only_switch_for_storage_or_guests_is_refused() {
     let fixture = separate();
-    expect!["NO-GO - do not take down switch sw-s: pve-01..03 would lose storage nas: 3 guests affected; there is no path without switch sw-s"].assert_eq(&take_down(&fixture, "sw-s").sentence());
-    expect!["NO-GO - do not take down switch sw-g: pve-01..03 would lose guest network vmbr1: 3 guests affected; there is no path without switch sw-g"].assert_eq(&take_down(&fixture, "sw-g").sentence());
+    expect![[r#"NO-GO - do not take down switch sw-s: 3 guests would lose storage: pve-01..03 would lose storage nas; affects VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3"; there is no path without switch sw-s"#]].assert_eq(&take_down(&fixture, "sw-s").sentence());
+    expect![[r#"NO-GO - do not take down switch sw-g: 3 guests would lose a network: pve-01..03 would lose guest network vmbr1; affects VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3"; there is no path without switch sw-g"#]].assert_eq(&take_down(&fixture, "sw-g").sentence());
     assert_eq!(take_down(&fixture, "sw-s").answer, Answer::NoGo);
     assert_eq!(take_down(&fixture, "sw-g").answer, Answer::NoGo);
     expect(
@@ -72,7 +72,7 @@ fn only_switch_for_storage_or_guests_is_refused() {
 
     let outcome = what_if(&fixture, [Element::Switch("sw-s".to_owned())]);
     assert_eq!(outcome.rank, Rank::NetworkLost);
-    expect!["If switch sw-s dies, all three nodes lose storage nas (3 guests); quorum is kept: 3 of 3 votes, 2 needed."].assert_eq(&outcome.sentence);
+    expect![[r#"If switch sw-s dies, all three nodes lose storage nas (affects VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3"); quorum is kept: 3 of 3 votes, 2 needed."#]].assert_eq(&outcome.sentence);
 }
 
 #[test]
@@ -152,7 +152,7 @@ fn node_that_runs_router_or_storage_is_part_of_the_path() {
     fixture.edit_all(|_, report| value(&mut report.routes).neighbours = vec![entry.clone()]);
     let verdict = reboot(&fixture, "pve-01");
     expect(&verdict, Answer::NoGo, ReasonKind::NetworkLost);
-    expect!["NO-GO - do not reboot pve-01: pve-02, pve-03 would lose storage nas and more: also the gateway; 2 guests affected; guest 101 on pve-01 provides it"].assert_eq(&verdict.sentence());
+    expect![[r#"NO-GO - do not reboot pve-01: 2 guests would lose storage: pve-02, pve-03 would lose storage nas and the gateway; affects VM 102 "web-2" and VM 103 "web-3"; guest 101 on pve-01 provides it"#]].assert_eq(&verdict.sentence());
     assert_eq!(reboot(&fixture, "pve-02").answer, Answer::Go);
     assert!(
         what_if(&fixture, [port("pve-01", "nic0")])
@@ -616,7 +616,7 @@ fn last_exit_node_of_a_used_zone_must_stay() {
         assert_eq!(alarms(&fixture), "");
         reboot(&fixture, "pve-01")
     };
-    expect!["NO-GO - do not reboot pve-01: pve-02, pve-03 would lose the exit of SDN zone out: 2 guests affected; pve-01 provides it"].assert_eq(&with("vmbr1", &["pve-01"]).sentence());
+    expect![[r#"NO-GO - do not reboot pve-01: 2 guests would lose a network: pve-02, pve-03 would lose the exit of SDN zone out; affects VM 102 "web-2" and VM 103 "web-3"; pve-01 provides it"#]].assert_eq(&with("vmbr1", &["pve-01"]).sentence());
     assert_eq!(with("vmbr1", &["pve-01", "removed"]).answer, Answer::NoGo);
     assert_eq!(with("vmbr1", &["pve-01", "pve-02"]).answer, Answer::Go);
     assert_eq!(with("vmbr1", &["pve-02"]).answer, Answer::Go);

@@ -16,8 +16,23 @@ pub(super) fn assert_consistent(verdict: &Verdict) {
         assert!(verdict.answer >= least, "{verdict:#?}");
         assert!(line.answer.is_none() || !line.text.is_empty());
     }
-    let mut heavy = verdict.reasons.iter().filter(|it| it.answer > Answer::Go);
-    assert!(heavy.all(|it| it.visibility == Visibility::Shown));
+
+    // Every objection is shown, by itself or in the line of another node.
+    for reason in verdict
+        .reasons
+        .iter()
+        .filter(|reason| reason.answer > Answer::Go)
+    {
+        let is_in_other_line = verdict.reasons.iter().any(|first| {
+            (first.kind, first.answer) == (reason.kind, reason.answer)
+                && first.visibility == Visibility::Shown
+                && first.merged.is_some()
+        });
+        match reason.visibility {
+            Visibility::Merged => assert!(is_in_other_line, "{verdict:#?}"),
+            visibility => assert_eq!(visibility, Visibility::Shown),
+        }
+    }
 }
 
 /// Formats the lines of the promises, and the reasons that are shown with them.
@@ -26,9 +41,14 @@ pub(super) fn lines(verdict: &Verdict) -> String {
     let mut lines = Vec::from_iter(verdict.promises.iter().map(ToString::to_string));
     let shown = verdict.reasons.iter();
     let shown = shown.filter(|it| it.visibility == Visibility::Shown);
-    lines.extend(
-        shown.map(|it| format!("  {:?} {:?}: {}", it.answer, it.promise(), it.text.headline)),
-    );
+    lines.extend(shown.map(|it| {
+        format!(
+            "  {:?} {:?}: {}",
+            it.answer,
+            it.promise(),
+            it.as_shown().text.title()
+        )
+    }));
     lines.push(format!("not checked: {}", verdict.not_checked));
     lines.join("\n")
 }
@@ -157,16 +177,14 @@ fn untested_standby_port_leads_the_warning_about_its_switch() {
     assert_eq!(verdict.reasons[0].kind, ReasonKind::StandbyUntested);
     expect![[r#"
         Quorum Warn: switch sw-a can keep its links up and drop all traffic
-        Network Warn: pve-01 would fail over to nic1, which is untested
+        Network Warn: each of pve-01..03 would fail over to nic1, which is untested
         Guests Go: no guest is stopped or moved
         Return Go: no node restarts
-          Warn Some(Network): pve-01 would fail over to nic1, which is untested
-          Warn Some(Network): pve-02 would fail over to nic1, which is untested
-          Warn Some(Network): pve-03 would fail over to nic1, which is untested
+          Warn Some(Network): each of pve-01..03 would fail over to nic1, which is untested
           Warn Some(Quorum): switch sw-a can keep its links up and drop all traffic
           Go Some(Quorum): 3 of 3 votes remain, 2 needed
           Go Some(Network): every node keeps a path to its storages and networks
-        not checked: the return of switch sw-a; whether quorate-collector depends on switch sw-a; servers, routers and other switches that are plugged into a failed switch; traffic that no setting of Proxmox VE names, such as a manual mount"#]].assert_eq(&lines(&verdict));
+        not checked: the return of switch sw-a; whether quorate-collector depends on switch sw-a; servers, routers and other switches that are plugged into a failed switch; manual mounts and other traffic outside Proxmox VE"#]].assert_eq(&lines(&verdict));
 }
 
 #[test]

@@ -301,14 +301,12 @@ mod tests {
         let mut fixture = separate();
         pull(&mut fixture, "pve-03", "nic2");
         set_inactive(&mut fixture, "pve-03", "nas");
-        expect![
-            "critical pve-03/nic2: pve-03 nic2 lost link: no path to storage nas, 1 guest affected"
-        ]
+        expect![[r#"critical pve-03/nic2: VM 103 "web-3" lost storage: pve-03 nic2 lost link: no path to storage nas"#]]
         .assert_eq(&alarms(&fixture));
 
         let mut fixture = separate();
         pull(&mut fixture, "pve-03", "nic3");
-        expect!["critical pve-03/nic3: pve-03 nic3 lost link: no path to guest network vmbr1, 1 guest affected"].assert_eq(&alarms(&fixture));
+        expect![[r#"critical pve-03/nic3: VM 103 "web-3" has no network: pve-03 nic3 lost link: no path to guest network vmbr1"#]].assert_eq(&alarms(&fixture));
     }
 
     #[test]

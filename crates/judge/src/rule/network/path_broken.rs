@@ -95,8 +95,7 @@ fn finding(
 
     for family in [Family::Bridges, Family::Guests, Family::Routes] {
         if node.fact(family).is_some_and(|fact| fact.standing().known) {
-            let words = format!("the path follows from its {}", family.key());
-            found = found.seen_in(name, family, words);
+            found.other_inputs.push((name.clone(), family));
         }
     }
     found
@@ -113,7 +112,7 @@ mod tests {
         fixture.edit("pve-03", |report| {
             card(report).bridge = Some("vmbr7".to_owned())
         });
-        expect!["critical pve-03/vmbr7: on pve-03, vmbr7 is missing: no path to guest VLAN 30 on vmbr7, 1 guest affected"].assert_eq(&alarms(&fixture));
+        expect![[r#"critical pve-03/vmbr7: VM 103 "web-3" has no network: on pve-03, vmbr7 is missing: no path to guest VLAN 30 on vmbr7"#]].assert_eq(&alarms(&fixture));
     }
 
     #[test]

@@ -480,8 +480,8 @@ mod tests {
             fixture.edit("pve-03", |report| change(card(report)));
             alarms(&fixture)
         };
-        expect!["critical pve-03/vmbr0: VLAN 99 is missing on vmbr0 of pve-03: no path to guest VLAN 99 on vmbr0, 1 guest affected"].assert_eq(&with(|card| card.vlan = Some(vlan(99))));
-        expect!["critical pve-03/vmbr0: VLAN 20 is missing on vmbr0 of pve-03: bond0.20 takes its frames; no path to guest VLAN 20 on vmbr0, 1 guest affected"].assert_eq(&with(|card| card.vlan = Some(vlan(20))));
+        expect![[r#"critical pve-03/vmbr0: VM 103 "web-3" has no network: VLAN 99 is missing on vmbr0 of pve-03: no path to guest VLAN 99 on vmbr0"#]].assert_eq(&with(|card| card.vlan = Some(vlan(99))));
+        expect![[r#"critical pve-03/vmbr0: VM 103 "web-3" has no network: VLAN 20 is missing on vmbr0 of pve-03: bond0.20 takes its frames; no path to guest VLAN 20 on vmbr0"#]].assert_eq(&with(|card| card.vlan = Some(vlan(20))));
         assert_eq!(
             with(|card| (card.vlan, card.is_unplugged) = (Some(vlan(99)), true)),
             ""
@@ -515,7 +515,7 @@ mod tests {
             bond.unwrap().trunks = vec![20];
         });
         expect![[r#"
-            critical pve-03/vmbr0: VLAN 30 is missing on vmbr0 of pve-03: no path to guest VLAN 30 on vmbr0, 1 guest affected
+            critical pve-03/vmbr0: VM 103 "web-3" has no network: VLAN 30 is missing on vmbr0 of pve-03: no path to guest VLAN 30 on vmbr0
             Add VLAN 30 to `trunks` in the `ovs_options` of bond0 in /etc/network/interfaces on pve-03, then run `ifreload -a`. `ovs-vsctl list port bond0` shows the running VLANs."#]].assert_eq(&format!("{}\n{}", ovs.sentences(RULE), remedy(&ovs)));
 
         let mut traditional = stock(3);
@@ -619,7 +619,7 @@ mod tests {
     fn active_port_without_a_guest_vlan_is_critical() {
         let mut fixture = trunk(ACTIVE_BACKUP);
         test_frames(&mut fixture, None, bad_port((2, 0), Some(30), Lost));
-        expect!["critical pve-02/nic0: VLAN 30 is missing on sw-a port Ethernet2 (pve-02 nic0): no path to guest VLAN 30 on vmbr0, 1 guest affected"].assert_eq(&alarms(&fixture));
+        expect![[r#"critical pve-02/nic0: VM 102 "web-2" has no network: VLAN 30 is missing on sw-a port Ethernet2 (pve-02 nic0): no path to guest VLAN 30 on vmbr0"#]].assert_eq(&alarms(&fixture));
         fixture.hearing("pve-02", Hearing::Silent);
         assert!(fixture.found(RULE).is_empty());
     }

@@ -182,7 +182,7 @@ mod tests {
         });
         set_inactive(&mut fixture, "pve-01", "nas");
         set_inactive(&mut fixture, "pve-01", "pbs");
-        expect!["critical storage nas: storage nas is down on pve-01: 1 guest affected; storage pbs on the same server is down too"].assert_eq(&alarms(&fixture));
+        expect![[r#"critical storage nas: VM 101 "web-1" lost storage: storage nas is down on pve-01: storage pbs on the same server is down too"#]].assert_eq(&alarms(&fixture));
     }
 
     #[test]
@@ -193,7 +193,7 @@ mod tests {
         for node in ["pve-01", "pve-02", "pve-03"] {
             set_inactive(&mut fixture, node, "nas");
         }
-        expect!["critical storage nas: storage nas is down on pve-01..03: 3 guests affected"]
+        expect![[r#"critical storage nas: 3 guests lost storage: storage nas is down on pve-01..03: affects VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3""#]]
             .assert_eq(&alarms(&fixture));
         fixture.edit_all(|_, report| value(&mut report.guests).here[0].running = Some(false));
         assert!(alarms(&fixture).is_empty());
