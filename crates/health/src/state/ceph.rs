@@ -207,7 +207,7 @@ impl Health<'_> {
             reading.is_some_and(|reading| reading.known || reading.failed.is_some())
         });
         if !was_reported {
-            return Status::absent();
+            return self.absent_if_read(Family::Ceph);
         }
 
         let is_awaited = self.nodes.iter().any(waits_for_ceph);

@@ -234,8 +234,12 @@ impl Health<'_> {
 
     pub(super) fn membership_status(&self, name: &NodeName) -> Status {
         let own = self.on_node(name, own_view);
-        let Some(id) = nodelist(&self.nodes).and_then(|(_, conf)| id_of(conf, name)) else {
+        let Some((_, conf)) = nodelist(&self.nodes) else {
             return own;
+        };
+        let Some(id) = id_of(conf, name) else {
+            // A node that was removed from the cluster often stays off.
+            return self.node(name).map_or_else(Status::absent, |_| own);
         };
 
         if let Some(peers) = peers_that_miss(&self.nodes, id, name) {
@@ -265,6 +269,12 @@ impl Health<'_> {
 
 /// Returns what a node says about its own membership.
 fn own_view(node: &FreshNode<'_>) -> Status {
+    // Corosync stays stopped on a node that is in no cluster.
+    if !is_quorate(node) && node.fact(Family::CorosyncConf) == Some(&Family::CorosyncConf.absent())
+    {
+        return Status::absent();
+    }
+
     let past = &node.node.past;
     let (state, words, since_ms) = match (has_quorum(node), corosync_failure(node)) {
         (Some(true), _) => (State::Working, "has quorum", past.regained_quorum_ms),

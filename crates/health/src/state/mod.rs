@@ -207,6 +207,15 @@ impl<'a> Health<'a> {
             .since(node.and_then(|node| node.past.silent_since_ms))
     }
 
+    /// Judges an element that no report mentions. That means nothing until a node has read its source.
+    fn absent_if_read(&self, family: Family) -> Status {
+        let mut readings = self.enrolled().filter_map(|node| node.seen.fact(family));
+        if readings.any(|fact| fact.standing().known || *fact == family.absent()) {
+            return Status::absent();
+        }
+        Status::new(State::Unknown, format!("no node has read {}", family.key()))
+    }
+
     /// Judges whether the machine runs. Its parts have their own states.
     fn node_status(&self, name: &NodeName) -> Status {
         if self.node(name).is_none() {

@@ -2,7 +2,7 @@
 
 use facts::corosync::Corosync;
 use facts::name_list::listed;
-use facts::report::Facts as _;
+use facts::report::{Facts as _, Family};
 
 use super::{Health, State, Status};
 use crate::cluster::{FreshNode, witness};
@@ -65,7 +65,7 @@ fn flags(corosync: &Corosync) -> &str {
 impl Health<'_> {
     pub(super) fn qdevice_status(&self) -> Status {
         if !self.has_qdevice() {
-            return Status::absent();
+            return self.absent_if_read(Family::CorosyncConf);
         }
 
         let (mut with, mut without) = (Vec::new(), Vec::new());

@@ -100,8 +100,15 @@ impl<'a> Health<'a> {
 
     pub(super) fn switch_status(&self, switch: &str) -> Status {
         let ports = self.switch_ports(switch);
-        if ports.is_empty() && !self.nodes.is_empty() && self.are_all_ports_up() {
-            return Status::absent();
+        if ports.is_empty() && !self.nodes.is_empty() {
+            // A port that is down and was never seen at a switch can be at this one.
+            let unassigned = self.switches().remove(&None).unwrap_or_default();
+            if unassigned
+                .iter()
+                .all(|port| port.standing == PortSignal::Up)
+            {
+                return Status::absent();
+            }
         }
 
         let mut statuses = Vec::new();

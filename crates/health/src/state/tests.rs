@@ -248,3 +248,19 @@ fn corosync_link_fails_with_the_port_that_has_its_address() {
     ];
     assert_eq!(taken(&fixture, "eno3"), all);
 }
+
+#[test]
+fn nothing_is_absent_before_the_first_report() {
+    let mut fixture = ClusterFixture::with_nodes(3);
+    for element in [Element::CephCluster, Element::Qdevice, Element::Ha] {
+        assert!(health(&fixture).status(&element).is_absent, "{element}");
+    }
+
+    fixture.edit_all(|_, report| *report = facts::report::NodeReport::never_heard());
+    fixture.restart_collector();
+    for element in [Element::CephCluster, Element::Qdevice, Element::Ha] {
+        let status = health(&fixture).status(&element);
+        assert!(!status.is_absent, "{element}");
+        assert_eq!(status.state, State::Unknown, "{element}");
+    }
+}
