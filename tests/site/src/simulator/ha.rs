@@ -35,7 +35,7 @@ pub(super) struct Lrm {
     pub(super) writes: Delayed<bool>,
     /// When it last wrote its status, if it has stopped.
     pub(super) stopped_ms: Option<u64>,
-    /// Since when the node has had no quorum. Its copy of `/etc/pve` is that old.
+    /// Since when the node cannot write to `/etc/pve`, as without quorum. Its copy is that old.
     pub(super) alone_since_ms: Option<u64>,
     /// Whether the node has started its guests, which waits for quorum.
     has_started_guests: bool,
@@ -124,18 +124,22 @@ impl Simulator {
     }
 
     fn update_lrm(&mut self, node: Node) {
-        let is_quorate = self.is_quorate(node);
+        let hangs = self
+            .machines
+            .get(&node)
+            .is_some_and(|machine| machine.pmxcfs_hangs);
+        let can_write = self.is_quorate(node) && !self.is_stalled && !hangs;
         let has_work = !self.ha.managed_on(node).is_empty();
         let now_ms = self.clock.now_ms;
         let Some(lrm) = self.ha.lrms.get_mut(&node) else {
             return;
         };
 
-        let delay_ms = if is_quorate { LRM_RESUMES_MS } else { 0 };
-        if lrm.writes.follow(is_quorate, delay_ms, &mut self.clock) {
-            lrm.stopped_ms = (!is_quorate).then_some(now_ms);
+        let delay_ms = if can_write { LRM_RESUMES_MS } else { 0 };
+        if lrm.writes.follow(can_write, delay_ms, &mut self.clock) {
+            lrm.stopped_ms = (!can_write).then_some(now_ms);
         }
-        if is_quorate {
+        if can_write {
             lrm.alone_since_ms = None;
             lrm.is_armed |= has_work;
         } else {

@@ -28,6 +28,7 @@ pub(super) struct Machine {
     pub(super) boots: u32,
     pub(super) booted_ms: i64,
     pub(super) runs_agent: bool,
+    pub(super) pmxcfs_hangs: bool,
     pub(super) corosync: Daemon,
     pub(super) corosync_starts_at_ms: Option<u64>,
     /// The versions of corosync.conf on the disk, and in the running corosync.
@@ -124,6 +125,7 @@ impl Machine {
             boots: 1,
             booted_ms: -MONTH_MS,
             runs_agent: true,
+            pmxcfs_hangs: false,
             corosync: Daemon::Runs,
             corosync_starts_at_ms: None,
             config_version: FIRST_CONFIG_VERSION,
@@ -160,6 +162,7 @@ impl Machine {
         self.power = Power::Off;
         self.next_step_ms = None;
         self.runs_agent = false;
+        self.pmxcfs_hangs = false;
         self.corosync_starts_at_ms = None;
         // The other nodes get no notice, as after a crash.
         if self.runs_corosync() {

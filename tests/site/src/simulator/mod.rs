@@ -47,6 +47,8 @@ pub struct Simulator {
     stopped_hosts: BTreeSet<String>,
     paths: Paths,
     ring: Ring,
+    /// Whether corosync is stuck in forming a membership. Nobody can write to `/etc/pve` then.
+    is_stalled: bool,
     ha: Ha,
     /// Whether something has changed that can affect which packets arrive.
     is_rewired: bool,
@@ -80,6 +82,7 @@ impl Simulator {
             stopped_hosts: BTreeSet::new(),
             paths: Paths::default(),
             ring: Ring::new(&site, &files.corosync_conf)?,
+            is_stalled: false,
             ha: Ha::new(&site),
             is_rewired: true,
             proofs_due_ms: None,

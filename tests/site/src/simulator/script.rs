@@ -73,6 +73,8 @@ impl Simulator {
             ] => {
                 self.set_paths(from, to, link.parse()?, state == "cut")?;
             }
+            ["membership", "hangs"] => self.set_stalled(true)?,
+            ["membership", "completes"] => self.set_stalled(false)?,
             ["qdevice", "goes", "away"] => self.set_server(self.site.qnetd.clone(), false)?,
             ["qdevice", "comes", "back"] => self.set_server(self.site.qnetd.clone(), true)?,
             ["collector", "loses", "its", "network"] => self.set_host("collector", false),
@@ -202,6 +204,11 @@ impl Simulator {
                 let duration_ms = parse_duration(duration)?;
                 machine.shut_down(true, duration_ms, &clock);
                 self.migrate_new_guests(node, count.parse()?, duration_ms);
+            }
+            ["pmxcfs", _, "hangs"] => machine.pmxcfs_hangs = true,
+            ["pmxcfs", _, "answers"] => machine.pmxcfs_hangs = false,
+            ["watchdog", _, "warns"] => {
+                self.log(node, "watchdog-mux", "client watchdog is about to expire")?;
             }
             ["agent", _, "stops"] => machine.runs_agent = false,
             ["agent", _, "starts"] => machine.runs_agent = machine.is_up(),
@@ -414,6 +421,34 @@ impl Simulator {
             let end_ms = self.clock.after(duration_ms * number as u64 / count as u64);
             self.ha.migrations.push((end_ms, id));
         }
+    }
+
+    fn set_stalled(&mut self, is_stalled: bool) -> Result<()> {
+        self.is_stalled = is_stalled;
+        let line = if is_stalled {
+            "[TOTEM ] A new membership (1.5) was formed. Members"
+        } else {
+            "[MAIN  ] Completed service synchronization, ready to provide service."
+        };
+
+        for node in self.site.nodes() {
+            self.log(node, "corosync", line)?;
+        }
+        Ok(())
+    }
+
+    /// Logs a line of a daemon, and lets the agent's parser classify it.
+    fn log(&mut self, node: Node, program: &str, message: &str) -> Result<()> {
+        let entry = json!({
+            "_TRANSPORT": "syslog",
+            "_UID": "0",
+            "SYSLOG_IDENTIFIER": program,
+            "MESSAGE": message,
+            "__REALTIME_TIMESTAMP": self.clock.now().as_microsecond().to_string(),
+        });
+        let parsed = facts::parse::journal::one(&entry.to_string())?;
+        self.machine_mut(node)?.journal.extend(parsed.event);
+        Ok(())
     }
 
     /// Logs a line of the card's driver, and lets the agent's parser classify it.

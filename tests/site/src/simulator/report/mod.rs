@@ -105,6 +105,11 @@ impl Sources<'_> {
                 };
                 family.failed(ReadError::new(kind, "corosync is not running"))
             }
+            Family::Members | Family::Guests | Family::Ha | Family::Storage
+                if self.machine.pmxcfs_hangs =>
+            {
+                family.failed(ReadError::timeout("/etc/pve does not answer"))
+            }
             Family::Corosync => Fact::Corosync(self.known(self.corosync()?)),
             Family::Cmap => Fact::Cmap(self.known(self.cmap())),
             Family::Quorumtool => Fact::Quorumtool(self.known(self.quorumtool()?)),
