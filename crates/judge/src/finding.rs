@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::delay::Delay;
 use crate::merge;
+use crate::prediction::Prediction;
 use crate::rule_spec::{GatePolicy, InMaintenance, RuleId};
 use crate::text::Text;
 use facts::name::NodeName;
@@ -94,6 +95,12 @@ pub struct Finding {
     /// Whether the incident can close once any one of the facts in `evidence` is read again. If
     /// `false`, all of them must be.
     pub is_over_by_any: bool,
+    /// The element that must work before the problem is over, if the subject is too coarse for that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ends_with: Option<Element>,
+    /// The resets that the text announces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prediction: Option<Box<Prediction>>,
     /// The historical values that the rule compared the current state with, such as a port's best
     /// speed.
     pub recalls: BTreeSet<(NodeName, RememberedValue)>,
@@ -121,6 +128,8 @@ impl Finding {
             recovery: String::new(),
             delay: Delay::CONFIRM,
             is_over_by_any: false,
+            ends_with: None,
+            prediction: None,
             recalls: BTreeSet::new(),
         }
     }
@@ -148,6 +157,13 @@ impl Finding {
     #[must_use]
     pub fn is_over_by_any(mut self) -> Self {
         self.is_over_by_any = true;
+        self
+    }
+
+    /// Sets the element that must work before the problem is over. The default is the subject.
+    #[must_use]
+    pub fn ends_with(mut self, element: Element) -> Self {
+        self.ends_with = Some(element);
         self
     }
 

@@ -11,6 +11,7 @@ pub mod scene;
 pub mod cause;
 pub mod finding;
 pub mod merge;
+pub mod prediction;
 pub mod rule;
 mod rule_spec;
 pub mod text;

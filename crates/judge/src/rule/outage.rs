@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use crate::delay::Delay;
 use crate::finding::Finding;
+use crate::prediction::{Prediction, is_overdue, time_of_day};
+use crate::text::Text;
 use facts::ha::{Armed, Ha, LrmMode, ServiceState};
 use facts::journal::Daemon;
 use facts::name::NodeName;
@@ -14,7 +16,6 @@ use facts::report::{Fact, Facts as _, Family};
 use health::element::Element;
 use health::state::ha::best;
 use health::state::membership::{VoteMargin, corosync_failure};
-use jiff::Timestamp;
 
 use super::Scene;
 use health::cluster::FreshNode;
@@ -103,31 +104,55 @@ pub(super) fn votes_left(nodes: &[FreshNode<'_>]) -> Option<String> {
     ))
 }
 
-/// Describes which of these nodes have lost quorum while their HA watchdog is active:
-/// `pve-01..03 will reset themselves at about 03:13:05 UTC`.
-pub(super) fn resets<'a>(
-    scene: &Scene<'_>,
-    nodes: impl IntoIterator<Item = &'a FreshNode<'a>>,
-) -> Option<String> {
-    let mut names = Vec::new();
-    let mut times_left_ms = Vec::new();
-    for node in nodes {
-        if let Some(lost_ms) = node.node.past.lost_quorum_ms
-            && let Some(left_ms) = until_reset_ms(lost_ms, scene.now.mono_ms)
-            && is_armed(node)
-        {
-            names.push(node.name());
-            times_left_ms.push(left_ms);
+/// The coming resets of nodes that have lost quorum while their HA watchdog is active.
+pub(super) struct Resets<'a> {
+    nodes: Vec<&'a FreshNode<'a>>,
+    due_unix_ms: i64,
+}
+
+impl<'a> Resets<'a> {
+    /// Returns `None` if none of these nodes is about to reset.
+    pub(super) fn among(
+        scene: &Scene<'_>,
+        candidates: impl IntoIterator<Item = &'a FreshNode<'a>>,
+    ) -> Option<Self> {
+        let mut nodes = Vec::new();
+        let mut times_left_ms = Vec::new();
+        for node in candidates {
+            if let Some(lost_ms) = node.node.past.lost_quorum_ms
+                && let Some(left_ms) = until_reset_ms(lost_ms, scene.now.mono_ms)
+                && is_armed(node)
+            {
+                nodes.push(node);
+                times_left_ms.push(left_ms);
+            }
         }
+
+        let left_ms = times_left_ms.into_iter().min()?;
+        let due_unix_ms = scene.now.unix_ms.saturating_add_unsigned(left_ms);
+        Some(Self { nodes, due_unix_ms })
     }
 
-    let left_ms = times_left_ms.into_iter().min()?;
-    let who = match names.as_slice() {
-        [name] => format!("{name} will reset itself"),
-        names => format!("{} will reset themselves", listed(names)),
-    };
-    let at = time_of_day(scene.now.unix_ms.saturating_add_unsigned(left_ms));
-    Some(format!("{who} at about {at}"))
+    /// `pve-01..03 will reset themselves at about 03:13:05 UTC`
+    pub(super) fn clause(&self) -> String {
+        let names = listed(self.nodes.iter().map(|node| node.name()));
+        let whom = match self.nodes.len() {
+            1 => "itself",
+            _ => "themselves",
+        };
+        let at = time_of_day(self.due_unix_ms);
+        format!("{names} will reset {whom} at about {at}")
+    }
+}
+
+/// Records that the detail of the finding has the clause of these resets, if there are any.
+pub(super) fn predicting(mut found: Finding, resets: Option<Resets<'_>>) -> Finding {
+    if let Some(resets) = resets {
+        let without = Text::from(found.text.headline.as_str());
+        let prediction = Prediction::new(&resets.nodes, Some(resets.due_unix_ms), without);
+        found.prediction = Some(Box::new(prediction));
+    }
+    found
 }
 
 /// Returns `None` if the reset is overdue.
@@ -225,21 +250,29 @@ fn runs(state: &ServiceState) -> bool {
     !matches!(state, ServiceState::Stopped | ServiceState::Freeze)
 }
 
-/// Describes a reset `seconds` after a given time: `pve-03 resets itself at about 03:13:05 UTC`.
-pub(super) fn resets_at(node: &NodeName, since_unix_ms: Option<i64>, seconds: i64) -> String {
-    match since_unix_ms {
-        Some(since) => format!(
-            "{node} resets itself at about {}",
-            time_of_day(since.saturating_add(seconds * 1_000))
-        ),
-        None => format!("{node} resets itself within {seconds} s"),
-    }
-}
+/// Replaces the text of a finding by a reset `seconds` after the given time:
+/// `pve-03 resets itself at about 03:13:05 UTC`. Does nothing if that time has passed, or belongs to
+/// an earlier boot.
+pub(super) fn with_countdown(
+    mut found: Finding,
+    node: &FreshNode<'_>,
+    (since_unix_ms, seconds): (Option<i64>, i64),
+    detail: &str,
+) -> Finding {
+    let booted_at = node.power().and_then(|power| power.booted_at);
+    let due_unix_ms = since_unix_ms.map(|since_ms| since_ms.saturating_add(seconds * 1_000));
 
-/// `03:13:05 UTC`
-pub(super) fn time_of_day(unix_ms: i64) -> String {
-    let at = Timestamp::from_millisecond(unix_ms).unwrap_or_default();
-    at.strftime("%H:%M:%S UTC").to_string()
+    let name = node.name();
+    let headline = match due_unix_ms {
+        None => format!("{name} resets itself within {seconds} s"),
+        Some(due_ms) if is_overdue(due_ms, node.now.unix_ms) => return found,
+        Some(_) if booted_at.map(jiff::Timestamp::as_millisecond) > since_unix_ms => return found,
+        Some(due_ms) => format!("{name} resets itself at about {}", time_of_day(due_ms)),
+    };
+
+    let without = std::mem::replace(&mut found.text, Text::new(headline, detail));
+    found.prediction = Some(Box::new(Prediction::new(&[node], due_unix_ms, without)));
+    found
 }
 
 #[cfg(test)]

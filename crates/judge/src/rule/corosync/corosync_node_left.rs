@@ -7,7 +7,7 @@ use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::corosync::corosync_link_down::PINGS_NOTICE;
 use crate::rule::outage::{
-    exit_quote, guests_of, guests_without_room, lacks_corosync, resets, votes_left,
+    Resets, exit_quote, guests_of, guests_without_room, lacks_corosync, predicting, votes_left,
 };
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -88,13 +88,11 @@ fn left(
     let itself = nodes.iter().find(|node| node.name() == name);
     let (what, remedy) = state_and_remedy(name, itself);
     let (no_room, make_room) = guests_without_room(scene, nodes, name).unzip();
+    let resets = Resets::among(scene, itself);
+    let countdown = resets.as_ref().map(Resets::clause);
     let more = match no_room {
-        Some(_) => [resets(scene, itself), no_room, votes_left(nodes)],
-        None => [
-            resets(scene, itself),
-            votes_left(nodes),
-            guests_of(nodes, name),
-        ],
+        Some(_) => [countdown, no_room, votes_left(nodes)],
+        None => [countdown, votes_left(nodes), guests_of(nodes, name)],
     };
     let more: Vec<String> = more.into_iter().flatten().collect();
     let text = Text::new(format!("{name} {what}"), more.join("; "));
@@ -105,6 +103,7 @@ fn left(
             .unwrap_or_default(),
     );
     let found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
+        .ends_with(Element::Membership(name.clone()))
         .recovers_as(format!("{name} is back in the cluster"))
         .remedy(Vec::from_iter(make_room.into_iter().chain([remedy])).join(" "));
     let words = |found: Finding, peer: &&NodeName| {
@@ -114,7 +113,7 @@ fn left(
             format!("{name} is not among the members"),
         )
     };
-    peers.iter().fold(found, words)
+    peers.iter().fold(predicting(found, resets), words)
 }
 
 fn state_and_remedy(name: &NodeName, itself: Option<&FreshNode<'_>>) -> (&'static str, String) {

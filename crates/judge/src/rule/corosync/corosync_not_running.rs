@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
+use crate::prediction::{Prediction, is_overdue, time_of_day};
 use crate::rule::Scene;
 use crate::rule::outage::{
     RESETS_AFTER_MS, RESTARTS_WITHIN_MS, armed, exit_quote, lacks_corosync, may_be_restarting,
-    time_of_day,
 };
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -41,8 +41,6 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 /// systemd restarts a crashed corosync within this time, if the unit asks for that.
 const SYSTEMD_RESTARTS_MS: u64 = 2_000;
-/// A node that still runs this long after its reset was due will not reset.
-const OVERDUE_MS: i64 = 30_000;
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -86,11 +84,14 @@ fn finding(node: &FreshNode<'_>, reporting: &[FreshNode<'_>]) -> Option<Finding>
     let due = time_of_day(due_ms);
     let run = format!("{what}; run `{command}` there now");
     let mut first_step = format!("On {name}, run `{command}` now.");
+    let mut prediction = None;
     let text = if !is_speaking {
         first_step = format!("Check the console of {name} if it is not back within minutes.");
         let detail = format!("{what}, and the reset was due at about {due}");
         Text::new(format!("{name} stopped reporting"), detail)
-    } else if node.now.unix_ms < due_ms.saturating_add(OVERDUE_MS) {
+    } else if !is_overdue(due_ms, node.now.unix_ms) {
+        let without = Text::new(format!("{name} lost its vote"), what);
+        prediction = Some(Box::new(Prediction::new(&[node], Some(due_ms), without)));
         Text::new(format!("{name} resets itself at about {due}"), run)
     } else {
         Text::new(format!("{name} runs without a vote"), run)
@@ -105,6 +106,7 @@ fn finding(node: &FreshNode<'_>, reporting: &[FreshNode<'_>]) -> Option<Finding>
                 Delay::timer(SYSTEMD_RESTARTS_MS)
             },
         )
+        .ends_with(Element::Membership(name.clone()))
         .is_loss_of([])
         .takes(links.unwrap_or_default())
         .takes([Element::Node(name.clone())])
@@ -116,7 +118,10 @@ fn finding(node: &FreshNode<'_>, reporting: &[FreshNode<'_>]) -> Option<Finding>
              the reset keeps guests from running twice."
                 .to_owned(),
         ]);
-    Some(found)
+    Some(Finding {
+        prediction,
+        ..found
+    })
 }
 
 /// Returns when the watchdog resets the node, by the collector's wall clock.

@@ -9,7 +9,7 @@ use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::corosync::lowered_votes::is_just_forced;
 use crate::rule::outage::{
-    RESTARTS_WITHIN_MS, exit_quote, lacks_corosync, may_be_restarting, resets,
+    RESTARTS_WITHIN_MS, Resets, exit_quote, lacks_corosync, may_be_restarting, predicting,
 };
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -60,6 +60,13 @@ impl ReportedPartition {
     /// Formats the partition's votes, for example `3 votes, 5 needed`.
     fn describe(&self, place: &str) -> String {
         match (self.votes, self.needed) {
+            // Corosync keeps its old count while it forms a membership, or waits for all nodes.
+            (Some(votes), Some(needed)) if votes >= needed => {
+                let votes = counted(votes, "vote");
+                format!(
+                    "corosync counts {votes}{place}, but withholds quorum until more nodes agree"
+                )
+            }
             (Some(votes), Some(needed)) => {
                 format!("{}{place}, {needed} needed", counted(votes, "vote"))
             }
@@ -108,13 +115,12 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let of_part = nodes.iter().filter(|node| reporters.contains(&node.name()));
         let has_booted =
             |node: &FreshNode<'_>| node.node.past.boots.within(BOOT_JOINS_MS, scene.now) > 0;
-        let is_joining =
-            of_part.clone().all(has_booted) && resets(scene, of_part.clone()).is_none();
-        let text = with_resets(scene, text, of_part);
+        let resets = Resets::among(scene, of_part.clone());
+        let is_joining = of_part.clone().all(has_booted) && resets.is_none();
         // Wait, because a restarted corosync is alone at first, and a partition that has just gone
         // silent last reported that it was quorate.
         let silent = silent(&nodes, &partition);
-        let found = lost(Element::Node(first), text, &reporters, &nodes)
+        let found = lost(Element::Node(first), text, resets, &reporters, &nodes)
             .delay(if is_joining {
                 Delay::timer(BOOT_JOINS_MS)
             } else {
@@ -155,7 +161,7 @@ fn without_corosync(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Findin
         [only] => Element::Node(only.name().clone()),
         _ => Element::Cluster,
     };
-    let found = lost(subject, with_resets(scene, text, nodes), &[], nodes)
+    let found = lost(subject, text, Resets::among(scene, nodes), &[], nodes)
         .delay(delay)
         .is_loss_of(names().cloned().map(Element::Node));
     let words =
@@ -172,7 +178,7 @@ fn of_all(scene: &Scene<'_>, nodes: &[FreshNode<'_>], partitions: &Partitions<'_
     let votes = largest
         .map(|largest| largest.describe(&parts))
         .unwrap_or_default();
-    let text = with_resets(scene, Text::new("no quorum", votes), nodes);
+    let text = Text::new("no quorum", votes);
     let reporters: Vec<&NodeName> = partitions.values().flatten().copied().collect();
     let links = cut_links(nodes, partitions.keys());
     // A node that still claims quorum may be right, and not have noticed a restart yet.
@@ -194,7 +200,8 @@ fn of_all(scene: &Scene<'_>, nodes: &[FreshNode<'_>], partitions: &Partitions<'_
         delay = delay.max(Delay::timer(NETWORK_RETURNS_MS));
     }
 
-    let found = lost(Element::Cluster, text, &reporters, nodes);
+    let resets = Resets::among(scene, nodes);
+    let found = lost(Element::Cluster, text, resets, &reporters, nodes);
     let found = because_of(found, &links).delay(delay);
     found.takes(links).takes(outside(nodes))
 }
@@ -244,17 +251,6 @@ fn forced<'a>(nodes: &[FreshNode<'a>]) -> BTreeMap<&'a NodeName, u32> {
     counted
         .filter_map(|node| Some((node.name(), forced_quorum(node, conf)?)))
         .collect()
-}
-
-fn with_resets<'a>(
-    scene: &Scene<'_>,
-    text: Text,
-    nodes: impl IntoIterator<Item = &'a FreshNode<'a>>,
-) -> Text {
-    match resets(scene, nodes) {
-        Some(resets) => text.and(&resets),
-        None => text,
-    }
 }
 
 fn elsewhere<'a>(nodes: &'a [FreshNode<'_>], partitions: &Partitions<'_>) -> OtherNodes<'a> {
@@ -350,8 +346,20 @@ fn is_reporting(nodes: &[FreshNode<'_>], name: &NodeName) -> bool {
     nodes.iter().any(|node| node.name() == name)
 }
 
-fn lost(subject: Element, text: Text, reporters: &[&NodeName], nodes: &[FreshNode<'_>]) -> Finding {
-    let mut found = Finding::new(Severity::Critical, subject, text).recovers_as("quorum is back").remedy(
+fn lost(
+    subject: Element,
+    text: Text,
+    resets: Option<Resets<'_>>,
+    reporters: &[&NodeName],
+    nodes: &[FreshNode<'_>],
+) -> Finding {
+    let text = text.and(&resets.as_ref().map(Resets::clause).unwrap_or_default());
+    let element = subject
+        .node()
+        .cloned()
+        .map_or(Element::Cluster, Element::Membership);
+    let found = Finding::new(Severity::Critical, subject, text).ends_with(element);
+    let mut found = predicting(found, resets).recovers_as("quorum is back").remedy(
         "Bring back the nodes or the network between them, and touch nothing else. `corosync-cfgtool -s` on each shows which \
          links are down. Do not use `pvecm expected`: two halves that both write destroy data.",
     );

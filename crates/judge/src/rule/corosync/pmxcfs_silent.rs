@@ -4,7 +4,7 @@
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::corosync::rejoin;
-use crate::rule::outage::{as_fencing, exit_quote, resets_at};
+use crate::rule::outage::{as_fencing, exit_quote, with_countdown};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::ha::Armed;
@@ -95,12 +95,17 @@ fn finding(node: &FreshNode<'_>, error: &ReadError, armed: Armed) -> Finding {
 fn effect(node: &FreshNode<'_>, error: &ReadError, armed: Armed) -> Finding {
     let name = node.name();
     if armed == Armed::Yes {
-        let resets = resets_at(name, node.node.past.lost_pmxcfs_unix_ms, 60);
         let text = Text::new(
-            resets,
+            format!("pmxcfs on {name} does not answer"),
+            "the HA watchdog is armed",
+        );
+        let found = with_countdown(
+            described(name, error, Severity::Critical, text),
+            node,
+            (node.node.past.lost_pmxcfs_unix_ms, 60),
             "pmxcfs does not answer, and the HA watchdog is armed",
         );
-        return as_fencing(described(name, error, Severity::Critical, text), node);
+        return as_fencing(found, node);
     }
     if pmxcfs_hangs(node) {
         return as_fencing(hangs(name, error), node);
@@ -122,6 +127,7 @@ fn described(name: &NodeName, error: &ReadError, severity: Severity, text: Text)
     Finding::new(severity, Element::Node(name.clone()), text)
         // An upgrade restarts pmxcfs.
         .delay(Delay::SPREAD)
+        .ends_with(Element::Pmxcfs(name.clone()))
         .seen_in(name, Family::Members, why)
         .remedy_in_steps([
         format!("On {name}, run `systemctl restart pve-cluster` now. Guests and corosync keep running."),

@@ -3,9 +3,8 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::outage::{after_lrm_resumed, resets_at};
+use crate::rule::outage::{after_lrm_resumed, with_countdown};
 use crate::rule_spec::*;
-use crate::text::Text;
 use facts::ha::LrmState;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
@@ -33,14 +32,17 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     if state != Some(&LrmState::LostAgentLock) {
         return Vec::new();
     }
-    let resets = resets_at(name, node.node.past.lost_lock_unix_ms, 60);
-    let text = Text::new(resets, "its HA manager must get its lock back before that");
+    let text = format!("the HA manager on {name} has lost its lock");
     let found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
+        .ends_with(Element::Lrm(name.clone()))
         .seen_in(name, Family::Ha, "lrm_status: lost_agent_lock")
         .remedy(format!(
             "`pvecm status` on {name}: without quorum nobody gets a lock. Bring the network back at once; \
              `journalctl -u pve-ha-lrm -u pve-cluster` says what the lock waits for."
         ));
+    let reset = (node.node.past.lost_lock_unix_ms, 60);
+    let detail = "its HA manager must get its lock back before that";
+    let found = with_countdown(found, node, reset, detail);
     vec![after_lrm_resumed(found, node)]
 }
 

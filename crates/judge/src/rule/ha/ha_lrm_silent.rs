@@ -3,7 +3,7 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::outage::{after_lrm_resumed, armed, as_fencing, resets_at};
+use crate::rule::outage::{after_lrm_resumed, armed, as_fencing, with_countdown};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::ha::Armed;
@@ -45,31 +45,28 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         return Vec::new();
     }
     let is_disarmed = armed(ha, node) == Armed::No;
-    let text = if is_disarmed {
-        Text::new(
-            format!("the HA manager on {name} has stopped"),
-            "its guests are not watched",
-        )
+    let detail = if is_disarmed {
+        "its guests are not watched"
     } else {
-        let written = ha.lrm.get(name).and_then(|lrm| lrm.timestamp);
-        let resets = resets_at(name, written.map(jiff::Timestamp::as_millisecond), 60);
-        Text::new(
-            resets,
-            "its HA manager has stopped, and the watchdog is armed",
-        )
+        "the watchdog is armed"
     };
+    let text = Text::new(format!("the HA manager on {name} has stopped"), detail);
     let found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
+        .ends_with(Element::Lrm(name.clone()))
         .seen_in(name, Family::Ha, "lrm_status is more than 30 s old")
         .remedy(format!(
             "On {name}: `systemctl status pve-ha-lrm pve-cluster` and `journalctl -u pve-ha-lrm -u watchdog-mux`. Do not \
              kill the LRM while it is armed: that lets its watchdog run out."
         ));
     let found = after_lrm_resumed(found, node);
-    vec![if is_disarmed {
-        found
-    } else {
-        as_fencing(found, node)
-    }]
+    if is_disarmed {
+        return vec![found];
+    }
+
+    let written = ha.lrm.get(name).and_then(|lrm| lrm.timestamp);
+    let reset = (written.map(jiff::Timestamp::as_millisecond), 60);
+    let detail = "its HA manager has stopped, and the watchdog is armed";
+    vec![as_fencing(with_countdown(found, node, reset, detail), node)]
 }
 
 #[cfg(test)]

@@ -3,9 +3,8 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::outage::{after_lrm_resumed, is_armed, lacks_corosync, resets_at};
+use crate::rule::outage::{after_lrm_resumed, is_armed, lacks_corosync, with_countdown};
 use crate::rule_spec::*;
-use crate::text::Text;
 use facts::journal::{JournalEvent, Meaning};
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
@@ -51,26 +50,27 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     {
         return Vec::new();
     }
-    let name = node.name();
-    let resets = |seconds| {
-        resets_at(
-            name,
-            last.time.map(jiff::Timestamp::as_millisecond),
-            seconds,
-        )
-    };
+
+    let since_ms = last.time.map(jiff::Timestamp::as_millisecond);
+    let found = finding(node, last);
     if last.meaning == Some(Meaning::WatchdogNear) {
         let detail = "its HA manager must answer the watchdog before that";
-        let found = finding(node, Text::new(resets(20), detail), last);
+        let found = with_countdown(found, node, (since_ms, 20), detail);
         return vec![after_lrm_resumed(found, node)];
     }
-    let text = Text::new(resets(10), "its watchdog has expired");
-    vec![finding(node, text, last)]
+    vec![with_countdown(
+        found,
+        node,
+        (since_ms, 10),
+        "its watchdog has expired",
+    )]
 }
 
-fn finding(node: &FreshNode<'_>, text: Text, last: &JournalEvent) -> Finding {
+fn finding(node: &FreshNode<'_>, last: &JournalEvent) -> Finding {
     let name = node.name();
+    let text = format!("the HA manager on {name} was late for its watchdog");
     Finding::new(Severity::Critical, Element::Node(name.clone()), text)
+        .ends_with(Element::Lrm(name.clone()))
         .seen_in(name, Family::Journal, last.message.clone())
         .remedy(format!(
             "There is no time to fix it. When {name} is back: `journalctl -b -1 -u pve-ha-lrm -u watchdog-mux -u \

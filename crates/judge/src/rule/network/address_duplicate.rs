@@ -96,7 +96,9 @@ fn of_server(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> Option<
         ),
     );
     let remedy = format!("Give guest {guest} another address, or disconnect its network card.");
-    Some(Finding::new(Severity::Critical, Element::Guest(*guest), text).remedy(remedy))
+    // Stopping the guest ends the problem too.
+    let found = Finding::new(Severity::Critical, Element::Guest(*guest), text);
+    Some(found.ends_with(Element::Cluster).remedy(remedy))
 }
 
 fn of_node(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> Option<Finding> {

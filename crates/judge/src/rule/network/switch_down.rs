@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::network::stack;
-use crate::rule::outage::resets;
+use crate::rule::outage::{Resets, predicting};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::{IfaceName, NodeName};
@@ -373,8 +373,9 @@ fn finding(
     } else {
         what
     };
-    let text = match resets(scene, &reporting) {
-        Some(resets) => Text::new(what, resets).and(&details),
+    let resets = Resets::among(scene, &reporting);
+    let text = match &resets {
+        Some(resets) => Text::new(what, resets.clause()).and(&details),
         None => Text::new(what, details),
     };
     let recovery = if switch == UNKNOWN {
@@ -391,7 +392,12 @@ fn finding(
             "Check switch {switch}: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off."
         )
     };
-    let found = Finding::new(severity, Element::Switch(switch.to_owned()), text)
+    let mut found = Finding::new(severity, Element::Switch(switch.to_owned()), text);
+    if switch == UNKNOWN {
+        // No element stands for these ports. Each has a finding of its own.
+        found = found.ends_with(Element::Cluster);
+    }
+    let found = predicting(found, resets)
         .takes([Element::Switch(switch.to_owned())])
         .takes(takes)
         .identified_by(u32::try_from(lost.len()))

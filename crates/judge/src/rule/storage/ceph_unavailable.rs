@@ -56,7 +56,12 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         found.takes.extend(found.symptoms.iter().cloned());
         found = found.delay(Delay::timer(timer_ms));
     }
-    vec![found.affects(&places).is_over_by_any()]
+    vec![
+        found
+            .affects(&places)
+            .ends_with(Element::CephCluster)
+            .is_over_by_any(),
+    ]
 }
 
 /// Reports placement groups that have lost too many OSDs.
