@@ -6,3 +6,4 @@ pub mod alert;
 pub mod history;
 pub mod incident;
 pub mod unplanned;
+pub mod unseen;
