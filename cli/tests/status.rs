@@ -232,10 +232,7 @@ fn status() -> v1::GetStatusResponse {
             name: "pve".to_owned(),
             is_authority: true,
             nodes: vec![node],
-            incidents: vec![
-                incident(7, v1::Severity::Critical, None),
-                incident(8, v1::Severity::Warning, Some(7)),
-            ],
+            incidents: vec![incident(7, v1::Severity::Critical)],
             unsaved_incident_updates: 0,
             ledger_error: None,
             receivers: Vec::new(),
@@ -297,13 +294,21 @@ fn with_receivers(mut status: v1::GetStatusResponse) -> v1::GetStatusResponse {
     status
 }
 
-fn incident(number: u64, severity: v1::Severity, cause: Option<u64>) -> v1::Incident {
+fn incident(number: u64, severity: v1::Severity) -> v1::Incident {
     v1::Incident {
         number,
         rule: "bond-degraded".to_owned(),
         severity: severity.into(),
         headline: format!("what is wrong in {number}"),
-        cause,
+        findings: vec![
+            v1::IncidentFinding::default(),
+            v1::IncidentFinding {
+                severity: v1::Severity::Warning.into(),
+                headline: "what follows from it".to_owned(),
+                ..v1::IncidentFinding::default()
+            },
+        ],
+        former_numbers: vec![6],
         remedy: vec!["Look at the cable.".to_owned()],
         is_found: true,
         ..v1::Incident::default()
@@ -489,7 +494,7 @@ fn json_uses_null_for_unknown_values() {
         .iter()
         .map(|one| &one["number"])
         .collect();
-    assert_eq!(numbers, [7, 8]);
+    assert_eq!(numbers, [7]);
     assert_eq!(node["bonds"], Value::Null);
     assert_eq!(cluster["receivers"], json!([]));
 }
@@ -622,7 +627,7 @@ fn incidents_command_lists_root_causes_and_counts_their_effects() {
             pve: 1 open incident
               #7 critical: what is wrong in 7
                 since 1970-01-01 00:00:00; background: `quorate explain bond-degraded`
-                it causes 1 more incident: see quorate incidents 7
+                with 1 more finding: see quorate incidents 7
                 What to do: Look at the cable.
         "#]],
     );
@@ -647,17 +652,16 @@ fn incident_is_looked_up_by_number() {
         What to do
           Look at the cable.
 
-        Effects
-          #8 warning: what is wrong in 8
+        Also
+          1970-01-01 00:00:00  warning: what follows from it
     "#]]
     .assert_eq(&shown);
-    let answer: Value = serde_json::from_slice(&asked(&["7", "--json"]).stdout).unwrap();
-    assert_eq!(
-        answer["clusters"][0]["incidents"].as_array().unwrap().len(),
-        2
-    );
-    expect!["error: there is no incident #9, or it ended long ago; open incidents: #7, #8"]
-        .assert_eq(&check_no_answer(&asked(&["9"]), &["#9", "#7, #8"]));
+    let answer: Value = serde_json::from_slice(&asked(&["6", "--json"]).stdout).unwrap();
+    let incident = &answer["clusters"][0]["incidents"][0];
+    assert_eq!(incident["number"], 7, "#6 has become part of it");
+    assert_eq!(incident["findings"].as_array().unwrap().len(), 2);
+    expect!["error: there is no incident #9, or it ended long ago; open incidents: #7"]
+        .assert_eq(&check_no_answer(&asked(&["9"]), &["#9", "#7"]));
     assert_eq!(asked(&["seven"]).status.code(), Some(64));
 }
 

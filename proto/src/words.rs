@@ -5,8 +5,8 @@ use std::fmt;
 use facts::name_list::listed;
 
 use crate::v1::{
-    Answer, Harm, HurtGuest, Incident, Lease, LeaseResponse, LeaseState, Outcome, OutcomeStatus,
-    RolloutNodeState,
+    Answer, ClusterStatus, Harm, HurtGuest, Incident, IncidentFinding, Lease, LeaseResponse,
+    LeaseState, Outcome, OutcomeStatus, RolloutNodeState,
 };
 
 impl Answer {
@@ -114,13 +114,53 @@ impl Incident {
 
     /// Explains why the incident is still open although its fault is not detected now. `None` if it
     /// is closed or the fault is detected.
-    pub fn why_not_found(&self) -> Option<&'static str> {
-        let words = if self.is_recovering() {
-            "The fault is no longer seen. Wait: the incident closes once that is stable, usually after 30 s."
-        } else {
-            "Not confirmed now: the fault is changing, or data is missing. Look again in a minute."
-        };
-        (self.closed_unix_ms.is_none() && !self.is_found).then_some(words)
+    pub fn why_not_found(&self) -> Option<String> {
+        if self.closed_unix_ms.is_some() || self.is_found {
+            return None;
+        }
+
+        Some(match &self.unconfirmed {
+            Some(why) => format!("Not found now, but not resolved: {why}."),
+            None if self.is_recovering() => {
+                "The fault is no longer seen. Wait: the incident closes once that is stable, usually after 30 s.".to_owned()
+            }
+            None => "Not confirmed now: the fault is changing. Look again in a minute.".to_owned(),
+        })
+    }
+
+    /// Whether the incident has this number, or has taken over the one that had it.
+    pub fn has_number(&self, number: u64) -> bool {
+        self.number == number || self.former_numbers.contains(&number)
+    }
+
+    /// The findings besides the cause.
+    pub fn effects(&self) -> &[IncidentFinding] {
+        self.findings.get(1..).unwrap_or_default()
+    }
+
+    /// Whether one of its findings is of this rule.
+    pub fn has_rule(&self, rule: &str) -> bool {
+        self.rule == rule || self.findings.iter().any(|finding| finding.rule == rule)
+    }
+
+    /// Returns the rule and the subject's label of each finding that is not over.
+    pub fn open_findings(&self) -> Vec<(&str, &str)> {
+        let mut open = Vec::new();
+        for finding in self.findings.iter().filter(|finding| !finding.is_over) {
+            for subject in &finding.subjects {
+                open.push((finding.rule.as_str(), subject.label.as_str()));
+            }
+        }
+        open
+    }
+}
+
+impl ClusterStatus {
+    /// Returns the incident with this number, or else the one that it has become part of.
+    pub fn incident(&self, number: u64) -> Option<&Incident> {
+        let all = || self.incidents.iter();
+        let own = all().find(|incident| incident.number == number);
+        own.or_else(|| all().find(|incident| incident.has_number(number)))
     }
 }
 

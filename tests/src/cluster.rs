@@ -119,16 +119,13 @@ impl TestCluster {
         found.with_context(|| format!("last status: {last:#}"))
     }
 
-    /// Waits for an open incident of this rule about this subject, and returns its number.
+    /// Waits for an open finding of this rule about this subject, and returns its incident's number.
     pub fn wait_for_incident(&self, rule: &str, subject: &str) -> Result<u64> {
         let mut last = Vec::new();
         let found = wait_until(&format!("{rule} about {subject}"), TIMEOUT, || {
             last = self.incidents()?;
-            let mut open = last
-                .iter()
-                .filter(|incident| incident.closed_unix_ms.is_none());
-            let found =
-                open.find(|incident| incident.rule == rule && incident.subject_label() == subject);
+            let mut all = last.iter();
+            let found = all.find(|incident| incident.open_findings().contains(&(rule, subject)));
             Ok(found.map(|incident| incident.number))
         });
         found.with_context(|| format!("last incidents: {last:#?}"))

@@ -16,6 +16,8 @@ type Key = (String, String);
 #[derive(Debug, Default)]
 pub struct History {
     by_number: BTreeMap<u64, Incident>,
+    /// The findings that have shared an incident with others. They can move to another number.
+    grouped: BTreeSet<Key>,
 }
 
 impl History {
@@ -23,6 +25,10 @@ impl History {
     pub fn observe(&mut self, incidents: &[Incident]) -> Result<()> {
         let mut open = BTreeSet::new();
         let mut shown = BTreeSet::new();
+        for incident in incidents.iter().filter(|incident| is_group(incident)) {
+            self.grouped.extend(keys(incident));
+        }
+
         for incident in incidents {
             ensure!(shown.insert(incident.number), "twice: {incident:?}");
             let is_open = incident.closed_unix_ms.is_none();
@@ -36,13 +42,19 @@ impl History {
                 self.is_new(incident)?;
             }
         }
-        let over = incidents.len() - open.len();
-        let lost = self.by_number.keys().find(|number| !shown.contains(number));
-        ensure!(
-            lost.is_none() || over >= MAX_CLOSED,
-            "lost: {:?}",
-            lost.and_then(|number| self.by_number.get(number))
-        );
+
+        let closed = incidents
+            .iter()
+            .filter(|incident| incident.closed_unix_ms.is_some());
+        let over: usize = closed.map(|incident| keys(incident).len().max(1)).sum();
+        let mut known = self.by_number.iter();
+        let lost = known.find(|(number, _)| {
+            !incidents
+                .iter()
+                .any(|incident| incident.has_number(**number))
+        });
+        ensure!(lost.is_none() || over >= MAX_CLOSED, "lost: {lost:?}");
+
         let all = incidents.iter();
         self.by_number
             .extend(all.map(|incident| (incident.number, incident.clone())));
@@ -74,7 +86,7 @@ impl History {
         };
         let other = alike.find(|other| other.number < incident.number && !is_late(other));
         ensure!(
-            other.is_none(),
+            other.is_none() || self.grouped.contains(&key(incident)),
             "{other:?} is there under another number: {incident:?}"
         );
         Ok(())
@@ -83,6 +95,17 @@ impl History {
 
 /// Checks that an incident still has everything that was shown before.
 fn grew(before: &Incident, now: &Incident) -> Result<()> {
+    // Any of several findings can come to stand for the incident.
+    if is_group(before) || is_group(now) {
+        let mut earlier = keys(before).into_iter();
+        let is_same = earlier.any(|key| keys(now).contains(&key));
+        ensure!(
+            is_same,
+            "its number is given to another: {before:?} {now:?}"
+        );
+        return Ok(());
+    }
+
     ensure!(
         key(before) == key(now) && before.opened_unix_ms == now.opened_unix_ms,
         "its number is given to another: {before:?} {now:?}"
@@ -105,6 +128,21 @@ fn grew(before: &Incident, now: &Incident) -> Result<()> {
 
 fn key(incident: &Incident) -> Key {
     (incident.rule.clone(), incident.subject_label().to_owned())
+}
+
+/// Returns the rule and subject of each finding, open or over.
+fn keys(incident: &Incident) -> Vec<Key> {
+    let mut keys = Vec::new();
+    for finding in &incident.findings {
+        for subject in &finding.subjects {
+            keys.push((finding.rule.clone(), subject.label.clone()));
+        }
+    }
+    keys
+}
+
+fn is_group(incident: &Incident) -> bool {
+    keys(incident).len() > 1
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use std::process::ExitCode;
 
 use alerts::alert::lasting;
+use alerts::unseen::{self, StoredChange};
 use facts::journal::JournalEvent;
 use facts::name::NodeName;
 use facts::name_list::listed;
@@ -26,6 +27,8 @@ use crate::{answer, terminal};
 
 /// The limit of listed incidents. The rest are only counted.
 const MAX_INCIDENTS: usize = 6;
+/// The same for outages that the collector learnt of afterwards.
+const MAX_UNSEEN: usize = 8;
 
 /// Explain an outage: what failed first, which nodes restarted and why
 ///
@@ -133,26 +136,52 @@ fn ask(args: &Args) -> Result<Story, ClientError> {
         since_unix_ms: Some(args.since.as_millisecond()),
         ..v1::ListHistoryRequest::default()
     };
-    let mut journals = Journals::new();
-    client.history(request, &mut |lines: HistoryUpdate<'_>| {
-        if let HistoryUpdate::Entry(entry) = lines
+    let (mut journals, mut changes) = (Journals::new(), Vec::new());
+    client.history(request, &mut |update: HistoryUpdate<'_>| {
+        if let HistoryUpdate::Entry(entry) = update
             && let Ok(node) = NodeName::new(entry.node())
-            && let Ok(event) = serde_json::from_str(entry.event_json())
         {
-            journals.entry(node).or_default().push(event);
+            changes.extend(StoredChange::parse(
+                &node,
+                entry.stored_unix_ms,
+                entry.event_json(),
+            ));
+            if let Ok(event) = serde_json::from_str(entry.event_json()) {
+                journals.entry(node).or_default().push(event);
+            }
         }
         ControlFlow::Continue(())
     })?;
+
     let cluster = Some(args.cluster.name.as_str()).filter(|name| !name.is_empty());
     let status = client.complete_status(cluster, true)?;
-    let incidents: Vec<v1::Incident> = status
-        .clusters
-        .into_iter()
-        .flat_map(|one| one.incidents)
-        .collect();
+    let (mut incidents, mut skews_ms) = (Vec::new(), BTreeMap::new());
+    for cluster in status.clusters {
+        incidents.extend(cluster.incidents);
+        for node in cluster.nodes {
+            skews_ms.extend(NodeName::new(node.node).ok().zip(node.skew_ms));
+        }
+    }
+
     let mut story = story_from_journals(&journals, args);
+    changes.retain(|change| args.node.as_ref().is_none_or(|asked| *asked == change.node));
+    add_unseen(&mut story, unseen::outages(&changes, &skews_ms));
     add_incidents(&mut story, &incidents, args);
     Ok(story)
+}
+
+/// Adds what happened while the nodes could not reach the collector.
+fn add_unseen(story: &mut Story, outages: Vec<(Timestamp, String)>) {
+    let more = outages.len().saturating_sub(MAX_UNSEEN);
+    for (at, sentence) in outages.into_iter().take(MAX_UNSEEN) {
+        let sentence = terminal::foreign(&sentence);
+        story.lines.push(StoryLine { at, sentence });
+    }
+
+    if more > 0 {
+        let remark = format!("{more} more outages were reported afterwards: `quorate events`");
+        story.remarks.push(remark);
+    }
 }
 
 fn own_journal(args: &Args) -> Result<Journals, NoJournal> {
@@ -189,57 +218,58 @@ fn story_from_journals(journals: &Journals, args: &Args) -> Story {
 }
 
 fn add_incidents(story: &mut Story, incidents: &[v1::Incident], args: &Args) {
-    let urgency = |one: &v1::Incident| rule::named(&one.rule).map(|rule| rule.urgency);
-    let is_about = |cause: &v1::Incident| {
-        let node = args.node.as_ref();
-        node.is_none_or(|node| affects(cause, incidents, node))
-    };
     let since_ms = args.since.as_millisecond();
-    let mut causes: Vec<&v1::Incident> = incidents
-        .iter()
-        .filter(|one| one.cause.is_none() && one.severity() != v1::Severity::Info)
-        .filter(|one| urgency(one) != Some(Urgency::WeakPoint) && is_about(one))
-        .filter(|one| one.closed_unix_ms.is_none_or(|closed| closed >= since_ms))
-        .collect();
-    causes.sort_by_key(|one| one.opened_unix_ms);
-    let more = causes.len().saturating_sub(MAX_INCIDENTS);
-    for one in causes.iter().take(MAX_INCIDENTS) {
-        let how_long = outcome(one);
-        // The first line describes the onset. Later ones can describe the recovery.
-        let first_line = |one: &v1::Incident| {
-            one.history
-                .first()
-                .map_or_else(|| one.text().to_string(), |line| line.sentence.clone())
-        };
-        let first = match incidents
-            .iter()
-            .find(|effect| Some(effect.number) == one.worst_effect)
-        {
-            Some(effect) => format!("{}; cause: {}", first_line(effect), first_line(one)),
-            None => first_line(one),
-        };
-        let at = Timestamp::from_millisecond(one.opened_unix_ms).unwrap_or_default();
-        let sentence = format!("{}; {how_long}", terminal::foreign(&first));
+    let mut listed = Vec::from_iter(incidents);
+    listed.retain(|incident| {
+        let node = args.node.as_ref();
+        incident.severity() != v1::Severity::Info
+            && !is_weak_point(incident)
+            && node.is_none_or(|node| incident.nodes.iter().any(|own| own == node.as_str()))
+            && incident
+                .closed_unix_ms
+                .is_none_or(|closed| closed >= since_ms)
+    });
+    listed.sort_by_key(|incident| began_unix_ms(incident));
+
+    for incident in listed.iter().take(MAX_INCIDENTS) {
+        let at = Timestamp::from_millisecond(began_unix_ms(incident)).unwrap_or_default();
+        let sentence = format!(
+            "{}; {}",
+            terminal::foreign(&incident.onset),
+            outcome(incident)
+        );
         story.lines.push(StoryLine { at, sentence });
     }
     story.lines.sort_by_key(|line| line.at);
+
+    let more = listed.len().saturating_sub(MAX_INCIDENTS);
     if more > 0 {
         story
             .remarks
             .push(format!("{more} more: `quorate incidents --all`"));
     }
-    let lost_quorum = incidents.iter().any(|one| {
-        rule::named(&one.rule) == Some(rule::corosync::corosync_quorum_lost::RULE)
-            && one.opened_unix_ms >= since_ms
-    });
-    let weak = incidents
-        .iter()
-        .filter(|one| one.closed_unix_ms.is_none() && urgency(one) == Some(Urgency::WeakPoint));
-    if lost_quorum {
-        let weak =
-            weak.map(|one| format!("weak point: {}", terminal::foreign(&one.text().to_string())));
-        story.remarks.extend(weak);
+
+    let quorum_lost = rule::corosync::corosync_quorum_lost::RULE.name;
+    let mut all = incidents.iter();
+    if all.any(|incident| incident.has_rule(quorum_lost) && incident.opened_unix_ms >= since_ms) {
+        for incident in incidents {
+            if incident.closed_unix_ms.is_none() && is_weak_point(incident) {
+                let text = terminal::foreign(&incident.text().to_string());
+                story.remarks.push(format!("weak point: {text}"));
+            }
+        }
     }
+}
+
+fn is_weak_point(incident: &v1::Incident) -> bool {
+    rule::named(&incident.rule).is_some_and(|rule| rule.urgency == Urgency::WeakPoint)
+}
+
+/// The history of late events begins before their incident.
+fn began_unix_ms(incident: &v1::Incident) -> i64 {
+    let first = incident.history.first();
+    let first_ms = first.map_or(i64::MAX, |line| line.at_unix_ms);
+    first_ms.min(incident.opened_unix_ms)
 }
 
 /// `it lasted 3 min in 2 outages; pve-02 was reset`
@@ -259,15 +289,6 @@ fn outcome(one: &v1::Incident) -> String {
         "" => lasted,
         cost => format!("{lasted}; {}", terminal::foreign(cost)),
     }
-}
-
-/// Whether `cause` or one of its effects affects `node`.
-fn affects(cause: &v1::Incident, incidents: &[v1::Incident], node: &NodeName) -> bool {
-    let effects = incidents
-        .iter()
-        .filter(|one| one.cause == Some(cause.number));
-    let mut nodes = effects.chain([cause]).flat_map(|one| &one.nodes);
-    nodes.any(|affected| affected == node.as_str())
 }
 
 fn plain(story: &Story, since: Timestamp, width: Option<usize>) -> String {
@@ -334,16 +355,5 @@ mod tests {
         assert_eq!(listed_for("pve-02", &[network]), 1);
         let slower = incident(2, "eno1 of pve-01 is slower than on pve-02", &["pve-01"]);
         assert_eq!(listed_for("pve-02", &[slower]), 0);
-    }
-
-    #[test]
-    fn root_cause_is_listed_if_its_effect_hits_the_node() {
-        let effect = v1::Incident {
-            cause: Some(1),
-            ..incident(2, "pve-02 has no quorum", &["pve-02"])
-        };
-        let incidents = [incident(1, "pve-01 is down", &["pve-01"]), effect];
-        assert_eq!(listed_for("pve-02", &incidents), 1);
-        assert_eq!(listed_for("pve-03", &incidents), 0);
     }
 }

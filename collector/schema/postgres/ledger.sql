@@ -6,6 +6,7 @@ CREATE TABLE head (
     epoch BIGINT,
     last_place BIGINT,
     last_incident BIGINT,
+    last_fault BIGINT,
     decider TEXT DEFAULT '',
     PRIMARY KEY (cluster)
 );
@@ -53,7 +54,7 @@ CREATE TABLE event_share (
 CREATE TABLE transition (
     cluster TEXT COLLATE "C",
     place BIGINT,
-    incident BIGINT,
+    fault BIGINT,
     at_unix_ms BIGINT,
     closes BIGINT,
     body TEXT,
@@ -87,7 +88,7 @@ CREATE TABLE trend (
     PRIMARY KEY (cluster, began_unix_ms)
 );
 
-CREATE INDEX transition_incident ON transition (cluster, incident, place);
+CREATE INDEX transition_fault ON transition (cluster, fault, place);
 CREATE TABLE retention (one BIGINT PRIMARY KEY, looked_unix_ms BIGINT);
 -- Always empty: sql_backend/postgres.rs writes to it at the end of each read.
 CREATE TABLE barrier (one BIGINT);

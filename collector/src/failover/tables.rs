@@ -69,7 +69,7 @@ pub(crate) fn deciders(sql: &dyn Sql) -> SqlResult<BTreeMap<String, (String, u64
 pub(super) fn take(sql: &dyn Sql, cluster: &str, seen_epoch: u64, member: &str) -> SqlResult<bool> {
     if seen_epoch == 0 {
         sql.execute(
-            "INSERT INTO head VALUES (?1, 0, 0, 0, 0) ON CONFLICT DO NOTHING",
+            "INSERT INTO head VALUES (?1, 0, 0, 0, 0, 0) ON CONFLICT DO NOTHING",
             params![cluster],
         )?;
     }

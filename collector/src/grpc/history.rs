@@ -9,7 +9,6 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use alerts::history::HistoryLine;
-use alerts::incident::IncidentStep;
 use facts::identity::ClusterId;
 use facts::name::NodeName;
 use prost::Message as _;
@@ -272,21 +271,14 @@ fn of_event(kept: &KeptEvent) -> Result<Option<v1::HistoryEntry>, HistoryStop> {
 fn of_step(kept: &KeptStep) -> v1::HistoryEntry {
     let opening = kept.opening_details();
     let happened = HistoryLine::of_step(&kept.step, opening);
-    let said = match &kept.step.step {
-        IncidentStep::Opened { said, .. }
-        | IncidentStep::Changed { said }
-        | IncidentStep::CameBack { said } => Some(said),
-        IncidentStep::Under { .. } | IncidentStep::Closed { .. } | IncidentStep::Told { .. } => {
-            opening
-        }
-    };
+    let said = kept.step.step.details().or(opening);
     v1::HistoryEntry {
         stored_unix_ms: kept.step.at_unix_ms,
         at_unix_ms: Some(kept.step.at_unix_ms),
         node: None,
         source: happened.source,
         sentence: happened.sentence,
-        incident: Some(kept.step.number),
+        incident: Some(kept.step.place.incident),
         severity: Some(
             said.map_or(v1::Severity::Unspecified, |said| {
                 said.severity.into_message()

@@ -1,9 +1,10 @@
 //! Converts incidents to protobuf messages, combining their stored state with the current findings.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use alerts::alert::{Alerts, MessageKind};
-use alerts::incident::{Incident, Number};
+use alerts::incident::{CloseReason, Fault, Incident, Line};
 use judge::finding::Finding;
 use proto::fact::family_to_wire;
 use proto::v1;
@@ -15,147 +16,167 @@ use crate::keeper::view::ClusterView;
 
 /// Returns the open incidents, followed by the closed ones (newest first) if requested.
 pub(crate) fn incidents(view: &ClusterView, with_closed: bool, now: Now) -> Vec<v1::Incident> {
-    let open = view.incidents.open();
-    let closed: Vec<&Incident> = view.incidents.closed().collect();
-    let closed = closed.into_iter().rev().filter(|_| with_closed);
-    let groups = view.incidents.groups(&view.found);
-    let escalated = groups
-        .iter()
-        .filter(|group| group.worst().number != group.cause.number);
-    let worst: BTreeMap<Number, &Incident> = escalated
-        .map(|group| (group.cause.number, group.worst()))
-        .collect();
-    let past = view.incidents.worst_past_effects();
-    let presented = |incident: &Incident| {
-        let (worst, past) = (worst.get(&incident.number), past.get(&incident.number));
-        let lead = if incident.is_open() { worst } else { past };
-        v1::Incident {
-            worst_effect: worst.or(past).map(|effect| effect.number),
-            ..message(view, incident, lead.copied(), now)
-        }
-    };
-    open.chain(closed).map(presented).collect()
+    let mut incidents = view.incidents.all();
+    incidents.retain(|incident| with_closed || incident.is_open());
+    incidents.sort_by_key(|incident| incident.closed_unix_ms().map(Reverse));
+
+    let messages = incidents.iter();
+    messages
+        .map(|incident| message(view, incident, now))
+        .collect()
 }
 
-/// Converts an incident to its protobuf message. `worst` is a more severe incident that this one
-/// caused, if any; the message then leads with it.
-fn message(
-    view: &ClusterView,
-    incident: &Incident,
-    worst: Option<&Incident>,
-    now: Now,
-) -> v1::Incident {
-    let found = incident.finding(&view.found);
-    let lines = incident.lines.iter().map(|line| v1::IncidentUpdate {
+/// Converts an open fault of the collector itself. No command takes its number, so that is left out.
+pub(crate) fn collector_incident(fault: &Fault, findings: &[Finding]) -> v1::Incident {
+    let (text, found) = (fault.text(findings).clone(), fault.finding(findings));
+    v1::Incident {
+        rule: fault.rule.name.to_owned(),
+        subject: Some((&fault.subject).into()),
+        severity: v1::Severity::from_model(fault.said.severity).into(),
+        headline: text.title(),
+        detail: text.details(),
+        opened_unix_ms: fault.since_unix_ms(),
+        is_found: found.is_some(),
+        remedy: found.map(|found| found.remedy.clone()).unwrap_or_default(),
+        ..v1::Incident::default()
+    }
+}
+
+fn message(view: &ClusterView, incident: &Incident<'_>, now: Now) -> v1::Incident {
+    let (cause, lead) = (
+        incident.line_of(incident.cause),
+        incident.line_of(incident.lead),
+    );
+    let found = cause.finding(&view.found);
+    let (text, remedy) = incident.describe(incident.lead, &view.found);
+    let impact = incident.impact_since(incident.lead, i64::MIN);
+
+    let mut periods = Vec::new();
+    for (opened_unix_ms, closed_unix_ms) in incident.periods() {
+        periods.push(v1::IncidentPeriod {
+            opened_unix_ms,
+            closed_unix_ms,
+        });
+    }
+    let history = incident.cause.lines.iter().map(|line| v1::IncidentUpdate {
         at_unix_ms: line.at_unix_ms,
         sentence: line.sentence.clone(),
     });
-    let lead = worst.unwrap_or(incident);
-    let lead_severity = lead
-        .finding(&view.found)
-        .map_or(lead.said.severity, |found| found.severity);
-    let (text, remedy) = match worst {
-        Some(effect) => effect.described_with(incident, &view.found),
-        None => (
-            incident.text(&view.found).clone(),
-            incident.remedy(&view.found).to_vec(),
-        ),
-    };
-    let mut nodes = found
-        .map_or(&incident.said.nodes, |found| &found.nodes)
-        .clone();
-    nodes.extend(lead.said.nodes.iter().cloned());
-    let has_recovered = match incident.is_open() {
-        true => found.is_none() && view.recovering.contains(&incident.number),
-        // An incident also closes when its node is removed from the cluster.
-        false => incident.said.nodes.is_disjoint(&view.seen.gone),
-    };
-    let impact = incident.impact_since(i64::MIN);
+
+    let is_found = found.is_some() || lead.finding(&view.found).is_some();
+    let mut faults = lead.faults.iter().chain(&cause.faults);
+    let unconfirmed = faults.find_map(|fault| view.unconfirmed.get(&fault.id));
+    let lines = incident.lines();
+
     v1::Incident {
         number: incident.number,
-        rule: incident.rule.name.to_owned(),
-        nodes: nodes.iter().map(ToString::to_string).collect(),
-        subject: Some((&incident.subject).into()),
-        severity: v1::Severity::from_model(lead_severity).into(),
+        former_numbers: incident.former_numbers(),
+        rule: incident.cause.rule.name.to_owned(),
+        nodes: nodes(view, incident),
+        subject: Some((&incident.cause.subject).into()),
+        severity: v1::Severity::from_model(lead.severity(&view.found)).into(),
         people: views::convert::people(&text),
-        guests: views::convert::guests(&text),
         headline: text.title(),
         detail: text.details(),
-        opened_unix_ms: incident.opened_unix_ms,
-        closed_unix_ms: incident.closed_unix_ms,
-        cause: incident.under,
-        recurrences: u32::try_from(incident.returns_unix_ms.len()).unwrap_or(u32::MAX),
-        history: lines.collect(),
-        is_found: found.is_some(),
-        recovery: Some(incident.said.recovery.clone())
-            .filter(|text| has_recovered && !text.is_empty()),
+        guests: views::convert::guests(&text),
+        onset: incident.onset(),
+        findings: lines.iter().map(|line| finding(view, line)).collect(),
+        opened_unix_ms: incident.opened_unix_ms(),
+        closed_unix_ms: incident.closed_unix_ms(),
+        recurrences: u32::try_from(periods.len().saturating_sub(1)).unwrap_or(u32::MAX),
+        history: history.collect(),
+        is_found,
+        unconfirmed: unconfirmed.filter(|_| !is_found).cloned(),
+        recovery: recovery(view, &lead).filter(|_| !is_found),
         evidence: found
+            .as_ref()
             .map(|found| evidence(view, found, now))
             .unwrap_or_default(),
         remedy,
-        undo: found.map(|found| found.undo.clone()).unwrap_or_default(),
-        acknowledgement: [incident, lead]
-            .iter()
-            .find_map(|one| view.alerts.acknowledged(one.number))
+        undo: found.map(|found| found.undo).unwrap_or_default(),
+        acknowledgement: view
+            .alerts
+            .acknowledgements()
+            .find(|known| {
+                incident
+                    .faults
+                    .iter()
+                    .any(|fault| fault.is_part_of(known.incident))
+            })
             .map(acknowledgement),
         silence: silence_of(view, incident, now),
-        deliveries: deliveries(&view.alerts, lead.number),
-        worst_effect: None,
-        periods: periods(incident),
+        deliveries: deliveries(&view.alerts, incident),
+        periods,
         lasted_ms: impact.lasted_ms.unsigned_abs(),
         cost: impact.cost.to_string(),
     }
 }
 
-/// Converts an open incident of the collector itself. No command takes its number, so that is left out.
-pub(crate) fn collector_incident(incident: &Incident, findings: &[Finding]) -> v1::Incident {
-    let text = incident.text(findings).clone();
-    v1::Incident {
-        rule: incident.rule.name.to_owned(),
-        subject: Some((&incident.subject).into()),
-        severity: v1::Severity::from_model(incident.said.severity).into(),
-        headline: text.headline,
-        detail: text.detail,
-        opened_unix_ms: incident.since_unix_ms(),
-        is_found: incident.finding(findings).is_some(),
-        remedy: incident.remedy(findings).to_vec(),
-        ..v1::Incident::default()
+fn finding(view: &ClusterView, line: &Line<'_>) -> v1::IncidentFinding {
+    let text = line.text(&view.found);
+    let subjects = line.faults.iter().map(|fault| (&fault.subject).into());
+    v1::IncidentFinding {
+        rule: line.first.rule.name.to_owned(),
+        subjects: subjects.collect(),
+        severity: v1::Severity::from_model(line.severity(&view.found)).into(),
+        people: views::convert::people(&text),
+        headline: text.title(),
+        detail: text.details(),
+        since_unix_ms: line.first.since_unix_ms(),
+        is_over: !line.first.is_open(),
     }
 }
 
-fn periods(incident: &Incident) -> Vec<v1::IncidentPeriod> {
-    let over = incident.outages.iter();
-    let over = over.map(|over| (over.opened_unix_ms, Some(over.closed_unix_ms)));
-    let current = incident.is_open().then(|| (incident.since_unix_ms(), None));
-    let period = |(opened_unix_ms, closed_unix_ms)| v1::IncidentPeriod {
-        opened_unix_ms,
-        closed_unix_ms,
-    };
-    over.chain(current).map(period).collect()
+/// Returns the nodes that the incident affects. Those of an open one leave out what is over.
+fn nodes(view: &ClusterView, incident: &Incident<'_>) -> Vec<String> {
+    let mut nodes = BTreeSet::new();
+    for fault in &incident.faults {
+        if fault.is_open() == incident.is_open() {
+            let found = fault.finding(&view.found);
+            nodes.extend(found.map_or(&fault.said.nodes, |found| &found.nodes));
+        }
+    }
+    nodes.iter().map(ToString::to_string).collect()
+}
+
+/// Returns the good news, once all faults of the line have recovered.
+fn recovery(view: &ClusterView, line: &Line<'_>) -> Option<String> {
+    let has_recovered = line.faults.iter().all(|fault| match fault.close_reason {
+        Some(why) => why == CloseReason::NotFoundAnyMore,
+        None => view.recovering.contains(&fault.id),
+    });
+    (has_recovered && !line.first.said.recovery.is_empty()).then(|| line.recovery())
 }
 
 /// The alerts about an incident. Pending ones come last.
-fn deliveries(alerts: &Alerts, incident: Number) -> Vec<v1::AlertDelivery> {
-    let settled = alerts
-        .deliveries(incident)
-        .iter()
-        .map(|one| v1::AlertDelivery {
-            receiver: one.receiver.clone(),
-            kind: alert_kind(one.kind).into(),
-            at_unix_ms: Some(one.at_unix_ms),
-            error: one.failure.clone(),
-        });
-    let pending = alerts
-        .owed()
-        .filter(|pending| pending.members.contains(&incident));
-    let waiting = pending.flat_map(|pending| {
-        pending.to.iter().map(|receiver| v1::AlertDelivery {
-            receiver: receiver.clone(),
-            kind: alert_kind(pending.message.kind).into(),
-            ..v1::AlertDelivery::default()
-        })
-    });
-    settled.chain(waiting).collect()
+fn deliveries(alerts: &Alerts, incident: &Incident<'_>) -> Vec<v1::AlertDelivery> {
+    let mut deliveries = Vec::new();
+    for fault in &incident.faults {
+        for delivery in alerts.deliveries(fault.id) {
+            let delivery = v1::AlertDelivery {
+                receiver: delivery.receiver.clone(),
+                kind: alert_kind(delivery.kind).into(),
+                at_unix_ms: Some(delivery.at_unix_ms),
+                error: delivery.failure.clone(),
+            };
+            if !deliveries.contains(&delivery) {
+                deliveries.push(delivery);
+            }
+        }
+    }
+    deliveries.sort_by_key(|delivery| delivery.at_unix_ms);
+
+    for pending in alerts.owed() {
+        let mut faults = incident.faults.iter();
+        if faults.any(|fault| pending.members.contains(&fault.id)) {
+            deliveries.extend(pending.to.iter().map(|receiver| v1::AlertDelivery {
+                receiver: receiver.clone(),
+                kind: alert_kind(pending.message.kind).into(),
+                ..v1::AlertDelivery::default()
+            }));
+        }
+    }
+    deliveries
 }
 
 fn alert_kind(kind: MessageKind) -> v1::AlertKind {
@@ -176,11 +197,11 @@ fn alert_kind(kind: MessageKind) -> v1::AlertKind {
 }
 
 /// Returns the active silence that matches the incident and ends last.
-fn silence_of(view: &ClusterView, incident: &Incident, now: Now) -> Option<v1::Silence> {
+fn silence_of(view: &ClusterView, incident: &Incident<'_>, now: Now) -> Option<v1::Silence> {
     let holding = view
         .alerts
         .silences()
-        .filter(|one| incident.is_open() && one.holds_at(now.unix_ms) && one.fits(incident));
+        .filter(|one| incident.is_open() && one.holds_at(now.unix_ms) && one.fits(incident.lead));
     let last = holding.max_by_key(|one| one.until_unix_ms)?;
     Some(silence(last, now.unix_ms))
 }

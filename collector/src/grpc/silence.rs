@@ -1,5 +1,7 @@
 //! Protobuf conversions for silences and acknowledgements: their requests and results.
 
+use std::collections::BTreeSet;
+
 use alerts::alert::{Acknowledgement, AlertStep, SILENCE_SHOWN_MS, Silence, SilenceRequest};
 use health::pattern::Pattern;
 use judge::gate::RequestOutcome;
@@ -22,6 +24,7 @@ pub(crate) fn parse_request(
         rule: pattern("rule", &request.rule)?,
         subject: pattern("subject", &request.subject)?,
         incident: request.incident,
+        faults: BTreeSet::new(),
         until_unix_ms: request.until_unix_ms,
         by,
         reason: reason(&request.reason)?,

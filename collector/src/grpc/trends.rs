@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use alerts::incident::Incident;
 use facts::name::NodeName;
 use health::trend::{Metric, Origin, Series, SettingChange, Trends, Window, minutes, unix_ms};
 use judge::finding::Severity;
 use judge::lease::Lease;
-use judge::rule::Urgency;
 use proto::v1;
 use proto::v1::TrendMarkKind;
 
@@ -131,30 +129,29 @@ fn changes(trends: &Trends) -> Vec<v1::SettingChange> {
 
 /// Marks the faults that concern the node, and all maintenance, which affects every node.
 fn marks(view: &ClusterView, node: Option<&NodeName>, now_ms: i64) -> Vec<v1::TrendMark> {
-    let is_marked = |it: &&Incident| {
-        let nodes = &it.said.nodes;
-        let is_concerned = match node {
-            Some(node) => nodes.is_empty() || nodes.contains(node),
-            None => it.under.is_none(),
-        };
-        is_concerned && it.said.severity > Severity::Info && it.rule.urgency != Urgency::WeakPoint
-    };
     let mut marks = Vec::new();
-    let incidents = view.incidents.open().chain(view.incidents.closed());
-    for incident in incidents.filter(is_marked) {
-        let over = incident.outages.iter();
-        let over = over.map(|it| (it.opened_unix_ms, it.closed_unix_ms));
-        let current = incident
-            .is_open()
-            .then(|| (incident.since_unix_ms(), now_ms));
-        for (from_ms, to_ms) in over.chain(current) {
-            let headline = incident.said.text.title();
+    for incident in view.incidents.all() {
+        let is_concerned = incident.faults.iter().any(|fault| {
+            let nodes = &fault.said.nodes;
+            node.is_none_or(|node| nodes.is_empty() || nodes.contains(node))
+        });
+        if !is_concerned
+            || incident.is_weak_point()
+            || incident.lead.said.severity == Severity::Info
+        {
+            continue;
+        }
+
+        let headline = incident.line_of(incident.cause).text(&[]).title();
+        for (from_ms, to_ms) in incident.periods() {
+            let to_ms = to_ms.unwrap_or(now_ms);
             marks.push(v1::TrendMark {
                 incident: Some(incident.number),
-                ..mark(TrendMarkKind::Incident, from_ms, to_ms, headline)
+                ..mark(TrendMarkKind::Incident, from_ms, to_ms, headline.clone())
             });
         }
     }
+
     let of_lease = |it: &Lease| {
         let to_ms = match it.state.is_over() {
             true => it.since_unix_ms,

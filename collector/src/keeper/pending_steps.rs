@@ -11,9 +11,9 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::mem::{discriminant, take};
 use std::sync::Arc;
 
-use alerts::alert::{self, AlertStep, Alerts, MessageKind, Owed};
+use alerts::alert::{self, Alarm, AlertStep, Alerts, MessageKind, Owed};
 use alerts::incident::late::{self, LateLine};
-use alerts::incident::{FIRST_PROVISIONAL, IncidentStep, IncidentTransition, Incidents, Number};
+use alerts::incident::{FIRST_PROVISIONAL, FaultId, IncidentStep, IncidentTransition, Incidents};
 use judge::lease::{self, Leases};
 
 use super::{MAX_WAITING_STEPS, Now};
@@ -55,7 +55,7 @@ impl PendingSteps {
     pub(crate) fn provisional(random: u64) -> Self {
         let last = FIRST_PROVISIONAL + random % PROVISIONAL_RANGES * PROVISIONAL_RANGE;
         Self::after(&LedgerState {
-            incidents: Arc::new(Incidents::behind(last)),
+            incidents: Arc::new(Incidents::after(last, last)),
             alerts: Arc::new(Alerts::after(last)),
             ..LedgerState::default()
         })
@@ -63,7 +63,7 @@ impl PendingSteps {
 
     /// Moves provisional steps on top of the stored state.
     ///
-    /// An incident that is open there too continues under its stored number. Its provisional thread
+    /// A fault that is open there too continues in its stored incident. Its provisional thread
     /// remains, so that each alert that went out is resolved.
     pub(super) fn rebase(&mut self, kept: &LedgerState) {
         let provisional = std::mem::replace(self, Self::after(kept));
@@ -73,22 +73,29 @@ impl PendingSteps {
                 IncidentStep::Opened { rule, subject, .. } => {
                     let same = self.ahead.about(*rule, subject);
                     if let Some(open) = same.filter(|same| same.is_open()) {
-                        stored.insert(transition.number, open.number);
+                        stored.insert(transition.fault, open.id);
                         continue;
                     }
                 }
                 // The rules assign causes again. Mixing old and new ones could form a cycle.
-                IncidentStep::Under { .. } => continue,
+                IncidentStep::Moved => continue,
                 _ => {}
             }
-            transition.number = *stored.get(&transition.number).unwrap_or(&transition.number);
+
+            transition.place.under = None;
+            if let Some(fault) = stored
+                .get(&transition.fault)
+                .and_then(|id| self.ahead.get(*id))
+            {
+                (transition.fault, transition.place) = (fault.id, fault.place);
+            }
             self.decide(vec![transition]);
         }
         let mut alerts = provisional.waiting_alerts;
         alerts.retain(|transition| transition.step != AlertStep::WeekBegins);
         for transition in &mut alerts {
             if let AlertStep::Owed(pending) = &mut transition.step {
-                renumber(pending, &stored);
+                renumber(pending, &stored, &self.ahead);
             }
         }
         self.decide_alerts(alerts);
@@ -181,19 +188,22 @@ impl PendingSteps {
         (&self.waiting, &self.waiting_alerts)
     }
 
-    /// Keeps the last step of each kind for each incident, and none of an incident that opened, closed
+    /// Keeps the last step of each kind for each fault, and none of a fault that opened, closed
     /// and was forgotten in the queue.
     fn compact_incidents(&mut self) {
         let opened = self.waiting.iter();
         let opened = opened.filter(|one| matches!(one.step, IncidentStep::Opened { .. }));
-        let numbers = opened.map(|one| one.number);
-        let forgotten = BTreeSet::from_iter(numbers.filter(|one| self.ahead.get(*one).is_none()));
+        let ids = opened.map(|one| one.fault);
+        let forgotten = BTreeSet::from_iter(ids.filter(|one| self.ahead.get(*one).is_none()));
         let mut seen = HashSet::new();
         self.waiting.reverse();
         self.waiting.retain(|one| {
-            let is_last = seen.insert((one.number, discriminant(&one.step)));
-            let is_late_line = matches!(one.step, IncidentStep::Told { .. });
-            (is_last || is_late_line) && !forgotten.contains(&one.number)
+            let is_last = seen.insert((one.fault, discriminant(&one.step)));
+            let is_event = matches!(
+                one.step,
+                IncidentStep::Told { .. } | IncidentStep::Reset { .. }
+            );
+            (is_last || is_event) && !forgotten.contains(&one.fault)
         });
         self.waiting.reverse();
     }
@@ -222,19 +232,28 @@ impl PendingSteps {
     }
 }
 
-/// Replaces the incident numbers in a message. `head` stays: receivers know the thread by it.
-fn renumber(pending: &mut Owed, numbers: &BTreeMap<Number, Number>) {
-    let new = |number: &Number| *numbers.get(number).unwrap_or(number);
+/// Replaces the provisional ids in a message. `head` stays: receivers know the thread by it.
+fn renumber(pending: &mut Owed, stored: &BTreeMap<FaultId, FaultId>, incidents: &Incidents) {
+    let new = |id: &FaultId| *stored.get(id).unwrap_or(id);
     pending.members = pending.members.iter().map(new).collect();
+
     let message = &mut pending.message;
-    message.incident = new(&message.incident);
-    message.alarms = message.alarms.iter().map(new).collect();
+    message.fault = new(&message.fault);
     message.cause = message.cause.as_ref().map(new);
+    if let Some(fault) = incidents.get(message.fault) {
+        message.incident = fault.place.incident;
+    }
+
+    let alarms = message.alarms.iter().map(|alarm| Alarm {
+        fault: new(&alarm.fault),
+        ..*alarm
+    });
+    message.alarms = alarms.collect();
 }
 
 #[cfg(test)]
 mod tests {
-    use alerts::incident::{CloseReason, IncidentDetails};
+    use alerts::incident::{CloseReason, IncidentDetails, Place};
     use health::element::Element;
     use judge::finding::Severity;
 
@@ -244,15 +263,7 @@ mod tests {
     #[test]
     fn long_outage_keeps_the_state_and_bounds_the_queue() {
         let mut steps = PendingSteps::after(&LedgerState::default());
-        let said = || IncidentDetails {
-            severity: Severity::Critical,
-            text: "no quorum".into(),
-            recovery: String::new(),
-            nodes: BTreeSet::new(),
-            rests_on: BTreeSet::new(),
-            is_over_by_any: false,
-            recalls: BTreeSet::new(),
-        };
+        let said = || IncidentDetails::new(Severity::Critical, "no quorum");
         let (rule, why) = (
             judge::rule::bond::bond_degraded::RULE,
             CloseReason::NotFoundAnyMore,
@@ -275,7 +286,8 @@ mod tests {
                 ],
             };
             let transition = |step| IncidentTransition {
-                number: 1,
+                fault: 1,
+                place: Place::first(1),
                 at_unix_ms,
                 step,
             };

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use alerts::incident::{IncidentTransition, IncidentWatch, Incidents, Number};
+use alerts::incident::{FaultId, IncidentTransition, IncidentWatch, Incidents};
 use facts::name::NodeName;
 use facts::report::Family;
 use health::cluster::{AgentRecord, Cluster, HeldFact, IdentityRecords, NodeFacts, limit_ms};
@@ -203,8 +203,12 @@ impl RuleEngine {
         Arc::clone(&self.seen)
     }
 
-    pub(super) fn recovering(&self, incidents: &Incidents) -> BTreeSet<Number> {
+    pub(super) fn recovering(&self, incidents: &Incidents) -> BTreeSet<FaultId> {
         self.watch.recovering(incidents, &self.found)
+    }
+
+    pub(super) fn unconfirmed(&self) -> BTreeMap<FaultId, String> {
+        self.watch.unconfirmed()
     }
 
     /// Returns the findings of the last run.

@@ -328,6 +328,7 @@ impl KeeperState {
             seen: self.rules.cluster(),
             found: self.rules.findings(),
             recovering: self.rules.recovering(&incidents),
+            unconfirmed: self.rules.unconfirmed(),
             incidents,
             leases: self.events.leases_kept(),
             alerts: self.alerts_to_deliver(now),

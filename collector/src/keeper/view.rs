@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use alerts::alert::Alerts;
-use alerts::incident::{Incidents, Number};
+use alerts::incident::{FaultId, Incidents};
 use facts::identity::ClusterId;
 use facts::name::NodeName;
 use facts::report::Family;
@@ -35,8 +35,10 @@ pub struct ClusterView {
     pub found: Arc<Vec<Finding>>,
     /// The persisted incidents. While the ledger is unwritable, includes pending steps.
     pub incidents: Arc<Incidents>,
-    /// The incidents that are still open although their problem no longer shows in fresh data.
-    pub recovering: BTreeSet<Number>,
+    /// The faults that are still open although their element works again.
+    pub recovering: BTreeSet<FaultId>,
+    /// The faults that are not found now and still cannot close, each with the reason.
+    pub unconfirmed: BTreeMap<FaultId, String>,
     /// The persisted leases; `None` if unknown.
     pub leases: Option<Arc<Leases>>,
     /// Pending and sent alerts.

@@ -40,12 +40,27 @@ pub(super) fn append(
     )?;
     let last_place = insert_events(sql, cluster, &decision.events, head.last_place)?;
     insert_steps(sql, cluster, decision)?;
-    let incidents = decision.transitions.iter().map(|step| step.number);
-    let incidents = incidents.filter(|number| *number < FIRST_PROVISIONAL);
-    let last_incident = incidents.fold(head.last_incident, u64::max);
+
+    let (mut last_incident, mut last_fault) = (head.last_incident, head.last_fault);
+    for step in &decision.transitions {
+        if step.place.incident < FIRST_PROVISIONAL {
+            last_incident = last_incident.max(step.place.incident);
+        }
+        if step.fault < FIRST_PROVISIONAL {
+            last_fault = last_fault.max(step.fault);
+        }
+    }
     sql.execute(
-        "UPDATE head SET revision = ?2, epoch = ?3, last_place = ?4, last_incident = ?5 WHERE cluster = ?1",
-        params![cluster, number(revision.0), number(epoch), number(last_place), number(last_incident)],
+        "UPDATE head SET revision = ?2, epoch = ?3, last_place = ?4, last_incident = ?5, last_fault = ?6
+         WHERE cluster = ?1",
+        params![
+            cluster,
+            number(revision.0),
+            number(epoch),
+            number(last_place),
+            number(last_incident),
+            number(last_fault)
+        ],
     )?;
     Ok(AppendOutcome::Ok(revision))
 }
@@ -120,7 +135,7 @@ fn insert_steps(sql: &dyn Sql, cluster: &str, decision: &Decision) -> SqlResult<
             &into("transition", "?2, ?3, ?4, ?5"),
             params![
                 cluster,
-                number(step.number),
+                number(step.fault),
                 step.at_unix_ms,
                 closes,
                 json(step)?

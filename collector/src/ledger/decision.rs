@@ -109,33 +109,26 @@ pub struct KeptStep {
     /// separately.
     pub place: u64,
     pub step: IncidentTransition,
-    /// The change that opened the same incident.
+    /// The change that opened the same fault.
     pub opening: IncidentTransition,
 }
 
 impl KeptStep {
-    /// The details that the incident opened with.
+    /// The details that the fault opened with.
     pub fn opening_details(&self) -> Option<&IncidentDetails> {
-        match &self.opening.step {
-            IncidentStep::Opened { said, .. } => Some(said),
-            IncidentStep::Changed { .. }
-            | IncidentStep::CameBack { .. }
-            | IncidentStep::Under { .. }
-            | IncidentStep::Closed { .. }
-            | IncidentStep::Told { .. } => None,
-        }
+        self.opening.step.details()
     }
 
-    /// Whether the incident affects this node, either when it opened or after this change.
+    /// Whether the fault affects this node, either when it opened or after this change.
     pub fn is_about(&self, node: &NodeName) -> bool {
-        let affects = |step: &IncidentStep| match step {
-            IncidentStep::Opened { said, .. }
-            | IncidentStep::Changed { said }
-            | IncidentStep::CameBack { said } => said.nodes.contains(node),
-            IncidentStep::Told { node: reporter, .. } => reporter == node,
-            IncidentStep::Under { .. } | IncidentStep::Closed { .. } => false,
-        };
-        affects(&self.opening.step) || affects(&self.step.step)
+        [&self.opening.step, &self.step.step]
+            .into_iter()
+            .any(|step| match step {
+                IncidentStep::Told { node: own, .. } | IncidentStep::Reset { node: own } => {
+                    own == node
+                }
+                step => step.details().is_some_and(|said| said.nodes.contains(node)),
+            })
     }
 }
 

@@ -11,11 +11,11 @@ use super::{HistoryMark, MAX_STEPS_READ, Newest, NewestWanted};
 use crate::sql_backend::sql::{Sql, SqlResult, SqlRow, number};
 
 /// The SQL query that selects each incident change together with the change that opened its
-/// incident.
+/// fault.
 const STEPS: &str = "
     SELECT step.place, step.body,
            (SELECT body FROM transition AS opening
-            WHERE opening.cluster = step.cluster AND opening.incident = step.incident
+            WHERE opening.cluster = step.cluster AND opening.fault = step.fault
             ORDER BY opening.place LIMIT 1)
     FROM transition AS step";
 

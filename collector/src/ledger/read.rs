@@ -21,18 +21,19 @@ pub(super) struct Head {
     pub(super) epoch: u64,
     pub(super) last_place: u64,
     pub(super) last_incident: u64,
+    pub(super) last_fault: u64,
 }
 
 pub(super) fn head(sql: &dyn Sql, cluster: &str) -> SqlResult<Head> {
-    let select = "SELECT revision, epoch, last_place, last_incident FROM head WHERE cluster = ?1";
+    let select = "SELECT revision, epoch, last_place, last_incident, last_fault FROM head WHERE cluster = ?1";
     head_of(&sql.query(select, params![cluster])?)
 }
 
 /// Reads the cluster's row in the `head` table and locks out other writers until the transaction
 /// ends.
 pub(super) fn lock_head(sql: &dyn Sql, cluster: &str) -> SqlResult<Head> {
-    let lock = "INSERT INTO head VALUES (?1, 0, 0, 0, 0) ON CONFLICT (cluster) DO UPDATE SET epoch = head.epoch
-                RETURNING revision, epoch, last_place, last_incident";
+    let lock = "INSERT INTO head VALUES (?1, 0, 0, 0, 0, 0) ON CONFLICT (cluster) DO UPDATE SET epoch = head.epoch
+                RETURNING revision, epoch, last_place, last_incident, last_fault";
     head_of(&sql.query(lock, params![cluster])?)
 }
 
@@ -45,6 +46,7 @@ fn head_of(rows: &[SqlRow]) -> SqlResult<Head> {
         epoch: row.count(1)?,
         last_place: row.count(2)?,
         last_incident: row.count(3)?,
+        last_fault: row.count(4)?,
     })
 }
 
@@ -72,7 +74,7 @@ pub(super) fn records(
 
 pub(super) fn snapshot(sql: &dyn Sql, cluster: &str) -> SqlResult<Snapshot> {
     let head = head(sql, cluster)?;
-    let incidents = Incidents::behind(head.last_incident);
+    let incidents = Incidents::after(head.last_incident, head.last_fault);
     let kept = LedgerState {
         spools: spools(sql, cluster)?,
         last_place: head.last_place,

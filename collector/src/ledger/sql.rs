@@ -41,12 +41,13 @@ const RETAIN_EVERY: Duration = Duration::from_hours(1);
 /// The interval of the size check. It is short because the file can grow a lot in an hour.
 const SIZE_EVERY: Duration = Duration::from_secs(10);
 
-/// Skips `numbers` incident numbers in a restored file, so that they are not assigned twice.
+/// Skips `numbers` incident numbers in a restored file, so that they are not assigned twice. An
+/// incident can have many faults, so it skips more of their ids.
 pub fn skip_incident_numbers(path: &Path, numbers: u64) -> Result<(), LedgerError> {
     let connection = schema::open(path)?;
     connection
         .execute(
-            "UPDATE head SET last_incident = last_incident + ?1",
+            "UPDATE head SET last_incident = last_incident + ?1, last_fault = last_fault + ?1 * 100",
             [number(numbers)],
         )
         .map(drop)

@@ -317,10 +317,7 @@ impl Cluster {
         }
         head.kept.fold(decision);
         for step in &decision.transitions {
-            let opening = self
-                .steps
-                .iter()
-                .find(|kept| kept.step.number == step.number);
+            let opening = self.steps.iter().find(|kept| kept.step.fault == step.fault);
             self.steps.push(KeptStep {
                 place: self.steps.len() as u64 + 1,
                 step: step.clone(),

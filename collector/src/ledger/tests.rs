@@ -66,16 +66,13 @@ fn decision(number: u64, events: Vec<TakenEvent>) -> Arc<Decision> {
 
 fn opened(number: u64) -> IncidentTransition {
     let said = IncidentDetails {
-        severity: Severity::Warning,
-        text: format!("{number}").into(),
-        recovery: String::new(),
         nodes: BTreeSet::from([NodeName::new("pve-01").unwrap()]),
         rests_on: BTreeSet::from([(NodeName::new("pve-02").unwrap(), Family::Bonds)]),
-        is_over_by_any: false,
-        recalls: BTreeSet::new(),
+        ..IncidentDetails::new(Severity::Warning, number.to_string())
     };
     IncidentTransition {
-        number,
+        fault: number,
+        place: alerts::incident::Place::first(number),
         at_unix_ms: 5_000,
         step: IncidentStep::Opened {
             rule: judge::rule::bond::bond_degraded::RULE,
@@ -88,7 +85,8 @@ fn opened(number: u64) -> IncidentTransition {
 fn closed(number: u64) -> IncidentTransition {
     let why = CloseReason::NotFoundAnyMore;
     IncidentTransition {
-        number,
+        fault: number,
+        place: alerts::incident::Place::first(number),
         at_unix_ms: 6_000,
         step: IncidentStep::Closed {
             why,
@@ -442,8 +440,8 @@ async fn snapshot_reflects_appended_incident_changes() {
         let refused = ledger.append(&cluster(1), Revision(1), 1, late).await;
         assert_eq!(refused, AppendOutcome::Conflict);
         let incidents = ledger.snapshot(&cluster(1)).await.unwrap().kept.incidents;
-        let open: Vec<u64> = incidents.open().map(|open| open.number).collect();
-        let closed: Vec<u64> = incidents.closed().map(|over| over.number).collect();
+        let open: Vec<u64> = incidents.open().map(|open| open.id).collect();
+        let closed: Vec<u64> = incidents.closed().map(|over| over.id).collect();
         assert_eq!((open, closed, incidents.last()), (vec![2], vec![1], 2));
     })
     .await;

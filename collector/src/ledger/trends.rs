@@ -69,7 +69,7 @@ impl StoredTrends {
 pub(super) fn save(sql: &dyn Sql, row: &TrendRow) -> SqlResult<()> {
     // Retention finds the clusters in this table.
     sql.execute(
-        "INSERT INTO head SELECT ?1, 0, 0, 0, 0 WHERE NOT EXISTS (SELECT 1 FROM head WHERE cluster = ?1)
+        "INSERT INTO head SELECT ?1, 0, 0, 0, 0, 0 WHERE NOT EXISTS (SELECT 1 FROM head WHERE cluster = ?1)
          ON CONFLICT DO NOTHING",
         params![row.cluster],
     )?;

@@ -10,6 +10,7 @@
 //! end of the alert one severity below. An alert with any other severity expires within five
 //! minutes.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use alerts::alert::{Message, MessageKind};
@@ -187,14 +188,11 @@ fn labels(message: &Message, severity: Severity) -> Json {
             "subject": label(&message.subject),
             "incident": message.incident.to_string(),
     });
-    // Put the number of alarms in a label, so that a new alarm notifies even at the same severity:
-    // for example, lost quorum after a dead switch.
-    if message.alarms.len() > 1 {
-        set(
-            &mut labels,
-            "alarms",
-            json!(message.alarms.len().to_string()),
-        );
+    // Put the number of different alarms in a label, so that a new one notifies even at the same
+    // severity: for example, lost quorum after a dead switch.
+    let rules = BTreeSet::from_iter(message.alarms.iter().map(|alarm| alarm.rule));
+    if rules.len() > 1 {
+        set(&mut labels, "alarms", json!(rules.len().to_string()));
     }
     labels
 }
@@ -214,9 +212,17 @@ mod tests {
     #[test]
     fn new_alarm_changes_the_labels() {
         let mut message = crate::notify::sample::switch_down();
-        message.alarms.insert(message.incident);
+        let alarm = |fault, rule| alerts::alert::Alarm {
+            fault,
+            rule: judge::rule::named(rule).unwrap(),
+            is_countdown: false,
+        };
+        message.alarms.insert(alarm(1, "pmxcfs-silent"));
         let before = labels(&message, message.severity);
-        message.alarms.insert(message.incident + 1);
+
+        message.alarms.insert(alarm(2, "pmxcfs-silent"));
+        assert_eq!(labels(&message, message.severity), before);
+        message.alarms.insert(alarm(3, "corosync-quorum-lost"));
         assert_ne!(labels(&message, message.severity), before);
     }
 

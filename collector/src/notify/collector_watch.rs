@@ -13,7 +13,7 @@ use alerts::alert::{
     self, AlertInput, AlertStep, AlertTransition, Alerts, Grouping, Message, MessageKind, Owed,
     Policy, Route, Silence,
 };
-use alerts::incident::{Incident, IncidentTransition, IncidentWatch};
+use alerts::incident::{Fault, IncidentTransition, IncidentWatch};
 use health::cluster::{Cluster, CollectorRecord, Now};
 use health::element::{CollectorPart, Element};
 use judge::finding::{Finding, Severity};
@@ -84,7 +84,7 @@ impl CollectorWatch {
 
     pub(super) fn open_incidents(&self) -> Vec<v1::Incident> {
         let open = self.steps.ahead().open();
-        Vec::from_iter(open.map(|incident| collector_incident(incident, &self.found)))
+        Vec::from_iter(open.map(|fault| collector_incident(fault, &self.found)))
     }
 
     pub(super) fn record(&mut self, step: AlertStep, at_unix_ms: i64) {
@@ -137,9 +137,9 @@ impl CollectorWatch {
             });
         }
 
-        self.send(receiver, own_routes, input, |incident| {
-            let is_for_another_member = is_seen_by_all_members(incident) && !input.is_first_member;
-            !is_about(incident, receiver) && !is_for_another_member && !is_silenced(incident, input)
+        self.send(receiver, own_routes, input, |fault| {
+            let is_for_another_member = is_seen_by_all_members(fault) && !input.is_first_member;
+            !is_about(fault, receiver) && !is_for_another_member && !is_silenced(fault, input)
         });
     }
 
@@ -161,8 +161,8 @@ impl CollectorWatch {
             repeat_ms: Some(PROBE_EVERY_MS),
             tells_end: true,
         };
-        self.send(receiver, vec![route], input, |incident| {
-            is_about(incident, receiver)
+        self.send(receiver, vec![route], input, |fault| {
+            is_about(fault, receiver)
         });
     }
 
@@ -172,16 +172,17 @@ impl CollectorWatch {
         receiver: &str,
         routes: Vec<Route>,
         input: &WatchInput<'_>,
-        is_wanted: impl Fn(&Incident) -> bool,
+        is_wanted: impl Fn(&Fault) -> bool,
     ) {
         let at_unix_ms = input.now.unix_ms;
         let mut alerts = self.alerts();
-        for incident in self.steps.ahead().open().filter(|open| !is_wanted(open)) {
+        for fault in self.steps.ahead().open().filter(|open| !is_wanted(open)) {
             let step = AlertStep::Silenced(Silence {
                 id: alerts.next_silence(),
                 rule: None,
                 subject: None,
-                incident: Some(incident.number),
+                incident: Some(fault.place.incident),
+                faults: BTreeSet::from([fault.id]),
                 from_unix_ms: at_unix_ms,
                 until_unix_ms: i64::MAX,
                 by: String::new(),
@@ -275,24 +276,24 @@ pub(super) fn for_delivery(message: &Message) -> Message {
     message
 }
 
-fn is_about(incident: &Incident, receiver: &str) -> bool {
-    matches!(&incident.subject, Element::Collector(CollectorPart::Receiver(name)) if name == receiver)
+fn is_about(fault: &Fault, receiver: &str) -> bool {
+    matches!(&fault.subject, Element::Collector(CollectorPart::Receiver(name)) if name == receiver)
 }
 
 /// The store is not among these: without it, the members cannot agree on who reports.
-fn is_seen_by_all_members(incident: &Incident) -> bool {
+fn is_seen_by_all_members(fault: &Fault) -> bool {
     matches!(
-        incident.subject,
+        fault.subject,
         Element::Collector(CollectorPart::Member(_) | CollectorPart::Route(_))
     )
 }
 
 /// Whether every cluster has a silence for the incident. One cluster cannot silence it for the others.
-fn is_silenced(incident: &Incident, input: &WatchInput<'_>) -> bool {
+fn is_silenced(fault: &Fault, input: &WatchInput<'_>) -> bool {
     !input.clusters.is_empty()
         && input.clusters.iter().all(|alerts| {
             let mut silences = alerts.silences();
-            silences.any(|silence| silence.holds_at(input.now.unix_ms) && silence.fits(incident))
+            silences.any(|silence| silence.holds_at(input.now.unix_ms) && silence.fits(fault))
         })
 }
 

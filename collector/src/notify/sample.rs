@@ -122,6 +122,7 @@ fn sample(rule: RuleId, subject: &str, severity: Severity, text: Text, remedy: &
         evidence: Vec::new(),
         explains: 0,
         alarms: std::collections::BTreeSet::new(),
+        fault: 0,
         cause: None,
         others: Vec::new(),
         remedy: vec![remedy.to_owned()],

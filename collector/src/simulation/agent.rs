@@ -52,6 +52,8 @@ pub(super) struct Agent {
     site_revision: u64,
     /// The spool's events, numbered from 1.
     pub(super) events: Vec<String>,
+    /// Whether the changes of its facts go into the spool.
+    pub(super) spools_changes: bool,
     acknowledged: u64,
     instance: u64,
     stream: Option<(Session, Wire)>,
@@ -77,6 +79,7 @@ impl Agent {
             rechecks: BTreeMap::new(),
             site_revision: 0,
             events: Vec::new(),
+            spools_changes: false,
             acknowledged: 0,
             instance: 0,
             stream: None,
@@ -128,6 +131,10 @@ impl Agent {
             let text = format!("{} event {}", self.node, self.events.len() + 1);
             self.events.push(text);
         }
+        self.announce_events();
+    }
+
+    fn announce_events(&mut self) {
         let next = self.next_number();
         if let Some((session, _)) = &mut self.stream {
             session.spool_grew(next);
@@ -210,7 +217,7 @@ impl Agent {
             }
         }
 
-        let mut next_ms = u64::MAX;
+        let (mut next_ms, unix_ms) = (u64::MAX, self.clock(site).unix_ms);
         for (family, at_ms) in &mut self.read_at_ms {
             if *at_ms <= now_ms {
                 let fact = match self.forged.get(family) {
@@ -232,9 +239,17 @@ impl Agent {
                 if let Some((session, _)) = &mut self.stream {
                     session.update_fact(Arc::clone(&read));
                 }
-                self.facts.insert(*family, (read, now_ms));
+                let before = self.facts.insert(*family, (Arc::clone(&read), now_ms));
+                if let Some((before, _)) = before.filter(|_| self.spools_changes) {
+                    let events = change_events(&before.fact, &read.fact, unix_ms);
+                    self.events.extend(events);
+                }
             }
             next_ms = next_ms.min(*at_ms);
+        }
+
+        if self.spools_changes {
+            self.announce_events();
         }
         next_ms
     }
@@ -365,4 +380,16 @@ impl Agent {
         }
         items
     }
+}
+
+/// Returns the events that an agent stores for the changes of a fact.
+fn change_events(before: &Fact, after: &Fact, unix_ms: i64) -> Vec<String> {
+    let at = jiff::Timestamp::from_millisecond(unix_ms).unwrap();
+    let mut events = Vec::new();
+    for change in facts::change::changes(before, after) {
+        let mut event = serde_json::to_value(change).unwrap();
+        event["at"] = at.to_string().into();
+        events.push(event.to_string());
+    }
+    events
 }

@@ -22,6 +22,9 @@ pub(super) fn hide_people(
     }
     for incident in &mut status.incidents {
         incident.people.clear();
+        for finding in &mut incident.findings {
+            finding.people.clear();
+        }
         incident.acknowledgement = None;
         incident.silence = None;
     }

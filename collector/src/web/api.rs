@@ -158,7 +158,7 @@ async fn object(
 
 fn glance(status: &v1::ClusterStatus) -> v1::Glance {
     let open = status.incidents.iter();
-    let open = open.filter(|one| one.closed_unix_ms.is_none() && one.cause.is_none());
+    let open = open.filter(|one| one.closed_unix_ms.is_none());
     let open: Vec<&v1::Incident> = open.collect();
     let of_severity = |severity| open.iter().any(|one| one.severity() == severity);
     let severities = [

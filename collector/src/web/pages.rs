@@ -398,9 +398,7 @@ impl PageMaker {
 
     async fn incident(&self, number: u64) -> Result<RenderedPage, Status> {
         let status = self.status().await?;
-        let mut incidents = status.incidents.iter();
-        let incident = incidents.find(|one| one.number == number);
-        let incident = incident.ok_or_else(|| {
+        let incident = status.incident(number).ok_or_else(|| {
             Status::not_found(format!(
                 "incident {number} does not exist, or is no longer kept"
             ))

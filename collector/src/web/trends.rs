@@ -80,7 +80,7 @@ impl PageMaker {
         now: Timestamp,
     ) -> Result<v1::GetTrendsRequest, Status> {
         let status = self.status().await?;
-        let incident = status.incidents.iter().find(|it| it.number == number);
+        let incident = status.incident(number);
         let incident = incident.ok_or_else(|| Status::not_found("the incident is gone"))?;
         let from_ms = incident.opened_unix_ms;
         let to_ms = incident.closed_unix_ms.unwrap_or(now.as_millisecond());

@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use crate::incident::{CloseReason, IncidentDetails, IncidentStep, IncidentTransition, Number};
+use crate::incident::{IncidentDetails, IncidentStep, IncidentTransition, Role};
 
 /// One line of history.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -117,64 +117,57 @@ impl HistoryLine {
         }
     }
 
-    /// Builds the line for a change of an incident. `opening` holds the details that the incident
+    /// Builds the line for a change of an incident. `opening` holds the details that the fault
     /// opened with, if they are still stored.
     pub fn of_step(step: &IncidentTransition, opening: Option<&IncidentDetails>) -> Self {
         Self {
             at: Timestamp::from_millisecond(step.at_unix_ms).ok(),
             source: INCIDENT.to_owned(),
-            sentence: sentence(step.number, &step.step, opening),
+            sentence: sentence(step, opening),
         }
     }
 }
 
 /// Describes a change of an incident:
 /// `#7 opened, warning: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down`.
-fn sentence(number: Number, step: &IncidentStep, opening: Option<&IncidentDetails>) -> String {
-    let describe = |what: &str, details: &IncidentDetails| {
-        format!(
-            "#{number} {what}, {}: {}",
-            details.severity,
-            details.text.attributed()
-        )
-    };
+fn sentence(transition: &IncidentTransition, opening: Option<&IncidentDetails>) -> String {
+    let (number, place) = (transition.place.incident, transition.place);
+    let is_first = place.role == Role::First;
     let about = opening.map_or_else(String::new, |details| {
         format!(": {}", details.text.attributed())
     });
-    match step {
-        IncidentStep::Opened { said: details, .. } => describe("opened", details),
-        IncidentStep::Changed { said: details } => describe("changed", details),
-        IncidentStep::CameBack { said: details } => describe("came back", details),
-        IncidentStep::Under { cause: Some(cause) } => {
-            format!("#{number} is an effect of #{cause}{about}")
+
+    let (news, details) = match &transition.step {
+        IncidentStep::Opened { said, .. } if is_first => ("opened", said),
+        IncidentStep::Opened { said, .. } if place.under.is_some() => ("has an effect", said),
+        IncidentStep::Opened { said, .. } => ("has another finding", said),
+        IncidentStep::Changed { said } => ("changed", said),
+        IncidentStep::CameBack { said } => ("came back", said),
+        IncidentStep::Moved if place.under.is_some() => {
+            return format!("#{number} explains{about}");
         }
-        IncidentStep::Under { cause: None } => {
-            format!("#{number} is now a separate incident{about}")
+        IncidentStep::Moved if is_first => return format!("#{number} stands by itself{about}"),
+        IncidentStep::Moved => return format!("#{number} includes{about}"),
+        IncidentStep::Reset { node } => return format!("#{number}: {node} was reset"),
+        IncidentStep::Closed { why, impact } => {
+            let end = why.describe(impact);
+            let part = if is_first {
+                "is"
+            } else {
+                "has a finding that is"
+            };
+            let line = format!("#{number} {part} {}{about}", end.headline);
+            return match end.detail.as_str() {
+                "" => line,
+                detail => format!("{line}; {detail}"),
+            };
         }
-        IncidentStep::Closed {
-            why: CloseReason::NotFoundAnyMore,
-            impact,
-        } if !impact.cost.is_empty() => format!("#{number} is over{about}; {}", impact.cost),
-        IncidentStep::Closed {
-            why: CloseReason::NotFoundAnyMore,
-            ..
-        } => format!("#{number} is over{about}"),
-        IncidentStep::Closed {
-            why: CloseReason::NodeGone,
-            ..
-        } => {
-            format!(
-                "#{number} is over, because its node is not part of the cluster any more{about}"
-            )
-        }
-        IncidentStep::Closed {
-            why: CloseReason::AllTold,
-            ..
-        } => format!("#{number} is complete{about}"),
         IncidentStep::Told { node, words, .. } => {
-            format!("#{number} reported late: {node}: {words}")
+            return format!("#{number} reported late: {node}: {words}");
         }
-    }
+    };
+    let text = details.text.attributed();
+    format!("#{number} {news}, {}: {text}", details.severity)
 }
 
 #[cfg(test)]
@@ -182,6 +175,7 @@ mod tests {
     use expect_test::{Expect, expect};
 
     use super::*;
+    use crate::incident::{CloseReason, Place};
     use health::element::Element;
     use judge::finding::Severity;
 
@@ -244,17 +238,10 @@ mod tests {
 
     #[test]
     fn incident_line_contains_the_number_and_the_change() {
-        let details = IncidentDetails {
-            severity: Severity::Warning,
-            text: "bond0 runs on 1 of 2 ports".into(),
-            recovery: String::new(),
-            nodes: std::collections::BTreeSet::new(),
-            rests_on: std::collections::BTreeSet::new(),
-            is_over_by_any: false,
-            recalls: std::collections::BTreeSet::new(),
-        };
+        let details = IncidentDetails::new(Severity::Warning, "bond0 runs on 1 of 2 ports");
         let step = |step| IncidentTransition {
-            number: 7,
+            fault: 20,
+            place: Place::first(7),
             at_unix_ms: 0,
             step,
         };
@@ -269,13 +256,12 @@ mod tests {
                 1970-01-01T00:00:00Z incident: #7 opened, warning: bond0 runs on 1 of 2 ports
             "#]],
         );
+        let mut moved = step(IncidentStep::Moved);
+        moved.place.under = Some(3);
         check(
-            &HistoryLine::of_step(
-                &step(IncidentStep::Under { cause: Some(3) }),
-                Some(&details),
-            ),
+            &HistoryLine::of_step(&moved, Some(&details)),
             &expect![[r#"
-                1970-01-01T00:00:00Z incident: #7 is an effect of #3: bond0 runs on 1 of 2 ports
+                1970-01-01T00:00:00Z incident: #7 explains: bond0 runs on 1 of 2 ports
             "#]],
         );
         let closed = step(IncidentStep::Closed {

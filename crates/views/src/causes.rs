@@ -1,11 +1,11 @@
-//! A cluster's root causes, in display order.
+//! A cluster's open incidents, in display order.
 
 use std::cmp::Reverse;
 
 use judge::rule::{self, Urgency};
 use proto::v1::{ClusterStatus, Incident, Severity};
 
-/// The open incidents that are not an effect of another one.
+/// The open incidents.
 #[derive(Debug, Default)]
 pub(crate) struct CauseList<'a> {
     /// The causes to list, worst first.
@@ -18,9 +18,8 @@ pub(crate) struct CauseList<'a> {
 
 impl<'a> CauseList<'a> {
     pub(crate) fn of(status: &'a ClusterStatus) -> Self {
-        let causes = open(status).filter(|one| one.cause.is_none());
         let (weak_points, mut causes): (Vec<_>, Vec<_>) =
-            causes.partition(|one| is_weak_point(one));
+            open(status).partition(|one| is_weak_point(one));
         causes.sort_by_key(|one| (Reverse(weight(one.severity())), one.number));
         // List severe causes even if they are unconfirmed.
         let is_listed = |one: &&Incident| one.is_found || weight(one.severity()) > WARNING;
@@ -36,18 +35,6 @@ impl<'a> CauseList<'a> {
 pub(crate) fn open(status: &ClusterStatus) -> impl Iterator<Item = &Incident> {
     let incidents = status.incidents.iter();
     incidents.filter(|one| one.closed_unix_ms.is_none())
-}
-
-/// Returns the incidents caused by `of`. Closed ones are included only if `of` is closed too.
-pub(crate) fn effects<'a>(
-    status: &'a ClusterStatus,
-    of: &'a Incident,
-) -> impl Iterator<Item = &'a Incident> {
-    let of_it = status
-        .incidents
-        .iter()
-        .filter(|one| one.cause == Some(of.number));
-    of_it.filter(|one| one.closed_unix_ms.is_none() || of.closed_unix_ms.is_some())
 }
 
 pub(crate) fn is_weak_point(one: &Incident) -> bool {

@@ -3,7 +3,6 @@
 use askama::Template;
 use proto::v1::{AlertDelivery, ClusterStatus, HistoryEntry, Incident};
 
-use crate::causes;
 use crate::convert::HasText;
 use crate::parts::{self, Html, Symbol};
 use crate::region::{Layout, Page, PageContext, Region, Tab};
@@ -63,15 +62,6 @@ impl IncidentPage<'_> {
         }
     }
 
-    fn cause(&self) -> Option<&Incident> {
-        let mut all = self.status.incidents.iter();
-        all.find(|other| Some(other.number) == self.incident.cause)
-    }
-
-    fn effects(&self) -> Vec<&Incident> {
-        causes::effects(self.status, self.incident).collect()
-    }
-
     /// The deliveries grouped by receiver, in the order of each receiver's first message.
     fn deliveries_by_receiver(&self) -> Vec<(&str, Vec<&AlertDelivery>)> {
         let mut receivers: Vec<(&str, Vec<&AlertDelivery>)> = Vec::new();
@@ -84,21 +74,12 @@ impl IncidentPage<'_> {
         receivers
     }
 
-    /// Whether no alert was sent. Always `false` for an incident caused by another one, because the
-    /// cause is alerted instead.
-    fn is_unreported(&self) -> bool {
-        self.incident.deliveries.is_empty() && self.incident.cause.is_none()
-    }
-
-    /// Returns the timeline. Omits updates of other incidents, except of those that this one
-    /// caused.
+    /// Returns the timeline. Omits updates of other incidents.
     fn moments(&self) -> Vec<AxisMoment<'_>> {
-        let effects = causes::effects(self.status, self.incident);
-        let mut own: Vec<u64> = effects.map(|effect| effect.number).collect();
-        own.push(self.incident.number);
-        let is_own = |number| own.contains(&number);
-        let those = self.history.iter();
-        let those = those.filter(|entry| entry.incident.is_none_or(is_own));
+        let those = self.history.iter().filter(|entry| {
+            let number = entry.incident;
+            number.is_none_or(|number| self.incident.has_number(number))
+        });
         let mut moments = time_axis::moments(those);
         moments.truncate(MAX_LINES);
         moments

@@ -1,4 +1,4 @@
-//! The list of open and closed incidents, with each cause once.
+//! The list of open and closed incidents.
 
 use askama::Template;
 use facts::identity::short_name;
@@ -36,19 +36,17 @@ impl Page for IncidentsPage<'_> {
 }
 
 impl IncidentsPage<'_> {
-    /// The open root-cause incidents, with weaknesses of the setup last.
+    /// The open incidents, with weaknesses of the setup last.
     fn causes(&self) -> Vec<&Incident> {
         let causes = CauseList::of(self.status);
         let all = causes.found.into_iter().chain(causes.not_found);
         all.chain(causes.weak_points).collect()
     }
 
-    /// The closed root-cause incidents, newest first.
+    /// The closed incidents, newest first.
     fn past(&self) -> Vec<&Incident> {
         let all = self.status.incidents.iter();
-        let mut past: Vec<&Incident> = all
-            .filter(|one| one.closed_unix_ms.is_some() && one.cause.is_none())
-            .collect();
+        let mut past: Vec<&Incident> = all.filter(|one| one.closed_unix_ms.is_some()).collect();
         past.sort_by_key(|one| std::cmp::Reverse(one.closed_unix_ms));
         past
     }
@@ -75,7 +73,7 @@ impl IncidentsPage<'_> {
         if one.closed_unix_ms.is_some() && one.recovery.is_some() {
             remarks.push(format!("was: {}", one.headline));
         }
-        let effects = causes::effects(self.status, one).count();
+        let effects = one.effects().len();
         if effects > 0 {
             remarks.push(count(effects, "effect"));
         }

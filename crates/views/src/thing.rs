@@ -11,7 +11,7 @@ use proto::v1::{
 
 use crate::cable_table;
 use crate::cabling::Cabling;
-use crate::causes::{self, CauseList};
+use crate::causes::CauseList;
 use crate::convert::HasText;
 use crate::now::{TakeDown, TakeDownAnswer, TakeDownTarget};
 use crate::parts::{self, Html, Symbol};
@@ -82,8 +82,7 @@ impl ThingPage<'_> {
         }
     }
 
-    /// The incidents to list: root causes that concern or affect this node or switch, and follow-on
-    /// incidents that concern it.
+    /// The incidents that concern or affect this node or switch.
     fn incidents(&self) -> Vec<&Incident> {
         let name = self.name();
         let is_own = |subject: &Subject| match &self.take_down.target {
@@ -95,14 +94,14 @@ impl ThingPage<'_> {
         let is_about = |one: &&Incident| {
             let involves_node = one.subject.iter().any(|it| it.involves_node(name))
                 || one.nodes.iter().any(|node| node == name);
-            one.subject.iter().any(is_own) || (involves_node && !self.is_switch())
+            let mut subjects = one.findings.iter().flat_map(|finding| &finding.subjects);
+            one.subject.iter().any(is_own)
+                || subjects.any(is_own)
+                || (involves_node && !self.is_switch())
         };
         let causes = CauseList::of(self.status);
         let all = causes.found.into_iter().chain(causes.not_found);
-        let mut those: Vec<&Incident> = all.filter(is_about).collect();
-        let effects = causes::open(self.status).filter(|one| one.cause.is_some());
-        those.extend(effects.filter(|one| one.subject.iter().any(is_own)));
-        those
+        all.filter(is_about).collect()
     }
 
     fn ports(&self) -> Option<Html> {

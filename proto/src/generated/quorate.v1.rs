@@ -5133,18 +5133,19 @@ pub struct BondStatus {
     #[schemars(with = "crate::v1::State")]
     pub state: i32,
 }
-/// A problem, from the time when a rule found it until it ended.
+/// One problem, with its effects, from the time when a rule found it until it ended.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Incident {
     /// Counts up within a cluster. It stays the same if the problem flaps or the collector restarts.
     #[prost(uint64, tag = "1")]
     pub number: u64,
-    /// `quorate explain RULE` says what it means.
+    /// The rule that found the cause. `quorate explain RULE` says what it means.
     #[prost(string, tag = "2")]
     pub rule: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "3")]
     pub subject: ::core::option::Option<Subject>,
+    /// Severity and text are those of the worst finding. If that is an effect, the text names its cause.
     #[prost(enumeration = "Severity", tag = "4")]
     #[serde(
         rename = "severity",
@@ -5172,13 +5173,10 @@ pub struct Incident {
     #[serde(rename = "closed", serialize_with = "crate::json::field::unix_ms")]
     #[schemars(with = "Option<jiff::Timestamp>")]
     pub closed_unix_ms: ::core::option::Option<i64>,
-    /// The number of the incident that causes this one, and under which it is shown.
-    #[prost(uint64, optional, tag = "8")]
-    pub cause: ::core::option::Option<u64>,
     /// How often the incident was reopened.
     #[prost(uint32, tag = "9")]
     pub recurrences: u32,
-    /// The first and the latest updates, oldest first.
+    /// The first and the latest updates of the cause, oldest first.
     #[prost(message, repeated, tag = "10")]
     pub history: ::prost::alloc::vec::Vec<IncidentUpdate>,
     /// Whether the rule finds the problem now. If not, an open incident is about to close or lacks fresh data.
@@ -5208,9 +5206,6 @@ pub struct Incident {
     /// The affected nodes.
     #[prost(string, repeated, tag = "40")]
     pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The effect that is or was worse than this incident itself. Severity and text are those of that effect, unless only the effect is over.
-    #[prost(uint64, optional, tag = "41")]
-    pub worst_effect: ::core::option::Option<u64>,
     /// The periods in which the incident was open, oldest first. The time between them was healthy.
     #[prost(message, repeated, tag = "42")]
     pub periods: ::prost::alloc::vec::Vec<IncidentPeriod>,
@@ -5220,6 +5215,46 @@ pub struct Incident {
     /// For people: `pve-02 was reset; VM 102 was down for 2 min`. Empty if no damage was observed.
     #[prost(string, tag = "44")]
     pub cost: ::prost::alloc::string::String,
+    /// The cause, followed by its effects and by what began during a fault of the whole cluster.
+    #[prost(message, repeated, tag = "45")]
+    pub findings: ::prost::alloc::vec::Vec<IncidentFinding>,
+    /// For people: how the incident began. The headline can describe a later stage.
+    #[prost(string, tag = "46")]
+    pub onset: ::prost::alloc::string::String,
+    /// The numbers of the incidents that turned out to be part of this one.
+    #[prost(uint64, repeated, tag = "47")]
+    pub former_numbers: ::prost::alloc::vec::Vec<u64>,
+    /// For people: why the incident stays open although it is not found now, such as `pve-03 does not report`.
+    #[prost(string, optional, tag = "48")]
+    pub unconfirmed: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// One line of an incident: a finding, on one node or on several.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct IncidentFinding {
+    #[prost(string, tag = "1")]
+    pub rule: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub subjects: ::prost::alloc::vec::Vec<Subject>,
+    #[prost(enumeration = "Severity", tag = "3")]
+    #[serde(
+        rename = "severity",
+        serialize_with = "crate::json::field::word::<crate::v1::Severity, _>"
+    )]
+    #[schemars(with = "crate::v1::Severity")]
+    pub severity: i32,
+    #[prost(string, tag = "4")]
+    pub headline: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub detail: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "6")]
+    pub people: ::prost::alloc::vec::Vec<Attribution>,
+    #[prost(int64, tag = "7")]
+    #[serde(rename = "since", serialize_with = "crate::json::field::unix_ms")]
+    #[schemars(with = "jiff::Timestamp")]
+    pub since_unix_ms: i64,
+    #[prost(bool, tag = "8")]
+    pub is_over: bool,
 }
 /// One period in which an incident was open.
 #[derive(serde::Serialize, schemars::JsonSchema)]

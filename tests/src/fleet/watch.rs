@@ -42,7 +42,16 @@ pub(super) async fn run(file: &Path) -> Result<()> {
 fn line(incident: &v1::Incident) -> Value {
     let lines = incident.history.iter();
     let lines = lines.map(|line| json!([line.at_unix_ms, line.sentence]));
+    let mut findings = Vec::new();
+    for finding in &incident.findings {
+        for subject in &finding.subjects {
+            findings.push(json!([finding.rule, subject.label]));
+        }
+    }
+
     json!({
+        "findings": findings,
+        "former": incident.former_numbers,
         "number": incident.number,
         "rule": incident.rule,
         "subject": incident.subject_label(),
@@ -69,7 +78,22 @@ fn incident(json: &Value) -> Option<v1::Incident> {
             sentence: line.get(1)?.as_str()?.to_owned(),
         })
     });
+
+    let mut findings = Vec::new();
+    for finding in json.get("findings")?.as_array()? {
+        findings.push(v1::IncidentFinding {
+            rule: finding.get(0)?.as_str()?.to_owned(),
+            subjects: vec![v1::Subject {
+                label: finding.get(1)?.as_str()?.to_owned(),
+                kind: None,
+            }],
+            ..v1::IncidentFinding::default()
+        });
+    }
+
     Some(v1::Incident {
+        findings,
+        former_numbers: serde_json::from_value(json.get("former")?.clone()).ok()?,
         number: json.get("number")?.as_u64()?,
         rule: json.get("rule")?.as_str()?.to_owned(),
         subject: Some(v1::Subject {

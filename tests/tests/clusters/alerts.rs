@@ -221,8 +221,11 @@ fn all_alerts_delivered(collector: &Collector, rack: &Rack) -> bool {
     let status = collector.status(rack).unwrap();
     let clusters = status["clusters"].as_array().unwrap();
     let is_reported = |incident: &Value| {
-        let rule = incident["rule"].as_str().unwrap();
-        rule.starts_with("bond-") || rule.starts_with("link-")
+        let mut findings = incident["findings"].as_array().unwrap().iter();
+        findings.any(|finding| {
+            let rule = finding["rule"].as_str().unwrap();
+            rule.starts_with("bond-") || rule.starts_with("link-")
+        })
     };
     clusters.iter().all(|cluster| {
         let mut incidents = cluster["incidents"].as_array().unwrap().iter();

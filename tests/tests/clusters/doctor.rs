@@ -104,7 +104,8 @@ fn doctor_finds_over_ssh_what_a_collector_finds() {
         eprintln!("doctor read {nodes} nodes in {:.1?}", began.elapsed());
         let incidents = cluster.incidents()?;
         let found = incidents.iter().filter(|it| it.is_found);
-        let found = found.map(|it| (it.rule.clone(), it.subject_label().to_owned()));
+        let found = found.flat_map(|incident| incident.open_findings());
+        let found = found.map(|(rule, subject)| (rule.to_owned(), subject.to_owned()));
         let mut both = [findings(&diagnosis), found.collect()];
         for set in &mut both {
             set.retain(|(rule, _)| !MEASURED.contains(&rule.as_str()));

@@ -45,7 +45,7 @@ fn start_without_ledger(rack: &Rack, collector: &mut Collector, hook: &Hook, fau
     let alert = expect_message(hook, fault, QUORUM_LOST, false);
     assert_eq!(alert["recorded"], false, "{fault}");
     let status = collector.cluster(rack, false).unwrap();
-    let is_shown = status.incidents.iter().any(|one| one.rule == QUORUM_LOST);
+    let is_shown = status.incidents.iter().any(|one| one.has_rule(QUORUM_LOST));
     assert!(is_shown, "{fault}: {status:#?}");
     assert!(status.ledger_error.is_some(), "{fault}");
     assert_eq!(status.unsaved_incident_updates, 0, "{fault}");
@@ -143,7 +143,7 @@ fn clock_jumps_delay_no_alert_and_lock_nobody_out() {
     rack.cut_cable("pve-03", 0).unwrap();
     wait_until("the incident", TIMEOUT, || {
         let incidents = collector.cluster(&rack, false)?.incidents;
-        Ok(incidents.into_iter().find(|one| one.rule == NODE_LEFT))
+        Ok(incidents.into_iter().find(|one| one.has_rule(NODE_LEFT)))
     })
     .unwrap();
 

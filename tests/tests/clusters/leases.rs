@@ -165,27 +165,25 @@ fn lease_is_exclusive_durable_and_explains_downtime() {
         Ok(held(&cluster).filter(|lease| lease["state"] == "departed"))
     })
     .unwrap();
-    wait_until("what its leaving means to be reported", TIMEOUT, || {
+    let planned = wait_until("what its leaving means to be reported", TIMEOUT, || {
         let rules = ["node-in-maintenance", "corosync-node-left"];
-        let Some([planned, left]) = both(&cluster, rules) else {
-            return Ok(None);
-        };
-        // A node in maintenance is only informational, so no alert is sent.
-        assert_eq!(planned["severity"], "info");
-        Ok((left["cause"] == planned["number"]).then_some(()))
+        Ok(incident_with(&cluster, rules))
     })
     .unwrap();
+    // A node in maintenance is only informational, so no alert is sent.
+    assert_eq!(planned["severity"], "info");
 }
 
-/// Returns one incident for each of the two rules, or `None` if either is missing.
-fn both(cluster: &TestCluster, rules: [&str; 2]) -> Option<[Value; 2]> {
+/// Returns the incident of the first rule, once it has an effect of the second.
+fn incident_with(cluster: &TestCluster, [cause, effect]: [&str; 2]) -> Option<Value> {
     let listing = json(&ask(cluster, &["incidents", "--all", "--json"]));
-    let all = listing["clusters"][0]["incidents"]
-        .as_array()
-        .unwrap()
-        .clone();
-    let of = |rule: &str| all.iter().find(|one| one["rule"] == rule).cloned();
-    Some([of(rules[0])?, of(rules[1])?])
+    let mut all = listing["clusters"][0]["incidents"].as_array()?.iter();
+    let incident = all.find(|incident| incident["rule"] == cause)?;
+
+    let mut findings = incident["findings"].as_array()?.iter();
+    findings
+        .any(|finding| finding["rule"] == effect)
+        .then(|| incident.clone())
 }
 
 #[test]
@@ -224,7 +222,7 @@ fn switch_maintenance_suppresses_alerts_until_the_switch_returns() {
     .unwrap();
     wait_until("its loss to be filed under its lease", TIMEOUT, || {
         let rules = ["switch-in-maintenance", "switch-down"];
-        Ok(both(&cluster, rules).filter(|[planned, down]| down["cause"] == planned["number"]))
+        Ok(incident_with(&cluster, rules))
     })
     .unwrap();
     cluster.rack.revive_switch(1).unwrap();

@@ -41,19 +41,16 @@ fn line(incident: &v1::Incident) -> String {
         None => "open",
         Some(_) => "over",
     };
-    let place = match incident.cause {
-        None => "ROOT".to_owned(),
-        Some(cause) => format!("under {cause}"),
-    };
     let lines = incident.history.iter();
     let times = lines.map(|line| format!("{} {}", line.at_unix_ms, line.sentence));
     format!(
-        "{} {place} {state}, found now: {}: {} {}: {}",
+        "{} {state}, found now: {}: {} {}: {}; {:?}",
         incident.number,
         incident.is_found,
         incident.rule,
         incident.subject_label(),
-        times.collect::<Vec<_>>().join("; ")
+        times.collect::<Vec<_>>().join("; "),
+        incident.open_findings()
     )
 }
 
@@ -65,9 +62,8 @@ fn lines(cluster: &TestCluster) -> Vec<String> {
 /// that nothing else was reported.
 #[track_caller]
 fn expect_one_cause(cluster: &TestCluster, rule: &str, subject: &str) -> v1::Incident {
-    let predicate = |incident: &v1::Incident| {
-        incident.rule == rule && incident.subject_label() == subject && incident.cause.is_none()
-    };
+    let predicate =
+        |incident: &v1::Incident| incident.rule == rule && incident.subject_label() == subject;
     let reported = wait_until("the failure to be reported", TIMEOUT, || {
         Ok(incidents(cluster).iter().any(predicate).then_some(()))
     });
@@ -75,9 +71,7 @@ fn expect_one_cause(cluster: &TestCluster, rule: &str, subject: &str) -> v1::Inc
     let all = lines(cluster);
     eprintln!("{rule} {subject}\n{}", all.join("\n"));
     assert!(reported.is_ok(), "{reported:?}");
-    let mut roots = incidents(cluster)
-        .into_iter()
-        .filter(|incident| incident.cause.is_none());
+    let mut roots = incidents(cluster).into_iter();
     let (one, none) = (roots.next().unwrap(), roots.next());
     assert!(predicate(&one) && none.is_none(), "{all:#?}");
     one
@@ -132,11 +126,9 @@ fn swapped_cables_open_one_incident_for_their_node() {
 fn cutting_off_half_the_nodes_opens_one_switch_incident() {
     let mut cluster = of_plan(Plan::new(8, 1).halves());
     cluster.rack.cut_uplink(0).unwrap();
-    expect_one_cause(&cluster, "switch-down", "switch sw-1");
-    let quorum = incidents(&cluster)
-        .into_iter()
-        .filter(|it| it.rule == "corosync-quorum-lost" && it.subject_label() == "the cluster");
-    assert_eq!(quorum.count(), 1);
+    let incident = expect_one_cause(&cluster, "switch-down", "switch sw-1");
+    let quorum = ("corosync-quorum-lost", "the cluster");
+    assert!(incident.open_findings().contains(&quorum), "{incident:#?}");
 }
 
 #[test]

@@ -12,7 +12,7 @@ use quorate_tests::{Hook, Line, Plan, Reply, TIMEOUT, TestCluster, wait_until};
 const QUIET_FOR: Duration = Duration::from_secs(20);
 
 fn wait_for_incident(cluster: &TestCluster, rule: RuleId) {
-    let predicate = |incident: &v1::Incident| incident.rule == rule.name;
+    let predicate = |incident: &v1::Incident| incident.has_rule(rule.name);
     wait_until(rule.name, TIMEOUT, || {
         let status = cluster.collector.cluster(&cluster.rack, false)?;
         Ok(status.incidents.iter().any(predicate).then_some(()))

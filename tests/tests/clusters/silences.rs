@@ -22,13 +22,12 @@ fn check(output: &Output, code: i32, word: &str, subject: &str) {
     );
 }
 
-/// Waits until the first open incident without a cause satisfies `condition`.
+/// Waits until the first open incident satisfies `condition`.
 fn incident(cluster: &TestCluster, condition: impl Fn(&Value) -> bool) -> Value {
     wait_until("an incident", TIMEOUT, || {
         let listing = json(&ask(cluster, &["incidents", "--json"]));
         let all = listing["clusters"][0]["incidents"].as_array().unwrap();
-        let mut open = all.iter().filter(|one| one["cause"].is_null());
-        Ok(open.find(|one| condition(one)).cloned())
+        Ok(all.iter().find(|one| condition(one)).cloned())
     })
     .unwrap()
 }

@@ -249,7 +249,28 @@ pub(crate) struct Incident {
     pub(crate) subject: Subject,
     pub(crate) severity: Severity,
     pub(crate) headline: String,
-    pub(crate) cause: Option<u64>,
+    #[serde(default)]
+    pub(crate) former_numbers: Vec<u64>,
+    #[serde(default)]
+    pub(crate) findings: Vec<IncidentFinding>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct IncidentFinding {
+    pub(crate) rule: String,
+    pub(crate) subjects: Vec<Subject>,
+}
+
+impl Incident {
+    pub(crate) fn has_number(&self, number: u64) -> bool {
+        self.number == number || self.former_numbers.contains(&number)
+    }
+
+    /// The subjects of its cause and of all its other findings.
+    pub(crate) fn subjects(&self) -> impl Iterator<Item = &Subject> {
+        let others = self.findings.iter().flat_map(|finding| &finding.subjects);
+        std::iter::once(&self.subject).chain(others)
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

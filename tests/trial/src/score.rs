@@ -72,8 +72,9 @@ pub(crate) fn located(record: &Record) -> Vec<bool> {
         {
             let is_new =
                 |it: &&Incident| previous.incidents.iter().all(|old| old.number != it.number);
-            let mut new = phase.incidents.iter().filter(is_new);
-            located.push(new.any(|it| is_place_of(&it.subject, event, site, &phase.truth)));
+            let new = phase.incidents.iter().filter(is_new);
+            let mut subjects = new.flat_map(Incident::subjects);
+            located.push(subjects.any(|subject| is_place_of(subject, event, site, &phase.truth)));
         }
         previous = phase;
     }
@@ -276,7 +277,10 @@ fn score_alerts(event: &Event, site: &Site, healthy: &Phase, phase: &Phase) -> V
         return vec![Failure::new(FailureKind::Missed, event.to_string())];
     };
     let mut failures = Vec::new();
-    let cause = root_cause(&phase.incidents, first.incident);
+    let cause = phase
+        .incidents
+        .iter()
+        .find(|incident| incident.has_number(first.incident));
     if !cause.is_some_and(|cause| is_about(&cause.subject, event, site, &phase.truth)) {
         let subject = cause.map_or("nothing", |cause| &cause.subject.label);
         let detail = format!("{event} was reported about {subject}: {}", first.summary);
@@ -298,12 +302,6 @@ fn score_alerts(event: &Event, site: &Site, healthy: &Phase, phase: &Phase) -> V
         failures.push(Failure::new(FailureKind::ExtraMessages, detail));
     }
     failures
-}
-
-fn root_cause(incidents: &[Incident], number: u64) -> Option<&Incident> {
-    let find = |number| incidents.iter().find(|incident| incident.number == number);
-    let chain = std::iter::successors(find(number), |incident| find(incident.cause?));
-    chain.take(incidents.len()).last()
 }
 
 /// Whether the subject is the fault itself, or the nearest thing that nodes can tell apart from it.

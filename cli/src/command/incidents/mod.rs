@@ -1,4 +1,4 @@
-//! `quorate incidents`: lists the incidents by root cause, or shows one incident in full.
+//! `quorate incidents`: lists the incidents, or shows one incident in full.
 
 mod table;
 
@@ -32,12 +32,12 @@ pub(crate) struct Args {
     /// Only this cluster, by name or id
     #[arg(long, value_name = "CLUSTER")]
     cluster: Option<String>,
-    /// Also show ended incidents, and those caused by another one
+    /// Also show ended incidents
     #[arg(long)]
     all: bool,
     #[command(flatten)]
     client_args: ClientArgs,
-    /// Print one JSON object; with a NUMBER it includes the effects
+    /// Print one JSON object
     #[arg(long)]
     json: bool,
 }
@@ -74,13 +74,13 @@ fn ask(args: &Args) -> Result<String, IncidentsError> {
     match args.number {
         Some(number) => one(answered, number, args.json, width),
         None if args.json => Ok(json::to_line(&answered)),
-        None => Ok(table::render_incidents(&answered, args.all, width)),
+        None => Ok(table::render_incidents(&answered, width)),
     }
 }
 
 /// Formats the open incidents, as the command does without arguments.
 pub(super) fn render(status: &v1::GetStatusResponse) -> String {
-    table::render_incidents(status, false, terminal::width())
+    table::render_incidents(status, terminal::width())
 }
 
 /// Shows the incident with this number in every cluster that has one.
@@ -91,28 +91,31 @@ fn one(
     width: Option<usize>,
 ) -> Result<String, IncidentsError> {
     let clusters = &mut answered.clusters;
-    let is_match = |one: &v1::Incident| one.number == number;
-    if !clusters
+    if clusters
         .iter()
-        .any(|cluster| cluster.incidents.iter().any(is_match))
+        .all(|cluster| cluster.incident(number).is_none())
     {
         let all = clusters.iter().flat_map(|cluster| &cluster.incidents);
-        let open = all.filter(|one| one.closed_unix_ms.is_none());
-        let open = open.map(|one| format!("#{}", one.number)).collect();
+        let open = all.filter(|incident| incident.closed_unix_ms.is_none());
+        let open = open
+            .map(|incident| format!("#{}", incident.number))
+            .collect();
         return Err(IncidentsError::NoSuchNumber { number, open });
     }
-    clusters.retain(|cluster| cluster.incidents.iter().any(is_match));
+
+    for cluster in clusters.iter_mut() {
+        cluster.incidents = Vec::from_iter(cluster.incident(number).cloned());
+    }
+    clusters.retain(|cluster| !cluster.incidents.is_empty());
     if is_json {
-        for cluster in clusters {
-            let is_part = |one: &v1::Incident| is_match(one) || one.cause == Some(number);
-            cluster.incidents.retain(is_part);
-        }
         return Ok(json::to_line(&answered));
     }
+
     let mut texts = Vec::new();
     for cluster in clusters.iter() {
-        let found = cluster.incidents.iter().filter(|one| one.number == number);
-        texts.extend(found.map(|one| table::render_incident(cluster, one, width)));
+        for incident in &cluster.incidents {
+            texts.push(table::render_incident(cluster, incident, width));
+        }
     }
     Ok(texts.join("\n"))
 }

@@ -6,6 +6,7 @@ use anstyle::Style;
 use facts::identity::short_name;
 use facts::name_list::group_by_words;
 use facts::shell;
+use facts::text::counted;
 use proto::v1;
 use views::convert::HasText;
 
@@ -14,17 +15,13 @@ use crate::terminal::{self, DOUBTFUL, GOOD, HEAD, PLAIN};
 
 const INDENT: usize = 6;
 
-pub(super) fn render_incidents(
-    answered: &v1::GetStatusResponse,
-    all: bool,
-    width: Option<usize>,
-) -> String {
+pub(super) fn render_incidents(answered: &v1::GetStatusResponse, width: Option<usize>) -> String {
     let mut text = String::new();
     for (number, cluster) in answered.clusters.iter().enumerate() {
         if number > 0 {
             text.push('\n');
         }
-        render_cluster(cluster, all, width, &mut text);
+        render_cluster(cluster, width, &mut text);
     }
     if text.is_empty() {
         text = "no cluster has joined this collector\n".to_owned();
@@ -32,28 +29,23 @@ pub(super) fn render_incidents(
     text
 }
 
-fn render_cluster(status: &v1::ClusterStatus, all: bool, width: Option<usize>, text: &mut String) {
+fn render_cluster(status: &v1::ClusterStatus, width: Option<usize>, text: &mut String) {
     let name = status.name.as_str();
-    let roots = open(status).filter(|one| one.cause.is_none()).count();
-    let count = match roots {
+    let count = match open(status).count() {
         0 => "no open incident".to_owned(),
         1 => "1 open incident".to_owned(),
         many => format!("{many} open incidents"),
     };
     let _ = writeln!(text, "{HEAD}{}{HEAD:#}: {count}", terminal::foreign(name));
     waiting(status, width, text);
-    let is_shown = |one: &&v1::Incident| all || one.cause.is_none();
-    let mut shown: Vec<&v1::Incident> = status.incidents.iter().filter(is_shown).collect();
+    let mut shown: Vec<&v1::Incident> = status.incidents.iter().collect();
     // Closed incidents keep their order, most recently closed first.
     shown.sort_by_key(|one| match one.closed_unix_ms {
         None => severity::order(one),
         Some(_) => (true, false, std::cmp::Reverse(0), 0),
     });
     for one in shown {
-        let mut line = headline(one, 2);
-        if let Some(cause) = one.cause {
-            let _ = write!(line, " (because of #{cause})");
-        }
+        let line = headline(one, 2);
         text.push_str(&styled(&terminal::wrap(&line, 4, width), style(one)));
         let mut add_line = |line: &str| {
             text.push_str(&terminal::wrap(&format!("    {line}"), INDENT, width));
@@ -64,16 +56,12 @@ fn render_cluster(status: &v1::ClusterStatus, all: bool, width: Option<usize>, t
             shell!("quorate explain {}", one.rule)
         ));
         notes(one).iter().for_each(|line| add_line(line));
-        match effects(status, one).count() {
-            0 => {}
-            1 => add_line(&format!(
-                "it causes 1 more incident: see {}",
+        if !one.effects().is_empty() {
+            add_line(&format!(
+                "with {}: see {}",
+                counted(one.effects().len(), "more finding"),
                 shell!("quorate incidents {}", one.number)
-            )),
-            many => add_line(&format!(
-                "it causes {many} more incidents: see {}",
-                shell!("quorate incidents {}", one.number)
-            )),
+            ));
         }
         evidence(one).for_each(|line| add_line(&format!("seen on {line}")));
         text.push_str(&terminal::remedy(&one.remedy, width));
@@ -91,23 +79,6 @@ pub(super) fn render_incident(
     let mut add_line = |line: &str| text.push_str(&terminal::wrap(&format!("  {line}"), 4, width));
     add_line(&since(one));
     notes(one).iter().for_each(|line| add_line(line));
-    if let Some(cause) = one.cause {
-        let cause = status
-            .incidents
-            .iter()
-            .find(|other| other.number == cause)
-            .map_or_else(
-                || format!("#{cause}"),
-                |other| {
-                    format!(
-                        "#{}: {}",
-                        other.number,
-                        terminal::foreign(&other.text().attributed())
-                    )
-                },
-            );
-        add_line(&format!("caused by {cause}"));
-    }
     add_line(&format!(
         "found by the rule {}: `{}` says what it means",
         terminal::foreign(&one.rule),
@@ -128,12 +99,7 @@ pub(super) fn render_incident(
         &mut text,
     );
     section("To undo", line(&one.undo), width, &mut text);
-    section(
-        "Effects",
-        effects(status, one).map(|other| headline(other, 0)),
-        width,
-        &mut text,
-    );
+    section("Also", one.effects().iter().map(effect), width, &mut text);
     let history = one.history.iter();
     let history = history.map(|line| {
         format!(
@@ -173,12 +139,18 @@ fn open(status: &v1::ClusterStatus) -> impl Iterator<Item = &v1::Incident> {
     incidents.filter(|one| one.closed_unix_ms.is_none())
 }
 
-fn effects<'a>(
-    status: &'a v1::ClusterStatus,
-    of: &v1::Incident,
-) -> impl Iterator<Item = &'a v1::Incident> + use<'a> {
-    let cause = of.number;
-    open(status).filter(move |one| one.cause == Some(cause))
+/// Formats a further finding: `14:00:03  warning: bond0 of pve-01..08 runs on 1 of 2 ports`.
+fn effect(finding: &v1::IncidentFinding) -> String {
+    let state = if finding.is_over {
+        "over".to_owned()
+    } else {
+        severity::word(finding.severity())
+    };
+    format!(
+        "{}  {state}: {}",
+        terminal::moment(finding.since_unix_ms),
+        terminal::foreign(&finding.text().attributed())
+    )
 }
 
 /// Formats an incident's first line: `#7 critical: switch sw-a is gone`.
@@ -220,7 +192,10 @@ fn since(one: &v1::Incident) -> String {
     let opened = terminal::moment(one.opened_unix_ms);
     let mut line = match one.closed_unix_ms {
         None => format!("since {}", terminal::moment(one.since_unix_ms())),
-        Some(closed) => format!("over: from {opened} until {}", terminal::moment(closed)),
+        Some(_) => format!(
+            "over: began {opened}, lasted {}",
+            terminal::age(one.lasted_ms)
+        ),
     };
     match one.recurrences {
         0 => {}
@@ -228,9 +203,6 @@ fn since(one: &v1::Incident) -> String {
         many => {
             let _ = write!(line, ", came back {many} times");
         }
-    }
-    if one.closed_unix_ms.is_some() && one.recurrences > 0 {
-        let _ = write!(line, ", lasted {} in all", terminal::age(one.lasted_ms));
     }
     if !one.cost.is_empty() {
         let _ = write!(line, "; {}", terminal::foreign(&one.cost));
@@ -254,9 +226,7 @@ fn notes(one: &v1::Incident) -> Vec<String> {
         let (id, by, reason) = (silence.id, short_name(&silence.by), &silence.reason);
         format!("silenced until {until} by {by} (silence {id}): {reason}")
     });
-    let lines = [one.why_not_found().map(str::to_owned), known, silence]
-        .into_iter()
-        .flatten();
+    let lines = [one.why_not_found(), known, silence].into_iter().flatten();
     lines.map(|line| terminal::foreign(&line)).collect()
 }
 

@@ -133,15 +133,10 @@ fn votes(status: &v1::ClusterStatus, title: &str, width: usize, text: &mut Strin
     }
 }
 
-/// Appends the open root-cause incidents, worst first. `quorate incidents` shows their effects.
+/// Appends the open incidents, worst first. `quorate incidents` shows their effects.
 fn incidents(status: &v1::ClusterStatus, width: usize, text: &mut String) {
-    let open = || {
-        status
-            .incidents
-            .iter()
-            .filter(|one| one.closed_unix_ms.is_none())
-    };
-    let causes = open().filter(|one| one.cause.is_none());
+    let all = status.incidents.iter();
+    let causes = all.filter(|one| one.closed_unix_ms.is_none());
     let (weak_points, mut causes): (Vec<&v1::Incident>, Vec<&v1::Incident>) =
         causes.partition(|one| is_weak_point(one));
     causes.sort_by_key(|one| severity::order(one));
@@ -235,7 +230,11 @@ fn incident(one: &v1::Incident, width: usize, text: &mut String) {
     );
     push(text, &line, INDENT * 2, width, style);
     text.push_str(&match one.why_not_found() {
-        Some(why) => terminal::wrap(&format!("    {why}"), INDENT * 2, Some(width)),
+        Some(why) => terminal::wrap(
+            &format!("    {}", terminal::foreign(&why)),
+            INDENT * 2,
+            Some(width),
+        ),
         None => terminal::remedy(&one.remedy, Some(width)),
     });
 }

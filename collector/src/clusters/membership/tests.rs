@@ -138,6 +138,7 @@ fn view(nodes: &[(&str, NodeReport)]) -> ClusterView {
         seen: Arc::default(),
         found: Arc::default(),
         recovering: [].into(),
+        unconfirmed: [].into(),
         incidents: Arc::default(),
         leases: None,
         alerts: Arc::default(),

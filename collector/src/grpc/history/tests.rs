@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use alerts::incident::{CloseReason, IncidentDetails, IncidentTransition};
+use alerts::incident::{CloseReason, IncidentDetails, IncidentStep, IncidentTransition, Place};
 use expect_test::expect;
 use facts::report::Family;
 use health::element::Element;
@@ -70,7 +70,8 @@ impl HistoryFixture {
 
     fn step(&mut self, number: u64, at_unix_ms: i64, step: IncidentStep) {
         let transition = IncidentTransition {
-            number,
+            fault: number,
+            place: Place::first(number),
             at_unix_ms,
             step,
         };
@@ -79,13 +80,9 @@ impl HistoryFixture {
 
     fn open(&mut self, number: u64, of: &str, at_unix_ms: i64) {
         let said = IncidentDetails {
-            severity: Severity::Warning,
-            text: format!("about {of}").into(),
-            recovery: String::new(),
             nodes: BTreeSet::from([node(of)]),
             rests_on: BTreeSet::from([(node(of), Family::Bonds)]),
-            is_over_by_any: false,
-            recalls: BTreeSet::new(),
+            ..IncidentDetails::new(Severity::Warning, format!("about {of}"))
         };
         let step = IncidentStep::Opened {
             rule: judge::rule::bond::bond_degraded::RULE,

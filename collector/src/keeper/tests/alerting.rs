@@ -37,14 +37,26 @@ fn policy() -> Arc<Policy> {
     })
 }
 
-fn bond(harness: &KeeperHarness, is_good: bool) -> v1::Fact {
-    let state = if is_good { "up" } else { "down" };
-    let json = format!(
-        r#"[{{"name":"bond0","slaves":[
-        {{"name":"eno1","mii_status":"up","speed_unknown":false}},
-        {{"name":"eno2","mii_status":"{state}","speed_unknown":false}}]}}]"#
-    );
-    known(v1::Family::Bonds, &json, UP_MS + harness.now.mono_ms)
+fn degraded_bond(harness: &KeeperHarness) -> v1::Fact {
+    let json = r#"[{"name":"bond0","slaves":[
+        {"name":"eno1","mii_status":"up","speed_unknown":false},
+        {"name":"eno2","mii_status":"down","speed_unknown":false}]}]"#;
+    known(v1::Family::Bonds, json, UP_MS + harness.now.mono_ms)
+}
+
+/// The readings which show that the bond works again.
+fn repaired(harness: &KeeperHarness) -> Vec<v1::Fact> {
+    let site = site::Site::parse("extends = 'simulated/mlag-pair'").unwrap();
+    let site = site::Simulator::new(site, "pve", harness.now.unix_ms).unwrap();
+    let report = site.report(site::Node(1)).unwrap();
+    let bonds = serde_json::to_string(report.bonds.known().unwrap()).unwrap();
+    let links = serde_json::to_string(report.links.known().unwrap()).unwrap();
+
+    let read_ms = UP_MS + harness.now.mono_ms;
+    vec![
+        known(v1::Family::Bonds, &bonds, read_ms),
+        known(v1::Family::Links, &links, read_ms),
+    ]
 }
 
 /// Builds a cluster in which a network bond has lost a port, with the alert pending for two
@@ -53,7 +65,7 @@ fn alerted(ledger: Arc<Memory>) -> (KeeperHarness, StreamId) {
     let mut harness = KeeperHarness::with(ledger, 1);
     harness.state.alert_by(policy());
     let stream = harness.open(hello("pve-01"));
-    let fact = bond(&harness, false);
+    let fact = degraded_bond(&harness);
     harness.say(stream, report(1, vec![fact]));
     goes_on(&mut harness, stream, 1, LASTS_MS);
     (harness, stream)
@@ -123,8 +135,8 @@ fn alert_stays_pending_until_delivered() {
 #[test]
 fn resolved_alert_is_queued_once_after_the_opening_alert() {
     let (mut harness, stream) = alerted(Arc::new(Memory::new()));
-    let fact = bond(&harness, true);
-    harness.say(stream, report(2, vec![fact]));
+    let facts = repaired(&harness);
+    harness.say(stream, report(2, facts));
     goes_on(&mut harness, stream, 2, 40_000);
     let alerts = harness.view().alerts;
     assert_eq!(
@@ -139,7 +151,7 @@ fn alerts_continue_while_the_ledger_is_unwritable() {
     harness.state.alert_by(policy());
     harness.is_stuck = true;
     let stream = harness.open(hello("pve-01"));
-    let fact = bond(&harness, false);
+    let fact = degraded_bond(&harness);
     harness.say(stream, report(1, vec![fact]));
     goes_on(&mut harness, stream, 1, LASTS_MS);
     let view = harness.view();
@@ -161,6 +173,7 @@ fn silence_requires_a_filter_and_delays_matching_alerts() {
             rule: None,
             subject: subject.map(|subject| subject.to_owned().try_into().unwrap()),
             incident: None,
+            faults: [].into(),
             from_unix_ms: 0,
             until_unix_ms: harness.now.unix_ms + 60_000,
             by: "anna".to_owned(),
@@ -176,7 +189,7 @@ fn silence_requires_a_filter_and_delays_matching_alerts() {
     harness.work();
     assert!(matches!(&harness.alerted[..], [(2, AlertAnswer::Done(_))]));
     let stream = harness.open(hello("pve-01"));
-    let fact = bond(&harness, false);
+    let fact = degraded_bond(&harness);
     harness.say(stream, report(1, vec![fact]));
     goes_on(&mut harness, stream, 1, 50_000);
     assert_eq!(pending(&harness.view().alerts, "mail"), []);
@@ -245,7 +258,7 @@ fn alerted_without_ledger(ledger: Arc<Memory>) -> (KeeperHarness, StreamId) {
     harness.state.ledger_is_unread("it is damaged", harness.now);
     harness.state.alert_by(policy());
     let stream = harness.open(hello("pve-01"));
-    let fact = bond(&harness, false);
+    let fact = degraded_bond(&harness);
     harness.say(stream, report(1, vec![fact]));
     goes_on(&mut harness, stream, 1, LASTS_MS);
     (harness, stream)
@@ -254,7 +267,7 @@ fn alerted_without_ledger(ledger: Arc<Memory>) -> (KeeperHarness, StreamId) {
 fn open_bonds(view: &ClusterView) -> Vec<u64> {
     let open = view.incidents.open();
     let open = open.filter(|open| open.rule == judge::rule::bond::bond_degraded::RULE);
-    open.map(|open| open.number).collect()
+    open.map(|open| open.place.incident).collect()
 }
 
 #[test]
@@ -280,8 +293,8 @@ fn alerts_without_a_ledger_are_added_to_the_stored_ones() {
     assert!(view.incidents.last() < alerts::incident::FIRST_PROVISIONAL);
     assert_eq!(kinds(&view), [Opened, Opened], "the fault is not over");
 
-    let fact = bond(&harness, true);
-    harness.say(stream, report(2, vec![fact]));
+    let facts = repaired(&harness);
+    harness.say(stream, report(2, facts));
     goes_on(&mut harness, stream, 2, 40_000);
     let view = harness.view();
     let ended = view.alerts.owed().filter(|one| one.message.kind == Over);
@@ -291,8 +304,8 @@ fn alerts_without_a_ledger_are_added_to_the_stored_ones() {
 #[test]
 fn fault_that_ends_before_the_ledger_returns_is_still_sent() {
     let (mut harness, stream) = alerted_without_ledger(Arc::new(Memory::new()));
-    let fact = bond(&harness, true);
-    harness.say(stream, report(2, vec![fact]));
+    let facts = repaired(&harness);
+    harness.say(stream, report(2, facts));
     goes_on(&mut harness, stream, 2, 40_000);
     let unsent = pending(&harness.view().alerts, "mail");
     assert_eq!(unsent.len(), 2);
@@ -308,7 +321,7 @@ fn clock_set_back_does_not_delay_a_reminder() {
     policy.routes[0].repeat_ms = Some(600_000);
     harness.state.alert_by(Arc::new(policy));
     let reminders = |harness: &mut KeeperHarness, revision, ms| {
-        let fact = bond(harness, false);
+        let fact = degraded_bond(harness);
         harness.say(stream, report(revision, vec![fact]));
         goes_on(harness, stream, revision, ms);
         pending_for_mail(&harness.view().alerts) - 1

@@ -21,11 +21,11 @@ fn bond_of(harness: &KeeperHarness) -> v1::Fact {
     known(v1::Family::Bonds, BOND, UP_MS + harness.now.mono_ms)
 }
 
-/// Returns the numbers of the rule's open incidents.
+/// Returns the ids of the rule's open faults.
 fn open(harness: &mut KeeperHarness) -> Vec<u64> {
     let view = harness.view();
     let open = view.incidents.open().filter(|open| open.rule == RULE);
-    open.map(|open| open.number).collect()
+    open.map(|open| open.id).collect()
 }
 
 fn is_found(harness: &mut KeeperHarness) -> bool {
@@ -92,14 +92,14 @@ fn report_bond(harness: &mut KeeperHarness, stream: StreamId, revision: u64, is_
     harness.say(stream, report(revision, vec![bond]));
 }
 
-/// Checks that incident numbers and subjects map one to one.
+/// Checks that fault ids and subjects map one to one.
 fn check_numbers(incidents: &alerts::incident::Incidents, seed: u64) {
     let all = || incidents.open().chain(incidents.closed());
-    let numbers: BTreeSet<u64> = all().map(|one| one.number).collect();
+    let numbers: BTreeSet<u64> = all().map(|one| one.id).collect();
     assert_eq!(numbers.len(), all().count(), "seed {seed}");
     let subjects: BTreeSet<_> = all().map(|one| (one.rule, one.subject.clone())).collect();
     assert_eq!(subjects.len(), all().count(), "seed {seed}");
-    assert!(numbers.last().is_none_or(|last| *last <= incidents.last()));
+    assert!(all().all(|one| one.place.incident <= incidents.last()));
 }
 
 #[test]
@@ -198,7 +198,8 @@ fn only_removed_or_revoked_nodes_lose_incidents() {
     let over: Vec<_> = view.incidents.closed().collect();
     for over in over {
         let last = over.lines.back().unwrap();
-        expect!["over: the node is not part of the cluster any more"].assert_eq(&last.sentence);
+        expect!["over, because its node is not part of the cluster any more"]
+            .assert_eq(&last.sentence);
     }
     // After enrolling again, the node's reports count again.
     again.state.enrolled(&name("pve-02"));

@@ -39,7 +39,7 @@ async fn incident_changes_are_ordered_and_include_the_opening_change() {
         let all = ledger.steps(&cluster(1), 0).await.unwrap();
         let listed: Vec<(u64, u64)> = all
             .iter()
-            .map(|kept| (kept.place, kept.step.number))
+            .map(|kept| (kept.place, kept.step.fault))
             .collect();
         assert_eq!(listed, [(1, 1), (2, 2), (3, 1)]);
         assert_eq!(all[2].opening, opened(1));

@@ -71,7 +71,7 @@ async fn old_incidents_are_deleted_without_reusing_numbers() {
     };
     let numbers = async || {
         let kept = ledger.snapshot(&cluster(1)).await.unwrap().kept.incidents;
-        let closed: Vec<u64> = kept.closed().map(|over| over.number).collect();
+        let closed: Vec<u64> = kept.closed().map(|over| over.id).collect();
         (kept.open().count(), closed, kept.last())
     };
     ledger.retain(retention, 11_000).await.unwrap();

@@ -103,13 +103,13 @@ pub(super) fn incidents(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) 
     let known = picture.clusters.iter();
     for cluster in known.filter(|cluster| cluster.is_read() && cluster.view.are_alerts_kept) {
         let view = &cluster.view;
-        let groups = view.incidents.groups(&view.found);
+        let mut open = view.incidents.all();
+        open.retain(|incident| incident.is_open());
+
         for (severity, word) in SEVERITIES {
-            let those = groups
-                .iter()
-                .filter(|group| group.worst().said.severity == severity)
-                .count();
-            lines.add(&[&view.name, view.cluster.as_str(), word], those);
+            let leads = open.iter().map(|incident| incident.lead);
+            let count = leads.filter(|lead| lead.said.severity == severity).count();
+            lines.add(&[&view.name, view.cluster.as_str(), word], count);
         }
     }
 }

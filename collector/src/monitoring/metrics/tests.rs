@@ -80,6 +80,7 @@ fn view(name: &str, samples: &[NodeSample]) -> ClusterView {
         seen: Arc::default(),
         found: Arc::default(),
         recovering: [].into(),
+        unconfirmed: [].into(),
         incidents: Arc::default(),
         leases: Some(Arc::new(Leases::default())),
         alerts: Arc::default(),

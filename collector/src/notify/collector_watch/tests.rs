@@ -229,6 +229,7 @@ fn fault_is_sent_once_unless_all_clusters_silence_it() {
         rule: Some(Pattern::new("collector-*").unwrap()),
         subject: None,
         incident: None,
+        faults: [].into(),
         from_unix_ms: 0,
         until_unix_ms: i64::MAX,
         by: "anna".to_owned(),

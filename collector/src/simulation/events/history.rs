@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use alerts::incident::{Incident, Number};
+use alerts::incident::{Fault, FaultId};
 use facts::bond::MiiStatus;
 use facts::report::{Fact, Family};
 use health::element::Element;
@@ -74,9 +74,9 @@ impl Cables {
 #[derive(Debug, Default)]
 pub(super) struct History {
     seed: u64,
-    numbers: BTreeMap<Number, Key>,
+    numbers: BTreeMap<FaultId, Key>,
     /// The last incident of each subject, and when it closed.
-    last: BTreeMap<Key, (Number, Option<i64>)>,
+    last: BTreeMap<Key, (FaultId, Option<i64>)>,
     /// For each bond, the time since which it has had a port down with no incident and no pending
     /// write.
     unreported_since_ms: BTreeMap<Element, u64>,
@@ -116,8 +116,8 @@ impl History {
         self.check_reported(view, now_ms);
     }
 
-    fn meet(&mut self, incident: &Incident, cables: &Cables) {
-        let (seed, number) = (self.seed, incident.number);
+    fn meet(&mut self, incident: &Fault, cables: &Cables) {
+        let (seed, number) = (self.seed, incident.id);
         let key = (incident.rule, incident.subject.clone());
         let before = self.numbers.entry(number).or_insert_with(|| key.clone());
         assert_eq!(
@@ -144,7 +144,7 @@ impl History {
     }
 
     /// Checks that the incident did not close while the cable was still pulled.
-    fn check_over(&self, incident: &Incident, over_ms: u64, cables: &Cables) {
+    fn check_over(&self, incident: &Fault, over_ms: u64, cables: &Cables) {
         if incident.rule != RULE {
             return;
         }

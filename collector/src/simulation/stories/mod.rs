@@ -56,6 +56,9 @@ fn play(text: &str) -> Result<String> {
         simulation: Simulation::new(site, Faults::default(), 1),
         transcript: Transcript::new(BEFORE_MS),
     };
+    for agent in &mut story.simulation.agents {
+        agent.spools_changes = script.lines().any(|line| line == "why");
+    }
     story.advance(BEFORE_MS);
     for (number, line) in (first_line..).zip(script.lines()) {
         let line = line.split('#').next().unwrap_or_default().trim();
@@ -75,6 +78,19 @@ impl Story {
             ["advance", duration] => self.advance(parse_duration(duration)?),
             ["expect", "a", "message", "within", duration] => self.expect_messages(1, duration)?,
             ["expect", "no", "message", "for", duration] => self.expect_messages(0, duration)?,
+            ["expect", "at", "most", count, "messages", "so", "far"] => {
+                let Transcript {
+                    notifications,
+                    text,
+                    ..
+                } = &self.transcript;
+                ensure!(
+                    *notifications <= count.parse()?,
+                    "{notifications} messages:\n{text}"
+                );
+            }
+            ["incidents"] => self.list_incidents(),
+            ["why"] => self.transcript.write_unseen(),
             ["collector", "restarts"] => self.restart_collector(),
             ["check", node] => self.check(node)?,
             ["lease", nodes] => {
@@ -119,6 +135,18 @@ impl Story {
         );
         ensure!(sent == expected, "{sent} messages:\n{text}");
         Ok(())
+    }
+
+    /// Writes down what `quorate incidents --all` gets.
+    fn list_incidents(&mut self) {
+        let collector = &self.simulation.collector;
+        let (view, now) = collector.ask(async |keeper| {
+            keeper.refresh().await;
+            (keeper.view(), keeper.now())
+        });
+        for incident in crate::grpc::incidents::incidents(&view, true, now) {
+            self.transcript.write_incident(&incident);
+        }
     }
 
     fn restart_collector(&mut self) {

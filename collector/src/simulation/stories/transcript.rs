@@ -3,11 +3,17 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use alerts::incident::{IncidentStep, IncidentTransition, Incidents, Number};
+use alerts::alert::lasting;
+use alerts::incident::{Fault, IncidentStep, IncidentTransition, Incidents, Number, Place, Role};
+use alerts::unseen::{self, StoredChange};
 use judge::finding::Severity;
+use prost::Message as _;
+use proto::v1;
 use serde_json::Value;
+use views::convert::HasText as _;
 
 use crate::ledger::decision::Decision;
+use crate::simulation::START_UNIX_MS;
 use crate::simulation::store::{Log, Observation};
 
 const INDENT: &str = "\n          ";
@@ -19,8 +25,9 @@ pub(super) struct Transcript {
     /// The time from which the transcript counts.
     begin_ms: u64,
     incidents: Incidents,
-    /// The rule and subject of each incident that was a root cause and more severe than info.
+    /// The rule and subject of the fault that opened each incident, unless it stayed at info.
     roots: BTreeMap<Number, String>,
+    changes: Vec<StoredChange>,
 }
 
 impl Transcript {
@@ -31,6 +38,7 @@ impl Transcript {
             begin_ms,
             incidents: Incidents::default(),
             roots: BTreeMap::new(),
+            changes: Vec::new(),
         }
     }
 
@@ -64,10 +72,36 @@ impl Transcript {
         }
     }
 
+    /// Writes down the outages that `quorate why` takes from the stored events.
+    pub(super) fn write_unseen(&mut self) {
+        for (at, sentence) in unseen::outages(&self.changes, &BTreeMap::new()) {
+            let at_ms = (at.as_millisecond() - START_UNIX_MS).cast_unsigned();
+            self.write_at(at_ms, &format!("why: {sentence}"));
+        }
+    }
+
+    pub(super) fn write_incident(&mut self, incident: &v1::Incident) {
+        let state = match incident.closed_unix_ms {
+            Some(_) => format!("lasted {}", lasting(incident.lasted_ms.cast_signed())),
+            None => "open".to_owned(),
+        };
+        let mut text = format!("        #{} {state}: {}", incident.number, incident.text());
+
+        let notes = [Some(incident.cost.clone()), incident.why_not_found()];
+        for note in notes.into_iter().flatten().filter(|note| !note.is_empty()) {
+            write!(text, "{INDENT}({note})").unwrap();
+        }
+        for effect in incident.effects() {
+            let state = if effect.is_over { "over: " } else { "" };
+            write!(text, "{INDENT}- {state}{}", effect.text()).unwrap();
+        }
+        self.write(&text);
+    }
+
     fn write_decision(&mut self, at_ms: u64, decision: &Decision) {
         for transition in &decision.transitions {
-            if let Some(line) = self.describe(transition, &decision.transitions) {
-                self.write_at(at_ms, &format!("#{} {line}", transition.number));
+            if let Some(line) = self.describe(transition) {
+                self.write_at(at_ms, &format!("#{} {line}", transition.place.incident));
             }
             self.incidents.fold(transition);
         }
@@ -78,66 +112,82 @@ impl Transcript {
             );
         }
 
-        for open in self.incidents.open() {
-            if open.under.is_none() && open.said.severity > Severity::Info {
-                let what = format!("{} {}", open.rule, open.subject);
-                self.roots.entry(open.number).or_insert(what);
+        for taken in &decision.events {
+            let event = v1::Event::decode(taken.body.as_slice()).unwrap();
+            if let Some(v1::event::Event::ChangeJson(json)) = event.event {
+                let change = StoredChange::parse(&taken.node, taken.kept_unix_ms, &json);
+                self.changes.extend(change);
+            }
+        }
+
+        for fault in self.incidents.open() {
+            if fault.place.role == Role::First && fault.said.severity > Severity::Info {
+                let number = fault.place.incident;
+                self.roots.entry(number).or_insert_with(|| label(fault));
             }
         }
     }
 
-    /// Returns the line for one step of a decision, unless the step is no news.
-    fn describe(&self, own: &IncidentTransition, all: &[IncidentTransition]) -> Option<String> {
-        // An incident that opens under a cause takes two steps, and gets one line.
-        let (mut place, mut opens) = (String::new(), false);
-        for other in all.iter().filter(|other| other.number == own.number) {
-            match other.step {
-                IncidentStep::Under { cause: Some(cause) } => place = format!(" under #{cause}"),
-                IncidentStep::Opened { .. } | IncidentStep::CameBack { .. } => opens = true,
-                _ => {}
-            }
+    /// Returns the line for one step, unless the step is no news.
+    fn describe(&self, transition: &IncidentTransition) -> Option<String> {
+        let role = role(transition.place);
+        if let IncidentStep::Opened {
+            rule,
+            subject,
+            said,
+        } = &transition.step
+        {
+            let (severity, text) = (said.severity, said.text.attributed());
+            return Some(format!("{role}: {severity} {rule} {subject}{INDENT}{text}"));
         }
 
-        Some(match &own.step {
-            IncidentStep::Opened {
-                rule,
-                subject,
-                said,
-            } => {
-                let (severity, text) = (said.severity, said.text.attributed());
-                format!("opened{place}: {severity} {rule} {subject}{INDENT}{text}")
-            }
+        let before = self.incidents.get(transition.fault)?;
+        let what = label(before);
+        Some(match &transition.step {
+            IncidentStep::Opened { .. } => return None,
             IncidentStep::Changed { said } => {
-                let before = self.incidents.get(own.number).map(|open| &open.said);
-                if before.is_some_and(|it| it.severity == said.severity && it.text == said.text) {
+                if before.said.severity == said.severity && before.said.text == said.text {
                     return None;
                 }
                 let (severity, text) = (said.severity, said.text.attributed());
-                format!("changed: {severity}{INDENT}{text}")
+                format!("changed: {severity} {what}{INDENT}{text}")
             }
             IncidentStep::CameBack { said } => {
                 let (severity, text) = (said.severity, said.text.attributed());
-                format!("came back{place}: {severity}{INDENT}{text}")
+                format!("came back: {severity} {what}{INDENT}{text}")
             }
-            IncidentStep::Under { .. } if opens => return None,
-            IncidentStep::Under { cause: Some(cause) } => format!("goes under #{cause}"),
-            IncidentStep::Under { cause: None } => "stands by itself".to_owned(),
-            IncidentStep::Closed { .. } => "over".to_owned(),
+            IncidentStep::Moved => format!("{role}, from #{}: {what}", before.place.incident),
+            IncidentStep::Reset { node } => format!("reset of {node}: {what}"),
+            IncidentStep::Closed { .. } => format!("over: {what}"),
             IncidentStep::Told { node, words, .. } => format!("tells of {node}: {words}"),
         })
     }
 
-    /// Adds the summary: the root incidents, the number of messages, and the incidents still open.
+    /// Adds the summary: the incidents, the number of messages, and the incidents still open.
     pub(super) fn finish(mut self) -> String {
         let roots = self.roots.iter();
         let roots = Vec::from_iter(roots.map(|(number, what)| format!("#{number} {what}")));
-        let open = self.incidents.open();
+        let all = self.incidents.all().into_iter();
+        let open = all.filter(|incident| incident.is_open());
         let open = Vec::from_iter(open.map(|incident| format!("#{}", incident.number)));
 
         self.write(&format!("\ntold: {}", list(&roots, "; ")));
         self.write(&format!("messages: {}", self.notifications));
         self.write(&format!("open: {}", list(&open, " ")));
         self.text
+    }
+}
+
+fn label(fault: &Fault) -> String {
+    format!("{} {}", fault.rule, fault.subject)
+}
+
+fn role(place: Place) -> &'static str {
+    match (place.under, place.role) {
+        (Some(_), _) => "effect",
+        (None, Role::First) => "opened",
+        (None, Role::Peer) => "same problem",
+        (None, Role::Attached) => "meanwhile",
     }
 }
 

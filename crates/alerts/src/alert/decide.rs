@@ -9,7 +9,7 @@ use super::policy::Policy;
 use super::progress::progress;
 use super::weekly::weekly;
 use super::{AlertStep, AlertTransition, Alerts, Owed};
-use crate::incident::{Number, RETURN_MS, is_recent};
+use crate::incident::{RETURN_MS, is_recent};
 
 /// Returns the next changes to the alert state. Applying them can make more changes due, so call
 /// this until it returns none.
@@ -62,14 +62,15 @@ fn add(pending: &mut Vec<Owed>, receiver: &str, word: Update) {
 }
 
 fn over_acknowledgements(alerts: &Alerts, input: &AlertInput<'_>) -> Vec<AlertStep> {
-    let is_over = |number: Number| match input.incidents.get(number) {
-        None => true,
-        Some(incident) => incident
-            .closed_unix_ms
-            .is_some_and(|closed| !is_recent(closed, RETURN_MS, input.unix_ms)),
-    };
-    let numbers = alerts.acknowledged.keys().copied();
-    let over = numbers.filter(|number| is_over(*number));
-    over.map(|incident| AlertStep::AcknowledgementOver { incident })
-        .collect()
+    let mut steps = Vec::new();
+    for &incident in alerts.acknowledged.keys() {
+        let can_return = input.incidents.incident(incident).is_some_and(|incident| {
+            let closed_ms = incident.closed_unix_ms();
+            closed_ms.is_none_or(|closed_ms| is_recent(closed_ms, RETURN_MS, input.unix_ms))
+        });
+        if !can_return {
+            steps.push(AlertStep::AcknowledgementOver { incident });
+        }
+    }
+    steps
 }

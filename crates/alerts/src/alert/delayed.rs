@@ -28,13 +28,14 @@ impl Message {
         let Some(found) = found else {
             return self.state_age(input.unix_ms);
         };
-        let cause = self.cause.and_then(|cause| input.incidents.get(cause));
-        let (text, remedy) = match input.incidents.get(self.incident).zip(cause) {
-            Some((incident, cause)) => incident.described_with(cause, input.findings),
-            None => (found.text.clone(), found.remedy.clone()),
-        };
-        (self.text, self.remedy) = (printable(&text), remedy);
-        self.evidence = evidence_lines(found);
+        match input.incidents.get(self.fault) {
+            Some(fault) if fault.is_open() => self.describe(fault, input),
+            _ => {
+                self.text = printable(&found.text);
+                self.remedy.clone_from(&found.remedy);
+                self.evidence = evidence_lines(found);
+            }
+        }
     }
 
     /// Adds the age to an old message that no finding confirms.

@@ -1,13 +1,13 @@
-//! The delivery history of each incident.
+//! The delivery history of each fault.
 
 use std::collections::BTreeMap;
 
 use super::{MessageKind, Owed};
-use crate::incident::Number;
+use crate::incident::FaultId;
 
-/// The number of incidents whose deliveries are remembered. The newest are kept.
-const MAX_INCIDENTS: usize = 500;
-/// The maximum number of deliveries stored per incident. The first and the newest are kept.
+/// The number of faults whose deliveries are remembered. The newest are kept.
+const MAX_FAULTS: usize = 500;
+/// The maximum number of deliveries stored per fault. The first and the newest are kept.
 const MAX_MESSAGES: usize = 50;
 
 /// The final result of one message about an incident to one receiver.
@@ -21,25 +21,25 @@ pub struct AlertDelivery {
     pub failure: Option<String>,
 }
 
-/// The deliveries of each incident, oldest first.
+/// The deliveries of each fault, oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Deliveries(BTreeMap<Number, Vec<AlertDelivery>>);
+pub(super) struct Deliveries(BTreeMap<FaultId, Vec<AlertDelivery>>);
 
 impl Deliveries {
     pub(super) fn add(&mut self, pending: &Owed, delivery: &AlertDelivery) {
-        for incident in &pending.members {
-            let all = self.0.entry(*incident).or_default();
+        for fault in &pending.members {
+            let all = self.0.entry(*fault).or_default();
             if all.len() >= MAX_MESSAGES {
                 all.remove(1);
             }
             all.push(delivery.clone());
         }
-        while self.0.len() > MAX_INCIDENTS {
+        while self.0.len() > MAX_FAULTS {
             self.0.pop_first();
         }
     }
 
-    pub(super) fn of(&self, incident: Number) -> &[AlertDelivery] {
-        self.0.get(&incident).map_or(&[], Vec::as_slice)
+    pub(super) fn of(&self, fault: FaultId) -> &[AlertDelivery] {
+        self.0.get(&fault).map_or(&[], Vec::as_slice)
     }
 }

@@ -3,33 +3,33 @@
 use std::sync::Arc;
 
 use super::{AlertStep, Alerts, GIVEN_UP_AFTER_MS, Owed};
-use crate::incident::{Incident, Incidents, is_recent};
+use crate::incident::{Fault, Incidents, is_recent};
 use judge::finding::Severity;
 use judge::rule::{InMaintenance, Urgency};
 
-/// How long a critical incident must last before an alert is sent. The delay filters out short
+/// How long a critical fault must last before an alert is sent. The delay filters out short
 /// faults.
 const CRITICAL_LASTS_MS: i64 = 15_000;
-/// How long an incident below critical severity must last before an alert is sent.
+/// How long a fault below critical severity must last before an alert is sent.
 const WARNING_LASTS_MS: i64 = 60_000;
 
-/// Whether the incident has been open long enough for an alert to be sent.
-pub(super) fn lasts(open: &Incident, incidents: &Incidents, now: i64) -> bool {
+/// Whether the fault has been open long enough for an alert to be sent.
+pub(super) fn lasts(open: &Fault, incidents: &Incidents, now: i64) -> bool {
     let waits_ms = match (open.rule.urgency, open.said.severity) {
         (Urgency::AtOnce, _) => 0,
         (Urgency::IfItLasts, Severity::Critical) => CRITICAL_LASTS_MS,
         (Urgency::IfItLasts, _) => WARNING_LASTS_MS,
         (Urgency::WeakPoint, _) => return false,
     };
-    let has_waited = |one: &Incident| !is_recent(one.since_unix_ms(), waits_ms, now);
-    let mut all = incidents.open().chain(incidents.closed());
+    let has_waited = |one: &Fault| !is_recent(one.since_unix_ms(), waits_ms, now);
+    let mut all = incidents.faults();
     has_waited(open) || all.any(|earlier| continues(open, earlier) && has_waited(earlier))
 }
 
 /// Whether `open` describes the fault of `earlier` with a wider subject. A flapping link
 /// first shows between two nodes, then at one port, then in the whole network. If each of these
 /// restarted the delay, the alert might never be sent.
-fn continues(open: &Incident, earlier: &Incident) -> bool {
+fn continues(open: &Fault, earlier: &Fault) -> bool {
     let is_wider = || match (&open.subject.nodes()[..], &earlier.subject.nodes()[..]) {
         ([], [_, ..]) => true,
         ([node], pair @ [_, _]) => pair.contains(node),
@@ -38,7 +38,7 @@ fn continues(open: &Incident, earlier: &Incident) -> bool {
     let is_ongoing = |closed| closed > open.since_unix_ms();
     // The effects of planned work are no earlier sign of its faults.
     let is_effect =
-        earlier.under == Some(open.number) && open.rule.maintenance != InMaintenance::Plan;
+        earlier.place.under == Some(open.id) && open.rule.maintenance != InMaintenance::Plan;
     (earlier.rule == open.rule || is_effect)
         && earlier.rule.urgency > Urgency::WeakPoint
         && earlier.closed_unix_ms.is_none_or(is_ongoing)
@@ -54,8 +54,8 @@ pub(super) fn too_old(
     now: i64,
 ) -> impl Iterator<Item = AlertStep> {
     let is_old = move |pending: &&Arc<Owed>| {
-        let numbers = pending.members.iter().chain([&pending.head]);
-        let mut members = numbers.filter_map(|number| incidents.get(*number));
+        let ids = pending.members.iter().chain([&pending.head]);
+        let mut members = ids.filter_map(|id| incidents.get(*id));
         now > pending.message.at_unix_ms.saturating_add(GIVEN_UP_AFTER_MS)
             && !members.any(|it| it.is_open() && it.said.severity == Severity::Critical)
     };
@@ -74,7 +74,7 @@ pub fn has_unsent_critical(alerts: &Alerts, incidents: &Incidents, now: i64) -> 
         pending.message.severity == Severity::Critical && !pending.message.kind.is_end()
     };
     // The alert is decided shortly after the delay has passed.
-    let is_waiting = |open: &Incident| {
+    let is_waiting = |open: &Fault| {
         open.said.severity == Severity::Critical
             && is_recent(open.since_unix_ms(), 2 * CRITICAL_LASTS_MS, now)
     };

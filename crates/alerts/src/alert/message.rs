@@ -7,14 +7,15 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::incident::Number;
+use crate::incident::{Fault, FaultId, Number};
 use health::state::votes::PartitionVotes;
 use judge::finding::{Finding, Severity};
+use judge::rule::RuleId;
 use judge::text::{Text, numbered};
 
 /// The maximum number of evidence lines in one message.
 pub const MAX_EVIDENCE: usize = 3;
-/// The maximum number of other incidents that a message lists. The rest are only counted.
+/// The maximum number of other faults that a message lists. The rest are only counted.
 pub const MAX_OTHERS: usize = 5;
 
 /// The reason for a message.
@@ -27,7 +28,7 @@ pub enum MessageKind {
     Changed,
     /// The incident has become worse.
     Worse,
-    /// Another incident was added to the ones that this message thread covers.
+    /// Another problem was added to those that this message thread covers.
     More,
     /// The incident was over and has come back.
     Again,
@@ -35,8 +36,8 @@ pub enum MessageKind {
     Reminder,
     /// The incident is over.
     Over,
-    /// The incident turned out to be an effect of another one. Further messages go to the thread of
-    /// that cause.
+    /// The thread ends without good news: the incident has become part of another one, or its element
+    /// is degraded in another way.
     Joined,
     /// The incident is over, but nobody is to be notified. Only for services that show open
     /// incidents.
@@ -80,6 +81,8 @@ pub struct Message {
     pub cluster_id: String,
     /// 0 if the message is about no incident: the weekly one, or a fault of the collector itself.
     pub incident: Number,
+    /// The fault that the headline is about, or 0.
+    pub fault: FaultId,
     pub severity: Severity,
     pub rule: String,
     pub subject: String,
@@ -94,17 +97,36 @@ pub struct Message {
     pub evidence: Vec<String>,
     /// The number of other findings that this incident is the cause of.
     pub explains: usize,
-    /// The incidents in this message with `Urgency::AtOnce`. A new one notifies the receiver again.
-    pub alarms: BTreeSet<Number>,
-    /// The root cause's incident number, if the message is mainly about one of its effects.
-    pub cause: Option<Number>,
-    /// One sentence for each other incident in this message: at most [`MAX_OTHERS`], then a count
+    /// The urgent faults in this message. A new one can notify the receiver again.
+    pub alarms: BTreeSet<Alarm>,
+    /// The root cause, if the message is mainly about one of its effects.
+    pub cause: Option<FaultId>,
+    /// One sentence for each other fault in this message: at most [`MAX_OTHERS`], then a count
     /// of the rest.
     pub others: Vec<String>,
     /// The steps that fix the problem.
     pub remedy: Vec<String>,
     /// The URL of the incident's page. Empty if no pages are configured.
     pub link: String,
+}
+
+/// A fault with `Urgency::AtOnce`, as a message listed it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Alarm {
+    pub fault: FaultId,
+    pub rule: RuleId,
+    /// Whether it predicted a reset.
+    pub is_countdown: bool,
+}
+
+impl Alarm {
+    pub(super) fn of(fault: &Fault) -> Self {
+        Self {
+            fault: fault.id,
+            rule: fault.rule,
+            is_countdown: fault.said.prediction.is_some(),
+        }
+    }
 }
 
 /// One labelled line below the headline.

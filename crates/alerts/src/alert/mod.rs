@@ -1,4 +1,4 @@
-//! Alerts about incidents: one message per cause, never lost and never repeated.
+//! Alerts about incidents: one thread per incident, never lost and never repeated.
 //!
 //! The state is event-sourced: applying a list of [`AlertTransition`]s builds [`Alerts`], which
 //! holds the pending messages, each receiver's message threads, silences and acknowledgements.
@@ -7,6 +7,7 @@
 //! hours begin, a silence that ends and a new receiver therefore need no special case.
 
 mod clock;
+mod compose;
 mod decide;
 mod delayed;
 mod deliveries;
@@ -27,7 +28,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::incident::{Number, RETURN_MS};
+use crate::incident::{FaultId, Number, RETURN_MS};
 use deliveries::Deliveries;
 use judge::finding::Severity;
 use weekly::Week;
@@ -38,7 +39,7 @@ pub use deliveries::AlertDelivery;
 pub use due::has_unsent_critical;
 pub use judge::text::lasting;
 pub use message::{
-    MAX_EVIDENCE, MAX_OTHERS, Message, MessageKind, MessageLine, cut, cut_bytes, moment,
+    Alarm, MAX_EVIDENCE, MAX_OTHERS, Message, MessageKind, MessageLine, cut, cut_bytes, moment,
 };
 pub use planner::AlertInput;
 pub use policy::{Grouping, Policy, Route, Times};
@@ -47,6 +48,8 @@ pub use silence::{Acknowledgement, Silence, SilenceRefusal, SilenceRequest};
 /// The limit of pending messages per receiver. More are created once some have been delivered.
 /// Critical messages have the same limit of their own, so that warnings cannot keep them out.
 pub const MAX_OWED: usize = 1_000;
+/// The limit of alarms that a thread remembers.
+const MAX_ALARMS: usize = 500;
 /// The maximum number of active silences.
 pub const MAX_SILENCES: usize = 500;
 /// The age at which an undelivered message is dropped as too old to be useful.
@@ -83,9 +86,8 @@ impl AlertTransition {
         }
     }
 
-    /// The number of the incident that started the affected message thread, if the step contains
-    /// it.
-    pub fn head(&self) -> Option<Number> {
+    /// The fault that started the affected message thread, if the step contains it.
+    pub fn head(&self) -> Option<FaultId> {
         match &self.step {
             AlertStep::Owed(pending) => Some(pending.head),
             _ => None,
@@ -137,10 +139,10 @@ pub enum AlertStep {
 pub struct Owed {
     pub id: MessageId,
     pub to: BTreeSet<String>,
-    /// The number of the incident that started the message thread. It identifies the thread.
-    pub head: Number,
-    /// All incidents that the thread covers.
-    pub members: BTreeSet<Number>,
+    /// The fault that started the message thread. It identifies the thread.
+    pub head: FaultId,
+    /// The leading faults of all that the thread covers.
+    pub members: BTreeSet<FaultId>,
     /// The grouping key: incidents with the same key share a thread. Empty if the route does not
     /// group incidents.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -151,10 +153,14 @@ pub struct Owed {
     pub message: Message,
 }
 
-/// The state of a message thread: the messages about one cause that one receiver got.
+/// The state of a message thread: the messages about one incident that one receiver got.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Thread {
-    pub members: BTreeSet<Number>,
+    pub members: BTreeSet<FaultId>,
+    /// The members at the last notification. Edits have added the others.
+    pub notified: BTreeSet<FaultId>,
+    /// The newest alarms that were listed since the thread last opened.
+    pub alarms: BTreeSet<Alarm>,
     pub group: String,
     pub ends_quietly: bool,
     /// The highest severity sent since the thread last opened.
@@ -176,7 +182,7 @@ pub struct Alerts {
     last_message: MessageId,
     last_silence: SilenceId,
     owed: BTreeMap<MessageId, Arc<Owed>>,
-    threads: BTreeMap<(String, Number), Thread>,
+    threads: BTreeMap<(String, FaultId), Thread>,
     deliveries: Deliveries,
     silences: BTreeMap<SilenceId, Silence>,
     acknowledged: BTreeMap<Number, Acknowledgement>,
@@ -204,7 +210,7 @@ impl Owed {
 }
 
 /// Builds the globally unique id of a thread.
-pub fn thread(cluster_id: &str, head: Number) -> String {
+pub fn thread(cluster_id: &str, head: FaultId) -> String {
     let letters = cluster_id.chars().filter(char::is_ascii_alphanumeric);
     format!("{}-{head}", letters.collect::<String>())
 }
@@ -269,24 +275,24 @@ impl Alerts {
             .any(|(_, later)| is_later(later))
     }
 
-    /// The deliveries about an incident, oldest first.
-    pub fn deliveries(&self, incident: Number) -> &[AlertDelivery] {
-        self.deliveries.of(incident)
+    /// The deliveries about a fault, oldest first.
+    pub fn deliveries(&self, fault: FaultId) -> &[AlertDelivery] {
+        self.deliveries.of(fault)
     }
 
-    /// Returns the receiver's message thread that was started by incident `head`.
-    pub fn thread(&self, receiver: &str, head: Number) -> Option<&Thread> {
+    /// Returns the receiver's message thread that was started by the fault `head`.
+    pub fn thread(&self, receiver: &str, head: FaultId) -> Option<&Thread> {
         self.threads.get(&(receiver.to_owned(), head))
     }
 
-    /// Returns a receiver's message threads, each with the number of the incident that started it.
+    /// Returns a receiver's message threads, each with the fault that started it.
     pub fn threads_of<'a>(
         &'a self,
         receiver: &'a str,
-    ) -> impl Iterator<Item = (Number, &'a Thread)> {
+    ) -> impl Iterator<Item = (FaultId, &'a Thread)> {
         let of = self
             .threads
-            .range((receiver.to_owned(), Number::MIN)..=(receiver.to_owned(), Number::MAX));
+            .range((receiver.to_owned(), FaultId::MIN)..=(receiver.to_owned(), FaultId::MAX));
         of.map(|((_, head), thread)| (*head, thread))
     }
 
@@ -401,28 +407,36 @@ impl Alerts {
 
     fn record_delivery(&mut self, receiver: &str, pending: &Owed, message: &Arc<Message>, at: i64) {
         let key = (receiver.to_owned(), pending.head);
-        let before = self.threads.remove(&key);
-        let is_new = matches!(message.kind, MessageKind::Opened | MessageKind::Again);
-        let severity = before
-            .as_ref()
-            .filter(|_| !is_new)
-            .map_or(message.severity, |thread| {
-                thread.severity.max(message.severity)
-            });
-        let calls = !matches!(message.kind, MessageKind::Changed | MessageKind::Joined);
-        let called = before.as_ref().map(|thread| thread.called_unix_ms);
-        let worsenings = before.as_ref().map_or(0, |thread| thread.worsenings);
-        let thread = Thread {
+        let mut thread = Thread {
             members: pending.members.clone(),
+            notified: pending.members.clone(),
+            alarms: message.alarms.clone(),
             group: pending.group.clone(),
             ends_quietly: pending.ends_quietly,
-            severity,
+            severity: message.severity,
             last: Arc::clone(message),
-            called_unix_ms: if calls { at } else { called.unwrap_or(at) },
+            called_unix_ms: at,
             is_over: message.kind.is_end(),
-            worsenings: worsenings.saturating_add((message.kind == MessageKind::Worse).into()),
-            receipt: before.and_then(|thread| thread.receipt),
+            worsenings: (message.kind == MessageKind::Worse).into(),
+            receipt: None,
         };
+
+        if let Some(before) = self.threads.remove(&key) {
+            thread.receipt = before.receipt;
+            thread.worsenings = thread.worsenings.saturating_add(before.worsenings);
+            if !matches!(message.kind, MessageKind::Opened | MessageKind::Again) {
+                thread.severity = thread.severity.max(before.severity);
+                thread.alarms.extend(before.alarms);
+            }
+            if matches!(message.kind, MessageKind::Changed | MessageKind::Joined) {
+                thread.called_unix_ms = before.called_unix_ms;
+                thread.notified = before.notified;
+            }
+        }
+
+        while thread.alarms.len() > MAX_ALARMS {
+            thread.alarms.pop_first();
+        }
         self.threads.insert(key, thread);
     }
 

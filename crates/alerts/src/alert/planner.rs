@@ -1,28 +1,29 @@
 //! Plans the next messages for one receiver, by comparing what it should know with what it was
-//! already sent.
+//! already sent. Each incident has one thread, which a route can share among several.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
+use super::compose::Composer;
 use super::lead::{Lead, LeadSelector};
-use super::message::{
-    MAX_OTHERS, Message, MessageKind, evidence_lines, first_of, one_line, printable, quorum_line,
-};
+use super::message::{Alarm, Message, MessageKind};
 use super::policy::Route;
-use super::{Alerts, MAX_OWED, Owed, Thread};
-use crate::incident::{Incident, IncidentGroup, Incidents, Number, RETURN_MS, is_recent};
+use super::{Alerts, MAX_OWED, Thread};
+use crate::incident::{
+    Fault, FaultGroup, FaultId, Incidents, Number, OUTLIVES_MS, RETURN_MS, is_recent,
+};
 use health::element::Element;
 use health::state::votes::PartitionVotes;
 use judge::finding::{Finding, Severity};
 use judge::lease::rollout::Rollout;
 use judge::rule::{InMaintenance, RuleInput};
-use judge::text::Text;
 
-/// How long an incident that has reopened before must stay closed until it is announced as
-/// resolved. A fault that comes and goes every few minutes thus causes one message, not many.
+/// How long a fault that has reopened before must stay closed until it is announced as resolved. A
+/// fault that comes and goes every few minutes thus causes one message, not many.
 const HELD_BACK_MS: i64 = 300_000;
 /// The minimum interval between two edits of a message.
 const CHANGES_EVERY_MS: i64 = 30_000;
+/// During a cluster-wide fault, news that is not worse notifies at most once in this time.
+const STORM_QUIET_MS: i64 = 1_800_000;
 
 /// The cluster state from which alert messages are computed.
 #[derive(Debug, Clone, Copy)]
@@ -41,8 +42,8 @@ pub struct AlertInput<'a> {
 
 /// A message to be added to one receiver's message thread.
 pub(super) struct Update {
-    pub(super) head: Number,
-    pub(super) members: BTreeSet<Number>,
+    pub(super) head: FaultId,
+    pub(super) members: BTreeSet<FaultId>,
     pub(super) group: String,
     pub(super) ends_quietly: bool,
     pub(super) message: Message,
@@ -55,458 +56,472 @@ pub(super) fn updates(
     routes: &[&Route],
     input: &AlertInput<'_>,
     page: &str,
-    groups: &[IncidentGroup<'_>],
+    groups: &[FaultGroup<'_>],
 ) -> Vec<Update> {
-    let is_pending = |pending: &&Arc<Owed>| pending.to.contains(receiver);
-    let pending = || alerts.owed().filter(is_pending);
-    let is_critical = |message: &Message| {
-        message.severity == Severity::Critical && message.kind != MessageKind::Changed
-    };
-    if pending().filter(|one| is_critical(&one.message)).count() >= MAX_OWED {
+    let mut pending = Vec::from_iter(alerts.owed());
+    pending.retain(|owed| owed.to.contains(receiver));
+    let critical = pending.iter().filter(|owed| is_critical(&owed.message));
+    if critical.count() >= MAX_OWED {
         return Vec::new();
     }
-    let mut threads: BTreeMap<Number, &Thread> = alerts.threads_of(receiver).collect();
-    threads.retain(|_, thread| thread.last.kind != MessageKind::Progress);
-    let covered = threads.iter().flat_map(|(head, thread)| {
-        let members = thread.members.iter();
-        members.map(|member| (*member, *head))
-    });
-    let is_open = |thread: &&&Thread| !thread.is_over;
-    let open_threads = threads.values().filter(is_open);
+
+    let mut threads = BTreeMap::new();
+    let mut in_threads = BTreeSet::new();
+    for (head, thread) in alerts.threads_of(receiver) {
+        if thread.last.kind == MessageKind::Progress {
+            continue;
+        }
+        let thread = Followed::new(head, thread, input.incidents);
+        if !thread.sent.is_over {
+            in_threads.extend(thread.members.iter().map(|fault| fault.id));
+        }
+        threads.insert(head, thread);
+    }
+
+    let silences = alerts.silences();
     let selector = LeadSelector {
         routes,
-        silences: alerts
-            .silences()
-            .filter(|silence| silence.holds_at(input.unix_ms))
-            .collect(),
-        in_threads: open_threads
-            .flat_map(|thread| &thread.members)
-            .copied()
-            .collect(),
+        silences: Vec::from_iter(silences.filter(|silence| silence.holds_at(input.unix_ms))),
+        in_threads,
         incidents: input.incidents,
         findings: input.findings,
         cluster: [input.cluster_name, input.cluster_id],
         unix_ms: input.unix_ms,
     };
-    let leads = selector.select(groups);
-    let planner = ReceiverPlanner {
+    let planner = Planner {
         alerts,
-        thread_by_incident: covered.collect(),
-        threads: &threads,
-        wanted: &leads.by_number,
-        represented_by: &leads.represented_by,
+        threads,
         input,
-        page,
+        composer: Composer { input, page },
     };
-    let mut words = Vec::new();
-    // Each thread gets one update at a time. The next evaluation produces the others.
-    let mut notified: BTreeSet<Number> = BTreeSet::new();
-    for one in leads.by_number.values() {
-        if let Some(word) = planner.of_wanted(one, &notified) {
-            notified.insert(word.head);
-            words.push(word);
+
+    let mut updates = planner.plan(&selector.select(groups));
+    if pending.len() >= MAX_OWED {
+        updates.retain(|update| is_critical(&update.message));
+    }
+    updates
+}
+
+fn is_critical(message: &Message) -> bool {
+    message.severity == Severity::Critical && message.kind != MessageKind::Changed
+}
+
+/// A thread, with the faults that it is still about.
+struct Followed<'a> {
+    head: FaultId,
+    sent: &'a Thread,
+    /// The fault in the headline of the last message.
+    last: Option<&'a Fault>,
+    members: Vec<&'a Fault>,
+}
+
+impl<'a> Followed<'a> {
+    fn new(head: FaultId, sent: &'a Thread, incidents: &'a Incidents) -> Self {
+        let last = incidents.get(sent.last.fault);
+        let mut members = Vec::from_iter(sent.members.iter().filter_map(|id| incidents.get(*id)));
+
+        // A fault that has left the incident gets a thread of its own.
+        if let Some(last) = last.filter(|_| sent.group.is_empty()) {
+            members.retain(|fault| fault.id == head || fault.place.incident == last.place.incident);
+        }
+        Self {
+            head,
+            sent,
+            last,
+            members,
         }
     }
-    for (head, thread) in &threads {
-        if !notified.contains(head)
-            && let Some(word) = planner.of_ended(*head, thread)
-        {
-            words.push(word);
-        }
+
+    fn covers(&self, incident: Number) -> bool {
+        let mut members = self.members.iter();
+        !self.sent.is_over && members.any(|fault| fault.place.incident == incident)
     }
-    if pending().count() >= MAX_OWED {
-        words.retain(|update| is_critical(&update.message));
+
+    fn has(&self, lead: &Lead<'_>) -> bool {
+        self.sent.members.contains(&lead.fault.id)
     }
-    words
+
+    /// Whether the lead is new here, and is the cause of what was sent so far.
+    fn is_explained_by(&self, lead: &Lead<'_>) -> bool {
+        let mut members = self.members.iter();
+        !self.has(lead) && members.any(|fault| fault.place.under == Some(lead.fault.id))
+    }
+}
+
+/// Returns the lead that a message about all of these is mainly about.
+fn foremost<'a, 'b>(leads: impl IntoIterator<Item = &'b Lead<'a>>) -> Option<&'b Lead<'a>> {
+    leads.into_iter().max_by_key(|lead| lead.fault.precedence())
 }
 
 /// Decides the messages of one receiver.
-struct ReceiverPlanner<'a> {
+struct Planner<'a> {
     alerts: &'a Alerts,
-    threads: &'a BTreeMap<Number, &'a Thread>,
-    /// Maps each incident number to the id of the latest message thread that covers it.
-    thread_by_incident: BTreeMap<Number, Number>,
-    represented_by: &'a BTreeMap<Number, Number>,
-    wanted: &'a BTreeMap<Number, Lead<'a>>,
+    threads: BTreeMap<FaultId, Followed<'a>>,
     input: &'a AlertInput<'a>,
-    page: &'a str,
+    composer: Composer<'a>,
 }
 
-impl ReceiverPlanner<'_> {
-    fn of_wanted(&self, one: &Lead<'_>, notified: &BTreeSet<Number>) -> Option<Update> {
-        let number = one.incident.number;
-        if let Some(head) = self.thread_by_incident.get(&number)
-            && let Some(thread) = self.threads.get(head)
-        {
-            return (!notified.contains(head)).then(|| self.goes_on(one, *head, thread))?;
+/// The leads that belong in one thread.
+#[derive(Default)]
+struct Target<'a> {
+    leads: Vec<&'a Lead<'a>>,
+    group: String,
+}
+
+impl Planner<'_> {
+    fn plan(&self, leads: &[Lead<'_>]) -> Vec<Update> {
+        let targets = self.targets(leads);
+
+        let mut updates = Vec::new();
+        for (head, target) in &targets {
+            let Some(top) = foremost(target.leads.iter().copied()) else {
+                continue;
+            };
+            updates.extend(match self.threads.get(head) {
+                None => Some(self.open(*head, target, top)),
+                Some(thread) if thread.sent.is_over => self.reopen(thread, &target.leads, top),
+                Some(thread) => self.go_on(thread, &target.leads, top),
+            });
         }
-        let group = one.route.group_of(one.incident);
-        let is_effect = |member: &Number| self.represented_by.get(member) == Some(&number);
-        let has_effect = |thread: &Thread| thread.members.iter().any(is_effect);
-        let is_of_group = |thread: &Thread| !group.is_empty() && thread.group == group;
-        let joined = self
-            .threads
-            .iter()
-            .find(|(_, thread)| !thread.is_over && (has_effect(thread) || is_of_group(thread)));
-        let Some((head, thread)) = joined else {
-            return self.opens(one, group, notified);
-        };
-        if notified.contains(head) {
-            return None;
+
+        for thread in self.threads.values() {
+            if !thread.sent.is_over && !targets.contains_key(&thread.head) {
+                updates.extend(self.end(thread, leads));
+            }
         }
-        let mut members = thread.members.clone();
-        members.insert(number);
-        let is_worse = one.incident.said.severity > thread.last.severity
-            || self.has_new_alarm(one, *head, thread);
-        let kind = if is_worse {
-            MessageKind::Worse
-        } else if has_effect(thread) {
-            MessageKind::Changed
-        } else {
-            MessageKind::More
-        };
-        let lead = self.lead(&members).unwrap_or(one);
-        Some(self.update(kind, *head, members, thread, lead))
+        updates
     }
 
-    /// Builds the first message of a new thread for an incident, and for all others of its group
-    /// that have no thread yet.
-    fn opens(&self, one: &Lead<'_>, group: String, notified: &BTreeSet<Number>) -> Option<Update> {
-        let number = one.incident.number;
-        let is_notified = |number: &Number| self.thread_by_incident.contains_key(number);
-        let is_with =
-            |other: &Lead<'_>| !group.is_empty() && other.route.group_of(other.incident) == group;
-        let unreported = self
-            .wanted
-            .iter()
-            .filter(|(number, _)| !is_notified(number));
-        let with = unreported.filter(|(_, other)| is_with(other));
-        let mut members: BTreeSet<Number> = with.map(|(number, _)| *number).collect();
-        if members.iter().any(|member| notified.contains(member)) {
-            return None;
+    /// Chooses the thread of each incident, by its head.
+    fn targets<'a>(&self, leads: &'a [Lead<'a>]) -> BTreeMap<FaultId, Target<'a>> {
+        let mut by_incident: BTreeMap<Number, Vec<&Lead<'_>>> = BTreeMap::new();
+        for lead in leads {
+            let incident = lead.fault.place.incident;
+            by_incident.entry(incident).or_default().push(lead);
         }
-        members.insert(number);
-        let lead = self.lead(&members).unwrap_or(one);
-        let ends_quietly = !one.route.tells_end || one.incident.rule.input == RuleInput::LateEvents;
-        let message = self.message(MessageKind::Opened, &members, lead);
-        Some(Update {
-            head: number,
-            members,
-            group,
-            ends_quietly,
-            message,
-        })
-    }
 
-    /// The next update, if any, for an incident that already has a thread.
-    fn goes_on(&self, one: &Lead<'_>, head: Number, thread: &Thread) -> Option<Update> {
-        let now = self.input.unix_ms;
-        let lead = self.lead(&thread.members).unwrap_or(one);
-        let severity = lead.incident.said.severity;
-        let is_known = self.is_acknowledged(lead.incident, lead);
-        let is_due = |repeat: i64| now >= thread.called_unix_ms.saturating_add(repeat);
-        let word = |kind| self.update(kind, head, thread.members.clone(), thread, lead);
-        if thread.is_over {
-            let has_alarm = lead
-                .alarms
-                .iter()
-                .any(|alarm| !self.is_acknowledged(alarm, lead));
-            return (!is_known || has_alarm).then(|| word(MessageKind::Again));
-        }
-        if self.has_new_alarm(lead, head, thread) {
-            return Some(word(MessageKind::Worse));
-        }
-        if severity > thread.severity {
-            return (!is_known).then(|| word(MessageKind::Worse));
-        }
-        let last = &thread.last;
-        if self.has_worst_effect_ended(thread, lead) {
-            return (!self.is_held_back(thread)).then(|| self.over(head, thread));
-        }
-        // Detect a change without building the message, because this runs on every evaluation.
-        let is_other = last.severity != severity
-            || last.incident != lead.incident.number
-            || last.cause != lead.cause.map(|cause| cause.number)
-            || last.text != printable(&self.text(lead))
-            || last.explains < lead.effects
-            || last.alarms != self.alarms(&thread.members, lead)
-            || (thread.members.len() > 1 || !lead.alarms.is_empty())
-                && last.others != self.others(&thread.members, lead);
-        if is_other && !is_recent(last.at_unix_ms, CHANGES_EVERY_MS, now) {
-            return Some(word(MessageKind::Changed));
-        }
-        let is_repeated = one.route.repeat_ms.is_some_and(is_due) && !is_known;
-        is_repeated.then(|| word(MessageKind::Reminder))
-    }
-
-    /// Builds the final message of a thread whose incidents are all over, or have become effects of
-    /// another incident.
-    fn of_ended(&self, head: Number, thread: &Thread) -> Option<Update> {
-        if thread.is_over {
-            return None;
-        }
-        let incidents = self.input.incidents;
-        let open: Vec<&Incident> = thread
-            .members
-            .iter()
-            .filter_map(|number| incidents.get(*number))
-            .filter(|incident| incident.is_open())
-            .collect();
-        if open.is_empty() {
-            return (!self.is_held_back(thread)).then(|| self.over(head, thread));
-        }
-        let end = |kind, text| self.end(kind, text, head, thread);
-        let mut represented = open
-            .iter()
-            .map(|open| self.represented_by.get(&open.number));
-        let cause = *represented.clone().flatten().next()?;
-        let is_notified_there = self.threads.iter().any(|(other, thread)| {
-            *other != head && !thread.is_over && thread.members.contains(&cause)
-        });
-        let is_effect =
-            represented.all(|by| by.is_some()) && open.iter().all(|open| open.under.is_some());
-        // Send no final message if the cause's own alert is due: that alert takes over this thread.
-        if !is_effect || (self.wanted.contains_key(&cause) && !is_notified_there) {
-            return None;
-        }
-        let cause = incidents.get(cause)?;
-        let sentence = printable(&cause.said.text).under(format!("part of #{}", cause.number));
-        Some(end(MessageKind::Joined, sentence))
-    }
-
-    /// Whether the group has an urgent incident that was not yet sent to the receiver.
-    fn has_new_alarm(&self, lead: &Lead<'_>, head: Number, thread: &Thread) -> bool {
-        let sent = &thread.last.alarms;
-        let is_in_other_thread = |number: &Number| {
-            let mut others = self.threads.iter().filter(|(other, _)| **other != head);
-            others.any(|(_, other)| !other.is_over && other.members.contains(number))
-        };
-        // One event can open incidents on several nodes within seconds. Only the first one
-        // notifies; the others are added by editing the message.
-        let is_same_event = |alarm: &Incident| {
-            let mut sent = sent
-                .iter()
-                .filter_map(|number| self.input.incidents.get(*number));
-            matches!(alarm.subject, Element::Node(_))
-                && sent.any(|sent| {
-                    sent.rule == alarm.rule
-                        && (alarm.since_unix_ms() - sent.since_unix_ms()).abs() < CHANGES_EVERY_MS
+        let mut targets: BTreeMap<FaultId, Target<'_>> = BTreeMap::new();
+        for (incident, leads) in by_incident {
+            let Some(top) = foremost(leads.iter().copied()) else {
+                continue;
+            };
+            let group = top.route.group_of(top.fault);
+            let head = self
+                .thread_for(incident, &leads, &group)
+                .or_else(|| {
+                    let mut planned = targets.iter();
+                    let same = planned.find(|(head, target)| {
+                        !group.is_empty()
+                            && target.group == group
+                            && !self.threads.contains_key(head)
+                    });
+                    same.map(|(head, _)| *head)
                 })
-        };
-        lead.alarms.iter().any(|alarm| {
-            // The cause of an urgent incident that was already sent does not notify again, unless
-            // that cause is itself a loss of quorum.
-            let explains_sent = alarm.under.is_none()
-                && !sent.is_empty()
-                && alarm.rule.maintenance != InMaintenance::NeverExpected;
-            !sent.contains(&alarm.number)
-                && !explains_sent
-                && !is_same_event(alarm)
-                && !is_in_other_thread(&alarm.number)
-                && !self.is_acknowledged(alarm, lead)
-        })
+                .unwrap_or(top.fault.id);
+
+            let target = targets.entry(head).or_default();
+            target.leads.extend(leads);
+            target.group = group;
+        }
+        targets
     }
 
-    /// Whether the incident is acknowledged. Acknowledging a cause also covers the effects that
-    /// were open at that time.
-    fn is_acknowledged(&self, incident: &Incident, lead: &Lead<'_>) -> bool {
-        let cause = lead.cause.unwrap_or(lead.incident).number;
-        let own = self.alerts.acknowledged(incident.number);
-        let of_cause = self
-            .alerts
-            .acknowledged(cause)
-            .filter(|_| cause != incident.number);
-        own.is_some_and(|known| incident.said.severity <= known.severity)
-            || of_cause.is_some_and(|known| incident.since_unix_ms() < known.at_unix_ms)
+    fn thread_for(&self, incident: Number, leads: &[&Lead<'_>], group: &str) -> Option<FaultId> {
+        let threads = || self.threads.values();
+        let open = threads().find(|thread| thread.covers(incident));
+        let ended = threads()
+            .rfind(|thread| thread.sent.is_over && leads.iter().any(|lead| thread.has(lead)));
+        let of_group = threads()
+            .find(|thread| !thread.sent.is_over && !group.is_empty() && thread.sent.group == group);
+
+        open.or(ended).or(of_group).map(|thread| thread.head)
     }
 
-    /// Whether the last message was mainly about an effect that has since closed, and only a milder
-    /// incident remains.
-    fn has_worst_effect_ended(&self, thread: &Thread, lead: &Lead<'_>) -> bool {
-        let last = self.input.incidents.get(thread.last.incident);
-        thread.group.is_empty()
-            && last.is_some_and(|last| {
-                // A loss of quorum can also take over the thread of a fault that outlasts it.
-                let is_own_news = thread.last.cause.is_some()
-                    || last.rule.maintenance == InMaintenance::NeverExpected;
-                is_own_news && !last.is_open() && lead.incident.rank() < last.rank()
-            })
-    }
-
-    fn over(&self, head: Number, thread: &Thread) -> Update {
-        let kind = if thread.ends_quietly {
-            MessageKind::Closed
-        } else {
-            MessageKind::Over
-        };
-        self.end(kind, self.resolved(&thread.last), head, thread)
-    }
-
-    fn end(&self, kind: MessageKind, text: Text, head: Number, thread: &Thread) -> Update {
-        let message = Message {
-            kind,
-            text,
-            at_unix_ms: self.input.unix_ms,
-            quorum: quorum_line(self.input.votes),
-            ..Message::clone(&thread.last)
-        };
+    fn open(&self, head: FaultId, target: &Target<'_>, top: &Lead<'_>) -> Update {
         Update {
             head,
-            members: thread.members.clone(),
-            group: thread.group.clone(),
-            ends_quietly: thread.ends_quietly,
-            message,
+            members: target.leads.iter().map(|lead| lead.fault.id).collect(),
+            group: target.group.clone(),
+            ends_quietly: !top.route.tells_end || top.fault.rule.input == RuleInput::LateEvents,
+            message: self
+                .composer
+                .message(MessageKind::Opened, top, &target.leads),
         }
     }
 
-    /// `pve-02 is back in the cluster after 5 min: pve-02 was reset`
-    fn resolved(&self, last: &Message) -> Text {
-        match self.input.incidents.get(last.incident) {
-            // Late history is in the past tense already.
-            Some(incident) if incident.rule.input == RuleInput::LateEvents => last.text.clone(),
-            Some(incident) if !incident.said.recovery.is_empty() => {
-                let impact = incident.impact_since(last.began_unix_ms);
-                printable(&impact.describe(&incident.said.recovery))
+    fn reopen(&self, thread: &Followed<'_>, leads: &[&Lead<'_>], top: &Lead<'_>) -> Option<Update> {
+        let is_known = leads.iter().all(|lead| {
+            self.is_acknowledged(lead.fault)
+                && lead.alarms.iter().all(|alarm| self.is_acknowledged(alarm))
+        });
+        (!is_known).then(|| self.update(MessageKind::Again, thread, top, leads))
+    }
+
+    /// Returns the next update, if any, of an open thread.
+    fn go_on(&self, thread: &Followed<'_>, leads: &[&Lead<'_>], top: &Lead<'_>) -> Option<Update> {
+        let (now, sent) = (self.input.unix_ms, thread.sent);
+        let update = |kind, lead| Some(self.update(kind, thread, lead, leads));
+
+        let worse = leads.iter().filter(|lead| self.is_worse_news(lead, thread));
+        if let Some(news) = foremost(worse.copied()) {
+            let is_milder = news.fault.said.severity < top.fault.said.severity;
+            return update(MessageKind::Worse, if is_milder { top } else { news });
+        }
+        if top.fault.said.severity > sent.severity {
+            // It is acknowledged.
+            return None;
+        }
+
+        if let Some(last) = thread
+            .last
+            .filter(|last| !last.is_open() && sent.group.is_empty())
+        {
+            if self.waits_for(top, last) {
+                return None;
             }
-            // The incident is forgotten, so its duration is unknown.
-            _ => last.text.under("ended"),
+            if self.has_ended(last, top, thread) {
+                return self.resolve(thread);
+            }
         }
+        if leads.iter().any(|lead| self.is_untold(lead, thread)) {
+            return update(MessageKind::More, top);
+        }
+
+        let can_edit = !is_recent(sent.last.at_unix_ms, CHANGES_EVERY_MS, now);
+        let has_changed = || {
+            !leads.iter().all(|lead| thread.has(lead))
+                || self.composer.has_changed(&sent.last, top, leads)
+        };
+        if thread.is_explained_by(top) || (can_edit && has_changed()) {
+            return update(MessageKind::Changed, top);
+        }
+
+        let repeat_at_ms = sent.called_unix_ms.saturating_add(top.route.repeat_ms?);
+        if now < repeat_at_ms || self.is_acknowledged(top.fault) {
+            return None;
+        }
+        update(MessageKind::Reminder, top)
     }
 
-    /// Whether the end of the thread is delayed because one of its incidents has come back before.
-    fn is_held_back(&self, thread: &Thread) -> bool {
-        let now = self.input.unix_ms;
-        let known = thread
-            .members
-            .iter()
-            .filter_map(|number| self.input.incidents.get(*number));
-        known
-            .filter(|over| over.returns_within(RETURN_MS, now) > 0)
-            .filter_map(|over| over.closed_unix_ms)
-            .any(|closed| is_recent(closed, HELD_BACK_MS, now))
+    fn is_worse_news(&self, lead: &Lead<'_>, thread: &Followed<'_>) -> bool {
+        let mut alarms = lead.alarms.iter();
+        if alarms.any(|alarm| self.is_new_alarm(alarm, thread)) {
+            return true;
+        }
+        if self.is_acknowledged(lead.fault) {
+            return false;
+        }
+
+        let severity = lead.fault.said.severity;
+        if thread.has(lead) {
+            return severity > thread.sent.severity;
+        }
+        severity > thread.sent.last.severity
+            || (lead.fault.is_cluster_wide() && !thread.is_explained_by(lead))
     }
 
-    /// Returns the `Lead` of the most severe incident among `members`.
-    fn lead(&self, members: &BTreeSet<Number>) -> Option<&Lead<'_>> {
-        let stand = members.iter().filter_map(|number| self.wanted.get(number));
-        stand.max_by_key(|one| {
-            (
-                one.incident.said.severity,
-                std::cmp::Reverse(one.incident.number),
-            )
+    /// Whether an urgent fault tells the receiver more than those that were already sent.
+    fn is_new_alarm(&self, fault: &Fault, thread: &Followed<'_>) -> bool {
+        let is_elsewhere = self.threads.values().any(|other| {
+            other.head != thread.head
+                && !other.sent.is_over
+                && other.sent.members.contains(&fault.id)
+        });
+        if is_elsewhere || self.is_acknowledged(fault) {
+            return false;
+        }
+
+        let last = &thread.sent.last.alarms;
+        let is_listed = last.iter().any(|alarm| alarm.fault == fault.id);
+        let is_storm = self.is_storm(fault.place.incident);
+        let is_of_node = matches!(fault.subject, Element::Node(_));
+
+        // Whichever rule predicts it, only the first reset is news.
+        if is_of_node && Alarm::of(fault).is_countdown && (is_storm || !is_listed) {
+            return !self.has_sent(fault, thread, is_storm, |alarm| alarm.is_countdown);
+        }
+
+        // The cause of an alarm that was already sent is no news, unless it is a loss of quorum.
+        let is_cause_or_bystander = fault.place.under.is_none()
+            && !last.is_empty()
+            && fault.rule.maintenance != InMaintenance::NeverExpected;
+        if is_listed || is_cause_or_bystander {
+            return false;
+        }
+        !(is_of_node && self.has_sent(fault, thread, is_storm, |alarm| alarm.rule == fault.rule))
+    }
+
+    /// Whether the thread had such an alarm about the same event. One event can affect several nodes
+    /// within seconds, and a cluster-wide fault for much longer.
+    fn has_sent(
+        &self,
+        fault: &Fault,
+        thread: &Followed<'_>,
+        is_storm: bool,
+        is_such: impl Fn(&Alarm) -> bool,
+    ) -> bool {
+        let window_ms = if is_storm {
+            STORM_QUIET_MS
+        } else {
+            CHANGES_EVERY_MS
+        };
+
+        let alarms = thread.sent.alarms.iter().filter(|alarm| is_such(alarm));
+        let mut sent = alarms.filter_map(|alarm| self.input.incidents.get(alarm.fault));
+        sent.any(|sent| {
+            if !fault.is_attached() && fault.is_twin_of(sent) {
+                return true;
+            }
+            let apart_ms = fault.since_unix_ms().abs_diff(sent.since_unix_ms());
+            apart_ms < window_ms.unsigned_abs() && (is_storm || sent.id != fault.id)
         })
     }
 
-    /// Builds the next message of a thread. Drops incidents from it that can no longer reopen.
+    /// Whether the incident has an open critical fault of the whole cluster.
+    fn is_storm(&self, incident: Number) -> bool {
+        let mut open = self.input.incidents.open();
+        open.any(|fault| fault.place.incident == incident && fault.is_cluster_wide())
+    }
+
+    /// Whether a lead that is not worse must still notify: its incident is new in a shared thread, or
+    /// a cluster-wide fault has long kept it quiet.
+    fn is_untold(&self, lead: &Lead<'_>, thread: &Followed<'_>) -> bool {
+        let (fault, sent) = (lead.fault, thread.sent);
+        if sent.notified.contains(&fault.id) || self.is_acknowledged(fault) {
+            return false;
+        }
+
+        let notified = sent.notified.iter();
+        let mut notified = notified.filter_map(|id| self.input.incidents.get(*id));
+        if !sent.group.is_empty() && !notified.any(|told| told.is_part_of(fault.place.incident)) {
+            return true;
+        }
+        lead.cause.unwrap_or(fault).is_attached()
+            && fault.finding(self.input.findings).is_some()
+            && !is_recent(sent.called_unix_ms, STORM_QUIET_MS, self.input.unix_ms)
+    }
+
+    /// Whether the fault was open, and no milder, when somebody acknowledged its incident.
+    fn is_acknowledged(&self, fault: &Fault) -> bool {
+        self.alerts
+            .acknowledgements()
+            .any(|acknowledgement| acknowledgement.covers(fault))
+    }
+
+    /// Whether the thread waits for `top`, which has vanished too and is likely to close after `last`.
+    fn waits_for(&self, top: &Lead<'_>, last: &Fault) -> bool {
+        let closed_ms = last.closed_unix_ms.unwrap_or_default();
+        top.fault.finding(self.input.findings).is_none()
+            && !top.fault.was_effect
+            && last.place.under.is_none()
+            && is_recent(closed_ms, OUTLIVES_MS.cast_signed(), self.input.unix_ms)
+    }
+
+    /// Whether the end of `last` is news, although `top` remains.
+    fn has_ended(&self, last: &Fault, top: &Lead<'_>, thread: &Followed<'_>) -> bool {
+        let is_milder = top.fault.rank() < last.rank();
+        if self.is_storm(top.fault.place.incident) {
+            return last.is_cluster_wide() && is_milder;
+        }
+        if last.is_twin_of(top.fault) || thread.is_explained_by(top) {
+            return false;
+        }
+
+        // A loss of quorum can also take over the thread of a fault that outlasts it.
+        let is_own_news = thread.sent.last.cause.is_some()
+            || last.rule.maintenance == InMaintenance::NeverExpected
+            || last.subject == top.fault.subject;
+        let is_unknown = top.cause.is_none() && !thread.sent.notified.contains(&top.fault.id);
+        last.is_cluster_wide() || is_unknown || (is_own_news && is_milder)
+    }
+
+    /// Ends a thread that no lead needs: its faults are over, or are now part of another incident.
+    fn end(&self, thread: &Followed<'_>, leads: &[Lead<'_>]) -> Option<Update> {
+        let mut open = thread.members.iter().filter(|fault| fault.is_open());
+        let Some(first) = open.clone().next() else {
+            return self.resolve(thread);
+        };
+
+        // Without its ledger, a collector sends a fault again. Both alerts must be resolved.
+        let is_duplicate = self.threads.values().any(|other| {
+            other.head != thread.head
+                && other.covers(first.place.incident)
+                && other.sent.last.fault == thread.sent.last.fault
+        });
+        if is_duplicate {
+            return None;
+        }
+
+        // Other faults are only silenced, or outside the hours of their route.
+        let is_part_of_another = open.all(|fault| {
+            let mut incidents = leads.iter().map(|lead| lead.fault.place.incident);
+            fault.place.under.is_some() || incidents.any(|number| number == fault.place.incident)
+        });
+        if !is_part_of_another {
+            return None;
+        }
+
+        let incident = self.input.incidents.incident(first.place.incident)?;
+        let text = incident
+            .cause
+            .said
+            .text
+            .under(format!("part of #{}", incident.number));
+        let message = self
+            .composer
+            .ending(MessageKind::Joined, &text, thread.sent);
+        Some(self.continuing(thread, &[], message))
+    }
+
+    /// Announces the end of a thread, unless one of its faults is likely to come back once more.
+    fn resolve(&self, thread: &Followed<'_>) -> Option<Update> {
+        let now = self.input.unix_ms;
+        let is_held_back = thread.members.iter().any(|fault| {
+            fault.returns_within(RETURN_MS, now) > 0
+                && fault
+                    .closed_unix_ms
+                    .is_some_and(|closed_ms| is_recent(closed_ms, HELD_BACK_MS, now))
+        });
+        if is_held_back {
+            return None;
+        }
+
+        let message = self.composer.resolved(thread.sent, &thread.members);
+        Some(self.continuing(thread, &[], message))
+    }
+
     fn update(
         &self,
         kind: MessageKind,
-        head: Number,
-        mut members: BTreeSet<Number>,
-        thread: &Thread,
-        lead: &Lead<'_>,
+        thread: &Followed<'_>,
+        top: &Lead<'_>,
+        leads: &[&Lead<'_>],
     ) -> Update {
-        let stays = |number: &Number| {
-            let known = self.input.incidents.get(*number);
-            known.is_some_and(|known| {
-                let closed = known.closed_unix_ms.unwrap_or(self.input.unix_ms);
-                self.input.unix_ms < closed.saturating_add(RETURN_MS)
-            })
-        };
-        members.retain(|number| *number == head || stays(number));
-        let mut message = self.message(kind, &members, lead);
+        let mut message = self.composer.message(kind, top, leads);
         // Outages that the receiver sees as one begin with the first of them.
-        if !thread.is_over && thread.last.incident == message.incident {
-            message.began_unix_ms = thread.last.began_unix_ms;
+        if !thread.sent.is_over && thread.last.is_some_and(|last| last.is_twin_of(top.fault)) {
+            message.began_unix_ms = thread.sent.last.began_unix_ms;
         }
+        self.continuing(thread, leads, message)
+    }
+
+    /// Adds a message and its leads to a thread. Drops the faults that can no longer reopen.
+    fn continuing(&self, thread: &Followed<'_>, leads: &[&Lead<'_>], message: Message) -> Update {
+        let now = self.input.unix_ms;
+        let mut members = BTreeSet::from_iter(leads.iter().map(|lead| lead.fault.id));
+        for fault in &thread.members {
+            let closed_ms = fault.closed_unix_ms.unwrap_or(now);
+            if fault.id == thread.head || now < closed_ms.saturating_add(RETURN_MS) {
+                members.insert(fault.id);
+            }
+        }
+
         Update {
-            head,
+            head: thread.head,
             members,
-            group: thread.group.clone(),
-            ends_quietly: thread.ends_quietly,
+            group: thread.sent.group.clone(),
+            ends_quietly: thread.sent.ends_quietly,
             message,
         }
-    }
-
-    fn message(&self, kind: MessageKind, members: &BTreeSet<Number>, lead: &Lead<'_>) -> Message {
-        let mut message = Message {
-            kind,
-            others: self.others(members, lead),
-            explains: lead.effects,
-            alarms: self.alarms(members, lead),
-            cause: lead.cause.map(|cause| cause.number),
-            ..about(lead.incident, self.input, self.page)
-        };
-        if let Some(cause) = lead.cause {
-            let (text, remedy) = lead.incident.described_with(cause, self.input.findings);
-            (message.text, message.remedy) = (printable(&text), remedy);
-        }
-        message
-    }
-
-    /// Returns the text for an edit of the message. It uses the stored incidents, which change less
-    /// often than findings.
-    fn text(&self, lead: &Lead<'_>) -> Text {
-        match lead.cause {
-            Some(cause) => lead.incident.described_with(cause, &[]).0,
-            None => lead.incident.said.text.clone(),
-        }
-    }
-
-    /// The urgent incidents of all groups in a thread.
-    fn alarms(&self, members: &BTreeSet<Number>, lead: &Lead<'_>) -> BTreeSet<Number> {
-        let leads = members.iter().filter_map(|number| self.wanted.get(number));
-        let alarms = leads.chain([lead]).flat_map(|lead| &lead.alarms);
-        alarms.map(|alarm| alarm.number).collect()
-    }
-
-    /// Describes the incidents that the message lists besides `lead`: the main incidents of the
-    /// thread's other groups, and the urgent effects in `lead`'s own group.
-    fn others(&self, members: &BTreeSet<Number>, lead: &Lead<'_>) -> Vec<String> {
-        let others = members.iter().filter_map(|number| self.wanted.get(number));
-        let alarms = lead
-            .alarms
-            .iter()
-            .copied()
-            .filter(|alarm| alarm.under.is_some());
-        let sentences = others
-            .map(|other| other.incident)
-            .chain(alarms)
-            .filter(|other| other.number != lead.incident.number)
-            .map(|other| one_line(&other.said.text.attributed()));
-        first_of(sentences.collect(), MAX_OTHERS)
-    }
-}
-
-/// Builds the message for an incident.
-fn about(incident: &Incident, input: &AlertInput<'_>, page: &str) -> Message {
-    let found = incident.finding(input.findings);
-    let text = incident.text(input.findings);
-    let evidence = found.map(evidence_lines).unwrap_or_default();
-    // Incident numbers are unique only within a cluster.
-    let (number, cluster) = (incident.number, input.cluster_id);
-    let link = match page {
-        "" => String::new(),
-        page => format!("{page}/incidents/{number}?cluster={cluster}"),
-    };
-    Message {
-        kind: MessageKind::Opened,
-        cluster: input.cluster_name.to_owned(),
-        cluster_id: input.cluster_id.to_owned(),
-        incident: incident.number,
-        severity: incident.said.severity,
-        rule: incident.rule.name.to_owned(),
-        subject: one_line(&incident.subject.to_string()),
-        text: printable(text),
-        began_unix_ms: incident.since_unix_ms(),
-        at_unix_ms: input.unix_ms,
-        quorum: quorum_line(input.votes),
-        evidence,
-        explains: 0,
-        alarms: BTreeSet::new(),
-        cause: None,
-        others: Vec::new(),
-        remedy: found.map(|found| found.remedy.clone()).unwrap_or_default(),
-        link,
     }
 }

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use jiff::civil::Weekday;
 use jiff::tz::TimeZone;
 
-use crate::incident::Incident;
+use crate::incident::Fault;
 use facts::name::NodeName;
 use health::pattern::Pattern;
 use judge::finding::Severity;
@@ -44,7 +44,7 @@ pub struct Route {
 /// Selects which incidents share a message.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Grouping {
-    /// No grouping: one message per cause.
+    /// No grouping: one thread per incident.
     #[default]
     Incident,
     Rule,
@@ -83,10 +83,10 @@ impl Times {
 }
 
 impl Route {
-    /// Whether the route matches this incident of this cluster at `unix_ms`.
-    pub fn fits(&self, incident: &Incident, cluster: [&str; 2], unix_ms: i64) -> bool {
-        let nodes: Vec<&str> = incident.said.nodes.iter().map(NodeName::as_str).collect();
-        self.fits_rule(incident.rule.name, incident.said.severity, unix_ms)
+    /// Whether the route matches this fault of this cluster at `unix_ms`.
+    pub fn fits(&self, fault: &Fault, cluster: [&str; 2], unix_ms: i64) -> bool {
+        let nodes: Vec<&str> = fault.said.nodes.iter().map(NodeName::as_str).collect();
+        self.fits_rule(fault.rule.name, fault.said.severity, unix_ms)
             && any(&self.nodes, &nodes)
             && any(&self.clusters, &cluster)
     }
@@ -100,14 +100,14 @@ impl Route {
                 .is_none_or(|times| times.hold_at(unix_ms))
     }
 
-    /// Returns the key by which this route groups the incident with others. Empty if it does not
+    /// Returns the key by which this route groups the fault with others. Empty if it does not
     /// group.
-    pub fn group_of(&self, incident: &Incident) -> String {
+    pub fn group_of(&self, fault: &Fault) -> String {
         match self.grouping {
             Grouping::Incident => String::new(),
-            Grouping::Rule => format!("rule {}", incident.rule),
+            Grouping::Rule => format!("rule {}", fault.rule),
             Grouping::Cluster => "cluster".to_owned(),
-            Grouping::Node => match incident.said.nodes.first() {
+            Grouping::Node => match fault.said.nodes.first() {
                 Some(node) => format!("node {node}"),
                 None => String::new(),
             },

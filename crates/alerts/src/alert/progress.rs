@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use super::message::{Message, MessageKind, printable, quorum_line};
 use super::{AlertInput, Alerts, Owed, Policy};
-use crate::incident::{Number, is_recent};
+use crate::incident::{FaultId, is_recent};
 use health::element::Element;
 use judge::finding::Severity;
 
-/// A rollout's thread has its number above this one, which no incident reaches.
-const FIRST_THREAD: Number = 1 << 60;
+/// A rollout's thread has its id above this one, which no fault reaches.
+const FIRST_THREAD: FaultId = 1 << 60;
 /// Older news is not sent to a receiver that was added since.
 const NEWS_MS: i64 = 3_600_000;
 
@@ -36,6 +36,7 @@ pub(super) fn progress(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>)
         cluster: input.cluster_name.to_owned(),
         cluster_id: input.cluster_id.to_owned(),
         incident: 0,
+        fault: 0,
         severity: Severity::Info,
         rule: "rollout".to_owned(),
         subject: Element::Cluster.to_string(),

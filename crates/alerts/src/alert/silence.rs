@@ -1,11 +1,12 @@
 //! Silences, which pause alerts for a time, and acknowledgements, which stop reminders.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::{AlertStep, Alerts, SilenceId};
-use crate::incident::{Incident, Incidents, Number};
+use crate::incident::{Fault, FaultId, Incident, Incidents, Number};
 use facts::identity::short_name;
-use facts::name::NodeName;
 use health::pattern::Pattern;
 use judge::finding::Severity;
 
@@ -21,6 +22,9 @@ pub struct Silence {
     pub subject: Option<Pattern>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incident: Option<Number>,
+    /// The open faults of that incident when the silence began. Worse news is not silenced.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub faults: BTreeSet<FaultId>,
     pub from_unix_ms: i64,
     pub until_unix_ms: i64,
     pub by: String,
@@ -35,6 +39,8 @@ pub struct Silence {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Acknowledgement {
     pub incident: Number,
+    /// The faults that were open in it.
+    pub faults: BTreeSet<FaultId>,
     pub severity: Severity,
     pub at_unix_ms: i64,
     pub by: String,
@@ -61,7 +67,7 @@ pub enum SilenceRefusal {
 /// A request to create a silence, to end one, or to acknowledge an incident.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SilenceRequest {
-    /// Creates a silence. Its id and start time are assigned when it is accepted.
+    /// Creates a silence. Its id, faults and start time are assigned when it is accepted.
     Silence(Silence),
     Expire {
         id: SilenceId,
@@ -88,11 +94,12 @@ impl SilenceRequest {
                 if let Some(refused) = asked.refusal(now_unix_ms, holding.count()) {
                     return Err(refused);
                 }
-                if let Some(number) = asked.incident {
-                    open(incidents, number)?;
-                }
+                let incident = asked.incident.map(|number| open(incidents, number));
+                let incident = incident.transpose()?;
                 Ok(AlertStep::Silenced(Silence {
                     id: alerts.next_silence(),
+                    incident: incident.as_ref().map(|incident| incident.number),
+                    faults: incident.as_ref().map(open_ids).unwrap_or_default(),
                     from_unix_ms: now_unix_ms,
                     ended_by: None,
                     ..asked.clone()
@@ -110,23 +117,38 @@ impl SilenceRequest {
                 incident,
                 by,
                 reason,
-            } => Ok(AlertStep::Acknowledged(Acknowledgement {
-                incident: *incident,
-                severity: open(incidents, *incident)?.said.severity,
-                at_unix_ms: now_unix_ms,
-                by: by.clone(),
-                reason: reason.clone(),
-            })),
+            } => {
+                let incident = open(incidents, *incident)?;
+                Ok(AlertStep::Acknowledged(Acknowledgement {
+                    incident: incident.number,
+                    faults: open_ids(&incident),
+                    severity: incident.lead.said.severity,
+                    at_unix_ms: now_unix_ms,
+                    by: by.clone(),
+                    reason: reason.clone(),
+                }))
+            }
         }
     }
 }
 
-fn open(incidents: &Incidents, number: Number) -> Result<&Incident, SilenceRefusal> {
-    let known = incidents.get(number).filter(|known| known.is_open());
+fn open(incidents: &Incidents, number: Number) -> Result<Incident<'_>, SilenceRefusal> {
+    let known = incidents.incident(number).filter(Incident::is_open);
     known.ok_or(SilenceRefusal::NoIncident { number })
 }
 
+fn open_ids(incident: &Incident<'_>) -> BTreeSet<FaultId> {
+    incident.open_faults().map(|fault| fault.id).collect()
+}
+
 impl Acknowledgement {
+    /// Whether the fault was part of the incident, still is, and has not become worse than it.
+    pub fn covers(&self, fault: &Fault) -> bool {
+        self.faults.contains(&fault.id)
+            && fault.is_part_of(self.incident)
+            && fault.said.severity <= self.severity
+    }
+
     /// Describes the acknowledgement: `#12 was acknowledged by anna at 2026-11-22 14:03:22 UTC: the
     /// new switch comes tomorrow`.
     pub fn sentence(&self) -> String {
@@ -148,16 +170,18 @@ impl Silence {
         (self.from_unix_ms..self.until_unix_ms).contains(&unix_ms)
     }
 
-    pub fn fits(&self, incident: &Incident) -> bool {
-        let is_rule = |rule: &Pattern| rule.fits(incident.rule.name);
-        let is_subject = |subject: &Pattern| {
-            let of_node = |node: &NodeName| subject.fits(node.as_str());
-            subject.fits(&incident.subject.to_string())
-                || incident.subject.nodes().into_iter().any(of_node)
-        };
-        self.incident.is_none_or(|number| number == incident.number)
-            && self.rule.as_ref().is_none_or(is_rule)
-            && self.subject.as_ref().is_none_or(is_subject)
+    pub fn fits(&self, fault: &Fault) -> bool {
+        let is_incident = self
+            .incident
+            .is_none_or(|number| fault.is_part_of(number) && self.faults.contains(&fault.id));
+        let is_subject = self.subject.as_ref().is_none_or(|subject| {
+            let mut nodes = fault.subject.nodes().into_iter();
+            subject.fits(&fault.subject.to_string())
+                || nodes.any(|node| subject.fits(node.as_str()))
+        });
+
+        let rule = self.rule.as_ref();
+        is_incident && is_subject && rule.is_none_or(|rule| rule.fits(fault.rule.name))
     }
 
     /// The reason to refuse this silence, if any. `holding` is the number of active silences.

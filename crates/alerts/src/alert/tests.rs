@@ -2,6 +2,8 @@
 
 mod clock;
 mod grouping;
+mod one_problem;
+mod resolution;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
@@ -11,7 +13,7 @@ use jiff::civil::Weekday;
 use jiff::tz::{Offset, TimeZone};
 
 use super::*;
-use crate::incident::{self, CloseReason, IncidentDetails, Incidents};
+use crate::incident::{self, CloseReason, IncidentDetails, Incidents, Place, Role};
 use facts::name::{IfaceName, NodeName};
 use health::element::Element;
 use health::state::votes::{self, PartitionVotes};
@@ -61,7 +63,7 @@ struct AlertHarness {
     alerts: Alerts,
     policy: Policy,
     now: i64,
-    /// The sent messages as (receiver, kind, incident).
+    /// The sent messages as (receiver, kind, fault).
     received: Vec<(String, MessageKind, Number)>,
     delivers: bool,
     newly_pending: Vec<Owed>,
@@ -101,17 +103,29 @@ impl AlertHarness {
         self.step_at(self.now - if is_begin { MIN } else { 0 }, number, step);
     }
 
-    fn step_at(&mut self, at_unix_ms: i64, number: Number, step: incident::IncidentStep) {
+    /// Applies a step. A new fault opens the incident whose number is its id.
+    fn step_at(&mut self, at_unix_ms: i64, fault: FaultId, step: incident::IncidentStep) {
+        let known = self.incidents.get(fault).filter(|known| known.is_open());
         self.incidents.fold(&incident::IncidentTransition {
-            number,
+            fault,
+            place: known.map_or(Place::first(fault), |known| known.place),
             at_unix_ms,
             step,
         });
     }
 
+    fn moves(&mut self, fault: FaultId, place: Place) {
+        self.incidents.fold(&incident::IncidentTransition {
+            fault,
+            place,
+            at_unix_ms: self.now,
+            step: incident::IncidentStep::Moved,
+        });
+    }
+
     /// Builds one finding for each open incident.
     fn findings(&self) -> Vec<Finding> {
-        let of = |open: &incident::Incident| {
+        let of = |open: &incident::Fault| {
             let details = &open.said;
             let found = Finding::new(details.severity, open.subject.clone(), details.text.clone());
             let found = Finding {
@@ -152,7 +166,11 @@ impl AlertHarness {
             lasted_ms: self.now - since.unwrap_or(self.now),
             ..incident::Impact::default()
         };
+        let effects = Vec::from_iter(self.incidents.under(number).map(|effect| effect.id));
         self.step(number, incident::IncidentStep::Closed { why, impact });
+        for effect in effects {
+            self.moves(effect, Place::first(effect));
+        }
     }
 
     fn comes_back(&mut self, number: Number) {
@@ -161,8 +179,12 @@ impl AlertHarness {
     }
 
     fn under(&mut self, number: Number, cause: Number) {
-        let cause = Some(cause);
-        self.step(number, incident::IncidentStep::Under { cause });
+        let place = Place {
+            incident: cause,
+            role: Role::Attached,
+            under: Some(cause),
+        };
+        self.moves(number, place);
     }
 
     fn fold(&mut self, step: AlertStep) {
@@ -213,7 +235,7 @@ impl AlertHarness {
         for receiver in &pending.to {
             let message = &pending.message;
             self.received
-                .push((receiver.clone(), message.kind, message.incident));
+                .push((receiver.clone(), message.kind, message.fault));
             if self.delivers {
                 self.fold(AlertStep::Delivered {
                     id: pending.id,
@@ -238,13 +260,8 @@ impl AlertHarness {
 
 fn new_details(severity: Severity, sentence: &str) -> IncidentDetails {
     IncidentDetails {
-        severity,
-        text: sentence.into(),
-        recovery: String::new(),
-        nodes: std::collections::BTreeSet::new(),
         rests_on: BTreeSet::from([(node("pve-09"), facts::report::Family::Bonds)]),
-        is_over_by_any: false,
-        recalls: BTreeSet::new(),
+        ..IncidentDetails::new(severity, sentence)
     }
 }
 
@@ -414,6 +431,7 @@ fn open_incident_is_sent_when_silence_expires() {
         rule: None,
         subject: Some(health::pattern::Pattern::new("pve-01").unwrap()),
         incident: None,
+        faults: BTreeSet::new(),
         from_unix_ms: BEGIN,
         until_unix_ms: BEGIN + 10 * MIN,
         by: "anna".to_owned(),
@@ -438,6 +456,7 @@ fn acknowledgement_suppresses_repeats_but_not_escalation() {
     harness.check(&[(MessageKind::Opened, 1), (MessageKind::Reminder, 1)]);
     harness.fold(AlertStep::Acknowledged(Acknowledgement {
         incident: 1,
+        faults: [1].into(),
         severity: Severity::Warning,
         at_unix_ms: harness.now,
         by: "anna".to_owned(),
@@ -645,6 +664,7 @@ fn invalid_silence_requests_are_refused() {
             rule: None,
             subject: subject.map(|text| health::pattern::Pattern::new(text).unwrap()),
             incident: None,
+            faults: BTreeSet::new(),
             from_unix_ms: 0,
             until_unix_ms,
             by: String::new(),
@@ -737,7 +757,7 @@ impl AlertHarness {
         let some = 1 + dice.below((*numbers).max(1));
         let is_open = |number| {
             let known = self.incidents.get(number);
-            known.map(incident::Incident::is_open)
+            known.map(incident::Fault::is_open)
         };
         match (dice.below(7), is_open(some)) {
             (0 | 1, _) if *numbers < 12 => {
@@ -763,13 +783,13 @@ impl AlertHarness {
             (5, Some(true)) => {
                 let cause = 1 + dice.below(*numbers);
                 let is_root = self.incidents.get(cause).is_some_and(|cause| {
-                    cause.is_open() && cause.under.is_none() && cause.number != some
+                    cause.is_open() && cause.place.under.is_none() && cause.id != some
                 });
                 if is_root && self.incidents.under(some).count() == 0 {
                     self.under(some, cause);
                 }
             }
-            (6, Some(true)) => self.step(some, incident::IncidentStep::Under { cause: None }),
+            (6, Some(true)) => self.moves(some, Place::first(some)),
             _ => {}
         }
     }

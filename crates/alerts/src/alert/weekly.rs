@@ -8,10 +8,9 @@ use jiff::{Timestamp, ToSpan as _};
 
 use super::message::{Message, MessageKind, first_of, one_line, quorum_line};
 use super::{AlertInput, Alerts, Owed, Policy};
-use crate::incident::{Incident, Number};
+use crate::incident::{FaultId, Incident};
 use health::element::Element;
 use judge::finding::Severity;
-use judge::rule::Urgency;
 use judge::rule::quorate::collector_upkeep;
 use judge::text::Text;
 
@@ -27,9 +26,9 @@ const MAX_LINES: usize = 12;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Week {
     pub(super) since_unix_ms: i64,
-    /// The message threads of this week, each identified by the incident that started it.
-    pub(super) heads: BTreeSet<Number>,
-    pub(super) told: BTreeSet<Number>,
+    /// The message threads of this week, each identified by the fault that started it.
+    pub(super) heads: BTreeSet<FaultId>,
+    pub(super) told: BTreeSet<FaultId>,
 }
 
 /// The weekly message, if it is due.
@@ -66,22 +65,28 @@ fn last_monday(zone: &TimeZone, unix_ms: i64) -> Option<i64> {
 }
 
 fn message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
-    let is_since = |at: Option<i64>| at.is_some_and(|at| at >= week.since_unix_ms);
-    let is_weak_point = |incident: &&Incident| incident.rule.urgency == Urgency::WeakPoint;
-    let closed = input.incidents.closed();
-    let quiet: Vec<&Incident> = closed
-        .filter(|over| is_since(over.closed_unix_ms) && !over.was_effect)
-        .filter(|over| !week.told.contains(&over.number) && !is_weak_point(over))
-        .collect();
-    let open = || input.incidents.open().filter(|open| open.under.is_none());
-    let still_open = open().filter(|open| !is_weak_point(open)).count();
-    let new_weak_points = open()
-        .filter(|open| is_weak_point(open) && open.rule != collector_upkeep::RULE)
-        .filter(|open| is_since(Some(open.opened_unix_ms)));
-    let weak_points =
-        new_weak_points.map(|open| format!("weak point: {}", open.said.text.attributed()));
-    let lines = reminders(input).into_iter().chain(weak_points);
-    let lines = lines.chain(quiet.iter().map(|over| short(over)));
+    let (mut still_open, mut weak_points, mut quiet) = (0, Vec::new(), Vec::new());
+    for incident in input.incidents.all() {
+        if !incident.is_open() {
+            let mut faults = incident.faults.iter();
+            let was_told = faults.any(|fault| week.told.contains(&fault.id));
+            let is_new = incident.closed_unix_ms() >= Some(week.since_unix_ms);
+            if is_new && !was_told && !incident.is_weak_point() {
+                quiet.push(short(&incident));
+            }
+        } else if !incident.is_weak_point() {
+            still_open += 1;
+        } else if incident.opened_unix_ms() >= week.since_unix_ms
+            && incident.lead.rule != collector_upkeep::RULE
+        {
+            weak_points.push(format!("weak point: {}", sentence(&incident)));
+        }
+    }
+
+    let lines = reminders(input)
+        .into_iter()
+        .chain(weak_points)
+        .chain(quiet.iter().cloned());
     let lines = lines.map(|line| one_line(&line)).collect();
     let days = input.unix_ms.saturating_sub(week.since_unix_ms) / DAY_MS;
     Message {
@@ -89,6 +94,7 @@ fn message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
         cluster: input.cluster_name.to_owned(),
         cluster_id: input.cluster_id.to_owned(),
         incident: 0,
+        fault: 0,
         severity: Severity::Info,
         rule: "weekly".to_owned(),
         subject: Element::Cluster.to_string(),
@@ -143,10 +149,14 @@ fn text(days: i64, alerts: usize, quiet: usize, open: usize) -> Text {
 
 /// Describes a fault that ended without an alert:
 /// `ended by itself: eth1 of pve-03 has no link (3 times)`.
-fn short(over: &Incident) -> String {
-    let times = match over.returns_unix_ms.len() {
-        0 => String::new(),
-        returns => format!(" ({} times)", returns + 1),
+fn short(over: &Incident<'_>) -> String {
+    let times = match over.periods().len() {
+        0 | 1 => String::new(),
+        times => format!(" ({times} times)"),
     };
-    format!("ended by itself: {}{times}", over.said.text.attributed())
+    format!("ended by itself: {}{times}", sentence(over))
+}
+
+fn sentence(incident: &Incident<'_>) -> String {
+    incident.line_of(incident.cause).text(&[]).attributed()
 }

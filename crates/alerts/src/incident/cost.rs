@@ -18,6 +18,7 @@ use health::cluster::witness::nodelist;
 use health::cluster::{Cluster, FreshNode, Node, Now};
 use health::state;
 use health::state::membership::{all_have, id_of};
+use judge::prediction::Prediction;
 use judge::scene::Scene;
 use judge::text::lasting;
 
@@ -78,6 +79,22 @@ impl Cost {
                 (_, later) => later,
             };
             self.guests.insert(guest.clone(), sum);
+        }
+    }
+
+    /// Adds what another fault of the same time has observed.
+    pub(super) fn include(&mut self, other: &Self) {
+        let mut new = other.clone();
+        new.guests.retain(|guest, _| {
+            let known = self.guests.get(guest);
+            known.is_none_or(|known| *known == Downtime::Ongoing)
+        });
+        self.add(&new);
+    }
+
+    pub(super) fn add_resets(&mut self, nodes: &BTreeSet<NodeName>) {
+        for node in nodes {
+            self.nodes.insert(node.clone(), NodeRestart::Reset);
         }
     }
 
@@ -167,11 +184,18 @@ pub(super) struct CostWatch {
 }
 
 impl CostWatch {
-    pub(super) fn update(&mut self, scene: &Scene<'_>) {
+    /// Follows the nodes, and returns those that have just booted after a reset.
+    pub(super) fn update(
+        &mut self,
+        scene: &Scene<'_>,
+        predictions: &[&Prediction],
+    ) -> Vec<NodeName> {
         let (nodes, now) = (&scene.cluster.nodes, scene.now);
         let before = std::mem::replace(&mut self.before, nodes.clone());
         self.absent.retain(|name, _| nodes.contains_key(name));
         self.restarted.retain(|name, _| nodes.contains_key(name));
+
+        let mut resets = Vec::new();
         for (name, node) in nodes {
             let boot_id = &node.seen.boot_id;
             let old_boot = before.get(name).filter(|old| old.seen.boot_id != *boot_id);
@@ -179,7 +203,7 @@ impl CostWatch {
             let last = old_boot.or((!is_speaking).then_some(node));
             if !self.absent.contains_key(name)
                 && let Some(absence) =
-                    last.and_then(|last| Absence::after(scene.cluster, last, now))
+                    last.and_then(|last| Absence::after(scene.cluster, last, now, predictions))
             {
                 self.absent.insert(name.clone(), absence);
             }
@@ -187,13 +211,18 @@ impl CostWatch {
                 && let Some(mut absence) = self.absent.remove(name)
                 && absence.boot_id != *boot_id
             {
+                if absence.restart == NodeRestart::Reset {
+                    resets.push(name.clone());
+                }
                 absence.booted_unix_ms = Some(now.unix_ms);
                 self.restarted.insert(name.clone(), absence);
             }
         }
+
         for (name, absence) in self.absent.iter_mut().chain(&mut self.restarted) {
             absence.find_guests(name, scene);
         }
+        resets
     }
 
     /// The cost of the restarts of these nodes since the given time.
@@ -211,7 +240,12 @@ impl CostWatch {
 
 impl Absence {
     /// Returns `None` if the node never reported, or announced its shutdown.
-    fn after(cluster: &Cluster, last: &Node, now: Now) -> Option<Self> {
+    fn after(
+        cluster: &Cluster,
+        last: &Node,
+        now: Now,
+        predictions: &[&Prediction],
+    ) -> Option<Self> {
         let heard_ms = last.seen.heard_at_ms?;
         if last.seen.boot_id.is_empty() || last.going_down().is_some() {
             return None;
@@ -232,10 +266,13 @@ impl Absence {
             let name = state::Guest::new(last.name(), guest).to_string();
             (guest.id, (name, Downtime::Ongoing))
         });
+        let was_predicted = predictions
+            .iter()
+            .any(|prediction| prediction.is_due(last.name(), then.unix_ms));
         Some(Self {
             boot_id: last.node.seen.boot_id.clone(),
             heard_ms,
-            restart: if is_reset_due(&last) {
+            restart: if was_predicted || is_reset_due(&last) {
                 NodeRestart::Reset
             } else {
                 NodeRestart::Unexplained
@@ -328,7 +365,7 @@ mod tests {
 
         fn after_s(&mut self, seconds: u64) {
             self.fixture.advance_s(seconds);
-            self.watch.update(&self.fixture.scene());
+            self.watch.update(&self.fixture.scene(), &[]);
         }
 
         fn runs(&mut self, node: &str, ids: &[u32]) {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
-use super::{IncidentDetails, IncidentStep, IncidentTransition, Incidents, Number};
+use super::{IncidentDetails, IncidentStep, IncidentTransition, Incidents, Place};
 use facts::journal::{JournalEvent, Meaning};
 use facts::name::NodeName;
 use health::element::Element;
@@ -169,55 +169,43 @@ pub fn steps(
     if late.is_empty() {
         return Vec::new();
     }
+
     let mut steps = Vec::new();
     let open = incidents.open().find(|open| open.rule == RULE);
-    let (number, mut history) = match open {
-        Some(open) => (open.number, open.history.clone()),
+    let (fault, place, mut history) = match open {
+        Some(open) => (open.id, open.place, open.history.clone()),
         None => {
-            let number = incidents.last() + 1;
-            steps.push(opened(number, now_unix_ms));
-            (number, History::default())
+            let text = "late events are arriving from the time without a connection";
+            steps.push(IncidentStep::Opened {
+                rule: RULE,
+                subject: Element::Cluster,
+                said: IncidentDetails::new(Severity::Info, text),
+            });
+            let place = Place::first(incidents.last + 1);
+            (incidents.last_fault + 1, place, History::default())
         }
     };
+
     for line in late {
         if history.told >= MAX_RECORDED && history.has(line) {
             continue;
         }
         history.add(&line.node, &line.what, line.at_unix_ms);
-        let (node, words) = (line.node.clone(), line.words.clone());
-        steps.push(IncidentTransition {
-            number,
-            at_unix_ms: now_unix_ms,
-            step: IncidentStep::Told {
-                happened_unix_ms: line.at_unix_ms,
-                node,
-                what: line.what.clone(),
-                words,
-            },
+        steps.push(IncidentStep::Told {
+            happened_unix_ms: line.at_unix_ms,
+            node: line.node.clone(),
+            what: line.what.clone(),
+            words: line.words.clone(),
         });
     }
-    steps
-}
 
-fn opened(number: Number, at_unix_ms: i64) -> IncidentTransition {
-    let details = IncidentDetails {
-        severity: Severity::Info,
-        text: "late events are arriving from the time without a connection".into(),
-        recovery: String::new(),
-        nodes: BTreeSet::new(),
-        rests_on: BTreeSet::new(),
-        is_over_by_any: false,
-        recalls: BTreeSet::new(),
-    };
-    IncidentTransition {
-        number,
-        at_unix_ms,
-        step: IncidentStep::Opened {
-            rule: RULE,
-            subject: Element::Cluster,
-            said: details,
-        },
-    }
+    let transitions = steps.into_iter().map(|step| IncidentTransition {
+        fault,
+        place,
+        at_unix_ms: now_unix_ms,
+        step,
+    });
+    transitions.collect()
 }
 
 #[cfg(test)]

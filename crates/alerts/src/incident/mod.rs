@@ -1,6 +1,5 @@
-//! Incidents, which track findings over time. An incident keeps its number across flaps and
-//! collector restarts. Effects are grouped under their cause. Missing data never closes an
-//! incident.
+//! Faults and incidents. A *fault* is one finding over time. An *incident* is what a person would
+//! call one problem: all faults that carry the same number. Missing data never closes a fault.
 //!
 //! The state is event-sourced: applying a list of [`IncidentTransition`]s deterministically builds
 //! [`Incidents`]. [`IncidentWatch`] decides the next transitions. Its state need not be persisted:
@@ -13,7 +12,10 @@ mod group;
 mod intermittent;
 pub mod late;
 mod past;
+mod place;
+mod resolve;
 mod share;
+mod summary;
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -25,30 +27,35 @@ use facts::name::NodeName;
 use facts::report::Family;
 use health::cluster::RememberedValue;
 use health::element::Element;
-use judge::finding::Severity;
-use judge::rule::RuleId;
+use judge::finding::{Finding, Severity};
+use judge::prediction::Prediction;
+use judge::rule::{InMaintenance, RuleId, RuleInput, Urgency};
 use judge::text::{Text, lasting};
 
 pub use cost::{Cost, Downtime, NodeRestart};
-pub use group::IncidentGroup;
+pub use group::FaultGroup;
 pub use share::MAX_OPEN;
+pub use summary::{Incident, Line};
+pub(crate) use watch::OUTLIVES_MS;
 pub use watch::{IncidentWatch, WINDOW_MS};
 
 /// An incident's sequence number within its cluster.
 pub type Number = u64;
+/// A fault's sequence number within its cluster. People never see it.
+pub type FaultId = u64;
 
-/// The lowest number of an incident that opens while the ledger cannot be read. Such numbers cannot
-/// collide with stored ones, and storing them does not move the normal sequence.
-pub const FIRST_PROVISIONAL: Number = 1_000_000_000;
+/// The lowest number and id that are used while the ledger cannot be read. They cannot collide with
+/// stored ones, and storing them does not move the normal sequence.
+pub const FIRST_PROVISIONAL: u64 = 1_000_000_000;
 
-/// The number of closed incidents that are still shown; the ledger has them all. Those that can
-/// still come back under their number are kept beyond this, up to [`MAX_RETURNING`].
+/// The number of closed faults that are still shown; the ledger has them all. Those that can still
+/// come back are kept beyond this, up to [`MAX_RETURNING`].
 pub const MAX_CLOSED: usize = 200;
-/// A finding that returns within this time after its incident closed reopens that incident.
+/// A finding that returns within this time after its fault closed reopens that fault.
 pub(crate) const RETURN_MS: i64 = 600_000;
-/// The limit of closed incidents that can still come back under their number.
+/// The limit of closed faults that can still come back.
 pub const MAX_RETURNING: usize = 2_000;
-/// The limit of history lines per incident. The first and the newest are kept.
+/// The limit of history lines per fault. The first and the newest are kept.
 pub const MAX_LINES: usize = 50;
 
 /// Whether `since` is less than `window_ms` before `now`. A time in the future is not: the clock was
@@ -57,12 +64,51 @@ pub(crate) fn is_recent(since: i64, window_ms: i64, now: i64) -> bool {
     (0..window_ms).contains(&now.saturating_sub(since))
 }
 
-/// One decision about one incident. Times are the collector's wall clock.
+/// One decision about one fault. Times are the collector's wall clock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IncidentTransition {
-    pub number: Number,
+    pub fault: FaultId,
+    /// The fault's place after this step.
+    pub place: Place,
     pub at_unix_ms: i64,
     pub step: IncidentStep,
+}
+
+/// The incident that a fault is part of, and why.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Place {
+    pub incident: Number,
+    pub role: Role,
+    /// The fault that causes this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub under: Option<FaultId>,
+}
+
+impl Place {
+    /// The place of the fault that opens an incident.
+    pub fn first(incident: Number) -> Self {
+        Self::new(incident, Role::First)
+    }
+
+    fn new(incident: Number, role: Role) -> Self {
+        Self {
+            incident,
+            role,
+            under: None,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Role {
+    /// The fault opened the incident.
+    First,
+    /// The same problem as the first fault: its cause, its next stage, or its twin on another node.
+    Peer,
+    /// An effect, or a fault that began during a cluster-wide one. It leaves the incident if it
+    /// outlasts that.
+    Attached,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,15 +119,17 @@ pub enum IncidentStep {
         subject: Element,
         said: IncidentDetails,
     },
-    /// The incident is still open, and its details have changed.
+    /// The fault is still open, and its details have changed.
     Changed { said: IncidentDetails },
-    /// The incident was closed and reopens.
+    /// The fault was closed and reopens.
     CameBack { said: IncidentDetails },
-    /// Sets or clears the incident's cause.
-    Under { cause: Option<Number> },
+    /// The fault has another place.
+    Moved,
+    /// The watchdog has reset an affected node, which has booted again.
+    Reset { node: NodeName },
     Closed {
         why: CloseReason,
-        /// The impact since the incident last opened.
+        /// The impact since the fault last opened.
         #[serde(default)]
         impact: Impact,
     },
@@ -94,51 +142,97 @@ pub enum IncidentStep {
     },
 }
 
-/// The part of a finding that is stored with its incident.
+impl IncidentStep {
+    /// The details that this step stores, if any.
+    pub fn details(&self) -> Option<&IncidentDetails> {
+        match self {
+            Self::Opened { said, .. } | Self::Changed { said } | Self::CameBack { said } => {
+                Some(said)
+            }
+            Self::Moved | Self::Reset { .. } | Self::Closed { .. } | Self::Told { .. } => None,
+        }
+    }
+}
+
+/// The part of a finding that is stored with its fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IncidentDetails {
     pub severity: Severity,
     pub text: Text,
-    /// The text for when the incident is over: `switch sw-b is back`. If empty, `text` is used.
+    /// The text for when the fault is over: `switch sw-b is back`. If empty, `text` is used.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub recovery: String,
     /// The affected nodes.
     pub nodes: BTreeSet<NodeName>,
-    /// The facts that must be known before the incident can close.
+    /// The facts that must be known before the fault can close.
     pub rests_on: BTreeSet<(NodeName, Family)>,
-    /// Whether the incident can close once any one fact in `rests_on` is known, rather than all.
+    /// Whether the fault can close once any one fact in `rests_on` is known, rather than all.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_over_by_any: bool,
+    /// The element that must work before the fault can close, if that is not its subject.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub element: Option<Element>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prediction: Option<Box<Prediction>>,
     /// The historical values that the rule compared with, such as a port's best speed. They are
     /// stored here because the collector loses its history on restart.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub recalls: BTreeSet<(NodeName, RememberedValue)>,
 }
 
+impl IncidentDetails {
+    pub fn new(severity: Severity, text: impl Into<Text>) -> Self {
+        Self::of(&Finding::new(severity, Element::Cluster, text))
+    }
+
+    fn of(finding: &Finding) -> Self {
+        let mut rests_on = BTreeSet::from_iter(finding.other_inputs.iter().cloned());
+        for seen in &finding.evidence {
+            rests_on.insert((seen.node.clone(), seen.family));
+        }
+
+        Self {
+            severity: finding.severity,
+            text: finding.text.clone(),
+            recovery: finding.recovery.clone(),
+            nodes: finding.nodes.clone(),
+            rests_on,
+            is_over_by_any: finding.is_over_by_any,
+            element: finding.ends_with.clone(),
+            prediction: finding.prediction.clone(),
+            recalls: finding.recalls.clone(),
+        }
+    }
+}
+
 /// The duration and the cost of one or more outages.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Impact {
     /// The time for which the fault was present or could not be checked. It leaves out the healthy
-    /// time during which the incident stayed open.
+    /// time during which the fault stayed open.
     pub lasted_ms: i64,
     #[serde(default, skip_serializing_if = "Cost::is_empty")]
     pub cost: Cost,
+    /// What was still wrong with the element at the end: `pve-03/bond0 is degraded: eno2 is down`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub remains: String,
 }
 
 impl Impact {
     fn add(&mut self, later: &Self) {
         self.lasted_ms = self.lasted_ms.saturating_add(later.lasted_ms);
         self.cost.add(&later.cost);
+        self.remains.clone_from(&later.remains);
     }
 
     /// `after 2 min: pve-02 was reset`, following the words for the end.
     pub fn describe(&self, end: &str) -> Text {
         let headline = format!("{end} after {}", lasting(self.lasted_ms));
-        Text::new(headline, self.cost.to_string())
+        Text::new(headline, self.cost.to_string()).and(&self.remains)
     }
 }
 
-/// One period in which an incident was open.
+/// One period in which a fault was open.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outage {
     pub opened_unix_ms: i64,
@@ -146,54 +240,121 @@ pub struct Outage {
     pub impact: Impact,
 }
 
-/// The reason why an incident is over.
+/// The reason why a fault is over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CloseReason {
-    /// All facts behind the incident were read again, and the rule no longer finds the problem.
+    /// The rule no longer finds the problem in fresh facts, and the element works.
     NotFoundAnyMore,
+    /// The rule has long ceased to find the problem, but the element is degraded in another way.
+    StillDegraded,
     /// None of the nodes that its evidence came from is part of the cluster any more.
     NodeGone,
-    /// The incident reported late events, and no more are arriving.
+    /// The fault reported late events, and no more are arriving.
     AllTold,
 }
 
+impl CloseReason {
+    /// Describes the end in a line of history.
+    pub(crate) fn describe(self, impact: &Impact) -> Text {
+        let headline = match self {
+            Self::NotFoundAnyMore => "over",
+            Self::StillDegraded => "no longer found",
+            Self::NodeGone => "over, because its node is not part of the cluster any more",
+            Self::AllTold => "complete, as all late events have arrived",
+        };
+        Text::new(headline, impact.cost.to_string()).and(&impact.remains)
+    }
+}
+
+/// One finding over time.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Incident {
-    pub number: Number,
+pub struct Fault {
+    pub id: FaultId,
+    pub place: Place,
+    /// The place that the fault had before it was attached to another incident.
+    pub former: Option<Place>,
     pub rule: RuleId,
     pub subject: Element,
     pub said: IncidentDetails,
     pub opened_unix_ms: i64,
-    /// `None` while the incident is open.
+    /// `None` while the fault is open.
     pub closed_unix_ms: Option<i64>,
-    /// The incident that causes this one.
-    pub under: Option<Number>,
-    /// Whether the incident had a cause at any time since it last opened.
+    pub close_reason: Option<CloseReason>,
+    /// Whether the fault had a cause at any time since it last opened.
     pub was_effect: bool,
-    /// The times at which the incident reopened, newest last.
+    /// The nodes that were reset since it last opened.
+    pub resets: BTreeSet<NodeName>,
+    /// The times at which the fault reopened, newest last.
     pub returns_unix_ms: VecDeque<i64>,
     /// The periods that are over, newest last. Beyond [`MAX_LINES`], the oldest are merged.
     pub outages: VecDeque<Outage>,
     pub lines: VecDeque<IncidentLine>,
-    /// The summary of late events. Empty for all other incidents.
+    /// The summary of late events. Empty for all other faults.
     pub history: late::History,
 }
 
-/// One line of an incident's history.
+/// One line of a fault's history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IncidentLine {
     pub at_unix_ms: i64,
-    /// The text of the line. It contains no names of people; the incident holds those separately.
+    /// The text of the line. It contains no names of people; the fault holds those separately.
     pub sentence: String,
 }
 
-impl Incident {
+impl Fault {
     pub fn is_open(&self) -> bool {
         self.closed_unix_ms.is_none()
     }
 
-    /// The time at which the incident opened or last reopened.
+    /// Whether the fault is in this incident, or was until that became part of another one.
+    pub fn is_part_of(&self, number: Number) -> bool {
+        self.place.incident == number || self.former.is_some_and(|place| place.incident == number)
+    }
+
+    pub(crate) fn is_attached(&self) -> bool {
+        self.place.role == Role::Attached
+    }
+
+    /// Whether the fault announces planned work.
+    pub(crate) fn is_plan(&self) -> bool {
+        self.rule.maintenance == InMaintenance::Plan
+    }
+
+    /// Whether this is a critical fault of the whole cluster.
+    pub(crate) fn is_cluster_wide(&self) -> bool {
+        is_cluster_wide(self.rule, &self.subject, self.said.severity)
+    }
+
+    /// Whether `other` is this fault, or the same one on another node.
+    pub(crate) fn is_twin_of(&self, other: &Self) -> bool {
+        self.id == other.id
+            || (self.rule == other.rule
+                && self.place.incident == other.place.incident
+                && self.subject.node().is_some()
+                && self.subject != other.subject
+                && self.subject.is_counterpart_of(&other.subject))
+    }
+
+    pub(crate) fn rank(&self) -> (Severity, Urgency) {
+        (self.said.severity, self.rule.urgency)
+    }
+
+    /// The current finding of an open fault.
+    pub fn finding<'a>(&self, findings: &'a [Finding]) -> Option<&'a Finding> {
+        let key = (self.rule, &self.subject);
+        findings
+            .iter()
+            .find(|found| self.is_open() && found.key() == key)
+    }
+
+    /// The current text, which can be newer than the stored one.
+    pub fn text<'a>(&'a self, findings: &'a [Finding]) -> &'a Text {
+        self.finding(findings)
+            .map_or(&self.said.text, |found| &found.text)
+    }
+
+    /// The time at which the fault opened or last reopened.
     pub fn since_unix_ms(&self) -> i64 {
         self.returns_unix_ms
             .back()
@@ -213,6 +374,25 @@ impl Incident {
         total
     }
 
+    fn change(&mut self, at_unix_ms: i64, details: &IncidentDetails) {
+        // Add no history line if only the evidence changed.
+        if self.said.text != details.text {
+            self.add_line(at_unix_ms, details.text.to_string());
+        }
+        self.said = details.clone();
+    }
+
+    fn move_to(&mut self, place: Place) {
+        if place.role != Role::Attached {
+            self.former = None;
+        } else if !self.is_attached() {
+            self.former = Some(Place::new(self.place.incident, self.place.role));
+        }
+
+        self.place = place;
+        self.was_effect |= place.under.is_some();
+    }
+
     fn add_outage(&mut self, closed_unix_ms: i64, impact: &Impact) {
         if self.outages.len() == MAX_LINES
             && let Some(second) = self.outages.remove(1)
@@ -228,7 +408,7 @@ impl Incident {
         });
     }
 
-    /// Counts how often the incident reopened in the `window_ms` before `unix_ms`.
+    /// Counts how often the fault reopened in the `window_ms` before `unix_ms`.
     pub fn returns_within(&self, window_ms: i64, unix_ms: i64) -> usize {
         let window = unix_ms.saturating_sub(window_ms)..=unix_ms;
         let returns = self.returns_unix_ms.iter();
@@ -257,20 +437,34 @@ impl Incident {
     }
 }
 
-/// All incidents of a cluster, built by applying [`IncidentTransition`]s in order.
+/// Whether a rule reports something that goes wrong now, unlike plans, weak points and late events.
+fn is_acute(rule: RuleId) -> bool {
+    rule.urgency > Urgency::WeakPoint
+        && rule.maintenance != InMaintenance::Plan
+        && rule.input != RuleInput::LateEvents
+}
+
+fn is_cluster_wide(rule: RuleId, subject: &Element, severity: Severity) -> bool {
+    *subject == Element::Cluster && severity == Severity::Critical && is_acute(rule)
+}
+
+/// All faults of a cluster, built by applying [`IncidentTransition`]s in order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Incidents {
     last: Number,
-    open: BTreeMap<Number, Incident>,
-    closed: VecDeque<Incident>,
-    numbers: BTreeMap<(RuleId, Element), Number>,
+    last_fault: FaultId,
+    open: BTreeMap<FaultId, Fault>,
+    closed: VecDeque<Fault>,
+    /// The newest fault of each rule and subject.
+    ids: BTreeMap<(RuleId, Element), FaultId>,
 }
 
 impl Incidents {
-    /// Creates an empty set whose numbers start after `last`.
-    pub fn behind(last: Number) -> Self {
+    /// Creates an empty set whose numbers and ids start after these.
+    pub fn after(last: Number, last_fault: FaultId) -> Self {
         Self {
             last,
+            last_fault,
             ..Self::default()
         }
     }
@@ -280,162 +474,172 @@ impl Incidents {
         self.last
     }
 
-    pub fn open(&self) -> impl Iterator<Item = &Incident> {
+    /// The open faults, oldest first.
+    pub fn open(&self) -> impl Iterator<Item = &Fault> {
         self.open.values()
     }
 
-    /// The closed incidents, newest last.
-    pub fn closed(&self) -> impl Iterator<Item = &Incident> {
+    /// The closed faults, newest last.
+    pub fn closed(&self) -> impl Iterator<Item = &Fault> {
         self.closed.iter()
     }
 
-    pub fn get(&self, number: Number) -> Option<&Incident> {
-        let closed = || self.closed.iter().find(|over| over.number == number);
-        self.open.get(&number).or_else(closed)
+    pub fn faults(&self) -> impl Iterator<Item = &Fault> {
+        self.open().chain(self.closed())
     }
 
-    /// The historical values stored with all open incidents, for
+    pub fn get(&self, id: FaultId) -> Option<&Fault> {
+        let closed = || self.closed.iter().find(|over| over.id == id);
+        self.open.get(&id).or_else(closed)
+    }
+
+    /// The historical values stored with all open faults, for
     /// [`health::cluster::Cluster::recall`].
     pub fn recalls(&self) -> impl Iterator<Item = &(NodeName, RememberedValue)> {
         self.open().flat_map(|open| &open.said.recalls)
     }
 
-    /// The open incidents that are direct effects of `cause`.
-    pub fn under(&self, cause: Number) -> impl Iterator<Item = &Incident> {
-        self.open().filter(move |open| open.under == Some(cause))
+    /// The open faults that are direct effects of `cause`.
+    pub fn under(&self, cause: FaultId) -> impl Iterator<Item = &Fault> {
+        self.open()
+            .filter(move |open| open.place.under == Some(cause))
     }
 
-    /// The open or closed incident of this rule and subject.
-    pub fn about(&self, rule: RuleId, subject: &Element) -> Option<&Incident> {
+    /// The open or closed fault of this rule and subject.
+    pub fn about(&self, rule: RuleId, subject: &Element) -> Option<&Fault> {
         let key = (rule, subject.clone());
-        self.get(*self.numbers.get(&key)?)
+        self.get(*self.ids.get(&key)?)
     }
 
-    /// Applies one transition. An invalid one, such as for an unknown number, changes nothing.
+    fn open_for(&self, finding: &Finding) -> Option<&Fault> {
+        let key = (finding.rule, finding.subject.clone());
+        self.open.get(self.ids.get(&key)?)
+    }
+
+    /// Applies one transition. An invalid one, such as for an unknown fault, changes nothing.
     pub fn fold(&mut self, transition: &IncidentTransition) {
-        let (number, at) = (transition.number, transition.at_unix_ms);
+        let (id, at) = (transition.fault, transition.at_unix_ms);
+        count(&mut self.last, transition.place.incident);
+        count(&mut self.last_fault, id);
+
         match &transition.step {
             IncidentStep::Opened {
                 rule,
                 subject,
-                said: details,
-            } => self.opened(number, at, *rule, subject, details),
-            IncidentStep::Changed { said: details } => {
-                if let Some(open) = self.open.get_mut(&number) {
-                    // Add no history line if only the evidence changed.
-                    let is_news = open.said.text != details.text;
-                    open.said = details.clone();
-                    if is_news {
-                        open.add_line(at, details.text.to_string());
-                    }
-                }
-            }
-            IncidentStep::CameBack { said: details } => self.came_back(number, at, details),
-            IncidentStep::Under { cause } => {
-                if let Some(open) = self.open.get_mut(&number) {
-                    open.under = *cause;
-                    open.was_effect |= cause.is_some();
-                }
-            }
-            IncidentStep::Closed { why, impact } => self.closed_now(number, at, *why, impact),
+                said,
+            } => self.opened(transition, *rule, subject, said),
+            IncidentStep::CameBack { said } => self.came_back(transition, said),
+            IncidentStep::Closed { why, impact } => self.closed_now(id, at, *why, impact),
+            IncidentStep::Changed { said } => self.edit(id, |fault| fault.change(at, said)),
+            IncidentStep::Moved => self.edit(id, |fault| fault.move_to(transition.place)),
+            IncidentStep::Reset { node } => self.edit(id, |fault| {
+                fault.resets.insert(node.clone());
+                fault.add_line(at, format!("{node} was reset"));
+            }),
             IncidentStep::Told {
                 happened_unix_ms,
                 node,
                 what,
                 words,
-            } => {
-                if let Some(open) = self.open.get_mut(&number) {
-                    open.add_past_line(node, what, *happened_unix_ms, words);
-                }
-            }
+            } => self.edit(id, |fault| {
+                fault.add_past_line(node, what, *happened_unix_ms, words);
+            }),
+        }
+    }
+
+    fn edit(&mut self, id: FaultId, change: impl FnOnce(&mut Fault)) {
+        if let Some(fault) = self.open.get_mut(&id) {
+            change(fault);
         }
     }
 
     fn opened(
         &mut self,
-        number: Number,
-        at: i64,
+        transition: &IncidentTransition,
         rule: RuleId,
         subject: &Element,
         details: &IncidentDetails,
     ) {
-        if number < FIRST_PROVISIONAL || self.last >= FIRST_PROVISIONAL {
-            self.last = self.last.max(number);
-        }
-        let mut incident = Incident {
-            number,
+        let (id, at) = (transition.fault, transition.at_unix_ms);
+        let mut fault = Fault {
+            id,
+            place: transition.place,
+            former: None,
             rule,
             subject: subject.clone(),
             said: details.clone(),
             opened_unix_ms: at,
             closed_unix_ms: None,
-            under: None,
-            was_effect: false,
+            close_reason: None,
+            was_effect: transition.place.under.is_some(),
+            resets: BTreeSet::new(),
             returns_unix_ms: VecDeque::new(),
             outages: VecDeque::new(),
             lines: VecDeque::new(),
             history: late::History::default(),
         };
-        incident.add_line(at, details.text.to_string());
-        let key = (rule, subject.clone());
-        self.numbers.insert(key, number);
-        self.open.insert(number, incident);
+        fault.add_line(at, details.text.to_string());
+
+        self.ids.insert((rule, subject.clone()), id);
+        self.open.insert(id, fault);
     }
 
-    fn came_back(&mut self, number: Number, at: i64, details: &IncidentDetails) {
-        let place = self.closed.iter().position(|over| over.number == number);
-        let Some(mut incident) = place.and_then(|place| self.closed.remove(place)) else {
+    fn came_back(&mut self, transition: &IncidentTransition, details: &IncidentDetails) {
+        let (id, at) = (transition.fault, transition.at_unix_ms);
+        let index = self.closed.iter().position(|over| over.id == id);
+        let Some(mut fault) = index.and_then(|index| self.closed.remove(index)) else {
             return;
         };
-        if incident.returns_unix_ms.len() == MAX_LINES {
-            incident.returns_unix_ms.pop_front();
+
+        if fault.returns_unix_ms.len() == MAX_LINES {
+            fault.returns_unix_ms.pop_front();
         }
-        incident.returns_unix_ms.push_back(at);
-        incident.closed_unix_ms = None;
-        incident.under = None;
-        incident.was_effect = false;
-        incident.said = details.clone();
-        incident.add_line(at, format!("again: {}", details.text));
-        self.open.insert(number, incident);
+        fault.returns_unix_ms.push_back(at);
+        fault.closed_unix_ms = None;
+        fault.close_reason = None;
+        fault.was_effect = false;
+        fault.move_to(transition.place);
+        fault.said = details.clone();
+        fault.add_line(at, format!("again: {}", details.text));
+        self.open.insert(id, fault);
     }
 
-    fn closed_now(&mut self, number: Number, at: i64, why: CloseReason, impact: &Impact) {
-        let Some(mut incident) = self.open.remove(&number) else {
+    fn closed_now(&mut self, id: FaultId, at: i64, why: CloseReason, impact: &Impact) {
+        let Some(mut fault) = self.open.remove(&id) else {
             return;
         };
-        incident.closed_unix_ms = Some(at);
-        incident.add_outage(at, impact);
-        incident.add_line(
-            at,
-            match why {
-                CloseReason::NotFoundAnyMore => {
-                    Text::new("over", impact.cost.to_string()).to_string()
-                }
-                CloseReason::NodeGone => {
-                    "over: the node is not part of the cluster any more".to_owned()
-                }
-                CloseReason::AllTold => "all late events have arrived".to_owned(),
-            },
-        );
-        for hidden in self.open.values_mut() {
-            if hidden.under == Some(number) {
-                hidden.under = None;
-            }
+
+        let mut impact = impact.clone();
+        impact.cost.add_resets(&std::mem::take(&mut fault.resets));
+        fault.closed_unix_ms = Some(at);
+        fault.close_reason = Some(why);
+        fault.add_outage(at, &impact);
+        fault.add_line(at, why.describe(&impact).to_string());
+
+        for effect in self.open.values_mut() {
+            effect.place.under.take_if(|cause| *cause == id);
         }
-        self.closed.push_back(incident);
+
+        self.closed.push_back(fault);
         while self.closed.len() > MAX_CLOSED && self.is_oldest_to_go(at) {
             if let Some(oldest) = self.closed.pop_front() {
-                self.numbers.retain(|_, number| *number != oldest.number);
+                self.ids.retain(|_, id| *id != oldest.id);
             }
         }
     }
 
-    /// Whether to drop the oldest closed incident: it can no longer come back, or there are too
-    /// many.
+    /// Whether to drop the oldest closed fault: it can no longer come back, or there are too many.
     fn is_oldest_to_go(&self, at: i64) -> bool {
         let oldest = self.closed.front().and_then(|oldest| oldest.closed_unix_ms);
         let is_late = oldest.is_none_or(|over| over.saturating_add(RETURN_MS) <= at);
         is_late || self.closed.len() > MAX_RETURNING
+    }
+}
+
+/// Advances a sequence to a value that was used.
+fn count(last: &mut u64, used: u64) {
+    if used < FIRST_PROVISIONAL || *last >= FIRST_PROVISIONAL {
+        *last = used.max(*last);
     }
 }
 

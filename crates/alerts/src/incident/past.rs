@@ -1,4 +1,4 @@
-//! Remembers the last finding of each open incident, to link causes and effects after that finding
+//! Remembers the last finding of each open fault, to link causes and effects after that finding
 //! is gone.
 //!
 //! A rule can report one failure as different findings while it spreads or heals: first for all
@@ -7,16 +7,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::cause::Numbers;
-use super::{Incidents, Number};
+use super::{Fault, FaultId, Incidents};
 use health::element::Element;
 use judge::finding::Finding;
 use judge::rule::RuleId;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct FindingPast {
-    /// The last finding of each open incident, and its time.
-    last: BTreeMap<Number, (Finding, u64)>,
+    /// The last finding of each open fault, and its time.
+    last: BTreeMap<FaultId, (Finding, u64)>,
     /// For each rule, the components that it currently reports as lost, in any of its findings.
     lost: BTreeMap<RuleId, BTreeMap<Element, LossTimes>>,
 }
@@ -51,50 +50,48 @@ impl FindingPast {
         });
     }
 
-    /// Records the current finding of each open incident.
-    pub(super) fn remember(
-        &mut self,
-        incidents: &Incidents,
-        findings: &[Finding],
-        numbers: &Numbers<'_>,
-        now_ms: u64,
-    ) {
-        self.last
-            .retain(|number, _| incidents.open.contains_key(number));
+    /// Records the current finding of each open fault.
+    pub(super) fn remember(&mut self, incidents: &Incidents, findings: &[Finding], now_ms: u64) {
+        self.last.retain(|id, _| incidents.open.contains_key(id));
+
         for finding in findings {
-            let Some(number) = numbers.get(&finding.key()) else {
+            let Some(fault) = incidents.open_for(finding) else {
                 continue;
             };
-            match self.last.get_mut(number) {
+            match self.last.get_mut(&fault.id) {
                 Some((last, at_ms)) if last == finding => *at_ms = now_ms,
-                _ => drop(self.last.insert(*number, (finding.clone(), now_ms))),
+                _ => drop(self.last.insert(fault.id, (finding.clone(), now_ms))),
             }
         }
     }
 
-    /// Returns an open incident that is no longer detected, but was the cause of `finding` when the
+    pub(super) fn last_finding(&self, fault: &Fault) -> Option<&Finding> {
+        self.last.get(&fault.id).map(|(finding, _)| finding)
+    }
+
+    /// Returns an open fault that is no longer detected, but was the cause of `finding` when the
     /// finding's symptoms began.
     pub(super) fn cause(
         &self,
         finding: &Finding,
         incidents: &Incidents,
-        found: &BTreeSet<Number>,
-    ) -> Option<Number> {
+        found: &BTreeSet<FaultId>,
+    ) -> Option<FaultId> {
         let lost = self.lost.get(&finding.rule)?;
         let since_ms = |thing| lost.get(thing).map(|lost| lost.since_ms);
         let began_ms = finding.symptoms.iter().filter_map(since_ms).max()?;
         let mut causes = self.alone(incidents, found);
         let cause = causes.find(|(_, (last, at_ms))| began_ms <= *at_ms && last.explains(finding));
-        cause.map(|(number, _)| number)
+        cause.map(|(id, _)| id)
     }
 
-    /// The open incidents that are no longer found because their rule now reports all of their
+    /// The open faults that are no longer found because their rule now reports all of their
     /// symptoms in other findings.
     pub(super) fn superseded<'a>(
         &'a self,
         incidents: &'a Incidents,
-        found: &'a BTreeSet<Number>,
-    ) -> impl Iterator<Item = (Number, &'a Finding)> {
+        found: &'a BTreeSet<FaultId>,
+    ) -> impl Iterator<Item = (FaultId, &'a Finding)> {
         let is_lost = |last: &Finding| {
             let lost = self.lost.get(&last.rule);
             lost.is_some_and(|lost| last.symptoms.iter().all(|thing| lost.contains_key(thing)))
@@ -102,21 +99,21 @@ impl FindingPast {
         let alone = self.alone(incidents, found);
         alone
             .filter(move |(_, (last, _))| is_lost(last))
-            .map(|(number, (last, _))| (number, last))
+            .map(|(id, (last, _))| (id, last))
     }
 
-    /// The open incidents that have no cause and no current finding.
+    /// The open faults that have no cause and no current finding.
     fn alone<'a>(
         &'a self,
         incidents: &'a Incidents,
-        found: &'a BTreeSet<Number>,
-    ) -> impl Iterator<Item = (Number, &'a (Finding, u64))> {
-        let is_alone = |number| {
-            let open = incidents.open.get(number);
-            open.is_some_and(|open| open.under.is_none())
+        found: &'a BTreeSet<FaultId>,
+    ) -> impl Iterator<Item = (FaultId, &'a (Finding, u64))> {
+        let is_alone = |id| {
+            let open = incidents.open.get(id);
+            open.is_some_and(|open| open.place.under.is_none())
         };
         let all = self.last.iter();
-        all.filter(move |(number, _)| is_alone(number) && !found.contains(number))
-            .map(|(number, last)| (*number, last))
+        all.filter(move |(id, _)| is_alone(id) && !found.contains(id))
+            .map(|(id, last)| (*id, last))
     }
 }

@@ -1,5 +1,5 @@
-//! The limit on open incidents. It applies to each rule and each set of reporting nodes separately,
-//! and critical incidents count apart from others. So a flood takes only its own places.
+//! The limit on open faults. It applies to each rule and each set of reporting nodes separately,
+//! and critical faults count apart from others. So a flood takes only its own places.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,15 +8,15 @@ use facts::name::NodeName;
 use judge::finding::{Finding, Severity};
 use judge::rule::{MAX_FINDINGS, RuleId};
 
-/// The size of one share. Further findings open their incidents once others close.
+/// The size of one share. Further findings open their faults once others close.
 pub const MAX_OPEN: usize = 64;
 
 const _: () = assert!(
     MAX_OPEN < MAX_FINDINGS,
-    "a full share must not lose the findings of its open incidents"
+    "a full share must not lose the findings of its open faults"
 );
 
-/// The number of open incidents by rule, by whether they are critical, and by reporting nodes.
+/// The number of open faults by rule, by whether they are critical, and by reporting nodes.
 pub(super) struct Shares<'a>(BTreeMap<(RuleId, bool, BTreeSet<&'a NodeName>), usize>);
 
 impl<'a> Shares<'a> {

@@ -82,17 +82,16 @@ impl Watched {
         }
     }
 
-    /// The number, rule and cause of each open incident.
+    /// The id, rule and cause of each open fault.
     fn placed(&self) -> Vec<(Number, &str, Option<Number>)> {
         let open = self.incidents.open();
-        open.map(|open| (open.number, open.rule.name, open.under))
+        open.map(|open| (open.id, open.rule.name, open.place.under))
             .collect()
     }
 
     fn open(&self) -> Vec<(Number, String)> {
         let open = self.incidents.open();
-        open.map(|open| (open.number, open.rule.to_string()))
-            .collect()
+        open.map(|open| (open.id, open.rule.to_string())).collect()
     }
 }
 
@@ -273,15 +272,7 @@ fn restart_neither_closes_nor_duplicates_incidents() {
 
 #[test]
 fn recently_closed_incidents_keep_their_numbers() {
-    let details = IncidentDetails {
-        severity: Severity::Warning,
-        text: "it is wrong".into(),
-        recovery: String::new(),
-        nodes: std::collections::BTreeSet::new(),
-        rests_on: BTreeSet::new(),
-        is_over_by_any: false,
-        recalls: BTreeSet::new(),
-    };
+    let details = IncidentDetails::new(Severity::Warning, "it is wrong");
     let mut incidents = Incidents::default();
     let mut is_over = |number: Number, at_unix_ms: i64| {
         let rule = rule::bond::bond_degraded::RULE;
@@ -300,7 +291,8 @@ fn recently_closed_incidents_keep_their_numbers() {
             },
         ] {
             incidents.fold(&IncidentTransition {
-                number,
+                fault: number,
+                place: Place::first(number),
                 at_unix_ms,
                 step,
             });
@@ -448,7 +440,7 @@ fn causes_never_form_a_cycle() {
             let under: BTreeMap<Number, Option<Number>> = watched
                 .incidents
                 .open()
-                .map(|open| (open.number, open.under))
+                .map(|open| (open.id, open.place.under))
                 .collect();
             for number in under.keys() {
                 let above = |below: &Number| under.get(below).copied().flatten();
@@ -629,4 +621,88 @@ fn ha_ceph_and_storage_faults_stay_open_until_somebody_can_tell() {
         value(&mut report.storage).inactive = Some(Vec::new());
     });
     assert!(open_later(&mut watched).is_empty());
+}
+
+/// Returns why the only open fault cannot close.
+fn unconfirmed(watched: &Watched) -> String {
+    let reasons = watched.watch.unconfirmed().into_values();
+    Vec::from_iter(reasons).join("\n")
+}
+
+#[test]
+fn fault_of_a_degraded_element_is_explained_and_ends_without_good_news() {
+    let mut watched = Watched::healthy();
+    let node = name("pve-03");
+    let subject = Element::Iface(node.clone(), iface("bond0"));
+    let rule = rule::bond::bond_speeds_differ::RULE;
+    let found = finding_of(rule, Severity::Warning, subject, "the speeds differ");
+    watched.found_for_s(5, &[found.seen_in(&node, Family::Bonds, "speeds")]);
+
+    watched.port(MiiStatus::Down);
+    watched.found_for_s(800, &[]);
+    assert_eq!(watched.open().len(), 1);
+    expect_test::expect!["pve-03/bond0 is degraded: eno2 is down"]
+        .assert_eq(&unconfirmed(&watched));
+
+    watched.found_for_s(110, &[]);
+    let reason = watched.incidents.get(1).unwrap().close_reason;
+    assert_eq!(reason, Some(CloseReason::StillDegraded));
+}
+
+#[test]
+fn warning_about_the_cluster_ends_while_a_node_is_down() {
+    let mut watched = Watched::of(ClusterFixture::with_nodes(3));
+    let rule = rule::node::node_clock_skew::RULE;
+    let found = finding_of(
+        rule,
+        Severity::Warning,
+        Element::Cluster,
+        "the clocks differ",
+    );
+    watched.found_for_s(5, &[found]);
+
+    watched.fixture.leave(3).hearing("pve-03", Hearing::Silent);
+    watched.found_for_s(35, &[]);
+    assert_eq!(watched.open(), []);
+}
+
+#[test]
+fn countdown_is_replaced_by_what_happened() {
+    let ending = |then: fn(&mut Watched)| {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.log(
+            "pve-02",
+            "watchdog-mux",
+            "client watchdog is about to expire",
+        );
+        let found = rule::findings_of(rule::ha::ha_watchdog_expiring::RULE, &fixture.scene());
+        let mut watched = Watched::of(fixture);
+        watched.found_for_s(20, &found);
+
+        // Without quorum, the fault cannot close.
+        watched.fixture.leave(2);
+        then(&mut watched);
+        let incident = watched.incidents.incident(1).unwrap();
+        assert!(incident.is_open());
+        incident.describe(incident.lead, &[]).0.to_string()
+    };
+
+    let endings = [
+        ending(|watched| watched.found_for_s(5, &[])),
+        ending(|watched| watched.found_for_s(35, &[])),
+        ending(|watched| {
+            watched.fixture.hearing("pve-02", Hearing::Silent);
+            watched.found_for_s(35, &[]);
+        }),
+        ending(|watched| {
+            watched.fixture.reboot("pve-02");
+            watched.found_for_s(1, &[]);
+        }),
+    ];
+    expect_test::expect![[r#"
+        pve-02 resets itself at about 08:00:20 UTC: its HA manager must answer the watchdog before that
+        the HA manager on pve-02 was late for its watchdog: pve-02 kept running
+        the HA manager on pve-02 was late for its watchdog: pve-02 stopped reporting; the reset was due at about 08:00:20 UTC
+        the HA manager on pve-02 was late for its watchdog: pve-02 was reset"#]]
+    .assert_eq(&endings.join("\n"));
 }

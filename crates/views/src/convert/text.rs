@@ -19,6 +19,12 @@ impl HasText for v1::Incident {
     }
 }
 
+impl HasText for v1::IncidentFinding {
+    fn text(&self) -> Text {
+        text(&self.headline, &self.detail, &self.people)
+    }
+}
+
 impl HasText for v1::Reason {
     fn text(&self) -> Text {
         text(&self.headline, &self.detail, &self.people)

@@ -34,9 +34,11 @@ impl NowPage<'_> {
     /// The rows, most recently active first.
     pub(super) fn day_rows(&self) -> Vec<DayRow> {
         let mut rows: Vec<DayRow> = Vec::new();
-        let causes = self.status.incidents.iter().filter(|one| {
-            one.cause.is_none() && !causes::is_weak_point(one) && causes::weight(one.severity()) > 0
-        });
+        let causes = self
+            .status
+            .incidents
+            .iter()
+            .filter(|one| !causes::is_weak_point(one) && causes::weight(one.severity()) > 0);
         for one in causes {
             for span in self.spans(one) {
                 let address = self.context.links.incident(one.number);

@@ -3,7 +3,7 @@
 use proto::v1::{AgentState, Incident, NodeStatus};
 
 use super::NowPage;
-use crate::causes::{self, CauseList};
+use crate::causes::CauseList;
 use crate::convert::HasText;
 use crate::leases;
 use crate::parts::{self, Symbol};
@@ -35,17 +35,11 @@ impl NowPage<'_> {
         }
     }
 
-    /// Returns a note on how many other incidents this one caused: `and 9 effects of it`.
-    pub(super) fn hides(&self, one: &Incident) -> Option<String> {
-        let mut rules: Vec<(&str, usize)> = Vec::new();
-        for effect in causes::effects(self.status, one) {
-            match rules.iter_mut().find(|(rule, _)| *rule == effect.rule) {
-                Some((_, count)) => *count += 1,
-                None => rules.push((&effect.rule, 1)),
-            }
-        }
-        let all: usize = rules.iter().map(|(_, count)| count).sum();
-        (all > 0).then(|| format!("and {} of it", count(all, "effect")))
+    /// Returns a note on the incident's further findings: `and 2 effects of it`.
+    pub(super) fn hides(one: &Incident) -> Option<String> {
+        let open = one.effects().iter().filter(|effect| !effect.is_over);
+        let effects = open.count();
+        (effects > 0).then(|| format!("and {} of it", count(effects, "effect")))
     }
 
     /// The status mark for the browser's tab.

@@ -629,21 +629,23 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
         remedy: vec!["Check switch sw-b: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off.".to_owned()],
         undo: "Undo the last change of its configuration.".to_owned(),
         evidence: nodes.iter().take(3).map(evidence).collect(),
+        findings: vec![
+            v1::IncidentFinding {
+                rule: cause.rule.clone(),
+                subjects: cause.subject.iter().cloned().collect(),
+                headline: cause.headline.clone(),
+                ..v1::IncidentFinding::default()
+            },
+            v1::IncidentFinding {
+                rule: "bond-degraded".to_owned(),
+                subjects: nodes.iter().map(|name| (&bond_thing(name)).into()).collect(),
+                headline: "bond0 of pve-01..08 runs on 1 of 2 ports".to_owned(),
+                detail: "eno2 is down".to_owned(),
+                ..v1::IncidentFinding::default()
+            },
+        ],
         ..cause
     }];
-    for (name, number) in nodes.iter().zip(13..) {
-        let sentence = format!("bond0 of {name} runs on 1 of 2 ports: eno2 is down");
-        incidents.push(v1::Incident {
-            cause: Some(12),
-            ..incident(
-                number,
-                "bond-degraded",
-                &bond_thing(name),
-                v1::Severity::Warning,
-                &sentence,
-            )
-        });
-    }
     let silent = "the agent on pve-07 stopped reporting";
     incidents.push(v1::Incident {
         opened_unix_ms: ago(9),

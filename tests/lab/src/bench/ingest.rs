@@ -87,7 +87,7 @@ fn verdict_times(cluster: &TestCluster) -> Result<Vec<Duration>> {
     let wait_until_found = |is_found: bool| {
         let begun = Instant::now();
         let is_match = |one: &proto::v1::Incident| {
-            one.is_found && one.rule == "port-down" && one.subject_label() == "pve-03/eth1"
+            one.is_found && one.open_findings().contains(&("port-down", "pve-03/eth1"))
         };
         while cluster
             .collector

@@ -50,7 +50,6 @@ pub(crate) struct Chaos {
 struct Pulled {
     node: String,
     link: usize,
-    incident: u64,
 }
 
 impl Chaos {
@@ -117,12 +116,8 @@ impl Chaos {
         let node = self.cluster.agents[node].node().to_owned();
         self.cluster.rack.cut_cable(&node, link).unwrap();
         let port = format!("{node}/eth{link}");
-        let incident = self.cluster.wait_for_incident(PULLED, &port).unwrap();
-        self.pulled = Some(Pulled {
-            node,
-            link,
-            incident,
-        });
+        self.cluster.wait_for_incident(PULLED, &port).unwrap();
+        self.pulled = Some(Pulled { node, link });
         self.observe();
     }
 
@@ -140,13 +135,11 @@ impl Chaos {
         let incidents = self.cluster.incidents().unwrap();
         self.history.observe(&incidents).unwrap();
         if let Some(pulled) = &self.pulled {
-            let incident = incidents
-                .iter()
-                .find(|incident| incident.number == pulled.incident);
-            let incident = incident.unwrap();
-            assert_eq!(
-                incident.closed_unix_ms, None,
-                "its cable is pulled: {incident:?}"
+            let port = format!("{}/eth{}", pulled.node, pulled.link);
+            let mut open = incidents.iter().flat_map(v1::Incident::open_findings);
+            assert!(
+                open.any(|finding| finding == (PULLED, &port)),
+                "{port} is pulled: {incidents:#?}"
             );
         }
         incidents
@@ -157,7 +150,12 @@ impl Chaos {
         let mut open = Vec::new();
         let over = wait_until("the incidents to be over", CALM, || {
             open = self.observe();
-            open.retain(|incident| incident.closed_unix_ms.is_none() && incident.rule == PULLED);
+            open.retain(|incident| {
+                incident
+                    .open_findings()
+                    .iter()
+                    .any(|(rule, _)| *rule == PULLED)
+            });
             Ok(open.is_empty().then_some(()))
         });
         assert!(over.is_ok(), "{over:?}: {open:#?}");

@@ -46,7 +46,8 @@ fn dead_switch_with_log_flood_opens_one_incident_in_bounded_memory() {
         let incidents = chaos.cluster.incidents()?;
         let is_over = open(&incidents)
             .iter()
-            .all(|incident| !incident.rule.starts_with("corosync-link"));
+            .flat_map(|incident| incident.open_findings())
+            .all(|(rule, _)| !rule.starts_with("corosync-link"));
         Ok(is_over.then_some(incidents))
     });
     let before: BTreeSet<u64> = open(&calm.unwrap())
@@ -73,7 +74,7 @@ fn dead_switch_with_log_flood_opens_one_incident_in_bounded_memory() {
         let new = open(&last)
             .into_iter()
             .filter(|incident| !before.contains(&incident.number));
-        let roots: Vec<_> = new.filter(|incident| incident.cause.is_none()).collect();
+        let roots: Vec<_> = new.collect();
         let is_one = roots.len() == 1
             && roots
                 .iter()

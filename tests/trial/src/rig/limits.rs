@@ -129,9 +129,10 @@ fn with_disturbances(rig: &mut Rig, quorate: &Quorate) -> Result<[Figure; 3]> {
             rig.idle(MINUTE / 6)?;
         }
         let incidents = quorate.incidents(rig)?.into_iter();
-        let from_tests = incidents.filter(|incident| {
+        let findings = incidents.flat_map(|incident| incident.findings);
+        let from_tests = findings.filter(|finding| {
             matches!(
-                incident.rule.as_str(),
+                finding.rule.as_str(),
                 "path-test-failed" | "vlan-missing" | "mtu-mismatch"
             )
         });

@@ -65,7 +65,7 @@ fn interface(node: &str, name: &str) -> Subject {
     serde_json::from_value(json!({"interface": {"node": node, "name": name}})).unwrap()
 }
 
-fn alert(phase: &mut Phase, subject: Subject, severity: Severity, cause: Option<u64>) {
+fn alert(phase: &mut Phase, subject: Subject, severity: Severity) {
     let number = phase.incidents.len() as u64 + 1;
     phase.incidents.push(Incident {
         number,
@@ -73,7 +73,8 @@ fn alert(phase: &mut Phase, subject: Subject, severity: Severity, cause: Option<
         subject,
         severity,
         headline: String::new(),
-        cause,
+        former_numbers: Vec::new(),
+        findings: Vec::new(),
     });
     phase.messages.push(Message {
         after_s: 0,
@@ -188,21 +189,18 @@ fn fault_needs_one_message_about_its_cause() {
         &mut record.phases[0],
         interface("pve-02", "bond0"),
         Severity::Warning,
-        None,
     );
     assert_eq!(kinds(&record), []);
     alert(
         &mut record.phases[0],
         Subject::default(),
         Severity::Critical,
-        Some(1),
     );
     assert_eq!(kinds(&record), [], "a worsening is no extra message");
     alert(
         &mut record.phases[0],
         Subject::default(),
         Severity::Critical,
-        Some(1),
     );
     assert_eq!(kinds(&record), [FailureKind::ExtraMessages]);
     record.phases[0].incidents[0].subject = interface("pve-03", "bond0");
@@ -215,12 +213,7 @@ fn fault_needs_one_message_about_its_cause() {
 #[test]
 fn incident_after_a_harmless_event_is_a_false_alarm() {
     let mut record = record("mlag", &["guest-moves 101"], "reboot pve-01");
-    alert(
-        &mut record.phases[0],
-        Subject::default(),
-        Severity::Warning,
-        None,
-    );
+    alert(&mut record.phases[0], Subject::default(), Severity::Warning);
     let sent = std::mem::take(&mut record.phases[0].messages);
     assert_eq!(kinds(&record), [FailureKind::FalseAlarm]);
     record.phases[0].incidents[0].rule = "corosync-links-together".into();
@@ -271,7 +264,7 @@ fn hidden_fault_is_located_only_at_its_own_port() {
     record.trial.enable_frame_tests();
     for (name, is_located) in [("bond0", false), ("nic0", false), ("nic1", true)] {
         let subject = interface("pve-02", name);
-        alert(&mut record.phases[0], subject, Severity::Warning, None);
+        alert(&mut record.phases[0], subject, Severity::Warning);
         assert_eq!(located(&record), [is_located], "{name}");
     }
 }

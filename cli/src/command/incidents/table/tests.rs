@@ -4,15 +4,23 @@ use expect_test::{Expect, expect};
 
 use super::*;
 
-fn incident(number: u64, cause: Option<u64>, sentence: &str) -> v1::Incident {
+fn incident(number: u64, sentence: &str) -> v1::Incident {
     v1::Incident {
         number,
         rule: "bond-degraded".to_owned(),
         severity: v1::Severity::Warning.into(),
         headline: sentence.to_owned(),
-        cause,
         is_found: true,
         ..v1::Incident::default()
+    }
+}
+
+fn effect_of(headline: &str, is_over: bool) -> v1::IncidentFinding {
+    v1::IncidentFinding {
+        severity: v1::Severity::Warning.into(),
+        headline: headline.to_owned(),
+        is_over,
+        ..v1::IncidentFinding::default()
     }
 }
 
@@ -33,26 +41,18 @@ fn cluster() -> v1::ClusterStatus {
             at_unix_ms: 0,
             sentence: "switch sw-a is gone".to_owned(),
         }],
+        findings: vec![
+            v1::IncidentFinding::default(),
+            effect_of("bond0 of pve-01, pve-02 runs on 1 of 2 ports", false),
+            effect_of("corosync link 1 is down", true),
+        ],
         ..incident(
             7,
-            None,
             "switch sw-a is gone: 2 nodes have no carrier on their ports to it",
         )
     };
     v1::ClusterStatus {
-        incidents: vec![
-            cause,
-            incident(
-                8,
-                Some(7),
-                "bond0 of pve-01 runs on 1 of 2 ports: eno2 is down",
-            ),
-            incident(
-                9,
-                Some(7),
-                "bond0 of pve-02 runs on 1 of 2 ports: eno2 is down",
-            ),
-        ],
+        incidents: vec![cause],
         ..v1::ClusterStatus::default()
     }
 }
@@ -103,18 +103,6 @@ fn one_incident_is_shown_in_full() {
               THEN  switch sw-a is gone
         "#]],
     );
-    check(
-        &render_incident(&status, &status.incidents[1], Some(60)),
-        expect![[r#"
-            #8 warning: bond0 of pve-01 runs on 1 of 2 ports: eno2 is
-              down
-              since THEN
-              caused by #7: switch sw-a is gone: 2 nodes have no carrier
-                on their ports to it
-              found by the rule bond-degraded: `quorate explain
-                bond-degraded` says what it means
-        "#]],
-    );
 }
 
 #[test]
@@ -135,7 +123,7 @@ fn acknowledgement_and_silence_are_shown() {
     });
     cause.evidence.clear();
     cause.history.clear();
-    status.incidents.truncate(1);
+    cause.findings.clear();
     check(
         &render_incident(&status, &status.incidents[0], Some(60)),
         expect![[r#"
@@ -166,14 +154,14 @@ fn incident_list_shows_each_root_cause_once() {
         ..v1::GetStatusResponse::default()
     };
     check(
-        &render_incidents(&answered, false, Some(60)),
+        &render_incidents(&answered, Some(60)),
         expect![[r#"
             : 1 open incident
               #7 critical: switch sw-a is gone: 2 nodes have no carrier
                 on their ports to it
                 since THEN, came back 2 times;
                   background: `quorate explain bond-degraded`
-                it causes 2 more incidents: see quorate incidents 7
+                with 2 more findings: see quorate incidents 7
                 seen on pve-01, pve-02: eno2: MII status down (age
                   unknown)
                 What to do: Look at the switch: its power, its

@@ -96,16 +96,10 @@ fn set(status: &mut v1::ClusterStatus, link: usize, from: usize, to: usize, way:
     matrix.links[link].rows[from].states[to] = way.into();
 }
 
-fn incident(
-    number: u64,
-    severity: v1::Severity,
-    cause: Option<u64>,
-    sentence: &str,
-) -> v1::Incident {
+fn incident(number: u64, severity: v1::Severity, sentence: &str) -> v1::Incident {
     v1::Incident {
         number,
         severity: severity.into(),
-        cause,
         headline: sentence.to_owned(),
         is_found: true,
         ..v1::Incident::default()
@@ -141,12 +135,12 @@ fn plain(clusters: Vec<v1::ClusterStatus>, width: usize) -> String {
 fn remedy_is_shown_until_recovery() {
     let found = v1::Incident {
         remedy: vec!["Look.".to_owned(), "Repair.".to_owned()],
-        ..incident(4, v1::Severity::Critical, None, "switch sw-a is down")
+        ..incident(4, v1::Severity::Critical, "switch sw-a is down")
     };
     let recovering = v1::Incident {
         is_found: false,
         recovery: Some("switch sw-b is back".to_owned()),
-        ..incident(5, v1::Severity::Critical, None, "switch sw-b is down")
+        ..incident(5, v1::Severity::Critical, "switch sw-b is down")
     };
     let cluster = v1::ClusterStatus {
         name: "pve".to_owned(),
@@ -177,12 +171,12 @@ fn remedy_is_shown_until_recovery() {
 fn acknowledged_and_silenced_incidents_are_marked() {
     let known = v1::Incident {
         acknowledgement: Some(v1::Acknowledgement::default()),
-        ..incident(4, v1::Severity::Critical, None, "switch sw-a is gone")
+        ..incident(4, v1::Severity::Critical, "switch sw-a is gone")
     };
     let silenced = v1::Incident {
         silence: Some(v1::Silence::default()),
         is_found: false,
-        ..incident(5, v1::Severity::Critical, None, "switch sw-b is gone")
+        ..incident(5, v1::Severity::Critical, "switch sw-b is gone")
     };
     let cluster = v1::ClusterStatus {
         incidents: vec![known, silenced],
@@ -207,7 +201,7 @@ fn acknowledged_and_silenced_incidents_are_marked() {
 fn setup_weaknesses_are_listed_separately_from_incidents() {
     let weak_point = v1::Incident {
         rule: "corosync-single-link".to_owned(),
-        ..incident(6, v1::Severity::Warning, None, "corosync has one link")
+        ..incident(6, v1::Severity::Warning, "corosync has one link")
     };
     let cluster = v1::ClusterStatus {
         incidents: vec![weak_point],
@@ -300,26 +294,12 @@ fn troubled() -> v1::ClusterStatus {
         incident(
             3,
             v1::Severity::Warning,
-            None,
             "bond0 of pve-03 runs on 1 of 2 ports: eno2 is down",
         ),
         incident(
             4,
             v1::Severity::Critical,
-            None,
             "pve-08 is not in the membership of 6 of 6 peers",
-        ),
-        incident(
-            5,
-            v1::Severity::Warning,
-            Some(4),
-            "link 0 of pve-08 is down to all 7 peers",
-        ),
-        incident(
-            6,
-            v1::Severity::Warning,
-            Some(4),
-            "link 1 of pve-08 is down to all 7 peers",
         ),
     ];
     status
@@ -691,7 +671,7 @@ fn subsystems_get_a_line_each_below_the_votes() {
 fn collector_incident_is_shown_without_a_cluster() {
     let headline = "the collector cannot use its store\x1b[2J";
     let answered = v1::GetStatusResponse {
-        collector_incidents: vec![incident(0, v1::Severity::Critical, None, headline)],
+        collector_incidents: vec![incident(0, v1::Severity::Critical, headline)],
         ..v1::GetStatusResponse::default()
     };
 

@@ -10,6 +10,7 @@ fn silence(harness: &mut AlertHarness, for_ms: i64) {
         rule: patterns(&["bond-*"]).pop(),
         subject: None,
         incident: None,
+        faults: BTreeSet::new(),
         from_unix_ms: harness.now,
         until_unix_ms: harness.now + for_ms,
         by: "anna".to_owned(),

@@ -13,14 +13,14 @@ const EFFECT: &str = "the effect";
 const CAUSE: &str = "the cause";
 
 /// Runs findings through incidents to alert messages, in virtual time and with one receiver.
-struct AlertPipeline {
-    cluster: testing::ClusterFixture,
-    watch: IncidentWatch,
-    chat: AlertHarness,
+pub(super) struct AlertPipeline {
+    pub(super) cluster: testing::ClusterFixture,
+    pub(super) watch: IncidentWatch,
+    pub(super) chat: AlertHarness,
 }
 
 impl AlertPipeline {
-    fn new(cluster: &testing::ClusterFixture, route: Route) -> Self {
+    pub(super) fn new(cluster: &testing::ClusterFixture, route: Route) -> Self {
         let mut chat = AlertHarness::new(vec![route]);
         chat.now = cluster.now.unix_ms;
         Self {
@@ -32,7 +32,7 @@ impl AlertPipeline {
 
     /// Advances the clock by each of `pauses_s` and evaluates `findings` after each. Returns the
     /// messages that notify a person.
-    fn run(&mut self, findings: &[Finding], pauses_s: &[u64]) -> Vec<Message> {
+    pub(super) fn run(&mut self, findings: &[Finding], pauses_s: &[u64]) -> Vec<Message> {
         for pause_s in pauses_s {
             self.cluster.advance_s(*pause_s);
             let scene = self.cluster.scene();
@@ -57,6 +57,7 @@ impl AlertPipeline {
             rule: Some(Pattern::new(rule.name).unwrap()),
             subject: None,
             incident: None,
+            faults: BTreeSet::new(),
             from_unix_ms: 0,
             until_unix_ms: i64::MAX / 2,
             by: "anna".to_owned(),
@@ -65,17 +66,20 @@ impl AlertPipeline {
         }));
     }
 
-    fn acknowledge_all(&mut self) {
+    pub(super) fn request(&mut self, request: &SilenceRequest) {
+        let chat = &mut self.chat;
+        let step = request.step(&chat.alerts, &chat.incidents, chat.now);
+        chat.fold(step.unwrap());
+    }
+
+    pub(super) fn acknowledge_all(&mut self) {
         let open = self.chat.incidents.open();
-        for (incident, severity) in Vec::from_iter(open.map(|one| (one.number, one.said.severity)))
-        {
-            self.chat.fold(AlertStep::Acknowledged(Acknowledgement {
+        for incident in Vec::from_iter(open.map(|fault| fault.place.incident)) {
+            self.request(&SilenceRequest::Acknowledge {
                 incident,
-                severity,
-                at_unix_ms: self.chat.now,
                 by: "anna".to_owned(),
                 reason: "known".to_owned(),
-            }));
+            });
         }
     }
 }
@@ -300,17 +304,9 @@ fn acknowledging_a_cause_stops_reminders_of_its_worst_effect() {
         pipeline.run(&both, &[0, 4, 61]).last().unwrap().kind,
         MessageKind::Reminder
     );
-    pipeline.chat.fold(AlertStep::Acknowledged(Acknowledgement {
-        incident: 1,
-        severity: Severity::Warning,
-        at_unix_ms: pipeline.chat.now,
-        by: "anna".to_owned(),
-        reason: "known".to_owned(),
-    }));
+    pipeline.acknowledge_all();
     assert_eq!(pipeline.run(&both, &[61, 61]), []);
     pipeline.run(&[], &[1, 31, 1]);
-    assert_eq!(
-        pipeline.chat.incidents.worst_past_effects()[&1].rule,
-        both[1].rule
-    );
+    let over = pipeline.chat.incidents.incident(1).unwrap();
+    assert_eq!((over.is_open(), over.lead.rule), (false, both[1].rule));
 }

@@ -1,0 +1,181 @@
+//! Builds the messages about incidents.
+
+use std::collections::BTreeSet;
+
+use super::Thread;
+use super::lead::Lead;
+use super::message::{
+    Alarm, MAX_OTHERS, Message, MessageKind, evidence_lines, first_of, one_line, printable,
+    quorum_line,
+};
+use super::planner::AlertInput;
+use crate::incident::{CloseReason, Fault};
+use judge::finding::Finding;
+use judge::rule::RuleInput;
+use judge::text::Text;
+
+pub(super) struct Composer<'a> {
+    pub(super) input: &'a AlertInput<'a>,
+    /// The base URL of the web UI. Empty if none is configured.
+    pub(super) page: &'a str,
+}
+
+impl Composer<'_> {
+    /// Builds a message about all `leads`, with `top` in its headline.
+    pub(super) fn message(
+        &self,
+        kind: MessageKind,
+        top: &Lead<'_>,
+        leads: &[&Lead<'_>],
+    ) -> Message {
+        let (input, fault) = (self.input, top.fault);
+        // Incident numbers are unique only within a cluster.
+        let (number, cluster) = (fault.place.incident, input.cluster_id);
+        let link = match self.page {
+            "" => String::new(),
+            page => format!("{page}/incidents/{number}?cluster={cluster}"),
+        };
+
+        let mut message = Message {
+            kind,
+            cluster: input.cluster_name.to_owned(),
+            cluster_id: input.cluster_id.to_owned(),
+            incident: number,
+            fault: fault.id,
+            severity: fault.said.severity,
+            rule: fault.rule.name.to_owned(),
+            subject: one_line(&fault.subject.to_string()),
+            text: Text::default(),
+            began_unix_ms: fault.since_unix_ms(),
+            at_unix_ms: input.unix_ms,
+            quorum: quorum_line(input.votes),
+            evidence: Vec::new(),
+            explains: top.effects,
+            alarms: alarms(leads),
+            cause: top.cause.map(|cause| cause.id),
+            others: self.others(top, leads),
+            remedy: Vec::new(),
+            link,
+        };
+        message.describe(fault, input);
+        message
+    }
+
+    /// Whether [`Self::message`] would differ enough from `last` for an edit. This runs on every
+    /// evaluation. It follows the stored texts, which change less often than findings.
+    pub(super) fn has_changed(&self, last: &Message, top: &Lead<'_>, leads: &[&Lead<'_>]) -> bool {
+        last.severity != top.fault.said.severity
+            || last.fault != top.fault.id
+            || last.incident != top.fault.place.incident
+            || last.cause != top.cause.map(|cause| cause.id)
+            || last.explains < top.effects
+            || last.alarms != alarms(leads)
+            || last.others != self.others(top, leads)
+            || (last.text != self.text(top.fault, &[])
+                && last.text != self.text(top.fault, self.input.findings))
+    }
+
+    fn text(&self, fault: &Fault, findings: &[Finding]) -> Text {
+        let incident = self.input.incidents.incident(fault.place.incident);
+        let described = incident.map(|incident| incident.describe(fault, findings).0);
+        printable(described.as_ref().unwrap_or(&fault.said.text))
+    }
+
+    /// Describes what a message lists besides its headline: the other leads, and urgent effects.
+    fn others(&self, top: &Lead<'_>, leads: &[&Lead<'_>]) -> Vec<String> {
+        let mut faults = Vec::from_iter(leads.iter().map(|lead| lead.fault));
+        let alarms = leads.iter().flat_map(|lead| &lead.alarms);
+        faults.extend(alarms.filter(|alarm| alarm.place.under.is_some()));
+
+        let mut listed = vec![top.fault];
+        let mut sentences = Vec::new();
+        for fault in faults {
+            if listed.iter().any(|known| known.is_twin_of(fault)) {
+                continue;
+            }
+            listed.push(fault);
+
+            let incident = self.input.incidents.incident(fault.place.incident);
+            let text = incident.map(|incident| incident.line_of(fault).text(&[]));
+            sentences.extend(text.map(|text| one_line(&text.attributed())));
+        }
+        first_of(sentences, MAX_OTHERS)
+    }
+
+    /// Builds the message that the faults of a thread are over:
+    /// `pve-02 is back in the cluster after 5 min: pve-02 was reset`.
+    pub(super) fn resolved(&self, thread: &Thread, members: &[&Fault]) -> Message {
+        let last = &thread.last;
+        let kind = if thread.ends_quietly {
+            MessageKind::Closed
+        } else {
+            MessageKind::Over
+        };
+        let incidents = self.input.incidents;
+
+        // The last message can have been about a detail of the incident.
+        let ended = members.iter().copied().filter(|fault| {
+            fault.id == last.fault
+                || (fault.place.incident == last.incident
+                    && fault.closed_unix_ms >= Some(last.at_unix_ms))
+        });
+        let fault = ended.max_by_key(|fault| fault.precedence());
+        let incident = fault.and_then(|fault| incidents.incident(fault.place.incident));
+        let Some((fault, incident)) = fault.zip(incident) else {
+            // The fault is forgotten, so its duration is unknown.
+            return self.ending(kind, &last.text.under("ended"), thread);
+        };
+
+        let began_ms = if fault.id == last.fault {
+            last.began_unix_ms
+        } else {
+            last.began_unix_ms.min(fault.since_unix_ms())
+        };
+        let impact = incident.impact_since(fault, began_ms);
+        let recovery = incident.line_of(fault).recovery();
+
+        let text = match fault.close_reason {
+            // Late history is in the past tense already.
+            _ if fault.rule.input == RuleInput::LateEvents => last.text.clone(),
+            // The element does not work, so this is no good news.
+            Some(why @ CloseReason::StillDegraded) => {
+                return self.ending(MessageKind::Joined, &why.describe(&impact), thread);
+            }
+            Some(why @ CloseReason::NodeGone) => last.text.under(why.describe(&impact).headline),
+            _ if fault.said.recovery.is_empty() => last.text.under("ended"),
+            _ => impact.describe(&recovery),
+        };
+        self.ending(kind, &text, thread)
+    }
+
+    /// Builds the last message of a thread.
+    pub(super) fn ending(&self, kind: MessageKind, text: &Text, thread: &Thread) -> Message {
+        Message {
+            kind,
+            text: printable(text),
+            at_unix_ms: self.input.unix_ms,
+            quorum: quorum_line(self.input.votes),
+            ..Message::clone(&thread.last)
+        }
+    }
+}
+
+impl Message {
+    /// Takes the text, the evidence and the remedy from the present state of a fault.
+    pub(super) fn describe(&mut self, fault: &Fault, input: &AlertInput<'_>) {
+        let Some(incident) = input.incidents.incident(fault.place.incident) else {
+            return;
+        };
+
+        let (text, remedy) = incident.describe(fault, input.findings);
+        let found = incident.line_of(fault).finding(input.findings);
+        self.text = printable(&text);
+        self.remedy = remedy;
+        self.evidence = found.as_ref().map(evidence_lines).unwrap_or_default();
+    }
+}
+
+fn alarms(leads: &[&Lead<'_>]) -> BTreeSet<Alarm> {
+    let faults = leads.iter().flat_map(|lead| &lead.alarms);
+    faults.map(|fault| Alarm::of(fault)).collect()
+}

@@ -1,0 +1,157 @@
+//! Tests that one problem is one incident with one notification, and that worse news still arrives.
+
+use super::grouping::AlertPipeline;
+use super::*;
+use judge::rule::{self, InMaintenance, RuleId, RuleInput, Urgency};
+use judge::testing::{ClusterFixture, finding_of};
+
+fn pipeline() -> AlertPipeline {
+    AlertPipeline::new(&ClusterFixture::with_nodes(2), route(&["chat"]))
+}
+
+fn on(name: &str, rule: RuleId, severity: Severity) -> Finding {
+    let headline = format!("trouble on {name}");
+    let found = finding_of(rule, severity, Element::Node(node(name)), &headline);
+    found
+        .ends_with(Element::Cluster)
+        .recovers_as(format!("all is well on {name}"))
+}
+
+fn of_cluster(rule: RuleId) -> Finding {
+    let found = finding_of(rule, Severity::Critical, Element::Cluster, rule.name);
+    found.recovers_as("the cluster is well")
+}
+
+/// The rules that alert about what goes wrong now.
+fn acute_rules() -> impl Iterator<Item = RuleId> {
+    rule::ALL.iter().copied().filter(|rule| {
+        rule.urgency > Urgency::WeakPoint
+            && rule.maintenance != InMaintenance::Plan
+            && rule.input != RuleInput::LateEvents
+    })
+}
+
+fn kinds(sent: &[Message]) -> Vec<(MessageKind, Number)> {
+    let kinds = sent.iter().map(|message| (message.kind, message.incident));
+    kinds.collect()
+}
+
+#[test]
+fn any_finding_on_eight_nodes_notifies_once() {
+    for rule in acute_rules() {
+        for severity in [Severity::Warning, Severity::Critical] {
+            let all = Vec::from_iter((1..=8).map(|id| on(&format!("pve-0{id}"), rule, severity)));
+            let mut pipeline = pipeline();
+
+            let mut sent = Vec::new();
+            for count in [1, 3, 8] {
+                sent.extend(pipeline.run(&all[..count], &[0, 4, 40]));
+            }
+            sent.extend(pipeline.run(&all, &[61]));
+            sent.extend(pipeline.run(&all[4..], &[0, 31, 31]));
+            sent.extend(pipeline.run(&[], &[0, 31]));
+
+            let expected = [(MessageKind::Opened, 1), (MessageKind::Over, 1)];
+            assert_eq!(kinds(&sent), expected, "{severity} {rule}");
+            assert!(sent[1].summary().contains("pve-01..08"), "{:?}", sent[1]);
+        }
+    }
+}
+
+#[test]
+fn same_finding_much_later_is_another_incident() {
+    let rule = rule::node::node_overloaded::RULE;
+    let both = ["pve-01", "pve-02"].map(|name| on(name, rule, Severity::Warning));
+    let mut pipeline = pipeline();
+
+    pipeline.run(&both[..1], &[0, 4, 600]);
+    let sent = pipeline.run(&both, &[0, 4, 61]);
+    assert_eq!(kinds(&sent), [(MessageKind::Opened, 2)]);
+}
+
+#[test]
+fn any_finding_that_outlasts_a_cluster_wide_fault_is_told() {
+    let stuck = rule::corosync::corosync_membership_stuck::RULE;
+    for rule in acute_rules().filter(|rule| *rule != stuck) {
+        let both = [of_cluster(stuck), on("pve-02", rule, Severity::Warning)];
+        let mut pipeline = pipeline();
+        pipeline.run(&both[..1], &[0, 4]);
+
+        let meanwhile = pipeline.run(&both, &[0, 4, 61]);
+        assert_eq!(pipeline.chat.incidents.last(), 1, "{rule}");
+        assert!(
+            meanwhile.is_empty() || rule.urgency == Urgency::AtOnce,
+            "{rule}"
+        );
+
+        let mut sent = kinds(&pipeline.run(&both[1..], &[0, 31, 1]));
+        sent.sort();
+        assert_eq!(
+            sent,
+            [(MessageKind::Opened, 2), (MessageKind::Over, 1)],
+            "{rule}"
+        );
+    }
+}
+
+#[test]
+fn lasting_cluster_wide_fault_does_not_hide_news_for_long() {
+    let all = [
+        of_cluster(rule::storage::ceph_unavailable::RULE),
+        on(
+            "pve-02",
+            rule::node::node_overloaded::RULE,
+            Severity::Warning,
+        ),
+        on(
+            "pve-01",
+            rule::corosync::pmxcfs_silent::RULE,
+            Severity::Critical,
+        ),
+        of_cluster(rule::ha::ha_no_master::RULE),
+    ];
+    let mut pipeline = pipeline();
+    pipeline.run(&all[..1], &[0, 4, 16]);
+
+    assert_eq!(pipeline.run(&all[..2], &[0, 4, 61]), []);
+    let sent = pipeline.run(&all[..2], &[1_800, 1_800]);
+    assert_eq!(kinds(&sent), [(MessageKind::More, 1)]);
+
+    // The first urgent fault is worse news, and so is each fault of the whole cluster.
+    for count in [3, 4] {
+        let sent = pipeline.run(&all[..count], &[0, 4, 16]);
+        assert_eq!(kinds(&sent), [(MessageKind::Worse, 1)]);
+        assert!(sent[0].text().contains(&all[count - 1].text.headline));
+    }
+}
+
+#[test]
+fn silenced_incident_still_sends_worse_news() {
+    let both = [
+        on(
+            "pve-02",
+            rule::corosync::corosync_node_left::RULE,
+            Severity::Critical,
+        ),
+        of_cluster(rule::corosync::corosync_quorum_lost::RULE),
+    ];
+    let mut pipeline = pipeline();
+    pipeline.run(&both[..1], &[0, 4]);
+    pipeline.request(&SilenceRequest::Silence(Silence {
+        id: 0,
+        rule: None,
+        subject: None,
+        incident: Some(1),
+        faults: BTreeSet::new(),
+        from_unix_ms: 0,
+        until_unix_ms: pipeline.chat.now + 60 * MIN,
+        by: "anna".to_owned(),
+        reason: "known".to_owned(),
+        ended_by: None,
+    }));
+
+    assert_eq!(pipeline.run(&both[..1], &[20]), []);
+    let sent = pipeline.run(&both, &[0, 4]);
+    assert_eq!(kinds(&sent), [(MessageKind::Opened, 1)]);
+    assert_eq!(sent[0].rule, both[1].rule.name);
+}

@@ -1,0 +1,228 @@
+//! Decides which incident a fault is part of.
+//!
+//! An effect is in the incident of its cause. A fault without a cause joins a cluster-wide critical
+//! incident, or one that is the same problem. Only otherwise does it get the next number.
+
+use std::collections::BTreeSet;
+
+use super::cause::CauseFinder;
+use super::past::FindingPast;
+use super::{Fault, FaultId, Incidents, Number, Place, Role, is_acute, is_cluster_wide, is_recent};
+use health::element::Element;
+use judge::finding::{Finding, Severity};
+
+/// An incident that began this recently can be the first sign of a cause, or of a cluster-wide fault.
+const FIRST_SIGN_MS: i64 = 300_000;
+/// The same finding on two nodes is one problem if it begins within this time, plus the interval at
+/// which its facts are read.
+const SAME_TIME_MS: u64 = 60_000;
+/// Replaces `SAME_TIME_MS` for the loss of a node.
+const SAME_MOMENT_MS: u64 = 10_000;
+
+pub(super) struct Placer<'a> {
+    pub(super) incidents: &'a Incidents,
+    pub(super) finder: &'a CauseFinder<'a>,
+    pub(super) past: &'a FindingPast,
+    /// The faults that have been absent for long enough to close. Some stay open because they flap.
+    pub(super) calm: &'a BTreeSet<FaultId>,
+    pub(super) now_unix_ms: i64,
+}
+
+impl Placer<'_> {
+    /// Places a finding that opens a fault. `earlier` is its recently closed fault.
+    pub(super) fn place_new(&self, finding: &Finding, earlier: Option<&Fault>) -> Place {
+        let cause = self.finder.first_cause(finding, self.incidents, self.past);
+        let cause = cause.and_then(|cause| self.incidents.get(cause));
+        let host = match cause {
+            Some(cause) => Some(cause.place.incident),
+            None => self.storm_for(finding, self.now_unix_ms),
+        };
+        let own = earlier.filter(|fault| !fault.is_attached());
+
+        let place = match (host, own) {
+            (Some(host), Some(own)) if host == own.place.incident => own.place,
+            (Some(host), _) => Place::new(host, Role::Attached),
+            (None, Some(own)) => own.place,
+            (None, None) => self
+                .explained_by(finding)
+                .or_else(|| self.made_worse_by(finding))
+                .or_else(|| self.with_twin_of(finding, self.now_unix_ms))
+                .or_else(|| self.first_sign_of(finding))
+                .map_or_else(|| self.next(), |number| Place::new(number, Role::Peer)),
+        };
+        Place {
+            under: cause.map(|cause| cause.id),
+            ..place
+        }
+    }
+
+    /// Returns where an open fault belongs now. One that is ending stays in its incident.
+    pub(super) fn place_open(&self, fault: &Fault, is_ending: bool) -> Place {
+        let root = self.incidents.root_of(fault);
+        if root.id != fault.id {
+            return fault.place_in(root.place.incident);
+        }
+
+        let found = fault.finding(self.finder.findings);
+        let storm = found.and_then(|finding| self.storm_for(finding, fault.since_unix_ms()));
+        if let Some(storm) = storm {
+            return fault.place_in(storm);
+        }
+
+        if !fault.is_attached() || is_ending || self.stays_in_storm(fault) {
+            return fault.place;
+        }
+
+        // It has outlasted what it was attached to.
+        if let Some(former) = fault.former {
+            return former;
+        }
+        let last = self.past.last_finding(fault);
+        let twin = last.and_then(|last| self.with_twin_of(last, fault.since_unix_ms()));
+        twin.map_or_else(|| self.next(), |number| Place::new(number, Role::Peer))
+    }
+
+    /// Whether the fault is in the cluster-wide incident.
+    fn stays_in_storm(&self, fault: &Fault) -> bool {
+        is_acute(fault.rule)
+            && self
+                .storm()
+                .is_some_and(|storm| storm.place.incident == fault.place.incident)
+    }
+
+    fn next(&self) -> Place {
+        Place::first(self.incidents.last + 1)
+    }
+
+    /// Returns the oldest critical fault of the whole cluster.
+    fn storm(&self) -> Option<&Fault> {
+        self.incidents.open().find(|fault| {
+            fault.is_cluster_wide()
+                && !self.calm.contains(&fault.id)
+                && !self.incidents.root_of(fault).is_plan()
+        })
+    }
+
+    /// Returns the cluster-wide incident that takes in a finding which began at this time.
+    fn storm_for(&self, finding: &Finding, since_unix_ms: i64) -> Option<Number> {
+        let storm = self.storm().filter(|_| is_acute(finding.rule))?;
+        let before_ms = match finding.severity {
+            Severity::Critical => FIRST_SIGN_MS,
+            Severity::Warning | Severity::Info => 0,
+        };
+
+        let earliest_ms = storm.since_unix_ms().saturating_sub(before_ms);
+        (since_unix_ms >= earliest_ms).then_some(storm.place.incident)
+    }
+
+    /// The open faults that are problems by themselves.
+    fn roots(&self) -> impl Iterator<Item = &Fault> {
+        let open = self.incidents.open();
+        open.filter(|fault| !fault.is_attached() && fault.place.under.is_none())
+    }
+
+    fn recent_roots(&self) -> impl Iterator<Item = &Fault> {
+        self.roots().filter(|fault| {
+            is_acute(fault.rule)
+                && is_recent(fault.since_unix_ms(), FIRST_SIGN_MS, self.now_unix_ms)
+        })
+    }
+
+    /// Returns a recent incident that the finding explains completely.
+    fn explained_by(&self, finding: &Finding) -> Option<Number> {
+        if !is_acute(finding.rule) || finding.takes.is_empty() {
+            return None;
+        }
+
+        let mut numbers = self.recent_roots().map(|fault| fault.place.incident);
+        numbers.find(|number| {
+            self.roots()
+                .filter(|fault| fault.place.incident == *number)
+                .all(|fault| {
+                    self.finder
+                        .explains(finding, fault, self.incidents, self.past)
+                })
+        })
+    }
+
+    /// Returns the incident of a milder fault that this one replaces, as when a degraded bond loses
+    /// its last port.
+    fn made_worse_by(&self, finding: &Finding) -> Option<Number> {
+        // A node or a cluster can have unrelated faults.
+        if !is_acute(finding.rule) || matches!(finding.subject, Element::Cluster | Element::Node(_))
+        {
+            return None;
+        }
+
+        let milder = self.roots().find(|fault| {
+            is_acute(fault.rule)
+                && fault.subject == finding.subject
+                && fault.said.severity < finding.severity
+                && fault.finding(self.finder.findings).is_none()
+        });
+        milder.map(|fault| fault.place.incident)
+    }
+
+    /// Returns an incident in which another node got the same finding at about this time.
+    fn with_twin_of(&self, finding: &Finding, since_unix_ms: i64) -> Option<Number> {
+        if finding.is_plan() || finding.subject.node().is_none() {
+            return None;
+        }
+
+        // The loss of a further node is worse news, unless both went together.
+        let is_loss = loses_node(finding);
+        let window_ms = if is_loss {
+            SAME_MOMENT_MS
+        } else {
+            same_time_ms(finding)
+        };
+
+        let twin = self.roots().find(|fault| {
+            let found = fault.finding(self.finder.findings);
+            let last = found.or_else(|| self.past.last_finding(fault).filter(|_| !is_loss));
+            fault.since_unix_ms().abs_diff(since_unix_ms) <= window_ms
+                && last.is_some_and(|last| last.is_same_fault(finding))
+        });
+        twin.map(|fault| fault.place.incident)
+    }
+
+    /// Returns the critical incident with which a cluster-wide fault began.
+    fn first_sign_of(&self, finding: &Finding) -> Option<Number> {
+        if !is_cluster_wide(finding.rule, &finding.subject, finding.severity) {
+            return None;
+        }
+
+        let sign = self.recent_roots().find(|fault| {
+            fault.said.severity == Severity::Critical && !self.calm.contains(&fault.id)
+        });
+        sign.map(|fault| fault.place.incident)
+    }
+}
+
+impl Fault {
+    /// Returns the place of this fault if it must be in the given incident.
+    pub(super) fn place_in(&self, incident: Number) -> Place {
+        let role = match self.former {
+            _ if self.place.incident == incident => self.place.role,
+            Some(former) if former.incident == incident => former.role,
+            _ => Role::Attached,
+        };
+        Place {
+            incident,
+            role,
+            ..self.place
+        }
+    }
+}
+
+fn loses_node(finding: &Finding) -> bool {
+    let mut taken = finding.takes.iter();
+    finding.severity == Severity::Critical
+        && taken.any(|element| matches!(element, Element::Node(_) | Element::Knet { .. }))
+}
+
+fn same_time_ms(finding: &Finding) -> u64 {
+    let evidence = finding.evidence.iter();
+    let interval_s = evidence.map(|seen| seen.family.read_every_s()).max();
+    SAME_TIME_MS.saturating_add(interval_s.unwrap_or(0).saturating_mul(1_000))
+}

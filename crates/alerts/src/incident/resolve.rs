@@ -1,0 +1,180 @@
+//! Decides whether a fault whose finding has vanished is over. Good news needs evidence: the rule
+//! must have been able to find it, and its element must work.
+
+use super::Fault;
+use facts::name::NodeName;
+use facts::report::{Facts as _, Family};
+use health::cluster::FreshNode;
+use health::element::Element;
+use health::fleet::Hearing;
+use health::state::{Health, State};
+use judge::finding::Severity;
+use judge::rule::{self, RuleInput, Urgency};
+use judge::scene::Scene;
+
+/// What is known about a fault that its rule no longer finds.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Outlook {
+    /// The element works again. `remains` says what it still lacks, if anything.
+    Works { remains: String },
+    /// The element is degraded, so it may be no better than before.
+    Degraded(String),
+    /// The element is broken, or nobody can tell.
+    Unconfirmed(String),
+}
+
+pub(super) fn outlook(fault: &Fault, scene: &Scene<'_>, health: &Health<'_>) -> Outlook {
+    if let Some(why) = missing_input(fault, scene, health) {
+        return Outlook::Unconfirmed(why);
+    }
+
+    let works = Outlook::Works {
+        remains: String::new(),
+    };
+    // A weak point is advice, and a lease or a key is the collector's own record.
+    if fault.rule.urgency == Urgency::WeakPoint
+        || matches!(fault.rule.input, RuleInput::Leases | RuleInput::Identities)
+    {
+        return works;
+    }
+
+    let element = fault.said.element.as_ref().unwrap_or(&fault.subject);
+    let status = health.status(element);
+    if status.is_absent || status.state <= State::Assumed || health.is_unused(element) {
+        return works;
+    }
+
+    let words = format!(
+        "{element} is {}: {}",
+        status.state,
+        status.problems().join(", ")
+    );
+    if status.state != State::Degraded {
+        Outlook::Unconfirmed(words)
+    } else if is_coarse(element) {
+        works
+    } else if fault.said.severity == Severity::Critical || fault.is_attached() {
+        // What was lost is back, and an effect is no incident of its own.
+        Outlook::Works { remains: words }
+    } else {
+        Outlook::Degraded(words)
+    }
+}
+
+/// Whether so many unrelated faults can degrade the element that this says nothing about one of them.
+fn is_coarse(element: &Element) -> bool {
+    matches!(
+        element,
+        Element::Cluster | Element::Node(_) | Element::Ha | Element::CephCluster
+    )
+}
+
+/// Returns why the rule could not find the fault now, even if it were there.
+pub(super) fn missing_input(
+    fault: &Fault,
+    scene: &Scene<'_>,
+    health: &Health<'_>,
+) -> Option<String> {
+    match fault.rule.input {
+        RuleInput::Leases if scene.leases.is_none() => {
+            return Some("the leases cannot be read".to_owned());
+        }
+        RuleInput::Leases | RuleInput::Identities | RuleInput::Monitoring => return None,
+        RuleInput::Facts
+        | RuleInput::Rates
+        | RuleInput::Quorate
+        | RuleInput::Guests
+        | RuleInput::LateEvents => {}
+    }
+
+    let (mut has_witness, mut missing) = (false, None);
+    for (name, family) in &fault.said.rests_on {
+        // The other witnesses decide for a node that will never report again.
+        if has_left(name, scene) {
+            continue;
+        }
+        match unreadable(name, *family, fault.rule.input, scene, health) {
+            Some(why) => missing = missing.or(Some(why)),
+            None => has_witness = true,
+        }
+    }
+
+    if !has_witness {
+        return missing.or_else(|| Some("no node that reported it is left".to_owned()));
+    }
+    if missing.is_some() && !fault.said.is_over_by_any {
+        return missing;
+    }
+    rule::may_persist(fault.rule, &fault.subject, &fault.said.nodes, scene)
+        .then(|| "the rule cannot check it at present".to_owned())
+}
+
+fn has_left(name: &NodeName, scene: &Scene<'_>) -> bool {
+    let node = scene.cluster.nodes.get(name);
+    scene.cluster.gone.contains(name)
+        || node.is_some_and(|node| node.seen.hearing == Hearing::Revoked)
+}
+
+/// Returns why one fact of a node is of no use to a rule with this input.
+fn unreadable(
+    name: &NodeName,
+    family: Family,
+    input: RuleInput,
+    scene: &Scene<'_>,
+    health: &Health<'_>,
+) -> Option<String> {
+    let Some(node) = scene.node(name) else {
+        return Some(format!("{name} does not report"));
+    };
+    if !is_complete(&node, family) {
+        return Some(format!(
+            "{name} has no complete reading of {}",
+            family.key()
+        ));
+    }
+    if input == RuleInput::Guests && node.has_failed(Family::Guests) {
+        return Some(format!("{name} cannot read its guests"));
+    }
+
+    // Without pmxcfs, what is configured in /etc/pve can look uninstalled.
+    let mut needed = Vec::new();
+    if matches!(input, RuleInput::Quorate | RuleInput::Guests)
+        || matches!(family, Family::Ha | Family::Storage | Family::Ceph)
+    {
+        needed.push(Element::Pmxcfs(name.clone()));
+    }
+    if input == RuleInput::Quorate {
+        needed.push(Element::Membership(name.clone()));
+    }
+
+    needed.into_iter().find_map(|element| {
+        let status = health.status(&element);
+        let is_missing = !status.is_absent && !status.state.is_usable();
+        is_missing.then(|| format!("{element} is {}", status.state))
+    })
+}
+
+/// Whether the fact has the parts in which rules look for faults. An absent fact counts, because
+/// what is not installed has no fault.
+fn is_complete(node: &FreshNode<'_>, family: Family) -> bool {
+    let Some(standing) = node.fact(family).map(|fact| fact.standing()) else {
+        return false;
+    };
+
+    let is_whole = standing.problems.is_empty();
+    let has_parts = match family {
+        Family::Ha => node.ha().is_none_or(|ha| ha.manager.is_some() || is_whole),
+        Family::Storage => node.storage().is_none_or(|storage| {
+            storage.inactive.is_some() || (storage.configured.is_none() && is_whole)
+        }),
+        Family::Ceph => node.ceph().is_none_or(|ceph| {
+            ceph.monitors_down().is_some()
+                && ceph.daemons.is_some()
+                && ceph.osds_down.is_some()
+                && ceph.pgmap.is_some()
+                && ceph.slow_heartbeats.is_some()
+        }),
+        _ => true,
+    };
+    standing.failed.is_none() && has_parts
+}

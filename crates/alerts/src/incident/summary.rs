@@ -1,0 +1,289 @@
+//! An incident as people see it: all faults with one number.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use super::{Cost, Fault, Impact, Incidents, Number};
+use facts::name::NodeName;
+use judge::finding::{Finding, Severity};
+use judge::merge;
+use judge::rule::{InMaintenance, RuleInput, Urgency};
+use judge::text::Text;
+
+/// One problem: its cause, its effects, and the same fault on other nodes.
+#[derive(Debug, Clone)]
+pub struct Incident<'a> {
+    pub number: Number,
+    /// The open and the closed faults, oldest first.
+    pub faults: Vec<&'a Fault>,
+    /// The worst fault, which the headline is about. It is an open one if there is any.
+    pub lead: &'a Fault,
+    /// The root cause of `lead`, or `lead` itself.
+    pub cause: &'a Fault,
+    incidents: &'a Incidents,
+}
+
+/// A fault with its twins on other nodes. They share one sentence.
+#[derive(Debug, Clone)]
+pub struct Line<'a> {
+    pub first: &'a Fault,
+    /// All faults of the line, `first` included. Either all are open, or none is.
+    pub faults: Vec<&'a Fault>,
+}
+
+impl Incidents {
+    /// Returns the open and the closed incidents, by number.
+    pub fn all(&self) -> Vec<Incident<'_>> {
+        let mut by_number: BTreeMap<Number, Vec<&Fault>> = BTreeMap::new();
+        for fault in self.faults() {
+            by_number
+                .entry(fault.place.incident)
+                .or_default()
+                .push(fault);
+        }
+
+        let all = by_number.into_values();
+        all.filter_map(|faults| Incident::new(self, faults))
+            .collect()
+    }
+
+    /// Returns the incident with this number, or the one that it has become part of.
+    pub fn incident(&self, number: Number) -> Option<Incident<'_>> {
+        let own = self.faults().find(|fault| fault.place.incident == number);
+        let known = own.or_else(|| self.faults().find(|fault| fault.is_part_of(number)))?;
+
+        let faults = self.faults();
+        let faults = faults.filter(|fault| fault.place.incident == known.place.incident);
+        Incident::new(self, faults.collect())
+    }
+}
+
+impl Fault {
+    /// The key by which one of several faults is chosen for a headline. The greatest wins.
+    pub(crate) fn precedence(&self) -> impl Ord + use<> {
+        (
+            self.rule.urgency > Urgency::WeakPoint,
+            self.rank(),
+            !self.was_effect,
+            self.is_cluster_wide(),
+            !self.is_attached(),
+            Reverse(self.id),
+        )
+    }
+}
+
+impl<'a> Incident<'a> {
+    fn new(incidents: &'a Incidents, mut faults: Vec<&'a Fault>) -> Option<Self> {
+        faults.sort_by_key(|fault| fault.id);
+
+        // The expected effects of planned work do not count.
+        let is_planned = faults
+            .iter()
+            .any(|fault| fault.is_plan() && !fault.is_attached());
+        let lead = faults.iter().copied().max_by_key(|fault| {
+            let is_expected = is_planned
+                && fault.is_attached()
+                && fault.rule.maintenance != InMaintenance::NeverExpected;
+            (fault.is_open(), !is_expected, fault.precedence())
+        })?;
+
+        Some(Self {
+            number: lead.place.incident,
+            faults,
+            lead,
+            cause: incidents.root_of(lead),
+            incidents,
+        })
+    }
+
+    pub fn is_open(&self) -> bool {
+        self.lead.is_open()
+    }
+
+    pub fn is_weak_point(&self) -> bool {
+        self.lead.rule.urgency == Urgency::WeakPoint
+    }
+
+    pub fn open_faults(&self) -> impl Iterator<Item = &'a Fault> {
+        self.faults.iter().copied().filter(|fault| fault.is_open())
+    }
+
+    /// The faults that determine the incident's times. An attached fault can be much older.
+    fn own_faults(&self) -> impl Iterator<Item = &'a Fault> {
+        let faults = self.faults.iter().copied();
+        faults.filter(|fault| !fault.is_attached() || fault.id == self.lead.id)
+    }
+
+    pub fn opened_unix_ms(&self) -> i64 {
+        let times = self.own_faults().map(|fault| fault.opened_unix_ms);
+        times.min().unwrap_or(self.lead.opened_unix_ms)
+    }
+
+    pub fn closed_unix_ms(&self) -> Option<i64> {
+        let last = self.faults.iter().filter_map(|fault| fault.closed_unix_ms);
+        last.max().filter(|_| !self.is_open())
+    }
+
+    /// Returns the periods in which the incident was open, oldest first. The current one has no end.
+    pub fn periods(&self) -> Vec<(i64, Option<i64>)> {
+        let mut spans = Vec::new();
+        for fault in self.own_faults() {
+            for outage in &fault.outages {
+                spans.push((outage.opened_unix_ms, outage.closed_unix_ms));
+            }
+            if fault.is_open() {
+                spans.push((fault.since_unix_ms(), i64::MAX));
+            }
+        }
+        spans.sort_unstable();
+
+        let mut periods: Vec<(i64, i64)> = Vec::new();
+        for (from, to) in spans {
+            match periods.last_mut() {
+                Some((_, end)) if from < *end => *end = to.max(*end),
+                _ => periods.push((from, to)),
+            }
+        }
+
+        let periods = periods.into_iter();
+        periods
+            .map(|(from, to)| (from, (to != i64::MAX).then_some(to)))
+            .collect()
+    }
+
+    /// The numbers of the incidents that have become part of this one.
+    pub fn former_numbers(&self) -> Vec<Number> {
+        let places = self.faults.iter().filter_map(|fault| fault.former);
+        let mut numbers = Vec::from_iter(places.map(|place| place.incident));
+        numbers.sort_unstable();
+        numbers.dedup();
+        numbers
+    }
+
+    /// Returns the line that a fault is part of.
+    pub fn line_of(&self, first: &'a Fault) -> Line<'a> {
+        let mut faults = vec![first];
+        faults.extend(self.faults.iter().filter(|other| {
+            other.id != first.id && other.is_twin_of(first) && other.is_open() == first.is_open()
+        }));
+        Line { first, faults }
+    }
+
+    /// Returns all lines, that of the cause first.
+    pub fn lines(&self) -> Vec<Line<'a>> {
+        let mut lines = vec![self.line_of(self.cause)];
+        for fault in &self.faults {
+            if !lines.iter().any(|line| line.contains(fault)) {
+                lines.push(self.line_of(fault));
+            }
+        }
+        lines
+    }
+
+    /// Returns the text and the repair steps with `lead` in the headline. If that is an effect, the
+    /// first step repairs its cause.
+    pub fn describe(&self, lead: &'a Fault, findings: &[Finding]) -> (Text, Vec<String>) {
+        let line = self.line_of(lead);
+        let (mut text, mut remedy) = (line.text(findings), line.remedy(findings));
+
+        let mut resets = Cost::default();
+        for fault in self.open_faults() {
+            resets.add_resets(&fault.resets);
+        }
+        text = text.and(&resets.to_string());
+
+        let cause = self.incidents.root_of(lead);
+        if cause.id != lead.id {
+            let cause = self.line_of(cause);
+            text = text.caused_by(&cause.text(findings));
+            remedy = [cause.remedy(findings), remedy].concat();
+        }
+        (text, remedy)
+    }
+
+    /// Describes how the incident began. Later texts can describe its recovery.
+    pub fn onset(&self) -> String {
+        if self.lead.rule.input == RuleInput::LateEvents {
+            return self.lead.said.text.to_string();
+        }
+
+        let lead = self.line_of(self.lead).onset();
+        if self.cause.id == self.lead.id {
+            return lead;
+        }
+        format!("{lead}; cause: {}", self.line_of(self.cause).onset())
+    }
+
+    /// Returns how long the line of `lead` lasted in its outages since the given time, and what the
+    /// whole incident has cost.
+    pub fn impact_since(&self, lead: &'a Fault, unix_ms: i64) -> Impact {
+        let mut total = lead.impact_since(unix_ms);
+        for fault in &self.faults {
+            let impact = fault.impact_since(unix_ms);
+            if fault.is_twin_of(lead) {
+                total.lasted_ms = total.lasted_ms.max(impact.lasted_ms);
+            }
+            total.cost.include(&impact.cost);
+            total.cost.add_resets(&fault.resets);
+        }
+        total
+    }
+}
+
+impl Line<'_> {
+    pub fn contains(&self, fault: &Fault) -> bool {
+        self.faults.iter().any(|own| own.id == fault.id)
+    }
+
+    pub fn severity(&self, findings: &[Finding]) -> Severity {
+        let severities = self.faults.iter().map(|fault| {
+            let found = fault.finding(findings);
+            found.map_or(fault.said.severity, |found| found.severity)
+        });
+        severities.max().unwrap_or(self.first.said.severity)
+    }
+
+    /// Returns the current findings of the line as one.
+    pub fn finding(&self, findings: &[Finding]) -> Option<Finding> {
+        let found = self.faults.iter();
+        Finding::merged(&Vec::from_iter(
+            found.filter_map(|fault| fault.finding(findings)),
+        ))
+    }
+
+    pub fn text(&self, findings: &[Finding]) -> Text {
+        let mut parts = Vec::new();
+        for fault in &self.faults {
+            let Some(node) = fault.subject.node() else {
+                return fault.text(findings).clone();
+            };
+            parts.push((node, fault.text(findings)));
+        }
+        merge::texts(&parts)
+    }
+
+    fn remedy(&self, findings: &[Finding]) -> Vec<String> {
+        let found = self.finding(findings);
+        found.map(|found| found.remedy).unwrap_or_default()
+    }
+
+    /// The text for the end: `switch sw-b is back`.
+    pub fn recovery(&self) -> String {
+        self.merged(|fault| &fault.said.recovery)
+    }
+
+    fn onset(&self) -> String {
+        self.merged(|fault| fault.lines.front().map_or("", |line| &line.sentence))
+    }
+
+    fn merged(&self, sentence_of: impl Fn(&Fault) -> &str) -> String {
+        let mut parts: Vec<(&NodeName, &str)> = Vec::new();
+        for fault in &self.faults {
+            let Some(node) = fault.subject.node() else {
+                return sentence_of(fault).to_owned();
+            };
+            parts.push((node, sentence_of(fault)));
+        }
+        merge::sentences(&parts)
+    }
+}
