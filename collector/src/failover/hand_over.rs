@@ -16,7 +16,7 @@ use std::time::Duration;
 use alerts::alert::has_unsent_critical;
 use facts::identity::ClusterId;
 use facts::name::NodeName;
-use health::fleet::Hearing;
+use health::cluster::ConnectionState;
 use jiff::Timestamp;
 use proto::v1;
 use tokio::task::JoinSet;
@@ -108,7 +108,7 @@ pub(crate) async fn run(keepers: Arc<Keepers>) {
 
 fn connected(view: &ClusterView) -> Vec<NodeName> {
     let nodes = view.nodes.iter();
-    let nodes = nodes.filter(|(_, node)| node.hearing == Hearing::Connected);
+    let nodes = nodes.filter(|(_, node)| node.hearing == ConnectionState::Connected);
     nodes.map(|(name, _)| name.clone()).collect()
 }
 

@@ -7,7 +7,7 @@ use facts::corosync::Corosync;
 use facts::name::NodeName;
 use facts::report::{Fact, Family};
 use facts::text::error_chain;
-use health::fleet::Hearing;
+use health::cluster::ConnectionState;
 use health::state::votes::VoteCount;
 use health::state::{Health, knet};
 use health::unknown_name::UnknownName;
@@ -442,10 +442,10 @@ fn cluster_status(
 
 fn node_status(health: &Health<'_>, name: &NodeName, node: &NodeView, now: Now) -> v1::NodeStatus {
     let agent_state = match node.hearing {
-        Hearing::Connected => v1::AgentState::Connected,
-        Hearing::Silent => v1::AgentState::Silent,
-        Hearing::NeverHeard => v1::AgentState::NeverHeard,
-        Hearing::Revoked => v1::AgentState::Revoked,
+        ConnectionState::Connected => v1::AgentState::Connected,
+        ConnectionState::Silent => v1::AgentState::Silent,
+        ConnectionState::NeverHeard => v1::AgentState::NeverHeard,
+        ConnectionState::Revoked => v1::AgentState::Revoked,
     };
     let aged = node.facts.get(&Family::Corosync);
     let corosync = aged.and_then(|aged| match &*aged.fact {

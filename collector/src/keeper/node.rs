@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use facts::report::{Fact, Family};
+use health::cluster::ConnectionState;
 use health::cluster::{AgentRecord, HeldFact, RivalCollector};
-use health::fleet::Hearing;
 use jiff::Timestamp;
 
 use proto::v1;
@@ -278,12 +278,12 @@ impl NodeState {
         (silent_ms >= SILENT_STREAM_ENDS_MS).then_some(self.stream.as_ref()?.id)
     }
 
-    fn hearing(&self) -> Hearing {
+    fn hearing(&self) -> ConnectionState {
         match (&self.stream, self.heard_ms) {
-            _ if self.is_revoked => Hearing::Revoked,
-            (_, None) => Hearing::NeverHeard,
-            (Some(_), Some(_)) if !self.is_silent => Hearing::Connected,
-            (_, Some(_)) => Hearing::Silent,
+            _ if self.is_revoked => ConnectionState::Revoked,
+            (_, None) => ConnectionState::NeverHeard,
+            (Some(_), Some(_)) if !self.is_silent => ConnectionState::Connected,
+            (_, Some(_)) => ConnectionState::Silent,
         }
     }
 
@@ -327,7 +327,7 @@ impl NodeState {
     /// collector's.
     pub(super) fn agent_record(&self, cluster_name: &str, version: &str) -> AgentRecord {
         let hearing = self.hearing();
-        let is_connected = hearing == Hearing::Connected;
+        let is_connected = hearing == ConnectionState::Connected;
         let has_other_name = !cluster_name.is_empty()
             && !self.cluster_name.is_empty()
             && cluster_name != self.cluster_name;
@@ -346,7 +346,9 @@ impl NodeState {
             newer_version: is_newer.then(|| self.version.clone()),
             unreadable: self.not_understood.clone(),
             unknown_families: self.unknown_families,
-            earlier_report: self.before.filter(|_| hearing == Hearing::NeverHeard),
+            earlier_report: self
+                .before
+                .filter(|_| hearing == ConnectionState::NeverHeard),
         }
     }
 }

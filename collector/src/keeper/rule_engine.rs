@@ -6,8 +6,8 @@ use std::sync::Arc;
 use alerts::incident::{FaultId, IncidentTransition, IncidentWatch, Incidents};
 use facts::name::NodeName;
 use facts::report::Family;
+use health::cluster::ConnectionState;
 use health::cluster::{AgentRecord, Cluster, HeldFact, IdentityRecords, NodeFacts, limit_ms};
-use health::fleet::Hearing;
 use health::state::votes;
 use judge::finding::Finding;
 use judge::lease::{self, Leases};
@@ -244,7 +244,10 @@ pub(crate) fn votes_of(view: &ClusterView, now: Now) -> Vec<votes::PartitionVote
 fn is_news(before: &NodeFacts, seen: &NodeFacts, now: Now) -> bool {
     // Skip the agent's first `Hello` since the collector started: its report follows and triggers
     // the rules.
-    if before.heard_at_ms.is_none() && seen.hearing == Hearing::Connected && seen.facts.is_empty() {
+    if before.heard_at_ms.is_none()
+        && seen.hearing == ConnectionState::Connected
+        && seen.facts.is_empty()
+    {
         return false;
     }
     let then = Now {

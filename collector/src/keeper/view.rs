@@ -8,8 +8,8 @@ use alerts::incident::{FaultId, Incidents};
 use facts::identity::ClusterId;
 use facts::name::NodeName;
 use facts::report::Family;
+use health::cluster::ConnectionState;
 use health::cluster::{Cluster, HeldFact};
-use health::fleet::Hearing;
 use judge::finding::Finding;
 use judge::lease::Leases;
 
@@ -80,7 +80,7 @@ pub struct TooLarge {
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct NodeView {
-    pub hearing: Hearing,
+    pub hearing: ConnectionState,
     /// When the node last reported, on the collector's monotonic clock.
     pub heard_at_ms: Option<u64>,
     pub agent_version: String,

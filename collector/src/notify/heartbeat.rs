@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use facts::text::error_chain;
-use health::fleet::Hearing;
+use health::cluster::ConnectionState;
 use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -102,11 +102,11 @@ async fn reason_to_pause(check: &SelfCheck) -> Option<String> {
 /// Whether the cluster has enrolled nodes but none of them is connected.
 fn has_no_connected_node(view: &ClusterView) -> bool {
     let nodes = view.nodes.values();
-    let enrolled: Vec<Hearing> = nodes
+    let enrolled: Vec<ConnectionState> = nodes
         .map(|node| node.hearing)
-        .filter(|hearing| *hearing != Hearing::Revoked)
+        .filter(|hearing| *hearing != ConnectionState::Revoked)
         .collect();
-    !enrolled.is_empty() && !enrolled.contains(&Hearing::Connected)
+    !enrolled.is_empty() && !enrolled.contains(&ConnectionState::Connected)
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use facts::identity::ClusterId;
-use health::fleet::Hearing;
+use health::cluster::ConnectionState;
 use systemd_service::Systemd;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet, spawn_blocking};
@@ -135,7 +135,9 @@ impl SystemdWatchdog {
             let hearings = view.nodes.values().map(|node| &node.hearing);
             clusters += 1;
             nodes += view.nodes.len();
-            connected += hearings.filter(|it| **it == Hearing::Connected).count();
+            connected += hearings
+                .filter(|it| **it == ConnectionState::Connected)
+                .count();
         }
         sentence(clusters, (connected, nodes), *self.can_write.borrow())
     }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use facts::name::NodeName;
 use facts::read_error::ReadError;
 use facts::report::Family;
+use health::cluster::ConnectionState;
 use health::cluster::{Cluster, HeldFact, NodeFacts, Now};
-use health::fleet::Hearing;
 use judge::gate::{Action, Basis, Request};
 use serde_json::Value;
 use views::convert::FromModel;
@@ -33,7 +33,7 @@ fn cluster(words: &str) -> Cluster {
             read_at_ms: 5,
         };
         let seen = NodeFacts {
-            hearing: Hearing::Connected,
+            hearing: ConnectionState::Connected,
             facts: Arc::new(BTreeMap::from([(Family::Ceph, held)])),
             ..NodeFacts::never_heard()
         };

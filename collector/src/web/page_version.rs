@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use health::fleet::Hearing;
+use health::cluster::ConnectionState;
 use judge::finding::Finding;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -21,7 +21,7 @@ use crate::ledger::decision::Revision;
 pub(super) struct PageVersion {
     found: Arc<Vec<Finding>>,
     revision: Revision,
-    hearing: Vec<Hearing>,
+    hearing: Vec<ConnectionState>,
     is_authority: bool,
 }
 

@@ -82,7 +82,7 @@ mod tests {
     use super::*;
     use crate::incident::IncidentWatch;
     use facts::power::{Power, PowerState, ScheduledShutdown, ShutdownMode};
-    use health::fleet::Hearing;
+    use health::cluster::ConnectionState;
     use judge::rule;
     use judge::testing::{ClusterFixture, known, name};
 
@@ -136,13 +136,13 @@ mod tests {
         expect!["pve-02 is down or going down outside maintenance (a shutdown), since 2027-01-15 08:00 UTC"]
             .assert_eq(&listed[0].sentence);
 
-        fixture.leave(2).hearing("pve-02", Hearing::Silent);
+        fixture.leave(2).hearing("pve-02", ConnectionState::Silent);
         fixture.advance_s(7_200);
         assert_eq!(unplanned(&fixture, &mut watch, &mut incidents), listed);
 
         // Simulate a collector restart: only the ledger's contents remain.
         fixture.cluster = Cluster::default();
-        fixture.hearing("pve-02", Hearing::NeverHeard);
+        fixture.hearing("pve-02", ConnectionState::NeverHeard);
         fixture.cluster.nodes.remove(&name("pve-02"));
         fixture.cluster.recall(incidents.recalls());
         fixture.advance_s(1);
@@ -150,7 +150,7 @@ mod tests {
         assert_eq!(unplanned(&fixture, &mut watch, &mut incidents), listed);
 
         fixture
-            .hearing("pve-02", Hearing::Connected)
+            .hearing("pve-02", ConnectionState::Connected)
             .reboot("pve-02");
         power(&mut fixture, PowerState::Running);
         fixture.all_are_members();

@@ -4,7 +4,6 @@
 
 pub mod cluster;
 pub mod element;
-pub mod fleet;
 pub mod pattern;
 pub mod purpose;
 pub mod risks;

@@ -10,10 +10,10 @@ use crate::scene::Scene;
 use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::{Family, NodeReport};
+use health::cluster::ConnectionState;
 use health::cluster::testing::ClusterFixture as Base;
 pub use health::cluster::testing::*;
 use health::element::Element;
-use health::fleet::Hearing;
 
 #[derive(Debug, Clone)]
 pub struct ClusterFixture {
@@ -80,7 +80,7 @@ impl ClusterFixture {
         self
     }
 
-    pub fn hearing(&mut self, node: &str, hearing: Hearing) -> &mut Self {
+    pub fn hearing(&mut self, node: &str, hearing: ConnectionState) -> &mut Self {
         self.base.hearing(node, hearing);
         self
     }

@@ -7,7 +7,7 @@ use facts::name::NodeName;
 use facts::reading::Reading;
 use facts::report::{Fact, Family};
 use facts::shell;
-use health::fleet::Hearing;
+use health::cluster::ConnectionState;
 use health::state::votes::VoteCount;
 
 use crate::identity::nodelist::{MAX_NODES, Nodelist};
@@ -111,7 +111,7 @@ pub fn count(view: &ClusterView, known: &Nodelist, now: Now) -> NodelistVotes {
 }
 
 fn is_reporting(node: &NodeView, now: Now) -> bool {
-    node.hearing == Hearing::Connected && is_quorate(node, now)
+    node.hearing == ConnectionState::Connected && is_quorate(node, now)
 }
 
 fn is_quorate(node: &NodeView, now: Now) -> bool {

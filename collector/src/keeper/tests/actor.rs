@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use facts::identity::ClusterId;
 use facts::name::NodeName;
-use health::fleet::Hearing;
+use health::cluster::ConnectionState;
 use judge::gate::{Action, Request};
 use proto::v1;
 use tokio::sync::{Semaphore, mpsc};
@@ -230,10 +230,10 @@ async fn cluster_that_waits_for_its_turn_still_answers_heartbeats() {
 
     let hearing = || keeper.view().nodes.values().next().unwrap().hearing;
     tokio::time::sleep(Duration::from_secs(10)).await;
-    assert_eq!(hearing(), Hearing::Connected);
+    assert_eq!(hearing(), ConnectionState::Connected);
     permits.add_permits(1);
     tokio::time::sleep(Duration::from_millis(1)).await;
-    assert_eq!(hearing(), Hearing::Silent);
+    assert_eq!(hearing(), ConnectionState::Silent);
     assert_eq!(permits.available_permits(), 1);
 }
 
@@ -297,14 +297,20 @@ async fn closed_or_idle_stream_makes_node_silent() {
     let _other = Agent::connect(&keeper, "pve-02").await;
     let mut views = keeper.views();
     drop(agent);
-    let is = |name: &str, hearing: Hearing| {
+    let is = |name: &str, hearing: ConnectionState| {
         let name = NodeName::new(name).unwrap();
         move |view: &Arc<crate::keeper::view::ClusterView>| view.nodes[&name].hearing == hearing
     };
-    views.wait_for(is("pve-01", Hearing::Silent)).await.unwrap();
-    assert!(is("pve-02", Hearing::Connected)(&keeper.view()));
+    views
+        .wait_for(is("pve-01", ConnectionState::Silent))
+        .await
+        .unwrap();
+    assert!(is("pve-02", ConnectionState::Connected)(&keeper.view()));
     let before = keeper.now().mono_ms;
-    views.wait_for(is("pve-02", Hearing::Silent)).await.unwrap();
+    views
+        .wait_for(is("pve-02", ConnectionState::Silent))
+        .await
+        .unwrap();
     assert_eq!(keeper.now().mono_ms - before, 6_000);
 }
 

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use health::fleet::Hearing;
+use health::cluster::ConnectionState;
 use health::state::votes::PartitionVotes;
 use judge::finding::Severity;
 
@@ -10,11 +10,11 @@ use super::family::{MetricLines, seconds};
 use super::snapshot::{ClusterMetrics, MetricsSnapshot};
 use crate::keeper::view::TooLarge;
 
-const STANDINGS: [(Hearing, &str); 4] = [
-    (Hearing::Connected, "connected"),
-    (Hearing::Silent, "silent"),
-    (Hearing::NeverHeard, "never-heard"),
-    (Hearing::Revoked, "revoked"),
+const STANDINGS: [(ConnectionState, &str); 4] = [
+    (ConnectionState::Connected, "connected"),
+    (ConnectionState::Silent, "silent"),
+    (ConnectionState::NeverHeard, "never-heard"),
+    (ConnectionState::Revoked, "revoked"),
 ];
 const SEVERITIES: [(Severity, &str); 3] = [
     (Severity::Info, "info"),
@@ -67,7 +67,7 @@ pub(super) fn node_heard(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>)
         for (name, node) in &view.nodes {
             let heard_at_ms = node
                 .heard_at_ms
-                .filter(|_| node.hearing != Hearing::Revoked);
+                .filter(|_| node.hearing != ConnectionState::Revoked);
             if let Some(heard_at_ms) = heard_at_ms {
                 let ago_ms = cluster.now.mono_ms.saturating_sub(heard_at_ms);
                 let labels = [&view.name, view.cluster.as_str(), name.as_str()];

@@ -7,9 +7,9 @@ use facts::identity::ClusterId;
 use facts::name::NodeName;
 use facts::reading::Reading;
 use facts::report::{Fact, Family};
+use health::cluster::ConnectionState;
 use health::cluster::HeldFact;
 use health::element::{CollectorPart, Element};
-use health::fleet::Hearing;
 use judge::lease::Leases;
 
 use super::*;
@@ -27,7 +27,7 @@ const NOW: Now = Now {
 };
 
 /// A node's state, its partition's quorum and votes, and the age of its last report.
-type NodeSample = (Hearing, Option<(bool, u32)>, u64);
+type NodeSample = (ConnectionState, Option<(bool, u32)>, u64);
 
 fn node((hearing, votes, ago_ms): NodeSample) -> Arc<NodeView> {
     let corosync = votes.map(|(is_quorate, votes)| Corosync {
@@ -49,7 +49,7 @@ fn node((hearing, votes, ago_ms): NodeSample) -> Arc<NodeView> {
     let facts = corosync.map(|corosync| (Family::Corosync, aged(corosync)));
     Arc::new(NodeView {
         hearing,
-        heard_at_ms: (hearing != Hearing::NeverHeard).then_some(NOW.mono_ms - ago_ms),
+        heard_at_ms: (hearing != ConnectionState::NeverHeard).then_some(NOW.mono_ms - ago_ms),
         agent_version: String::new(),
         skew_ms: None,
         boot_id: String::new(),
@@ -94,7 +94,7 @@ fn view(name: &str, samples: &[NodeSample]) -> ClusterView {
     }
 }
 
-const CONNECTED: NodeSample = (Hearing::Connected, Some((true, 3)), 1_500);
+const CONNECTED: NodeSample = (ConnectionState::Connected, Some((true, 3)), 1_500);
 
 fn picture(views: Vec<ClusterView>) -> MetricsSnapshot {
     let views = views.into_iter().map(Arc::new);
@@ -143,7 +143,10 @@ fn values(text: &str, names: &str) -> Vec<String> {
 
 #[test]
 fn rendered_metrics_match_the_expected_text() {
-    let text = written(view("pve", &[CONNECTED, (Hearing::Silent, None, 90_000)]));
+    let text = written(view(
+        "pve",
+        &[CONNECTED, (ConnectionState::Silent, None, 90_000)],
+    ));
     let without_help: Vec<&str> = text
         .lines()
         .filter(|line| !line.starts_with("# HELP"))
@@ -214,13 +217,13 @@ fn rendered_metrics_match_the_expected_text() {
 
 #[test]
 fn unknown_values_are_omitted() {
-    let nobody = view("pve", &[(Hearing::Silent, Some((true, 3)), 90_000)]);
+    let nobody = view("pve", &[(ConnectionState::Silent, Some((true, 3)), 90_000)]);
     let output = written(nobody);
     assert_eq!(values(&output, "quorate_cluster_votes"), [""; 0]);
     assert_eq!(values(&output, "quorate_cluster_quorate"), [""; 0]);
     let unread = ClusterView {
         leases: None,
-        ..view("pve", &[CONNECTED, (Hearing::NeverHeard, None, 0)])
+        ..view("pve", &[CONNECTED, (ConnectionState::NeverHeard, None, 0)])
     };
     let output = written(unread);
     for name in ["incidents", "lease", "events", "ledger", "alerts"] {
@@ -274,7 +277,7 @@ fn check_votes(samples: &[NodeSample], expect: &[&str]) {
 
 #[test]
 fn vote_metrics_use_the_lowest_count_among_quorate_nodes() {
-    let with = |votes| (Hearing::Connected, Some(votes), 1_000);
+    let with = |votes| (ConnectionState::Connected, Some(votes), 1_000);
     let (whole, small) = (with((true, 3)), with((false, 1)));
     check_votes(
         &[whole, whole, small],
@@ -285,7 +288,10 @@ fn vote_metrics_use_the_lowest_count_among_quorate_nodes() {
         &["quorate 1", "votes 2", "votes_margin 0"],
     );
     check_votes(&[small, small], &["quorate 0", "votes 1"]);
-    check_votes(&[(Hearing::Connected, Some((true, 3)), 3_600_000)], &[]);
+    check_votes(
+        &[(ConnectionState::Connected, Some((true, 3)), 3_600_000)],
+        &[],
+    );
 }
 
 #[test]

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use alerts::incident::{Fault, FaultId};
 use facts::bond::MiiStatus;
 use facts::report::{Fact, Family};
+use health::cluster::ConnectionState;
 use health::element::Element;
-use health::fleet::Hearing;
 use judge::delay::Delay;
 use judge::rule::RuleId;
 use judge::rule::bond::bond_degraded::RULE;
@@ -192,7 +192,7 @@ pub(super) fn open_bonds(view: &ClusterView) -> BTreeSet<Element> {
 /// The bonds of connected nodes that the collector shows with a port down.
 fn shown_down(view: &ClusterView) -> BTreeSet<Element> {
     let connected = view.nodes.iter();
-    let connected = connected.filter(|(_, node)| node.hearing == Hearing::Connected);
+    let connected = connected.filter(|(_, node)| node.hearing == ConnectionState::Connected);
     let mut down = BTreeSet::new();
     for (name, node) in connected {
         let Some(aged) = node.facts.get(&Family::Bonds) else {

@@ -344,7 +344,7 @@ mod tests {
     use expect_test::expect;
     use facts::guests::{GuestKind, Guests};
     use facts::journal::{Journal, JournalEvent, Meaning};
-    use health::fleet::Hearing;
+    use health::cluster::ConnectionState;
     use judge::testing::{ClusterFixture, known, name};
 
     struct Watched {
@@ -384,14 +384,14 @@ mod tests {
         }
 
         fn goes_silent(&mut self) {
-            self.fixture.hearing("pve-02", Hearing::Silent);
+            self.fixture.hearing("pve-02", ConnectionState::Silent);
             self.after_s(0);
         }
 
         fn boots(&mut self, running: &[u32]) {
             self.fixture
                 .reboot("pve-02")
-                .hearing("pve-02", Hearing::Connected);
+                .hearing("pve-02", ConnectionState::Connected);
             self.runs("pve-02", running);
         }
 
@@ -406,7 +406,9 @@ mod tests {
         let mut watched = Watched::new();
         watched.goes_silent();
         watched.after_s(300);
-        watched.fixture.hearing("pve-02", Hearing::Connected);
+        watched
+            .fixture
+            .hearing("pve-02", ConnectionState::Connected);
         watched.after_s(1);
         assert_eq!(watched.cost(), "");
     }

@@ -4,9 +4,9 @@
 use super::Fault;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
+use health::cluster::ConnectionState;
 use health::cluster::FreshNode;
 use health::element::Element;
-use health::fleet::Hearing;
 use health::state::{Health, State};
 use judge::finding::Severity;
 use judge::rule::{self, RuleInput, Urgency};
@@ -112,7 +112,7 @@ pub(super) fn missing_input(
 fn has_left(name: &NodeName, scene: &Scene<'_>) -> bool {
     let node = scene.cluster.nodes.get(name);
     scene.cluster.gone.contains(name)
-        || node.is_some_and(|node| node.seen.hearing == Hearing::Revoked)
+        || node.is_some_and(|node| node.seen.hearing == ConnectionState::Revoked)
 }
 
 /// Returns why one fact of a node is of no use to a rule with this input.

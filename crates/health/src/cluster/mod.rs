@@ -5,6 +5,7 @@
 //! that is too old, or comes from a silent node, counts as unknown.
 
 mod cache;
+mod connection;
 mod freshness;
 #[cfg(any(test, feature = "testing"))]
 pub mod ha_testing;
@@ -28,6 +29,7 @@ use serde::{Deserialize, Serialize};
 
 pub use cache::Cache;
 pub(crate) use cache::Derived;
+pub use connection::ConnectionState;
 pub use freshness::limit_ms;
 pub use identities::{IdentityRecords, NodeIdentities};
 pub use monitoring::{AgentRecord, CollectorRecord, FailingReceiver, Monitoring, RivalCollector};
@@ -37,7 +39,6 @@ pub use past::{
     SwitchChassis, TransitionTimes,
 };
 
-use crate::fleet::Hearing;
 use facts::link::Link;
 use facts::name::{IfaceName, NodeId, NodeName};
 use facts::report::{Fact, Facts, Family, NodeReport};
@@ -91,7 +92,7 @@ impl Cluster {
             (age_ms >= 0).then_some((*family, HeldFact { fact, read_at_ms }))
         };
         let seen = NodeFacts {
-            hearing: Hearing::Connected,
+            hearing: ConnectionState::Connected,
             heard_at_ms: Some(now.mono_ms),
             facts: Arc::new(Family::ALL.iter().filter_map(held).collect()),
             ..NodeFacts::never_heard()

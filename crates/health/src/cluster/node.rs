@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{GoingDown, NodePast, Now};
-use crate::fleet::Hearing;
+use crate::cluster::ConnectionState;
 use facts::name::NodeName;
 use facts::report::{Fact, Facts, Family, NodeReport};
 
@@ -27,7 +27,7 @@ impl HeldFact {
 /// The facts of one node that the collector has at one moment.
 #[derive(Debug, Clone, PartialEq)]
 pub struct NodeFacts {
-    pub hearing: Hearing,
+    pub hearing: ConnectionState,
     /// When the agent last sent a message, on the collector's monotonic clock.
     pub heard_at_ms: Option<u64>,
     /// The boot id of the running kernel. Empty until the agent reports.
@@ -64,7 +64,7 @@ impl NodeFacts {
             (*family, HeldFact { fact, read_at_ms })
         };
         Self {
-            hearing: Hearing::Connected,
+            hearing: ConnectionState::Connected,
             heard_at_ms: Some(now.mono_ms),
             boot_id: String::new(),
             skew_ms,
@@ -74,7 +74,7 @@ impl NodeFacts {
 
     pub fn never_heard() -> Self {
         Self {
-            hearing: Hearing::NeverHeard,
+            hearing: ConnectionState::NeverHeard,
             heard_at_ms: None,
             boot_id: String::new(),
             skew_ms: None,
@@ -125,12 +125,12 @@ impl Node {
     /// Returns the remembered shutdown, unless the node has booted or was revoked since.
     pub fn going_down(&self) -> Option<&GoingDown> {
         let going = self.past.going_down.as_ref();
-        let going = going.filter(|_| self.seen.hearing != Hearing::Revoked);
+        let going = going.filter(|_| self.seen.hearing != ConnectionState::Revoked);
         going.filter(|going| going.is_of(&self.seen.boot_id))
     }
 
     pub fn is_speaking(&self, now: Now) -> bool {
-        self.seen.hearing == Hearing::Connected
+        self.seen.hearing == ConnectionState::Connected
             && self
                 .silent_for_ms(now)
                 .is_none_or(|ms| ms < REPORTS_WITHIN_MS)

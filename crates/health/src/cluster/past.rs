@@ -9,7 +9,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::{NodeFacts, Now};
-use crate::fleet::Hearing;
+use crate::cluster::ConnectionState;
 use facts::bond::Bond;
 use facts::bridge::Bridge;
 use facts::ceph::Ceph;
@@ -327,7 +327,7 @@ impl NodePast {
     }
 
     fn hearing(&mut self, seen: &NodeFacts, now: Now) {
-        if let (Some(since_ms), Hearing::Connected) = (self.silent_since_ms, seen.hearing) {
+        if let (Some(since_ms), ConnectionState::Connected) = (self.silent_since_ms, seen.hearing) {
             self.last_return = Some(Return {
                 at_ms: now.mono_ms,
                 silent_for_ms: now.mono_ms.saturating_sub(since_ms),
@@ -335,8 +335,10 @@ impl NodePast {
             });
         }
         self.silent_since_ms = match seen.hearing {
-            Hearing::Silent => self.silent_since_ms.or(Some(now.mono_ms)),
-            Hearing::Connected | Hearing::NeverHeard | Hearing::Revoked => None,
+            ConnectionState::Silent => self.silent_since_ms.or(Some(now.mono_ms)),
+            ConnectionState::Connected | ConnectionState::NeverHeard | ConnectionState::Revoked => {
+                None
+            }
         };
     }
 

@@ -20,7 +20,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use jiff::Timestamp;
 
 use super::{Cluster, HeldFact, NodeFacts, Now};
-use crate::fleet::Hearing;
+use crate::cluster::ConnectionState;
 use crate::thresholds::Thresholds;
 use crate::topology::{DeclaredSwitch, PortPattern, Site};
 use facts::cmap::CmapValue;
@@ -49,7 +49,7 @@ pub struct ClusterFixture {
     reports: BTreeMap<NodeName, NodeReport>,
     /// Each node's report, split into the individual facts that its agent would send.
     facts: BTreeMap<NodeName, Vec<(Family, Arc<Fact>)>>,
-    hearing: BTreeMap<NodeName, Hearing>,
+    hearing: BTreeMap<NodeName, ConnectionState>,
     boot_ids: BTreeMap<NodeName, String>,
 }
 
@@ -171,7 +171,9 @@ impl ClusterFixture {
         };
         for (id, report) in (1..).zip(reports) {
             let name = node_name(id);
-            fixture.hearing.insert(name.clone(), Hearing::Connected);
+            fixture
+                .hearing
+                .insert(name.clone(), ConnectionState::Connected);
             fixture.reports.insert(name.clone(), report);
             fixture.send_report(&name);
         }
@@ -217,7 +219,7 @@ impl ClusterFixture {
         })
     }
 
-    pub fn hearing(&mut self, node: &str, hearing: Hearing) -> &mut Self {
+    pub fn hearing(&mut self, node: &str, hearing: ConnectionState) -> &mut Self {
         let node = name(node);
         self.hearing.insert(node.clone(), hearing);
         self.mark_seen(&node);
@@ -278,7 +280,7 @@ impl ClusterFixture {
         let before = self.cluster.nodes.get(name);
         let mut seen = before.map_or_else(NodeFacts::never_heard, |node| node.seen.clone());
         seen.hearing = self.hearing[name];
-        if seen.hearing == Hearing::Connected {
+        if seen.hearing == ConnectionState::Connected {
             seen.heard_at_ms = Some(self.now.mono_ms);
             let boot_id = self.boot_ids.get(name);
             seen.boot_id = boot_id.map_or_else(|| "first".to_owned(), String::clone);

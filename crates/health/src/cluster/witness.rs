@@ -14,7 +14,7 @@ use std::borrow::Cow;
 use std::cmp::Reverse;
 
 use super::{FreshNode, Node};
-use crate::fleet::Hearing;
+use crate::cluster::ConnectionState;
 use facts::ceph::{Ceph, DaemonKind};
 use facts::corosync_conf::CorosyncConf;
 use facts::ha::{Armed, Ha};
@@ -192,7 +192,7 @@ pub fn local_conf<'a>(node: &'a FreshNode<'_>) -> Option<&'a CorosyncConf> {
 
 fn last_conf(node: &Node) -> Option<&CorosyncConf> {
     match &*node.held(Family::CorosyncConf)?.fact {
-        Fact::CorosyncConf(files) if node.seen.hearing != Hearing::Revoked => {
+        Fact::CorosyncConf(files) if node.seen.hearing != ConnectionState::Revoked => {
             files.known()?.local.as_ref()
         }
         _ => None,
@@ -206,7 +206,7 @@ fn mismatches<'a>(conf: &CorosyncConf, enrolled: impl Iterator<Item = &'a Node>)
         let mut names = conf.nodes.iter().map(|entry| entry.name.as_deref());
         if names.any(|name| name == Some(node.name.as_str())) {
             listed += 1;
-        } else if node.seen.hearing != Hearing::Revoked {
+        } else if node.seen.hearing != ConnectionState::Revoked {
             lacking += 1;
         }
     }

@@ -35,9 +35,9 @@ use facts::name::NodeName;
 use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
 
+use crate::cluster::ConnectionState;
 use crate::cluster::{Cluster, FreshNode, Node, Now};
 use crate::element::Element;
-use crate::fleet::Hearing;
 use crate::thresholds::Thresholds;
 use crate::topology::{Graph, PortId, Site, Topology};
 
@@ -186,7 +186,7 @@ impl<'a> Health<'a> {
     /// Returns the nodes that should report, whether they do or not.
     pub fn enrolled(&self) -> impl Iterator<Item = &'a Node> + use<'a> {
         let nodes = self.cluster.nodes.values().map(Arc::as_ref);
-        nodes.filter(|node| node.seen.hearing != Hearing::Revoked)
+        nodes.filter(|node| node.seen.hearing != ConnectionState::Revoked)
     }
 
     /// Judges an element that only its own node can see.

@@ -260,8 +260,8 @@ mod tests {
     use expect_test::{Expect, expect};
 
     use super::*;
+    use crate::cluster::ConnectionState;
     use crate::cluster::testing::{ClusterFixture, value};
-    use crate::fleet::Hearing;
 
     #[track_caller]
     fn check(fixture: &ClusterFixture, expect: &Expect) {
@@ -295,7 +295,7 @@ mod tests {
                 OK, 8 of 8 votes, 5 needed, can lose 3 nodes (all 8 nodes agree)
             "#]],
         );
-        fixture.hearing("pve-03", Hearing::Silent);
+        fixture.hearing("pve-03", ConnectionState::Silent);
         check(
             &fixture,
             &expect![[r#"

@@ -12,8 +12,8 @@ use super::tested::Tested;
 use super::trace::{Tracer, guest_network, storage_users};
 use super::view::NodeView;
 use super::{Need, PathState, Stack, cables};
+use crate::cluster::ConnectionState;
 use crate::cluster::{Cluster, Derived, FreshNode, HeldFact, Node, Now, limit_ms};
-use crate::fleet::Hearing;
 use crate::purpose::Purpose;
 use facts::boot::Boot;
 use facts::ceph::Ceph;
@@ -559,7 +559,7 @@ fn ports(view: &NodeView<'_>, needs: &[Need]) -> BTreeMap<IfaceName, GraphPort> 
 /// The facts of one node that a graph was built from.
 struct NodeInputs {
     name: NodeName,
-    state: (Hearing, bool),
+    state: (ConnectionState, bool),
     all_facts: Arc<BTreeMap<Family, HeldFact>>,
     /// Those of [`INPUTS`] that counted.
     facts: [Option<Arc<Fact>>; INPUTS.len()],
@@ -650,7 +650,7 @@ impl CachedGraph {
     /// Builds the graph. It reuses the parts of an `earlier` one whose inputs are unchanged.
     fn build(cluster: &Cluster, now: Now, earlier: Option<&Self>) -> Self {
         let nodes = cluster.nodes.values();
-        let nodes = nodes.filter(|node| node.seen.hearing != Hearing::Revoked);
+        let nodes = nodes.filter(|node| node.seen.hearing != ConnectionState::Revoked);
         let reporters = Vec::from_iter(nodes.map(|node| Reporter::new(cluster, node, now)));
         let views = Vec::from_iter(reporters.iter().map(|node| (*node, node.view())));
         let guests = match earlier.filter(|it| it.has_same_guests(cluster, now)) {

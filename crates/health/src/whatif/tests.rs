@@ -3,10 +3,10 @@
 use expect_test::expect;
 
 use super::*;
+use crate::cluster::ConnectionState;
 use crate::cluster::testing::{
     ClusterFixture, declared, iface, known, name, node_name, token, value, with_qdevice,
 };
-use crate::fleet::Hearing;
 use crate::topology::Dependency;
 use facts::bond::{BondMode, LacpRate};
 use facts::ha::{Armed, Ha, LrmMode, LrmState, LrmStatus};
@@ -379,7 +379,7 @@ fn slow_regrouping_may_fence_despite_quorum() {
 fn silent_node_is_not_fenced_in_a_cluster_without_ha() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
-    fixture.hearing("pve-03", Hearing::Silent);
+    fixture.hearing("pve-03", ConnectionState::Silent);
     let both = [0, 1].map(|link| Failure::dark(Element::Network(link)));
     assert_eq!(play(&fixture, both.clone()).fencing, []);
 
@@ -391,7 +391,7 @@ fn silent_node_is_not_fenced_in_a_cluster_without_ha() {
 #[test]
 fn node_that_is_down_is_not_ranked() {
     let mut fixture = ClusterFixture::healthy();
-    fixture.leave(5).hearing("pve-05", Hearing::Silent);
+    fixture.leave(5).hearing("pve-05", ConnectionState::Silent);
     let parts = Vec::from_iter(what_if(&fixture, &Site::default()).parts().cloned());
     assert!(parts.contains(&node("pve-04")) && !parts.contains(&node("pve-05")));
     assert_eq!(play(&fixture, [Failure::dark(node("pve-05"))]).gone, []);
@@ -412,7 +412,7 @@ fn watchdog_in_unknown_state_counts_as_active() {
 fn silent_member_keeps_its_vote() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
-    fixture.hearing("pve-08", Hearing::Silent);
+    fixture.hearing("pve-08", ConnectionState::Silent);
     let outcome = play(&fixture, [Failure::dark(node("pve-01"))]);
     expect!["If node pve-01 fails, quorum is kept: 7 of 8 votes, 5 needed."]
         .assert_eq(&outcome.sentence);
@@ -425,7 +425,7 @@ fn silent_member_keeps_its_vote() {
 fn failing_a_node_that_is_already_down_changes_nothing() {
     let mut fixture = ClusterFixture::with_nodes(4);
     without_ha(&mut fixture);
-    fixture.hearing("pve-04", Hearing::Silent);
+    fixture.hearing("pve-04", ConnectionState::Silent);
     fixture.edit_all(|_, report| {
         let corosync = value(&mut report.corosync);
         corosync.members.as_mut().unwrap().truncate(3);

@@ -19,8 +19,8 @@ use crate::scene::{Scene, Thresholds};
 use facts::name::NodeName;
 use facts::reading::Reading;
 use facts::report::{Fact, Family};
+use health::cluster::ConnectionState;
 use health::cluster::{Cluster, HeldFact, Node, NodeFacts, NodePast, Now};
-use health::fleet::Hearing;
 use health::topology::Site;
 
 /// All inputs of a verdict: the cluster at one moment, and the request.
@@ -65,7 +65,7 @@ impl BasisPiece<'_> {
 /// The stored form of a node.
 #[derive(Serialize, Deserialize)]
 struct NodeJson {
-    hearing: Hearing,
+    hearing: ConnectionState,
     heard_at_ms: Option<u64>,
     boot_id: String,
     skew_ms: Option<i64>,

@@ -7,9 +7,9 @@ use facts::ceph::{Ceph, CephNetworks};
 use facts::network_tests::Delivery::{Lost, Passed, SmallOnly};
 use facts::reading::Reading;
 use facts::storage::StorageKind;
+use health::cluster::ConnectionState;
 use health::cluster::tested_testing::{bad_port, test_frames};
 use health::element::Element;
-use health::fleet::Hearing;
 use health::purpose::Purpose;
 
 use health::state::State::{self, Assumed, Broken, Degraded, Unknown, Working};
@@ -215,7 +215,9 @@ fn failure_beyond_the_node_is_not_shown_as_working() {
 fn silent_node_keeps_its_ports_but_not_its_state() {
     let mut fixture = trunk(LACP);
     let read_unix_ms = fixture.now.unix_ms;
-    fixture.hearing("pve-02", Hearing::Silent).advance_s(600);
+    fixture
+        .hearing("pve-02", ConnectionState::Silent)
+        .advance_s(600);
     let it = attachment(&fixture, &nas(), "pve-02");
     assert_eq!((it.state, it.ports.len()), (Some(Unknown), 2));
     assert_eq!(it.ports[0].switch.as_deref(), Some("sw-a"));
@@ -429,7 +431,7 @@ fn guest_is_traced_to_its_storage() {
 #[test]
 fn path_from_a_silent_node_is_unknown() {
     let mut fixture = separate();
-    fixture.hearing("pve-02", Hearing::Silent);
+    fixture.hearing("pve-02", ConnectionState::Silent);
     let to_storage = trace(&fixture, "102", None).routes.remove(0);
     for route in [to_storage, link_0(&fixture, "pve-01", "pve-02")] {
         assert_eq!((route.state, route.redundant.len()), (Unknown, 0));

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use facts::name::NodeName;
 use facts::read_error::ReadError;
 use facts::report::Family;
+use health::cluster::ConnectionState;
 use health::element::Element;
-use health::fleet::Hearing;
 use judge::diagnosis::{Background, Diagnosis};
 use judge::finding::Finding;
 use judge::gate::{self, Action, ReasonKind, Request};
@@ -59,7 +59,7 @@ fn draw(sites: &[Site], random: &mut fastrand::Rng) -> (ClusterFixture, String) 
                 *report = simulator.report(node).unwrap()
             });
         } else {
-            fixture.hearing(&node.to_string(), Hearing::Silent);
+            fixture.hearing(&node.to_string(), ConnectionState::Silent);
         }
     }
     fixture.advance_s(seconds);

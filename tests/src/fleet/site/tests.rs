@@ -1,8 +1,8 @@
 //! Checks that the model sees in the sites what the demo and the benchmark say about them.
 
 use facts::name::NodeName;
+use health::cluster::ConnectionState;
 use health::cluster::{self, Cluster, HeldFact, Now};
-use health::fleet::Hearing;
 use judge::finding::{Finding, Severity};
 use judge::gate::{self, Action, Answer, Request, Verdict};
 use judge::lease::Leases;
@@ -23,7 +23,7 @@ fn receive(cluster: &mut Cluster, number: usize, sent: Option<&NodeFacts>) {
     let name = NodeName::new(Node(number).to_string()).unwrap();
     let Some(sent) = sent else {
         let mut seen = cluster.nodes[&name].seen.clone();
-        seen.hearing = Hearing::Silent;
+        seen.hearing = ConnectionState::Silent;
         return cluster.apply(&name, seen, now());
     };
 
@@ -34,7 +34,7 @@ fn receive(cluster: &mut Cluster, number: usize, sent: Option<&NodeFacts>) {
         facts.insert(fact.family(), HeldFact { fact, read_at_ms });
     }
     let seen = cluster::NodeFacts {
-        hearing: Hearing::Connected,
+        hearing: ConnectionState::Connected,
         heard_at_ms: Some(now().mono_ms),
         boot_id: sent.boot_id.clone(),
         skew_ms: None,

@@ -8,7 +8,7 @@ use super::grouping::AlertPipeline;
 use super::*;
 use facts::read_error::ReadError;
 use facts::report::Family;
-use health::fleet::Hearing;
+use health::cluster::ConnectionState;
 use health::state::State;
 use judge::rule::{RuleInput, Urgency};
 use judge::testing::{ClusterFixture, START_UNIX_MS};
@@ -137,7 +137,7 @@ impl Run {
         for (on, boot_id) in &mut self.boot_ids {
             let name = on.to_string();
             if !self.site.runs_agent(*on) || !self.site.reaches_collector(*on) {
-                cluster.hearing(&name, Hearing::Silent);
+                cluster.hearing(&name, ConnectionState::Silent);
                 continue;
             }
 
@@ -149,7 +149,7 @@ impl Run {
             if std::mem::replace(boot_id, self.site.boot_id(*on)) != *boot_id {
                 cluster.reboot(&name);
             }
-            cluster.hearing(&name, Hearing::Connected);
+            cluster.hearing(&name, ConnectionState::Connected);
         }
     }
 

@@ -71,7 +71,7 @@ fn forget(fixture: &mut ClusterFixture, rng: &mut Rng, nodes: u32) {
             });
         }
         _ => {
-            fixture.hearing(&node, Hearing::Silent);
+            fixture.hearing(&node, ConnectionState::Silent);
         }
     }
 }

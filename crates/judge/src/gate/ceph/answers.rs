@@ -10,7 +10,7 @@ use crate::scene::{CephAnswer, CephQuestion, Scene};
 use facts::ceph::OkToStop;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
-use health::fleet::Hearing;
+use health::cluster::ConnectionState;
 
 /// The maximum age of a usable answer from Ceph. A verdict stays valid for longer than this, so an
 /// answer can be acted on until it is as old as both times together.
@@ -62,7 +62,7 @@ pub(super) fn latest_answers<'a>(
         .filter(|it| it.question == *question)
     {
         let node = scene.cluster.nodes.get(&answer.node);
-        let is_revoked = node.is_some_and(|node| node.seen.hearing == Hearing::Revoked);
+        let is_revoked = node.is_some_and(|node| node.seen.hearing == ConnectionState::Revoked);
         let known = by_node.get(&answer.node);
         if !is_revoked && known.is_none_or(|known| known.asked_at_ms <= answer.asked_at_ms) {
             by_node.insert(&answer.node, answer);

@@ -302,7 +302,9 @@ fn node_is_not_back_until_its_paths_are() {
 #[test]
 fn agent_behind_a_dead_card_is_not_to_be_restarted() {
     let mut fixture = separate();
-    fixture.hearing("pve-03", Hearing::Silent).advance_s(60);
+    fixture
+        .hearing("pve-03", ConnectionState::Silent)
+        .advance_s(60);
     disconnect(&mut fixture, 1, |one, other| one == 3 || other == 3);
     let reasons = reboot(&fixture, "pve-01").reasons;
     let silent = reasons.iter().find(|it| it.kind == ReasonKind::AgentSilent);
@@ -346,7 +348,7 @@ fn router_guest_is_found_on_the_node_that_took_it_over() {
     fixture.edit("pve-05", |report| {
         card(report).hardware_address = Some(mac(OUTSIDE))
     });
-    fixture.hearing("pve-05", Hearing::Silent).leave(5);
+    fixture.hearing("pve-05", ConnectionState::Silent).leave(5);
     fixture.edit("pve-01", |report| {
         card(report).hardware_address = Some(mac(OUTSIDE))
     });
@@ -475,7 +477,7 @@ fn ha_needs_the_migration_network() {
 fn silent_member_might_still_take_the_guests() {
     let mut fixture = with_migration_network();
     pull(&mut fixture, "pve-02", "nic1");
-    fixture.hearing("pve-03", Hearing::Silent);
+    fixture.hearing("pve-03", ConnectionState::Silent);
     let verdict = reboot(&fixture, "pve-01");
     let subject = Element::Need(name("pve-01"), health::purpose::Purpose::Migration);
     let reason = verdict.reasons.iter().find(|it| it.subject == subject);
@@ -580,7 +582,7 @@ fn node_that_is_out_blocks_a_switch_only_if_its_guests_may_need_it() {
         Answer::NoGo,
         ReasonKind::NetworkLost,
     );
-    fixture.hearing("pve-05", Hearing::Silent);
+    fixture.hearing("pve-05", ConnectionState::Silent);
     expect(
         &take_down(&fixture, "sw-g"),
         Answer::NoGo,

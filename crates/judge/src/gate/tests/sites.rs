@@ -11,7 +11,7 @@ use crate::gate::{Action, Answer, Reason, ReasonKind, Request, check};
 use crate::rule;
 use crate::testing::{ClusterFixture, START_UNIX_MS, mac, value};
 use facts::network_tests::{Arrival, Delivery, Flow, FrameTests, TestPort};
-use health::fleet::Hearing;
+use health::cluster::ConnectionState;
 use health::topology::endpoints::{self, GuestNetworks};
 use health::topology::{DeclaredSwitch, PortPattern};
 
@@ -42,7 +42,7 @@ fn advance(simulator: &mut Simulator, fixture: &mut ClusterFixture, seconds: u64
         if simulator.runs_agent(node) && simulator.reaches_collector(node) {
             fixture.edit(&name, |report| *report = simulator.report(node).unwrap());
         } else {
-            fixture.hearing(&name, Hearing::Silent);
+            fixture.hearing(&name, ConnectionState::Silent);
         }
     }
     fixture.advance_s(seconds);

@@ -121,8 +121,8 @@ mod tests {
     use super::RULE;
     use crate::testing::{ClusterFixture, name, value};
     use expect_test::expect;
+    use health::cluster::ConnectionState;
     use health::element::Element;
-    use health::fleet::Hearing;
 
     #[test]
     fn detects_manually_lowered_expected_votes() {
@@ -146,7 +146,7 @@ mod tests {
     #[test]
     fn one_report_of_lowered_votes_does_not_hide_a_dead_node() {
         let mut fixture = ClusterFixture::with_nodes(3);
-        fixture.leave(3).hearing("pve-03", Hearing::Silent);
+        fixture.leave(3).hearing("pve-03", ConnectionState::Silent);
         let dead = Element::Node(name("pve-03"));
         for (node, is_explained) in [("pve-01", false), ("pve-02", true)] {
             fixture.edit(node, |report| {

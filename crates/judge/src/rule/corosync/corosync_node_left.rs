@@ -160,7 +160,7 @@ mod tests {
     use expect_test::expect;
     use facts::read_error::{ReadError, ReadErrorKind};
     use facts::reading::Reading;
-    use health::fleet::Hearing;
+    use health::cluster::ConnectionState;
 
     fn leaves(fixture: &mut ClusterFixture, id: u32) {
         let gone = format!("pve-{id:02}");
@@ -179,7 +179,7 @@ mod tests {
     fn reports_node_missing_from_all_peers() {
         let mut fixture = ClusterFixture::with_nodes(3);
         leaves(&mut fixture, 3);
-        fixture.hearing("pve-03", Hearing::Silent);
+        fixture.hearing("pve-03", ConnectionState::Silent);
         expect!["critical pve-03: pve-03 is down or cut off: 3 of 3 votes left, can lose 1 more"]
             .assert_eq(&fixture.sentences(RULE));
     }
@@ -204,7 +204,7 @@ mod tests {
     #[test]
     fn ignores_node_that_is_still_a_member() {
         let mut fixture = ClusterFixture::healthy();
-        fixture.hearing("pve-03", Hearing::Silent);
+        fixture.hearing("pve-03", ConnectionState::Silent);
         assert!(fixture.found(RULE).is_empty());
         fixture.edit("pve-01", |report| {
             value(&mut report.corosync)

@@ -15,10 +15,10 @@ use facts::ha::{Armed, Ha};
 use facts::journal::Daemon;
 use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
+use health::cluster::ConnectionState;
 use health::cluster::FreshNode;
 use health::cluster::witness::nodelist;
 use health::element::Element;
-use health::fleet::Hearing;
 use health::state::ha::best;
 use health::state::knet::between;
 use health::state::membership::{all_have, corosync_failure, id_of};
@@ -46,7 +46,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
     // The reset silences the node, so its last report counts too.
     let enrolled = scene.cluster.nodes.values();
-    let enrolled = enrolled.filter(|node| node.seen.hearing != Hearing::Revoked);
+    let enrolled = enrolled.filter(|node| node.seen.hearing != ConnectionState::Revoked);
     let all = enrolled.map(|node| FreshNode {
         cluster: scene.cluster,
         node,
@@ -151,9 +151,9 @@ mod tests {
     use facts::power::{Power, PowerState};
     use facts::read_error::{ReadError, ReadErrorKind};
     use facts::reading::Reading;
+    use health::cluster::ConnectionState;
     use health::cluster::NodePast;
     use health::cluster::ha_testing::with_ha;
-    use health::fleet::Hearing;
 
     fn armed() -> ClusterFixture {
         let mut fixture = ClusterFixture::with_nodes(3);
@@ -177,7 +177,7 @@ mod tests {
         fixture.advance_s(91);
         expect!["critical pve-02: pve-02 runs without a vote: corosync crashed; run `systemctl start corosync` there now"].assert_eq(&fixture.sentences(RULE));
         // The others still list it, so its last report is out of date.
-        fixture.hearing("pve-02", Hearing::Silent);
+        fixture.hearing("pve-02", ConnectionState::Silent);
         assert!(fixture.found(RULE).is_empty());
     }
 
@@ -240,9 +240,9 @@ mod tests {
         let mut fixture = armed();
         fixture.leave(2);
         fail(&mut fixture, ReadErrorKind::Crashed);
-        fixture.hearing("pve-02", Hearing::Silent);
+        fixture.hearing("pve-02", ConnectionState::Silent);
         assert_eq!(fixture.found(RULE), ["critical pve-02"]);
-        fixture.hearing("pve-02", Hearing::Revoked);
+        fixture.hearing("pve-02", ConnectionState::Revoked);
         assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -19,10 +19,10 @@ use facts::name_list::listed;
 use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
 use facts::text::counted;
+use health::cluster::ConnectionState;
 use health::cluster::witness::nodelist;
 use health::cluster::{FreshNode, witness};
 use health::element::Element;
-use health::fleet::Hearing;
 use health::state::knet::between;
 use health::state::membership::{corosync_failure, has_quorum, name_of, names};
 use health::state::votes::{VoteCount, forced_quorum};
@@ -215,7 +215,7 @@ fn is_network_returning(scene: &Scene<'_>, reporters: &[&NodeName]) -> bool {
                 && scene.now.mono_ms < back.at_ms.saturating_add(NETWORK_RETURNS_MS)
                 && !(back.has_had_quorum && reporters.contains(&&node.name))
         });
-        is_just_back || node.seen.hearing != Hearing::Connected
+        is_just_back || node.seen.hearing != ConnectionState::Connected
     })
 }
 
@@ -400,7 +400,7 @@ mod tests {
     use crate::delay::Delay;
     use crate::testing::{ClusterFixture, value};
     use expect_test::expect;
-    use health::fleet::Hearing;
+    use health::cluster::ConnectionState;
 
     fn without_quorum(fixture: &mut ClusterFixture, nodes: &[u32]) {
         for id in nodes {
@@ -476,11 +476,11 @@ mod tests {
     fn after_silence(silent: &[&str], seconds: u64) -> ClusterFixture {
         let mut fixture = ClusterFixture::with_nodes(3);
         for node in silent {
-            fixture.hearing(node, Hearing::Silent);
+            fixture.hearing(node, ConnectionState::Silent);
         }
         fixture
             .advance_s(seconds)
-            .hearing("pve-01", Hearing::Connected);
+            .hearing("pve-01", ConnectionState::Connected);
         fixture
     }
 

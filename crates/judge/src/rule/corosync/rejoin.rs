@@ -18,9 +18,9 @@ use facts::corosync_conf::{
 use facts::name::{LinkNumber, NodeName};
 use facts::name_list::listed;
 use facts::report::{Fact, Facts as _, Family};
+use health::cluster::ConnectionState;
 use health::cluster::{FreshNode, Node, witness};
 use health::element::Element;
-use health::fleet::Hearing;
 use quorum::config::{BadQuorumConfig, QuorumConfig};
 
 /// The maximum number of problems that one finding names.
@@ -457,7 +457,7 @@ fn outlook_while_down<'a>(node: &'a Node, running: &Running<'a>) -> Option<Outlo
     let id = entry(conf, node.name.as_str())?.node_id?;
     let is_down = running.listed.contains(&id) && !running.members.contains(&id);
     let (file, running, peer) = running.newer(&node.name, conf)?;
-    (is_down && node.seen.hearing != Hearing::Revoked).then(|| Outlook {
+    (is_down && node.seen.hearing != ConnectionState::Revoked).then(|| Outlook {
         node: &node.name,
         is_certain: true,
         problems: vec![Problem::MissedVersion { file, running }],

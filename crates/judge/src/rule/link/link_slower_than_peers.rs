@@ -14,8 +14,8 @@ use facts::link::Link;
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
 use facts::shell;
+use health::cluster::ConnectionState;
 use health::element::Element;
-use health::fleet::Hearing;
 use health::state::port::Signal;
 use health::topology::is_nic;
 
@@ -54,7 +54,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     // A node whose ports are unknown could be as slow.
     let nodes = scene.cluster.nodes.values();
     let unknown = nodes
-        .filter(|node| node.seen.hearing != Hearing::Revoked && node.seen.links().is_none())
+        .filter(|node| node.seen.hearing != ConnectionState::Revoked && node.seen.links().is_none())
         .count();
 
     let mut found = Vec::new();
@@ -96,7 +96,7 @@ fn comparable<'a>(scene: &Scene<'a>) -> BTreeMap<Kin<'a>, Vec<Port<'a>>> {
         let Some(links) = node
             .seen
             .links()
-            .filter(|_| node.seen.hearing != Hearing::Revoked)
+            .filter(|_| node.seen.hearing != ConnectionState::Revoked)
         else {
             continue;
         };

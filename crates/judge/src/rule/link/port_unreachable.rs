@@ -109,12 +109,14 @@ mod tests {
     use super::RULE;
     use crate::network_testing::*;
     use expect_test::expect;
-    use health::fleet::Hearing;
+    use health::cluster::ConnectionState;
 
     #[test]
     fn needs_a_lost_link_on_the_card_and_a_working_one_elsewhere() {
         let mut fixture = separate();
-        fixture.hearing("pve-03", Hearing::Silent).advance_s(60);
+        fixture
+            .hearing("pve-03", ConnectionState::Silent)
+            .advance_s(60);
         assert!(fixture.found(RULE).is_empty());
         disconnect(&mut fixture, 1, |one, other| one == 3 || other == 3);
         expect!["critical pve-03/nic0: pve-03 is unreachable over nic0: no path to storage pbs, the gateway and the management network, corosync link 1 is down; its agent is silent for the same reason; the node itself runs"].assert_eq(&alarms(&fixture));

@@ -62,7 +62,7 @@ mod tests {
     use crate::rule;
     use crate::testing::{ClusterFixture, value};
     use expect_test::expect;
-    use health::fleet::Hearing;
+    use health::cluster::ConnectionState;
 
     fn is_planned(fixture: &ClusterFixture, rule: RuleId) -> bool {
         let found = rule::findings(&fixture.scene());
@@ -101,7 +101,7 @@ mod tests {
         let mut fixture = ClusterFixture::healthy();
         take_switch(&mut fixture, "sw-b");
         goes_dark(&mut fixture);
-        fixture.hearing("pve-04", Hearing::Silent);
+        fixture.hearing("pve-04", ConnectionState::Silent);
         assert!(!is_planned(
             &fixture,
             crate::rule::network::switch_down::RULE

@@ -96,8 +96,8 @@ mod tests {
     use facts::link::Link;
     use facts::network_tests::Delivery::{Passed, SmallOnly};
     use facts::reading::Reading;
+    use health::cluster::ConnectionState;
     use health::cluster::tested_testing::{bad_port, test_echoes, test_frames};
-    use health::fleet::Hearing;
 
     use super::*;
     use crate::network_testing::*;
@@ -225,7 +225,9 @@ mod tests {
             pull(&mut fixture, "pve-01", "eno3");
             assert_eq!(fixture.sentences(RULE), before);
 
-            fixture.hearing("pve-01", Hearing::Silent).advance_s(3_600);
+            fixture
+                .hearing("pve-01", ConnectionState::Silent)
+                .advance_s(3_600);
             assert_eq!(fixture.sentences(RULE), before);
         }
     }
@@ -326,7 +328,7 @@ mod tests {
         assert_eq!(fixture.sentences(RULE), before);
         assert_eq!(fixture.found(RULE), ["warning pve-03/eno3"]);
 
-        fixture.hearing("pve-03", Hearing::Silent);
+        fixture.hearing("pve-03", ConnectionState::Silent);
         assert!(fixture.found(RULE).is_empty());
     }
 

@@ -133,8 +133,8 @@ mod tests {
 
     use super::*;
     use crate::network_testing::*;
+    use health::cluster::ConnectionState;
     use health::cluster::tested_testing::{bad_port, test_echoes, test_frames};
-    use health::fleet::Hearing;
 
     #[test]
     fn port_that_loses_more_than_vlans_is_reported_here() {
@@ -158,7 +158,7 @@ mod tests {
                     false => Passed,
                 }
             });
-            fixture.hearing("pve-03", Hearing::Silent);
+            fixture.hearing("pve-03", ConnectionState::Silent);
             let node = Element::Node(crate::testing::node_name(3));
             let found = faults(&fixture.scene(), true);
             assert_eq!(found[0].takes.contains(&node), is_explained);

@@ -17,10 +17,10 @@ use facts::name::{IfaceName, NodeName};
 use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use facts::text::counted;
+use health::cluster::ConnectionState;
 use health::cluster::witness::nodelist;
 use health::cluster::{FreshNode, RememberedValue, witness};
 use health::element::Element;
-use health::fleet::Hearing;
 use health::state::knet::between;
 use health::state::membership::lacks_quorum;
 use health::state::switch::{PortSignal, SwitchPort};
@@ -320,7 +320,7 @@ fn are_the_silent(scene: &Scene<'_>, silent: &[SwitchPort<'_>]) -> bool {
             .cluster
             .nodes
             .values()
-            .filter(|node| node.seen.hearing != Hearing::Revoked)
+            .filter(|node| node.seen.hearing != ConnectionState::Revoked)
     };
     let quiet = || expected().filter(|node| !node.is_speaking(scene.now));
     let reporting: BTreeSet<u64> = quiet().filter_map(|node| node.seen.heard_at_ms).collect();
@@ -503,8 +503,8 @@ mod tests {
     use crate::testing::{ClusterFixture, iface, name, value};
     use expect_test::expect;
     use facts::report::NodeReport;
+    use health::cluster::ConnectionState;
     use health::cluster::{Cluster, NodeFacts};
-    use health::fleet::Hearing;
 
     fn dark(report: &mut NodeReport, places: &[usize]) {
         for place in places {
@@ -550,8 +550,8 @@ mod tests {
         fixture.edit("pve-04", |report| dark(report, &[1]));
         assert!(fixture.found(RULE).is_empty());
         fixture
-            .hearing("pve-05", Hearing::Silent)
-            .hearing("pve-06", Hearing::Silent);
+            .hearing("pve-05", ConnectionState::Silent)
+            .hearing("pve-06", ConnectionState::Silent);
         assert!(fixture.found(RULE).is_empty());
     }
 

@@ -414,8 +414,8 @@ mod tests {
     use facts::link::{BridgePortState, Link};
     use facts::network_tests::Delivery::{Lost, Passed};
     use facts::proof::ProofMemory;
+    use health::cluster::ConnectionState;
     use health::cluster::tested_testing::{bad_port, test_frames};
-    use health::fleet::Hearing;
 
     use super::*;
     use crate::network_testing::*;
@@ -559,7 +559,9 @@ mod tests {
         let lost = Element::Vlan(name("pve-03"), iface("bond0"), 130);
         assert_eq!(findings(&fixture)[0].symptoms, [lost].into());
 
-        fixture.hearing("pve-01", Hearing::Silent).advance_s(3_600);
+        fixture
+            .hearing("pve-01", ConnectionState::Silent)
+            .advance_s(3_600);
         assert_eq!(fixture.found(RULE), ["warning pve-03/vmbr0"]);
     }
 
@@ -578,7 +580,7 @@ mod tests {
         let mut limited = with_short_lists(3, &["pve-02", "pve-03"]);
         assert!(limited.found(RULE).is_empty());
         limited
-            .hearing("pve-03", Hearing::NeverHeard)
+            .hearing("pve-03", ConnectionState::NeverHeard)
             .restart_collector();
         assert!(
             limited.found(RULE).is_empty(),
@@ -620,7 +622,7 @@ mod tests {
         let mut fixture = trunk(ACTIVE_BACKUP);
         test_frames(&mut fixture, None, bad_port((2, 0), Some(30), Lost));
         expect![[r#"critical pve-02/nic0: VM 102 "web-2" has no network: VLAN 30 is missing on sw-a port Ethernet2 (pve-02 nic0): no path to guest VLAN 30 on vmbr0"#]].assert_eq(&alarms(&fixture));
-        fixture.hearing("pve-02", Hearing::Silent);
+        fixture.hearing("pve-02", ConnectionState::Silent);
         assert!(fixture.found(RULE).is_empty());
     }
 

@@ -7,9 +7,9 @@ use crate::rule::node::node_silent::is_silent;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::Family;
+use health::cluster::ConnectionState;
 use health::cluster::Node;
 use health::element::Element;
-use health::fleet::Hearing;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "cluster-out-of-sight",
@@ -26,7 +26,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes = scene.cluster.nodes.values();
     let expected: Vec<&Node> = nodes
-        .filter(|node| node.seen.hearing != Hearing::Revoked)
+        .filter(|node| node.seen.hearing != ConnectionState::Revoked)
         .map(AsRef::as_ref)
         .collect();
     let is_alone = expected.len() < 2;
@@ -57,14 +57,14 @@ mod tests {
     use super::RULE;
     use crate::testing::ClusterFixture;
     use expect_test::expect;
-    use health::fleet::Hearing;
+    use health::cluster::ConnectionState;
 
     #[test]
     fn all_agents_silent_is_one_finding() {
         let mut fixture = ClusterFixture::with_nodes(3);
         for node in ["pve-01", "pve-02", "pve-03"] {
             assert!(fixture.found(RULE).is_empty());
-            fixture.hearing(node, Hearing::Silent);
+            fixture.hearing(node, ConnectionState::Silent);
         }
         fixture.advance_s(40);
         expect![
@@ -76,7 +76,7 @@ mod tests {
     #[test]
     fn ignores_a_single_node() {
         let mut fixture = ClusterFixture::with_nodes(1);
-        fixture.hearing("pve-01", Hearing::Silent);
+        fixture.hearing("pve-01", ConnectionState::Silent);
         assert!(fixture.found(RULE).is_empty());
     }
 }

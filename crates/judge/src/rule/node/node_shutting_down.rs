@@ -13,10 +13,10 @@ use facts::name::NodeName;
 use facts::name_list::listed;
 use facts::power::{Power, PowerState, ShutdownKind};
 use facts::report::{Fact, Family};
+use health::cluster::ConnectionState;
 use health::cluster::witness::nodelist;
 use health::cluster::{FreshNode, Node, RememberedValue};
 use health::element::Element;
-use health::fleet::Hearing;
 use health::state::knet::between;
 use health::state::membership::{all_have, names};
 
@@ -40,7 +40,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .cluster
         .nodes
         .values()
-        .filter(|node| node.seen.hearing != Hearing::Revoked)
+        .filter(|node| node.seen.hearing != ConnectionState::Revoked)
         .filter_map(|node| going(scene, node))
         .collect()
 }
@@ -181,7 +181,7 @@ mod tests {
     use crate::testing::{ClusterFixture, known};
 
     use crate::lease::testing::take;
-    use health::fleet::Hearing;
+    use health::cluster::ConnectionState;
 
     use facts::power::{Power, PowerState, ScheduledShutdown, ShutdownMode};
 
@@ -225,7 +225,7 @@ mod tests {
         let mut fixture = ClusterFixture::with_nodes(3);
         announce(&mut fixture, ShutdownMode::Reboot);
         expect!["info pve-02: pve-02 is going down outside maintenance (reboot, announced at 2027-01-15 08:00 UTC): its vote still counts"].assert_eq(&fixture.sentences(RULE));
-        fixture.hearing("pve-02", Hearing::Silent);
+        fixture.hearing("pve-02", ConnectionState::Silent);
         expect!["info pve-02: pve-02 went down outside maintenance (reboot, announced at 2027-01-15 08:00 UTC): it is not back yet"].assert_eq(&fixture.sentences(RULE));
     }
 

@@ -7,10 +7,10 @@ use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::{IfaceName, NodeName};
 use facts::report::Family;
+use health::cluster::ConnectionState;
 use health::cluster::witness::nodelist;
 use health::cluster::{FreshNode, Node};
 use health::element::Element;
-use health::fleet::Hearing;
 use health::purpose::Purpose;
 use health::state::membership::{all_have, id_of, reforming_ms};
 
@@ -48,9 +48,9 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 pub(crate) fn is_silent(scene: &Scene<'_>, node: &Node) -> bool {
     match node.seen.hearing {
-        Hearing::Silent => true,
-        Hearing::NeverHeard => scene.now.mono_ms >= START_MS,
-        Hearing::Connected | Hearing::Revoked => false,
+        ConnectionState::Silent => true,
+        ConnectionState::NeverHeard => scene.now.mono_ms >= START_MS,
+        ConnectionState::Connected | ConnectionState::Revoked => false,
     }
 }
 
@@ -129,13 +129,13 @@ mod tests {
     use super::RULE;
     use crate::testing::ClusterFixture;
     use expect_test::expect;
-    use health::fleet::Hearing;
+    use health::cluster::ConnectionState;
 
     #[test]
     fn reports_silent_agent_once_peers_confirm_the_node() {
         let mut fixture = ClusterFixture::healthy();
         assert!(fixture.found(RULE).is_empty());
-        fixture.hearing("pve-04", Hearing::Silent);
+        fixture.hearing("pve-04", ConnectionState::Silent);
         assert!(fixture.found(RULE).is_empty());
         // Corosync needs 15 s to drop a dead node of eight, and the peers 5 s to report that.
         assert!(fixture.advance_s(20).found(RULE).is_empty());
@@ -149,7 +149,7 @@ mod tests {
     #[test]
     fn finds_nothing_if_all_agents_are_silent() {
         let mut fixture = ClusterFixture::healthy();
-        fixture.hearing("pve-04", Hearing::Silent);
+        fixture.hearing("pve-04", ConnectionState::Silent);
         fixture.now.mono_ms += 21_000;
         assert!(fixture.found(RULE).is_empty());
     }
@@ -157,7 +157,7 @@ mod tests {
     #[test]
     fn names_the_last_report_from_before_the_start() {
         let mut fixture = ClusterFixture::with_nodes(1);
-        fixture.hearing("pve-01", Hearing::NeverHeard);
+        fixture.hearing("pve-01", ConnectionState::NeverHeard);
         let record = fixture
             .cluster
             .monitoring
@@ -174,14 +174,14 @@ mod tests {
     #[test]
     fn ignores_a_revoked_node() {
         let mut fixture = ClusterFixture::healthy();
-        fixture.hearing("pve-04", Hearing::Revoked);
+        fixture.hearing("pve-04", ConnectionState::Revoked);
         assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]
     fn silent_standalone_node_is_critical() {
         let mut fixture = ClusterFixture::with_nodes(1);
-        fixture.hearing("pve-01", Hearing::Silent);
+        fixture.hearing("pve-01", ConnectionState::Silent);
         expect![
             "critical pve-01: pve-01 does not answer: the node, its network or its agent is down"
         ]
@@ -193,7 +193,9 @@ mod tests {
         use crate::network_testing::{SEPARATE, STOCK, layout};
         let sentences = |ring: &str| {
             let mut fixture = layout(3, &format!("{STOCK}{SEPARATE}"), &[ring], &[]);
-            fixture.hearing("pve-03", Hearing::Silent).advance_s(60);
+            fixture
+                .hearing("pve-03", ConnectionState::Silent)
+                .advance_s(60);
             fixture.sentences(RULE)
         };
         expect!["warning pve-03: the agent on pve-03 stopped reporting: the node itself runs; either the agent or its path over nic0 has failed"].assert_eq(&sentences("10.20.0"));

@@ -82,8 +82,8 @@ mod tests {
     use crate::testing::{ClusterFixture, value};
     use expect_test::expect;
     use facts::report::NodeReport;
+    use health::cluster::ConnectionState;
     use health::cluster::ha_testing::with_ha;
-    use health::fleet::Hearing;
 
     fn without_master(report: &mut NodeReport) {
         value(&mut report.ha).manager.as_mut().unwrap().is_old = Some(true);
@@ -96,7 +96,7 @@ mod tests {
         fixture.edit("pve-02", without_master);
         expect!["warning the cluster: pve-02 contradicts the other nodes: about HA (pve-01, pve-03 against pve-02)"].assert_eq(&fixture.sentences(RULE));
         assert!(fixture.found(ha_no_master::RULE).is_empty());
-        fixture.hearing("pve-02", Hearing::Revoked);
+        fixture.hearing("pve-02", ConnectionState::Revoked);
         assert!(fixture.found(RULE).is_empty());
     }
 

@@ -121,7 +121,7 @@ mod tests {
     use expect_test::expect;
     use facts::ceph::DownOsd;
     use facts::power::PowerState;
-    use health::fleet::Hearing;
+    use health::cluster::ConnectionState;
 
     #[test]
     fn daemons_of_one_node_are_one_alarm() {
@@ -185,7 +185,7 @@ mod tests {
     fn lost_node_explains_its_daemons() {
         let mut fixture = with_ceph(false);
         stop(&mut fixture, &["pve-03"], &[4, 5]);
-        fixture.leave(3).hearing("pve-03", Hearing::Silent);
+        fixture.leave(3).hearing("pve-03", ConnectionState::Silent);
         assert_eq!(causes(&fixture, RULE), ["corosync-node-left"]);
     }
 

@@ -135,7 +135,7 @@ mod tests {
     use facts::read_error::ReadError;
     use facts::reading::Reading;
     use facts::storage::StorageKind;
-    use health::fleet::Hearing;
+    use health::cluster::ConnectionState;
 
     fn with_groups(state: &str, osds_down: &[u32]) -> ClusterFixture {
         let mut fixture = with_ceph(false);
@@ -227,8 +227,8 @@ mod tests {
         time_out(&mut fixture, &["pve-01"]);
         fixture
             .leave(1)
-            .hearing("pve-02", Hearing::Silent)
-            .hearing("pve-03", Hearing::Silent);
+            .hearing("pve-02", ConnectionState::Silent)
+            .hearing("pve-03", ConnectionState::Silent);
         assert_eq!(causes(&fixture, RULE), ["corosync-quorum-lost"]);
     }
 

@@ -3,7 +3,7 @@
 use expect_test::expect;
 use facts::guests::GuestNet;
 use facts::ha::ServiceState;
-use health::fleet::Hearing;
+use health::cluster::ConnectionState;
 use health::state::Harm;
 
 use crate::network_testing::*;
@@ -90,7 +90,7 @@ fn guests_of_a_lost_node_are_named_until_they_run_elsewhere() {
         guests.clone_from(&value(&mut report.guests).here);
     });
 
-    fixture.hearing("pve-03", Hearing::Silent);
+    fixture.hearing("pve-03", ConnectionState::Silent);
     assert_eq!(hurt(&fixture), [], "only the agent is silent");
 
     fixture.leave(3);

@@ -179,7 +179,7 @@ fn updater_begins_the_next_node_while_one_reboots() {
         ReasonKind::NodeComing,
     );
     without(&mut fixture, 2);
-    fixture.hearing("pve-02", Hearing::Silent);
+    fixture.hearing("pve-02", ConnectionState::Silent);
     expect(
         &reboot(&fixture, "pve-01"),
         Answer::NoGo,

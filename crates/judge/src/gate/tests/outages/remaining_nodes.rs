@@ -12,7 +12,7 @@ use facts::cmap::CmapValue;
 use facts::read_error::ReadError;
 use facts::reading::Reading;
 use facts::tasks::TaskKind;
-use health::fleet::Hearing;
+use health::cluster::ConnectionState;
 
 const NODES: [&str; 3] = ["pve-01", "pve-02", "pve-03"];
 const FORMED: &str = "[TOTEM ] A new membership (1.1b) was formed. Members joined: 3";
@@ -378,7 +378,7 @@ fn e1000e_hung_while_two_of_five_nodes_were_off() {
     e1000e(&mut fixture, "pve-02", "nic0", Some(true));
     for id in [4, 5] {
         without(&mut fixture, id);
-        fixture.hearing(&format!("pve-0{id}"), Hearing::Silent);
+        fixture.hearing(&format!("pve-0{id}"), ConnectionState::Silent);
     }
     check(
         fixture.advance_s(60),

@@ -20,8 +20,8 @@ use facts::ha_config::ShutdownPolicy;
 use facts::name::{NodeId, NodeName};
 use facts::report::NodeReport;
 use facts::tasks::Backups;
+use health::cluster::ConnectionState;
 use health::element::Element;
-use health::fleet::Hearing;
 use health::topology::{Dependency, ServicePlace, SharedService, Site};
 use quorum::cluster::Voters;
 use quorum::config::QuorumConfig;
@@ -147,7 +147,7 @@ impl Situation {
         });
         for id in 1..=self.nodes {
             if !self.is_reporting(id) {
-                fixture.hearing(node_name(id).as_str(), Hearing::Silent);
+                fixture.hearing(node_name(id).as_str(), ConnectionState::Silent);
             }
         }
         fixture.site = self.site();

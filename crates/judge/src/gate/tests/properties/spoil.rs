@@ -10,8 +10,8 @@ use facts::corosync::Corosync;
 use facts::read_error::ReadError;
 use facts::reading::{Problem, Reading};
 use facts::report::{Fact, Facts as _, Family, NodeReport};
+use health::cluster::ConnectionState;
 use health::cluster::limit_ms;
-use health::fleet::Hearing;
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Spoiling {
@@ -20,7 +20,7 @@ pub(super) enum Spoiling {
     /// A part of the fact could not be read.
     Flaw(Family),
     Age(Family),
-    Silence(Hearing),
+    Silence(ConnectionState),
     /// The node is connected, but has sent nothing for a while.
     SayNothing,
     Contradict(Word),
@@ -64,7 +64,11 @@ impl Spoiling {
         match random.u32(0..8) {
             0 | 1 => Self::of(random, family),
             2 => {
-                let all = [Hearing::Silent, Hearing::NeverHeard, Hearing::Revoked];
+                let all = [
+                    ConnectionState::Silent,
+                    ConnectionState::NeverHeard,
+                    ConnectionState::Revoked,
+                ];
                 Self::Silence(all[random.usize(..all.len())])
             }
             3 => Self::SayNothing,

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 /// The state of the connection from a node's agent to the collector.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Hearing {
+pub enum ConnectionState {
     /// The stream is open and active.
     Connected,
     /// The node has stopped reporting.
