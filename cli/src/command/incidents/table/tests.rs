@@ -93,11 +93,10 @@ fn one_incident_is_shown_in_full() {
             To undo
               Put the old cable back.
 
-            Effects
-              #8 warning: bond0 of pve-01 runs on 1 of 2 ports: eno2 is
-                down
-              #9 warning: bond0 of pve-02 runs on 1 of 2 ports: eno2 is
-                down
+            Also
+              THEN  warning: bond0 of pve-01, pve-02 runs
+                on 1 of 2 ports
+              THEN  over: corosync link 1 is down
 
             What happened
               THEN  switch sw-a is gone

@@ -188,8 +188,7 @@ fn acknowledged_and_silenced_incidents_are_marked() {
           2 open incidents; details: `quorate incidents`
           #4 critical: switch sw-a is gone (acknowledged)
           #5 critical, last known state: switch sw-b is gone (silenced)
-            Not confirmed now: the fault is changing, or data is missing. Look again in
-            a minute.
+            Not confirmed now: the fault is changing. Look again in a minute.
 
           NODE    REPORTED  QUORATE  BONDS
           pve-01  1 s ago   yes      bond0 2/2 802.3ad

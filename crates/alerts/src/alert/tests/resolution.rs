@@ -74,7 +74,8 @@ impl Run {
 
     fn damage(&mut self) {
         let on = self.random_node();
-        let cards = &self.site.site().cards;
+        let mut cards = Vec::from_iter(&self.site.site().cards);
+        cards.retain(|(_, plugs)| !plugs.switches.is_empty());
         let (card, plugs) = self.random.choice(cards).unwrap();
         let switch = self.random.choice(&plugs.switches).unwrap();
 
