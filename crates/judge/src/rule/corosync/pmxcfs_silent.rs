@@ -33,6 +33,9 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "pmxcfs answers again",
 });
 
+/// An upgrade restarts pmxcfs within this time.
+const RESTARTS_WITHIN_MS: u64 = 8_000;
+
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     // Read the node's last LRM status from the other nodes.
@@ -125,8 +128,7 @@ fn described(name: &NodeName, error: &ReadError, severity: Severity, text: Text)
         &error.detail
     };
     Finding::new(severity, Element::Node(name.clone()), text)
-        // An upgrade restarts pmxcfs.
-        .delay(Delay::SPREAD)
+        .delay(Delay::timer(RESTARTS_WITHIN_MS))
         .ends_with(Element::Pmxcfs(name.clone()))
         .seen_in(name, Family::Members, why)
         .remedy_in_steps([
