@@ -253,11 +253,15 @@ fn setup_weaknesses_never_prevent_a_reboot() {
                 &request(&[TARGET], Action::Reboot),
             );
             assert_eq!(verdict.answer, Answer::Go, "{rule}");
-            assert!(
-                verdict
-                    .reasons
-                    .iter()
-                    .any(|reason| reason.rule == Some(*rule)),
+
+            // A verdict is about the cluster, so it leaves out Quorate's own weak points.
+            let is_listed = verdict
+                .reasons
+                .iter()
+                .any(|reason| reason.rule == Some(*rule));
+            assert_eq!(
+                is_listed,
+                rule.input != rule::RuleInput::Monitoring,
                 "{rule}"
             );
         }
