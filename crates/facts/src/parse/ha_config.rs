@@ -101,6 +101,8 @@ fn is_resource_option(key: &str, value: &str) -> bool {
         "state" => !matches!(RequestedState::from_word(value), RequestedState::Other(_)),
         // These act after a failed start, or when the node is back.
         "max_restart" | "max_relocate" | "failback" => true,
+        // This only keeps the load balancer from moving the guest.
+        "auto-rebalance" => true,
         _ => false,
     }
 }

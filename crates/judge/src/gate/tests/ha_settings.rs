@@ -93,6 +93,7 @@ fn known_and_unrelated_settings_get_go() {
             resources,
             "vm: 101 / state enabled / failback 0 / max_restart 2 / max_relocate 2",
         ),
+        (resources, "vm: 101 / auto-rebalance 0"),
         (
             datacenter,
             "crs: ha=dynamic,ha-auto-rebalance=1,ha-rebalance-on-start=1",
