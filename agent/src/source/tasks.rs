@@ -10,6 +10,7 @@ use facts::name::NodeName;
 use facts::parse::tasks;
 use facts::reading::Reading;
 use facts::tasks::{Backups, RunningTask, Task, TaskKind, Tasks};
+use facts::text::Parsed;
 
 use crate::host::Host;
 use crate::source::reading_builder::{NotRead, ReadingBuilder};
@@ -81,7 +82,10 @@ fn index(
     let Some((text, cut)) = builder.seen(path, host.read_end(path, MAX_INDEX_BYTES))? else {
         return Ok(None);
     };
-    let read = builder.take_from(path, at, tasks::parse_index(&text, cut));
+
+    // A crash can leave a damaged line, which stays for months. It hides no running task.
+    let parsed = tasks::parse_index(&text, cut).map(|parsed| Parsed::whole(parsed.value));
+    let read = builder.take_from(path, at, parsed);
     read.map(Some).ok_or(NotRead)
 }
 
@@ -178,6 +182,16 @@ mod tests {
         ];
         assert_eq!(backups(&broken_older).unwrap().newest_of_guest.len(), 1);
         assert_eq!(backups(&[(ACTIVE, &running)]), Some(Backups::default()));
+    }
+
+    #[test]
+    fn damaged_line_of_the_index_is_no_problem() {
+        let ended = format!("{BACKUP} 655A0100 OK\n");
+        let reading = read(&[(ACTIVE, ""), (INDEX, &format!("{ended}\0\0\0{ended}"))]);
+
+        let backups = reading.known().unwrap().backups.as_ref().unwrap();
+        assert_eq!(backups.newest_of_guest.len(), 1);
+        assert!(matches!(&reading, Reading::Known { problems, .. } if problems.is_empty()));
     }
 
     #[test]
