@@ -23,12 +23,20 @@ pub struct Recheck {
     /// When the trouble began or last got worse.
     since_ms: u64,
     troubles: usize,
+    /// Whether `troubles` includes a failure of the whole reading.
+    has_failed: bool,
 }
 
 impl Recheck {
     /// Returns the time until this reading must be repeated. `None` if it shows no trouble.
     pub fn pause(&mut self, fact: &Fact, now_ms: u64) -> Option<Duration> {
-        let troubles = fact.faults() + fact.standing().problems.len();
+        // A failure is worse than the faults that the reading showed before.
+        let has_failed = fact.standing().failed.is_some();
+        let troubles = if has_failed {
+            self.troubles + usize::from(!self.has_failed)
+        } else {
+            fact.faults() + fact.standing().problems.len()
+        };
         if troubles > self.troubles {
             self.since_ms = now_ms;
         }
@@ -37,6 +45,7 @@ impl Recheck {
         let age_ms = now_ms.saturating_sub(self.since_ms);
         if troubles > self.troubles || troubles == 0 || age_ms >= NEW_MS {
             self.troubles = troubles;
+            self.has_failed = has_failed;
         }
 
         let pause_ms = match age_ms {
@@ -178,6 +187,17 @@ mod tests {
     fn lasting_trouble_backs_off() {
         assert!(readings(&[clock(false, 0)], 86_400).len() < 50);
         assert!(readings(&[clock(false, 1), clock(false, 0)], 3_600).len() < 360);
+    }
+
+    #[test]
+    fn failure_after_lasting_trouble_starts_again() {
+        let failed = Family::Time.failed(ReadError::other("broken"));
+        let mut recheck = Recheck::default();
+        recheck.pause(&clock(false, 1), 0);
+
+        let pause = recheck.pause(&failed, 86_400_000);
+        assert_eq!(pause, Some(Duration::from_secs(1)));
+        assert!(readings(&[failed, clock(false, 1)], 3_600).len() < 600);
     }
 
     #[test]
