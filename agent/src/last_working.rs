@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 
 use facts::agent::{Agent, WorkingCard};
 use facts::last_working::remember;
-use facts::proof::{PortProof, ProofMemory};
+use facts::port_proof::PortProof;
+use facts::proof::ProofMemory;
 use facts::report::{Family, NodeReport};
 use facts::text::error_chain;
 use jiff::Timestamp;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::hardware_address::HardwareAddress;
 use crate::name::IfaceName;
-use crate::proof::PortProof;
+use crate::port_proof::PortProof;
 use crate::spool::SpoolState;
 
 use serde::{Deserialize, Serialize};

@@ -40,6 +40,7 @@ pub mod network_tests;
 pub mod ovs;
 pub mod packages;
 pub mod planned;
+pub mod port_proof;
 pub mod power;
 pub mod proof;
 pub mod pve_version;
