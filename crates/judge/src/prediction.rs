@@ -7,9 +7,8 @@ use facts::name_list::listed;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::scene::Scene;
 use crate::text::Text;
-use health::cluster::FreshNode;
+use health::cluster::{Cluster, FreshNode, Now};
 
 /// A reset can come this much earlier or later than predicted.
 const TOLERANCE_MS: i64 = 30_000;
@@ -49,17 +48,22 @@ impl Prediction {
 
     /// Once the prediction has ended, returns the text with what happened instead. It leaves out the
     /// nodes whose resets are `recorded` already.
-    pub fn outcome(&self, scene: &Scene<'_>, recorded: &BTreeSet<NodeName>) -> Option<Text> {
+    pub fn outcome(
+        &self,
+        cluster: &Cluster,
+        now: Now,
+        recorded: &BTreeSet<NodeName>,
+    ) -> Option<Text> {
         let (mut booted, mut running, mut silent) = (Vec::new(), Vec::new(), Vec::new());
         for (name, boot_id) in &self.boot_ids {
-            match scene.node(name) {
+            match cluster.fresh(now).find(|node| node.name() == name) {
                 Some(node) if node.node.seen.boot_id != *boot_id => booted.push(name),
                 Some(_) => running.push(name),
                 None => silent.push(name),
             }
         }
 
-        let now_ms = scene.now.unix_ms;
+        let now_ms = now.unix_ms;
         let is_ahead = self.due_unix_ms.is_some_and(|ms| !is_overdue(ms, now_ms));
         if is_ahead && booted.is_empty() {
             return None;

@@ -700,7 +700,7 @@ fn without_prediction(fault: &Fault, scene: &Scene<'_>) -> Option<IncidentDetail
         .said
         .prediction
         .as_ref()?
-        .outcome(scene, &fault.resets)?;
+        .outcome(scene.cluster, scene.now, &fault.resets)?;
     Some(IncidentDetails {
         text,
         prediction: None,
