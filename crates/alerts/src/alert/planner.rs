@@ -254,7 +254,18 @@ impl Planner<'_> {
             self.is_acknowledged(lead.fault)
                 && lead.alarms.iter().all(|alarm| self.is_acknowledged(alarm))
         });
-        (!is_known).then(|| self.update(MessageKind::Again, thread, top, leads))
+        if is_known {
+            return None;
+        }
+
+        // The end of a cluster-wide fault was announced, so its return is news again.
+        let mut update = self.update(MessageKind::Again, thread, top, leads);
+        for fault in &thread.members {
+            if fault.is_cluster_wide() && !fault.is_open() {
+                update.members.remove(&fault.id);
+            }
+        }
+        Some(update)
     }
 
     /// Returns the next update, if any, of an open thread.

@@ -126,6 +126,25 @@ fn lasting_cluster_wide_fault_does_not_hide_news_for_long() {
 }
 
 #[test]
+fn cluster_wide_fault_that_returns_after_resolved_notifies() {
+    let left = rule::corosync::corosync_node_left::RULE;
+    let both = [
+        on("pve-02", left, Severity::Critical),
+        of_cluster(rule::storage::ceph_unavailable::RULE),
+    ];
+    let mut pipeline = pipeline();
+    pipeline.run(&both[..1], &[0, 4, 16]);
+    pipeline.run(&both, &[0, 4, 16]);
+
+    let sent = pipeline.run(&both[..1], &[0, 31]);
+    let expected = [(MessageKind::Over, 1), (MessageKind::Again, 1)];
+    assert_eq!(kinds(&sent), expected);
+
+    let sent = pipeline.run(&both, &[0, 4, 16]);
+    assert_eq!(kinds(&sent), [(MessageKind::Worse, 1)]);
+}
+
+#[test]
 fn silenced_incident_still_sends_worse_news() {
     let both = [
         on(
