@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use super::Silence;
 use super::due::lasts;
 use super::policy::Route;
-use crate::incident::{Fault, FaultGroup, FaultId, Incidents};
+use crate::incident::{Fault, FaultGroup, FaultId, Incidents, Number};
 use judge::finding::Finding;
 use judge::rule::{RuleInput, Urgency};
 
@@ -42,6 +42,23 @@ pub(super) struct LeadSelector<'a> {
 impl<'a> LeadSelector<'a> {
     pub(super) fn select(&self, groups: &[FaultGroup<'a>]) -> Vec<Lead<'a>> {
         groups.iter().filter_map(|group| self.lead(group)).collect()
+    }
+
+    /// Returns the incidents with cluster-wide faults that are all silenced, or on no route.
+    pub(super) fn unheard_storms(&self) -> BTreeSet<Number> {
+        let (mut all, mut heard) = (BTreeSet::new(), BTreeSet::new());
+        for fault in self.incidents.open() {
+            if !fault.is_cluster_wide() {
+                continue;
+            }
+            all.insert(fault.place.incident);
+
+            let cause = self.incidents.root_of(fault);
+            if self.route(fault).is_some() && !self.is_silenced(fault, cause) {
+                heard.insert(fault.place.incident);
+            }
+        }
+        all.difference(&heard).copied().collect()
     }
 
     fn lead(&self, group: &FaultGroup<'a>) -> Option<Lead<'a>> {

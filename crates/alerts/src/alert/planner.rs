@@ -91,6 +91,7 @@ pub(super) fn updates(
     let planner = Planner {
         alerts,
         threads,
+        unheard_storms: selector.unheard_storms(),
         input,
         composer: Composer { input, page },
     };
@@ -157,6 +158,8 @@ fn foremost<'a, 'b>(leads: impl IntoIterator<Item = &'b Lead<'a>>) -> Option<&'b
 struct Planner<'a> {
     alerts: &'a Alerts,
     threads: BTreeMap<FaultId, Followed<'a>>,
+    /// The incidents whose cluster-wide faults this receiver does not get.
+    unheard_storms: BTreeSet<Number>,
     input: &'a AlertInput<'a>,
     composer: Composer<'a>,
 }
@@ -395,7 +398,7 @@ impl Planner<'_> {
     }
 
     /// Whether a lead that is not worse must still notify: its incident is new in a shared thread, or
-    /// a cluster-wide fault has long kept it quiet.
+    /// a cluster-wide fault has long kept it quiet, or the receiver does not get that fault.
     fn is_untold(&self, lead: &Lead<'_>, thread: &Followed<'_>) -> bool {
         let (fault, sent) = (lead.fault, thread.sent);
         if sent.notified.contains(&fault.id) || self.is_acknowledged(fault) {
@@ -404,12 +407,21 @@ impl Planner<'_> {
 
         let notified = sent.notified.iter();
         let mut notified = notified.filter_map(|id| self.input.incidents.get(*id));
-        if !sent.group.is_empty() && !notified.any(|told| told.is_part_of(fault.place.incident)) {
+        let incident = fault.place.incident;
+        if !sent.group.is_empty() && !notified.clone().any(|told| told.is_part_of(incident)) {
             return true;
         }
-        lead.cause.unwrap_or(fault).is_attached()
-            && fault.finding(self.input.findings).is_some()
-            && !is_recent(sent.called_unix_ms, STORM_QUIET_MS, self.input.unix_ms)
+
+        let root = lead.cause.unwrap_or(fault);
+        if !root.is_attached() || fault.finding(self.input.findings).is_none() {
+            return false;
+        }
+        if self.unheard_storms.contains(&incident)
+            && !notified.any(|told| told.id == root.id || told.is_twin_of(fault))
+        {
+            return true;
+        }
+        !is_recent(sent.called_unix_ms, STORM_QUIET_MS, self.input.unix_ms)
     }
 
     /// Whether the fault was open, and no milder, when somebody acknowledged its incident.

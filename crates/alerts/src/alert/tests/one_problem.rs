@@ -145,6 +145,28 @@ fn cluster_wide_fault_that_returns_after_resolved_notifies() {
 }
 
 #[test]
+fn cluster_wide_fault_on_no_route_hides_nothing() {
+    let dead = rule::bond::bond_no_active_port::RULE;
+    let flapping = rule::bond::bond_flapping::RULE;
+    let all = [
+        of_cluster(rule::storage::ceph_unavailable::RULE),
+        on("pve-01", dead, Severity::Critical),
+        on("pve-02", flapping, Severity::Critical),
+    ];
+    let bonds = Route {
+        rules: patterns(&["bond-*"]),
+        ..route(&["chat"])
+    };
+    let mut pipeline = AlertPipeline::new(&ClusterFixture::with_nodes(2), bonds);
+    assert_eq!(pipeline.run(&all[..1], &[0, 4, 16]), []);
+
+    for (count, kind) in [(2, MessageKind::Opened), (3, MessageKind::More)] {
+        let sent = pipeline.run(&all[..count], &[0, 4, 16]);
+        assert_eq!(kinds(&sent), [(kind, 1)]);
+    }
+}
+
+#[test]
 fn silenced_incident_still_sends_worse_news() {
     let both = [
         on(
