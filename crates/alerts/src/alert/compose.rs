@@ -132,7 +132,12 @@ impl Composer<'_> {
             last.began_unix_ms.min(fault.since_unix_ms())
         };
         let impact = incident.impact_since(fault, began_ms);
-        let recovery = incident.line_of(fault).recovery();
+
+        // A twin whose node was removed, or that is still degraded, has not recovered.
+        let mut line = incident.line_of(fault);
+        line.faults
+            .retain(|twin| twin.close_reason == fault.close_reason);
+        let recovery = line.recovery();
 
         let text = match fault.close_reason {
             // Late history is in the past tense already.
