@@ -22,7 +22,7 @@ pub struct Silence {
     pub subject: Option<Pattern>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incident: Option<Number>,
-    /// The open faults of that incident when the silence began. Worse news is not silenced.
+    /// The open faults of that incident when the silence began. Those that join it later are not silenced.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub faults: BTreeSet<FaultId>,
     pub from_unix_ms: i64,
