@@ -385,30 +385,8 @@ impl WhatIf {
         let needs = needs.iter().map(|loss| self.loss_clause(loss));
         let paths = needs.chain(self.cuts(result));
         trace.extend(paths.map(|clause| clause + "."));
-        for loss in &outcome.networks {
-            let places = loss.nodes.iter().filter_map(|it| self.present.place(it));
-            let mask = NodeMask::from_places(places);
-            if !mask.is_empty() {
-                let have = if mask.len() == 1 { "has" } else { "have" };
-                trace.push(format!(
-                    "{} {have} no connection left on corosync link {}.",
-                    self.who(&mask),
-                    loss.link
-                ));
-            }
-        }
-        for loss in outcome
-            .networks
-            .iter()
-            .filter(|loss| !loss.perhaps.is_empty())
-        {
-            let places = loss
-                .perhaps
-                .iter()
-                .filter_map(|name| self.present.place(name));
-            let who = self.who(&NodeMask::from_places(places));
-            trace.push(format!("{who} might lose corosync link {}.", loss.link));
-        }
+        trace.extend(self.lost_links(outcome));
+
         for camp in &result.camps {
             let decided = match camp.vote.quorate {
                 Certainty::Yes => "quorate",
@@ -448,6 +426,38 @@ impl WhatIf {
             ));
         }
         trace
+    }
+
+    /// Describes the nodes that lose a corosync link, and then those that might.
+    fn lost_links(&self, outcome: &Outcome) -> Vec<String> {
+        let mut sentences = Vec::new();
+        for loss in &outcome.networks {
+            let places = loss
+                .nodes
+                .iter()
+                .filter_map(|name| self.present.place(name));
+            let mask = NodeMask::from_places(places);
+            if !mask.is_empty() {
+                let have = if mask.len() == 1 { "has" } else { "have" };
+                sentences.push(format!(
+                    "{} {have} no connection left on corosync link {}.",
+                    self.who(&mask),
+                    loss.link
+                ));
+            }
+        }
+
+        for loss in &outcome.networks {
+            if !loss.perhaps.is_empty() {
+                let places = loss
+                    .perhaps
+                    .iter()
+                    .filter_map(|name| self.present.place(name));
+                let who = self.who(&NodeMask::from_places(places));
+                sentences.push(format!("{who} might lose corosync link {}.", loss.link));
+            }
+        }
+        sentences
     }
 
     fn what_it_carries(&self, id: usize, mode: FailureMode) -> Option<String> {
