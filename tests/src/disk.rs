@@ -35,8 +35,14 @@ impl Disk {
     ) -> Result<Self> {
         let size = format!("{mib}M");
         run(rack, station, "truncate", &["--size", &size, IMAGE])?;
-        // Reserve no blocks for root, so that the disk can fill completely.
-        run(rack, station, "mkfs.ext4", &["-q", "-F", "-m", "0", IMAGE])?;
+        // Reserve no blocks for root, so that the disk can fill completely. Use the block size of
+        // a real disk: with the 1 KiB of a small one, SQLite gets SIGBUS if 8 to 32 KiB are free.
+        run(
+            rack,
+            station,
+            "mkfs.ext4",
+            &["-q", "-F", "-m", "0", "-b", "4096", IMAGE],
+        )?;
         run(rack, station, "mkdir", &["-p", at])?;
         let disk = Self { station, at };
         disk.mount_again(rack)?;
