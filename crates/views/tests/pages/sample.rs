@@ -599,6 +599,27 @@ fn lose_link(status: &mut v1::ClusterStatus) {
 
 const SWITCH_DOWN: &str = "switch sw-b is down: all 16 ports lost link (eno2, eno4 of pve-01..08); corosync link 1 is down";
 
+fn findings_of_switch(cause: &v1::Incident, nodes: &[String]) -> Vec<v1::IncidentFinding> {
+    vec![
+        v1::IncidentFinding {
+            rule: cause.rule.clone(),
+            subjects: cause.subject.iter().cloned().collect(),
+            headline: cause.headline.clone(),
+            ..v1::IncidentFinding::default()
+        },
+        v1::IncidentFinding {
+            rule: "bond-degraded".to_owned(),
+            subjects: nodes
+                .iter()
+                .map(|name| (&bond_thing(name)).into())
+                .collect(),
+            headline: "bond0 of pve-01..08 runs on 1 of 2 ports".to_owned(),
+            detail: "eno2 is down".to_owned(),
+            ..v1::IncidentFinding::default()
+        },
+    ]
+}
+
 fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
     let evidence = |name: &String| v1::Evidence {
         node: name.clone(),
@@ -629,21 +650,7 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
         remedy: vec!["Check switch sw-b: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off.".to_owned()],
         undo: "Undo the last change of its configuration.".to_owned(),
         evidence: nodes.iter().take(3).map(evidence).collect(),
-        findings: vec![
-            v1::IncidentFinding {
-                rule: cause.rule.clone(),
-                subjects: cause.subject.iter().cloned().collect(),
-                headline: cause.headline.clone(),
-                ..v1::IncidentFinding::default()
-            },
-            v1::IncidentFinding {
-                rule: "bond-degraded".to_owned(),
-                subjects: nodes.iter().map(|name| (&bond_thing(name)).into()).collect(),
-                headline: "bond0 of pve-01..08 runs on 1 of 2 ports".to_owned(),
-                detail: "eno2 is down".to_owned(),
-                ..v1::IncidentFinding::default()
-            },
-        ],
+        findings: findings_of_switch(&cause, nodes),
         ..cause
     }];
     let silent = "the agent on pve-07 stopped reporting";

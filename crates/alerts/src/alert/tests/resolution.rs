@@ -225,10 +225,7 @@ impl Run {
 
 #[test]
 fn resolved_only_if_working_and_always_after_repair() {
-    let seeds = match std::env::var("QUORATE_SEEDS") {
-        Ok(count) => count.parse().unwrap(),
-        Err(_) => std::env::var_os("QUORATE_LONG").map_or(3, |_| 160),
-    };
+    let seeds = std::env::var_os("QUORATE_LONG").map_or(3, |_| 160);
 
     let mut resolved = 0;
     for seed in 0..seeds {
