@@ -123,6 +123,7 @@ fn update_has_only_what_a_fault_changed() {
         v1::Family::Storage,
         v1::Family::Host,
         v1::Family::Cmap,
+        v1::Family::Agent,
     ];
     families.retain(|family| !clocked.contains(family));
     let changed = [v1::Family::Links, v1::Family::Interfaces, v1::Family::Tests];
