@@ -27,7 +27,8 @@ fn every_site_works() {
     for site in Site::load_all().unwrap() {
         let name = site.name.clone();
         let mut simulator = Simulator::new(site, "lab", 0).unwrap();
-        advance(&mut simulator, 300);
+        // The last timer is the one after which an active port has proof of its own.
+        advance(&mut simulator, 360);
         assert_eq!(simulator.next_change_ms(), u64::MAX, "{name}");
 
         let mut links = simulator.ring.links.values();
