@@ -41,13 +41,20 @@ impl Ha {
     /// Whether the node's local resource manager (LRM) holds a watchdog, which resets the node when
     /// it loses quorum. Based on the LRM's last status.
     pub fn armed(&self, node: &NodeName) -> Armed {
+        let Some(lrm) = self.lrm.get(node) else {
+            return Armed::Unknown;
+        };
+
+        // Counting the services is slow in a large cluster, and matters only in maintenance.
+        let armed = lrm.armed(None);
+        if armed != Armed::Unknown {
+            return armed;
+        }
+
         let services = self
             .manager
             .as_ref()
             .and_then(|manager| manager.active_services(node));
-        let Some(lrm) = self.lrm.get(node) else {
-            return Armed::Unknown;
-        };
         match lrm.armed(services) {
             // The LRM wrote its status while releasing its watchdog. The cluster's manager reports
             // `disarmed` only after all LRMs have released theirs.
