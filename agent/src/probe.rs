@@ -193,6 +193,7 @@ async fn etc_pve(
             (Wake::Pve, Family::CorosyncConf),
             (Wake::Pve, Family::Storage),
             (Wake::Guests, Family::Guests),
+            (Wake::Boot, Family::Boot),
         ] {
             let changed_ms = check.changed_ms.get(&kind).copied().unwrap_or_default();
             latest_facts.has_since(family, changed_ms).await;

@@ -13,6 +13,7 @@ use tokio::sync::{Notify, watch};
 
 use crate::clock::boottime_ms;
 use crate::host::{Host, HostError};
+use crate::source::boot::firewall;
 use crate::source::{Wake, ceph, ha};
 
 const VERSION: &str = "etc/pve/.version";
@@ -67,12 +68,13 @@ pub(crate) fn read(host: &Host) -> Result<Option<PveVersion>, HostError> {
 }
 
 /// The values read in one poll: the pmxcfs version counters, the start time of the HA manager, and
-/// the node's Ceph daemons.
+/// the node's Ceph daemons and firewall.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CounterValues {
     pub(crate) counters: Option<PveVersion>,
     crm_runs_since: Option<Timestamp>,
     ceph: Option<LocalCeph>,
+    stopped_firewall: Option<&'static str>,
 }
 
 /// Reads the version counters and returns the kinds of change since `before`, which it updates.
@@ -105,7 +107,14 @@ pub(crate) fn changed(
     {
         wakes.insert(Wake::Pve);
     }
+
+    let stopped_firewall = firewall::stopped_unit(host);
+    if before.stopped_firewall != stopped_firewall {
+        wakes.insert(Wake::Boot);
+    }
+
     *before = CounterValues {
+        stopped_firewall,
         counters: now,
         crm_runs_since,
         ceph,

@@ -23,6 +23,8 @@ pub const WATCHED: &[&str] = &[
     "pveproxy.service",
     "pvestatd.service",
     "pve-guests.service",
+    "pve-firewall.service",
+    "proxmox-firewall.service",
     "pve-ha-crm.service",
     "pve-ha-lrm.service",
     "watchdog-mux.service",

@@ -207,6 +207,7 @@ const PARSERS: &[(&str, Parser)] = &[
         let _ = parse::mounts::parse(text, &["/", "/boot/efi"]);
         let _ = parse::mounts::server_of(text, "/mnt/shared");
         let _ = parse::mounts::required(text);
+        let _ = parse::firewall::is_on(text, "enable");
     }),
     ("net_class", |text| {
         let _ = parse::net_class::speed(text);

@@ -3,6 +3,7 @@
 
 mod cards;
 mod files;
+pub(super) mod firewall;
 mod kernels;
 mod units;
 
@@ -43,6 +44,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Boot> {
     let mut boot = Boot {
         network_pending,
         file_systems: (table.as_ref()).and_then(|it| file_systems(host, it, &mut builder)),
+        stopped_firewall: firewall::stopped_unit(host).map(str::to_owned),
         ..Boot::default()
     };
     if host.is_captured() || host.is_there(SYSTEMD) {

@@ -11,6 +11,7 @@ pub mod cmapctl;
 pub mod corosync_conf;
 pub mod corosync_test;
 pub mod dpkg_status;
+pub mod firewall;
 pub mod grub;
 pub mod guests;
 pub mod ha_config;

@@ -11,7 +11,9 @@ use facts::interfaces::{Configuration, LastApplied};
 use facts::name::NodeName;
 use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
+use facts::shell;
 use facts::text::counted;
+use facts::units::UnitStart;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::topology::Change;
@@ -61,6 +63,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
     for node in case.targets() {
         reasons.extend(early_reload(case, node).or_else(|| network(case, node)));
         reasons.extend(unseen_edits(node));
+        reasons.extend(stopped_firewall(case, node));
     }
     is_any |= case.targets().next().is_some();
     (is_any && is_clear).then_some(ComesBack(()))
@@ -96,6 +99,30 @@ fn state(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
     };
     let seen = case.evidence(node, Family::Power, power.state.to_string());
     reasons.push(new_reason(kind, Element::Node(name.clone()), text).seen(seen));
+}
+
+/// Warns of rules that the boot puts in force. A firewall is often stopped because they do harm.
+fn stopped_firewall(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
+    let (name, boot) = (node.name(), node.boot()?);
+    let unit = boot.stopped_firewall.as_ref()?;
+    let start = boot.units.as_ref().and_then(|all| all.at_boot.get(unit));
+    if !case.request.action.stops_guests() || start.is_some_and(|start| *start != UnitStart::Starts)
+    {
+        return None;
+    }
+
+    let text = Text::new(
+        format!("{name} or its guests might be cut off after the boot"),
+        "its firewall is stopped now, but is enabled and starts at boot",
+    );
+    let reason = Reason::warning(ReasonKind::BootRisk, Element::Node(name.clone()), text)
+        .seen(case.evidence(node, Family::Boot, format!("{unit} does not run")))
+        .remedy(format!(
+            "Check the firewall's rules. Then try them with a console at hand: `{}` on {name}.",
+            shell!("systemctl start {}", unit)
+        ))
+        .undo(format!("`{}`", shell!("systemctl stop {}", unit)));
+    Some(reason)
 }
 
 /// Objects to a reload of files that use the names which the cards get only at the next boot.

@@ -66,7 +66,7 @@ impl Sources<'_> {
             file_systems: Some(vec![root]),
             kernels: Some(Box::new(self.kernels()?)),
             units: Some(self.units()),
-            deviceless_mounts: Vec::new(),
+            ..Boot::default()
         })
     }
 

@@ -1,0 +1,69 @@
+//! Finds a firewall of Proxmox VE that is enabled, but stopped.
+
+use facts::parse::firewall;
+
+use crate::host::Host;
+
+const CLUSTER: &str = "etc/pve/firewall/cluster.fw";
+const NODE: &str = "etc/pve/local/host.fw";
+const IPTABLES_PROGRAM: &str = "usr/sbin/pve-firewall";
+const IPTABLES_RUNS: &str = "run/pve-firewall.pid";
+const NFTABLES_PROGRAM: &str = "usr/libexec/proxmox/proxmox-firewall";
+const NFTABLES_RUNS: &str = "run/systemd/units/invocation:proxmox-firewall.service";
+
+/// Returns the unit that should apply the rules, if it does not run. This is polled, so it reads
+/// nothing from `/etc/pve` while the daemons run.
+pub(crate) fn stopped_unit(host: &Host) -> Option<&'static str> {
+    let has_nftables = host.is_there(NFTABLES_PROGRAM);
+    let is_nftables_stopped = has_nftables && !host.is_there(NFTABLES_RUNS);
+    let is_iptables_stopped = !host.is_there(IPTABLES_RUNS) && host.is_there(IPTABLES_PROGRAM);
+    if !(is_nftables_stopped || is_iptables_stopped) || !is_on(host, CLUSTER, "enable") {
+        return None;
+    }
+
+    if has_nftables && is_on(host, NODE, "nftables") {
+        return is_nftables_stopped.then_some("proxmox-firewall.service");
+    }
+    is_iptables_stopped.then_some("pve-firewall.service")
+}
+
+/// Other sources report an unreadable `/etc/pve`.
+fn is_on(host: &Host, path: &str, option: &str) -> bool {
+    let file = host.read(path).ok().flatten();
+    file.is_some_and(|file| firewall::is_on(&file.text, option))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn only_the_enabled_firewall_counts() {
+        let root = tempfile::tempdir().unwrap();
+        let host = Host::captured(root.path()).unwrap();
+        for (path, text, expected) in [
+            (IPTABLES_PROGRAM, "", None),
+            (CLUSTER, "[OPTIONS]\nenable: 0", None),
+            (
+                CLUSTER,
+                "[OPTIONS]\nenable: 1",
+                Some("pve-firewall.service"),
+            ),
+            (IPTABLES_RUNS, "7", None),
+            (NFTABLES_PROGRAM, "", None),
+            (
+                NODE,
+                "[OPTIONS]\nnftables: 1",
+                Some("proxmox-firewall.service"),
+            ),
+            (NFTABLES_RUNS, "", None),
+        ] {
+            let file = root.path().join(path);
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, text).unwrap();
+            assert_eq!(stopped_unit(&host), expected, "{path}");
+        }
+    }
+}
