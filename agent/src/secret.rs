@@ -60,7 +60,9 @@ pub(crate) fn cleaned<'a>(path: &str, text: &'a str) -> (Cow<'a, str>, usize) {
     if is_guests_file(path) {
         return only(text, |line| {
             let key = line.split_once(':').map_or("", |(key, _)| key);
-            line.starts_with('[') || guests::config::is_read(key)
+            line.starts_with('[')
+                || guests::config::is_read(key)
+                || guests::config::bound_path(line).is_some()
         });
     }
     if let Some(keep) = proxmox_line_filter(path) {

@@ -105,6 +105,23 @@ pub(super) fn follow_links(path: &Path, until: &[String]) -> Option<String> {
     walk.path.into_os_string().into_string().ok()
 }
 
+/// Returns the names that cannot be found below `dir` without entering another mount of `until`.
+pub(super) fn not_found(dir: &Path, names: &[String], until: &[String]) -> Vec<String> {
+    let mut others = Vec::from_iter(until.iter().map(Path::new));
+    others.retain(|mount| !dir.starts_with(mount));
+
+    let mut rest = Vec::new();
+    for name in names {
+        let walk = walk(Path::new("/"), &dir.join(name), |step| {
+            others.contains(&step)
+        });
+        if walk.is_none_or(|walk| walk.has_stopped || !walk.path.exists()) {
+            rest.push(name.clone());
+        }
+    }
+    rest
+}
+
 /// Returns the components of a path in reverse order.
 fn parts(path: &Path) -> Vec<PathBuf> {
     let mut parts: Vec<PathBuf> = path

@@ -386,18 +386,36 @@ impl Host {
 
     /// Returns whether a path on a guest's storage is missing, or `None` if that cannot be told.
     pub(crate) fn is_missing(&self, path: &str) -> Option<bool> {
+        self.on_storage(path, Operation::IsMissing)?.as_bool()
+    }
+
+    /// Returns the names that are certainly missing below a directory of a storage. All that exist
+    /// cost one request together.
+    pub(crate) fn missing_below(&self, dir: &str, names: Vec<String>) -> Option<Vec<String>> {
+        let until = self.timeouts.as_ref()?.mounts().names();
+        let rest = self.on_storage(dir, Operation::NotFound { names, until })?;
+        let mut rest: Vec<String> = serde_json::from_value(rest).ok()?;
+
+        // Without the directory, the storage is not mounted.
+        if !rest.is_empty() && self.is_missing(dir)? {
+            return None;
+        }
+        rest.retain(|name| self.is_missing(&format!("{dir}/{name}")) == Some(true));
+        Some(rest)
+    }
+
+    fn on_storage(&self, path: &str, operation: Operation) -> Option<Value> {
         let timeouts = self.timeouts.as_ref()?;
         let full = self.root.join(path.trim_start_matches('/'));
 
         // A local storage can have a link to a file server, whose death must not block its lane.
         let mounts = timeouts.mounts();
-        let until = mounts.iter().map(|mount| mount.name.clone()).collect();
+        let until = mounts.names();
         let target = self.in_child(timeouts, &full, Operation::FollowLinks { until });
         let target = PathBuf::from(target.ok()??.as_str()?);
 
         let path = mounts.holding(&target).map_or(&full, |_| &target);
-        let found = self.in_child(timeouts, path, Operation::IsMissing);
-        found.ok()??.as_bool()
+        self.in_child(timeouts, path, operation).ok()?
     }
 
     /// Returns the names of the mounts that have not answered an access yet.

@@ -56,6 +56,10 @@ impl ServedMounts {
         self.0.iter()
     }
 
+    pub(super) fn names(&self) -> Vec<String> {
+        self.iter().map(|mount| mount.name.clone()).collect()
+    }
+
     /// Returns the innermost mount above a path. Symbolic links are not followed.
     pub(super) fn holding(&self, path: &Path) -> Option<&Resource> {
         let above = self.iter().filter(|mount| path.starts_with(&mount.name));

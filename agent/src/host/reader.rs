@@ -32,13 +32,21 @@ const PROCESS_NAME: &str = "quorate-reader";
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Operation {
     Read,
-    ReadEnd { max_bytes: u64 },
+    ReadEnd {
+        max_bytes: u64,
+    },
     List,
     Stat,
     LinkTarget,
     UsedPercent,
     IsMissing,
-    FollowLinks { until: Vec<String> },
+    NotFound {
+        names: Vec<String>,
+        until: Vec<String>,
+    },
+    FollowLinks {
+        until: Vec<String>,
+    },
     Write(String),
     Remove,
 }
@@ -54,6 +62,7 @@ impl Operation {
             Self::LinkTarget => file::link_target(path)?.into(),
             Self::UsedPercent => file::used_percent(path)?.into(),
             Self::IsMissing => file::is_missing(root, path).into(),
+            Self::NotFound { names, until } => file::not_found(path, names, until).into(),
             Self::FollowLinks { until } => file::follow_links(path, until).into(),
             Self::Write(text) => file::write(path, text).map(|()| Value::Bool(true))?,
             Self::Remove => file::remove(path).map(|()| Value::Bool(true))?,

@@ -19,6 +19,7 @@ use crate::source::members::own_name;
 use crate::source::pve_version;
 use crate::source::reading_builder::{NotRead, ReadingBuilder};
 
+mod devices;
 mod qnetd;
 mod running;
 mod start_files;

@@ -30,6 +30,7 @@ pub(crate) fn collect(host: &Host) -> Reading<HostLoad> {
                 pressure: pressure(host),
                 cpu_threads,
                 cpu_generation,
+                has_kvm: host.is_there("sys/class/misc/kvm"),
                 traffic: traffic(host),
                 ..load
             },

@@ -4,6 +4,7 @@
 //! devices. The storage fact says whether a disk's storage is shared.
 
 use core::net::IpAddr;
+use core::ops::RangeInclusive;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
@@ -50,7 +51,7 @@ impl Guest {
     }
 }
 
-/// A guest's current configuration, without the changes pending for its next start.
+/// The configuration with which a guest runs, or [starts next](Self::next_start).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GuestConfig {
     /// The `name` of a VM, or the `hostname` of a container.
@@ -75,30 +76,103 @@ pub struct GuestConfig {
     /// The disks that snapshots refer to, without duplicates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub snapshot_disks: Vec<GuestDisk>,
-    /// The CD-ROM drives among the pending changes. A migration checks them like the present ones.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub pending_drives: Vec<GuestDisk>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<StartFile>,
+    /// Whether the VM runs without KVM.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_emulated: bool,
+    /// The QEMU version that the VM's machine type is pinned to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine_version: Option<QemuVersion>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_vnc_clipboard: bool,
+    /// The lowest of the host's CPUs that the VM is pinned to (`affinity`).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_pinned_cpu: Option<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub conflict: Option<OptionConflict>,
+    /// The whole configuration after its pending changes. `None` if they change nothing here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "next_start")]
+    pub pending: Option<Box<GuestConfig>>,
 }
 
-/// An ISO image, snippet or host path without which a guest does not start. It can be deleted while
-/// the guest runs.
+impl GuestConfig {
+    /// Returns the configuration of the next start. A hibernated VM resumes as it was.
+    pub fn next_start(&self) -> &Self {
+        match &self.pending {
+            Some(pending) if self.lock != Some(GuestLock::Suspended) => pending,
+            _ => self,
+        }
+    }
+
+    /// Returns the cores of all sockets of a VM.
+    pub fn total_cores(&self) -> u32 {
+        let sockets = self.sockets.unwrap_or(1);
+        self.cores.unwrap_or(1).saturating_mul(sockets)
+    }
+
+    /// Returns the name of a disk within its storage. `None` for a generated image.
+    pub fn volume_name(&self, disk: &GuestDisk) -> Option<&str> {
+        let file = self.files.iter().find(|file| file.slot == disk.slot)?;
+        Some(file.volume()?.1)
+    }
+}
+
+/// The major and minor version of QEMU, or of one of its machine types.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct QemuVersion(pub u16, pub u16);
+
+impl QemuVersion {
+    /// Finds the version in `9.2.0-5` or `pc-q35-9.2+pve1`.
+    pub fn find(text: &str) -> Option<Self> {
+        let (before, after) = text.split_once('.')?;
+        let major = before.rsplit(['-', ':']).next()?;
+        let minor = after.split(['.', '+', '-', '~']).next()?;
+        Some(Self(major.parse().ok()?, minor.parse().ok()?))
+    }
+}
+
+impl core::fmt::Display for QemuVersion {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(f, "{}.{}", self.0, self.1)
+    }
+}
+
+/// Options that Proxmox VE accepts one by one, but with which a VM starts nowhere.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum OptionConflict {
+    MoreVcpusThanCores,
+    HugepagesWithoutNuma,
+    MemoryHotplugWithoutNuma,
+}
+
+/// A disk, ISO image, snippet or host path that a guest needs to start or migrate. It can be deleted
+/// while the guest runs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StartFile {
     /// The key in the configuration, such as `ide2`, `mp0`, `hookscript` or `cicustom`.
     pub slot: String,
     /// A volume, such as `local:iso/debian.iso`, or an absolute path.
     pub name: String,
-    /// Whether a pending change replaces or removes it at the next start.
+    /// Whether a container starts without it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_replaced: bool,
+    pub is_optional: bool,
     /// Whether the agent saw that it does not exist. `false` if it could not look.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_missing: bool,
 }
 
 impl StartFile {
+    /// The key with which LXC binds a path into a container. Proxmox VE does not look at it.
+    pub const MOUNT_ENTRY: &str = "lxc.mount.entry";
+
+    /// Whether the guest opens it when it starts.
+    pub fn is_attached(&self) -> bool {
+        !self.slot.starts_with("unused")
+    }
+
     /// Returns the storage and the name in it, or `None` for a path.
     pub fn volume(&self) -> Option<(&str, &str)> {
         self.name
@@ -156,6 +230,9 @@ pub struct GuestNet {
     /// The bridge that the card is attached to. `None` for QEMU's user-mode network.
     pub bridge: Option<String>,
     pub vlan: Option<VlanId>,
+    /// The VLANs that the guest tags itself (`trunks`).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub trunks: Vec<RangeInclusive<u16>>,
     /// The card's own MTU. `None` if it is not set, or follows the bridge.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mtu_bytes: Option<u32>,

@@ -17,6 +17,9 @@ pub struct HostLoad {
     /// The processor's vendor, family and model, such as `GenuineIntel 6 85`. Known only on x86.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cpu_generation: Option<String>,
+    /// Whether the kernel offers KVM. It does not if virtualisation is off in the firmware.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_kvm: bool,
     /// The ports that have carried any traffic. The counters are not part of the links, which would
     /// then change with every reading.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

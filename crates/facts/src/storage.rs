@@ -51,6 +51,12 @@ pub struct StorageConfig {
     /// The content types that are not in their default directory, each with its own below `path`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub content_dirs: Vec<(String, String)>,
+    /// The allowed content types, such as `images`. Empty if the plugin's default applies.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub content: Vec<String>,
+    /// The volume group or pool that holds the volumes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pool: Option<String>,
 }
 
 impl StorageConfig {
@@ -71,6 +77,10 @@ impl StorageConfig {
             kind if kind.is_remote() => Some(true),
             _ => Some(self.shared == Some(true)),
         }
+    }
+
+    pub fn forbids(&self, content: &str) -> bool {
+        !self.content.is_empty() && !self.content.iter().any(|allowed| allowed == content)
     }
 
     pub fn is_for(&self, node: &NodeName) -> bool {

@@ -69,7 +69,7 @@ impl Input {
             Family::Ceph => Self::new("Ceph daemons", Advice, Advice),
             Family::Power => Self::new("boot state", Required, Advice),
             Family::Boot => Self::new("boot files", Required, Unused),
-            Family::Packages => Self::new("packages", Refusal, Unused),
+            Family::Packages => Self::new("packages", Refusal, Advice),
             Family::Journal => Self::new("journal", Advice, Refusal).with_lasting_problems(),
             Family::Host => Self::new("load", Advice, Refusal),
             Family::Agent => Self::new("agent state", Advice, Advice),

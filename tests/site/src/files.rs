@@ -64,7 +64,7 @@ impl Site {
                 format!("\npbs: {name}\n\tdatastore main\n\tserver {server}\n\tcontent backup\n")
             } else {
                 format!(
-                    "\nnfs: {name}\n\texport /tank\n\tpath /mnt/pve/{name}\n\tserver {server}\n\tcontent rootdir,images\n"
+                    "\nnfs: {name}\n\texport /tank\n\tpath /mnt/pve/{name}\n\tserver {server}\n\tcontent rootdir,images,iso,snippets\n"
                 )
             };
         }

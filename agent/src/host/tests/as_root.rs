@@ -109,6 +109,9 @@ fn link_to_a_hanging_storage_blocks_no_other() {
         assert_eq!(host.is_missing("/iso/a.iso"), None);
         assert_eq!(host.hanging_mounts(), [nas.display().to_string()]);
         assert_eq!(host.is_missing("/b.iso"), Some(true));
+
+        let names = ["iso/a.iso", "nas/a.iso", "b.iso"].map(str::to_owned);
+        assert_eq!(host.missing_below("/", names.into()).unwrap(), ["b.iso"]);
     });
 }
 

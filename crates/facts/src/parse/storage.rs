@@ -27,6 +27,9 @@ pub const READ_OPTIONS: &[&str] = &[
     "path",
     "base",
     "content-dirs",
+    "content",
+    "vgname",
+    "pool",
 ];
 
 /// Reads `storage.cfg`.
@@ -40,6 +43,10 @@ pub fn parse(text: &str) -> Result<Parsed<Vec<StorageConfig>>, Unreadable> {
         let server = ["server", "monhost", "portal"]
             .iter()
             .find_map(|key| section.text(key));
+        let content = section.text("content").unwrap_or_default();
+        let content = content
+            .split([',', ';', ' '])
+            .filter(|word| !word.is_empty());
         storages.push(StorageConfig {
             id: section.id.to_owned(),
             kind: StorageKind::from_word(section.kind),
@@ -51,6 +58,8 @@ pub fn parse(text: &str) -> Result<Parsed<Vec<StorageConfig>>, Unreadable> {
             content_dirs: properties(&section.text("content-dirs").unwrap_or_default())
                 .map(|(content, dir)| (content.to_owned(), dir.to_owned()))
                 .collect(),
+            content: content.map(str::to_owned).collect(),
+            pool: section.text("vgname").or_else(|| section.text("pool")),
             base: section
                 .text("base")
                 .and_then(|volume| Some(volume.split_once(':')?.0.to_owned())),

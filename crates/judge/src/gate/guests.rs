@@ -278,9 +278,10 @@ fn problem(case: &Case<'_>, outcome: &GuestOutcome, obstacle: &Obstacle) -> Reas
     }
     let reason = Reason::new(answer, kind, subject, text).seen(seen);
     if to == node && purpose.is_some() {
-        return reason.remedy("Enable or repair the storage, or remove the drive from the guest.");
+        return reason.remedy("Enable or repair it, or remove the drive or card from the guest.");
     }
-    if matches!(obstacle.cause, Cause::MissingFile { .. }) {
+    let stays = to == node && obstacle.impact != Impact::Refused;
+    if stays || matches!(obstacle.cause, Cause::MissingFile { .. }) {
         return reason.remedy(remedy(id, obstacle));
     }
     let stop = format!(
@@ -299,6 +300,24 @@ fn remedy(id: &str, Obstacle { node, cause, .. }: &Obstacle) -> String {
     let elsewhere = format!("keep {id} off {node} with an HA rule");
     match cause {
         Cause::HostDevice(slot) | Cause::HostPath(slot) => format!("Remove {slot} from the guest."),
+        Cause::BoundPath(path) => format!("Check that {node} has {path}, or {elsewhere}."),
+        Cause::Pending(_) => {
+            let list = match id.strip_prefix("ct:") {
+                Some(number) => shell!("pct pending {}", number),
+                None => shell!("qm pending {}", id.trim_start_matches("vm:")),
+            };
+            format!("Correct or revert the pending changes. `{list}` lists them.")
+        }
+        Cause::Conflict(_) | Cause::PinnedCpus => {
+            "Correct the guest's processor options.".to_owned()
+        }
+        Cause::ContentType { storage, content } => {
+            format!("Add {content} to the content of storage {storage}.")
+        }
+        Cause::ForeignDisk { slot, .. } => format!("Move {slot} to shared storage, or remove it."),
+        Cause::Clipboard => "Choose the default clipboard, and restart the guest.".to_owned(),
+        Cause::NoKvm => format!("Enable virtualisation in the firmware of {node}, or {elsewhere}."),
+        Cause::OldQemu { .. } => format!("Upgrade {node} first."),
         Cause::LocalIso(slot) => format!("Eject the image from {slot}."),
         Cause::MissingFile { slot, name } => format!("Restore {name}, or remove it from {slot}."),
         Cause::LocalSnapshot(_) => "Delete the snapshot.".to_owned(),

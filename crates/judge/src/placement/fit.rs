@@ -1,21 +1,24 @@
 //! Finds what keeps one guest from one node: the checks of a migration and of a start in
 //! qemu-server and pve-container.
 
-use std::borrow::Cow;
+mod cards;
+mod machine;
+
+use std::cmp::Reverse;
+use std::path::Path;
 
 use super::Impact::{CutOff, NoStart, Possible, Refused};
 use super::{Cause, Impact, Obstacle, Placement, Transfer};
 use facts::guests::{
-    DeviceKind, DiskOrigin, Guest, GuestConfig, GuestDisk, GuestKind, GuestNet, Passthrough,
-    StartFile,
+    DeviceKind, DiskOrigin, Guest, GuestConfig, GuestDisk, GuestKind, Passthrough, StartFile,
 };
-use facts::name::{IfaceName, NodeName};
+use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 use facts::storage::{ReplicationJob, StorageConfig, StorageKind};
 use health::cluster::FreshNode;
 use health::purpose::Purpose;
 use health::state::State;
-use health::topology::{Defect, Need, PathState, Stack, guest_need, network_of};
+use health::topology::{Need, PathState};
 
 type Found = Option<(Cause, Impact)>;
 
@@ -25,6 +28,14 @@ impl Transfer {
         match guest.kind == GuestKind::Container || guest.running == Some(false) {
             true => Self::Offline,
             false => Self::Live,
+        }
+    }
+
+    /// Returns the configuration with which a guest runs after this transfer.
+    pub fn config(self, current: &GuestConfig) -> &GuestConfig {
+        match self {
+            Self::Live => current,
+            Self::Offline | Self::Recovery => current.next_start(),
         }
     }
 }
@@ -39,60 +50,27 @@ impl Placement<'_> {
         to: &NodeName,
         transfer: Transfer,
     ) -> Option<Obstacle> {
-        let Some(config) = &guest.config else {
+        let Some(current) = &guest.config else {
             return Some(Cause::Unknown(Family::Guests).on(to, Possible));
         };
         let fit = Fit {
             placement: self,
             from,
             guest,
+            current,
             to,
             transfer,
         };
-        let devices = config.passthrough.iter().map(|it| fit.device(it));
-        let disks = config
-            .disks
-            .iter()
-            .flat_map(|it| [fit.volume(it), fit.storage(it)]);
-        let snapshots = config.snapshot_disks.iter().map(|it| fit.snapshot(it));
-        let pending = config.pending_drives.iter();
-        let pending = pending.filter(|_| transfer != Transfer::Recovery);
-        let files = config.files.iter().map(|it| fit.file(it));
-        let cards = config.nets.iter().map(|it| fit.card(it));
-        let others = [fit.processor(config), fit.migration_network()];
-        let all = devices
-            .chain(disks)
-            .chain(snapshots)
-            .chain(pending.map(|it| fit.volume(it)))
-            .chain(files)
-            .chain(cards)
-            .chain(others);
-        let worst = all
-            .flatten()
-            .min_by_key(|(_, impact)| std::cmp::Reverse(*impact));
-        worst.map(|(cause, impact)| cause.on(to, impact))
+
+        let found = [fit.migration(), fit.arrival(), fit.migration_network()];
+        worst(found).map(|(cause, impact)| cause.on(to, impact))
     }
 
-    /// Returns what a running guest lacks to start again on its own node. The node's network after
-    /// a boot has its own check, and a boot can bring back the storage of a disk.
+    /// Returns what a running guest lacks to start again on its own node. Like a recovery, that is
+    /// a start without a migration.
     pub(super) fn obstacle_at_boot(&self, node: &FreshNode<'_>, guest: &Guest) -> Option<Obstacle> {
-        let disks = guest.config.iter().flat_map(|config| &config.disks);
-        let found = disks.filter(|disk| disk.is_attached()).filter_map(|disk| {
-            let id = disk.storage.as_ref()?;
-            let purpose = Purpose::Storage(id.clone());
-            if self.lacks_storage(node, id, node.name()) {
-                return Some(Cause::Absent(purpose).on(node.name(), NoStart));
-            }
-            let is_iso = disk.cdrom && disk.origin.is_none();
-            let is_gone = is_iso && node.storage()?.inactive.as_ref()?.contains(id);
-            is_gone.then(|| Cause::Broken(purpose).on(node.name(), Possible))
-        });
-        let files = guest.config.iter().flat_map(|config| &config.files);
-        let files = files
-            .filter(|it| !it.is_replaced)
-            .filter_map(|it| missing(node, it));
-        let files = files.map(|(cause, impact)| cause.on(node.name(), impact));
-        found.chain(files).max_by_key(|obstacle| obstacle.impact)
+        guest.config.as_ref()?;
+        self.obstacle(node, guest, node.name(), Transfer::Recovery)
     }
 
     /// Whether a storage of a guest of `from` is removed, disabled, or not meant for `node`.
@@ -118,31 +96,106 @@ impl Placement<'_> {
     }
 }
 
-/// Checks a file on the guest's own node. A boot can mount a host path or an inactive storage.
-fn missing(node: &FreshNode<'_>, file: &StartFile) -> Found {
-    if !file.is_missing {
-        return None;
-    }
-    let inactive = node.storage().and_then(|it| it.inactive.as_ref());
-    let is_inactive = |id: &str| inactive.is_some_and(|all| all.iter().any(|it| it == id));
-    let can_return = file.volume().is_none_or(|(id, _)| is_inactive(id));
-    let cause = Cause::MissingFile {
-        slot: file.slot.clone(),
-        name: file.name.clone(),
-    };
-    Some((cause, if can_return { Possible } else { NoStart }))
+/// Returns the first of the obstacles with the highest impact.
+fn worst(found: impl IntoIterator<Item = Found>) -> Found {
+    let found = found.into_iter().flatten();
+    found.min_by_key(|(_, impact)| Reverse(*impact))
 }
 
-/// One guest on its way to one node.
+fn refusal(found: Found) -> Found {
+    found.filter(|(_, impact)| *impact == Refused)
+}
+
+/// Returns the guest that a volume belongs to: 100 for `100/data.raw` or `vm-100-disk-0`.
+fn owner(volume: &str) -> Option<u32> {
+    let mut parts = volume.rsplit('/');
+    let name = parts.next()?;
+    let directory = parts.next().and_then(|dir| dir.parse().ok());
+    directory.or_else(|| name.split('-').nth(1)?.parse().ok())
+}
+
+/// One guest on its way to one node, which can be its own.
 struct Fit<'a> {
     placement: &'a Placement<'a>,
     from: &'a FreshNode<'a>,
     guest: &'a Guest,
+    /// The configuration with which the guest runs now.
+    current: &'a GuestConfig,
     to: &'a NodeName,
     transfer: Transfer,
 }
 
 impl Fit<'_> {
+    /// Checks what a migration demands before the guest leaves. That includes unused and pending
+    /// disks, and those that a pending change removes.
+    fn migration(&self) -> Found {
+        if self.transfer == Transfer::Recovery {
+            return None;
+        }
+
+        let current = self.current;
+        let mut found = vec![self.clipboard()];
+        for device in &current.passthrough {
+            found.push(refusal(self.device(device)));
+        }
+        for disk in &current.disks {
+            found.push(self.disk(current, disk));
+            found.push(self.copy(current, disk));
+        }
+        for disk in &current.snapshot_disks {
+            found.push(self.snapshot(disk));
+        }
+        if let Some(pending) = &current.pending {
+            for disk in &pending.disks {
+                found.push(refusal(self.disk(pending, disk)));
+                found.push(self.copy(pending, disk));
+            }
+        }
+        worst(found)
+    }
+
+    /// Checks the start on the destination, and tells whether a pending change is at fault.
+    fn arrival(&self) -> Found {
+        let config = self.transfer.config(self.current);
+        let found = worst(self.start(config));
+        if config == self.current || self.start(self.current).contains(&found) {
+            return found;
+        }
+        found.map(|(cause, impact)| (Cause::Pending(Box::new(cause)), impact))
+    }
+
+    /// Checks whether this configuration can start on the destination.
+    fn start(&self, config: &GuestConfig) -> Vec<Found> {
+        let mut found = Vec::new();
+        for device in &config.passthrough {
+            found.push(self.device(device));
+        }
+        for disk in config.disks.iter().filter(|disk| disk.is_attached()) {
+            found.push(self.disk(config, disk));
+        }
+        for file in config.files.iter().filter(|file| file.is_attached()) {
+            found.extend([self.file(file), self.bound_path(file)]);
+        }
+        for card in &config.nets {
+            found.push(self.card(card));
+        }
+        found.push(self.machine(config));
+        found
+    }
+
+    /// Whether the guest starts on its own node, after a boot.
+    fn stays(&self) -> bool {
+        self.from.name() == self.to
+    }
+
+    /// The impact of something that both a migration and a start demand.
+    fn certain(&self) -> Impact {
+        match self.transfer {
+            Transfer::Recovery => NoStart,
+            Transfer::Live | Transfer::Offline => Refused,
+        }
+    }
+
     fn destination(&self) -> Option<&FreshNode<'_>> {
         self.placement.node(self.to)
     }
@@ -159,6 +212,10 @@ impl Fit<'_> {
         let (kind, is_live) = (device.kind(), self.transfer == Transfer::Live);
         let tied = Cause::HostDevice(device.slot.clone());
         let Some(id) = &device.mapping else {
+            if self.stays() {
+                return None;
+            }
+
             // HA forces the migration. QEMU then refuses these, and leaves the others behind.
             let is_refused = is_live && matches!(kind, DeviceKind::Pci | DeviceKind::Memory);
             return Some((tied, if is_refused { Refused } else { Possible }));
@@ -170,10 +227,7 @@ impl Fit<'_> {
             }
             None => Some((Cause::Unknown(Family::Ha), Possible)),
             Some(mapping) if mapping.nodes.contains(self.to) => None,
-            Some(_) if self.transfer == Transfer::Recovery => {
-                Some((Cause::Unmapped(id.clone()), NoStart))
-            }
-            Some(_) => Some((Cause::Unmapped(id.clone()), Refused)),
+            Some(_) => Some((Cause::Unmapped(id.clone()), self.certain())),
         }
     }
 
@@ -195,16 +249,87 @@ impl Fit<'_> {
         })
     }
 
+    fn disk(&self, config: &GuestConfig, disk: &GuestDisk) -> Found {
+        let content = self.content_type(config, disk);
+        if self.stays() {
+            return worst([self.storage_after_boot(disk), content]);
+        }
+        worst([self.volume(disk), self.storage(disk), content])
+    }
+
+    /// A boot can bring back an inactive storage. One with ISO images is often gone for good,
+    /// because no running guest misses it.
+    fn storage_after_boot(&self, disk: &GuestDisk) -> Found {
+        let id = disk.storage.as_ref()?;
+        let purpose = Purpose::Storage(id.clone());
+        if self.placement.lacks_storage(self.from, id, self.to) {
+            return Some((Cause::Absent(purpose), NoStart));
+        }
+
+        let is_iso = disk.cdrom && disk.origin.is_none();
+        (is_iso && self.is_inactive_at_home(id)).then_some((Cause::Broken(purpose), Possible))
+    }
+
+    fn is_inactive_at_home(&self, id: &str) -> bool {
+        let inactive = self.from.storage().and_then(|all| all.inactive.as_ref());
+        inactive.is_some_and(|all| all.iter().any(|storage| storage == id))
+    }
+
+    /// Checks that the disk's storage still allows its type of content.
+    fn content_type(&self, config: &GuestConfig, disk: &GuestDisk) -> Found {
+        let id = disk.storage.as_ref()?;
+        let name = config.volume_name(disk).unwrap_or_default();
+        let is_migration = self.transfer != Transfer::Recovery;
+        let content = match self.guest.kind {
+            // A start binds a subvolume without asking.
+            GuestKind::Container if name.contains("subvol") && !is_migration => return None,
+            GuestKind::Container => "rootdir",
+            _ if name.starts_with("iso/") => "iso",
+            _ => "images",
+        };
+
+        if !self
+            .placement
+            .storage_config(self.from, id)?
+            .forbids(content)
+        {
+            return None;
+        }
+        let storage = id.clone();
+        Some((Cause::ContentType { storage, content }, self.certain()))
+    }
+
+    /// Checks that a migration can copy a local volume.
+    fn copy(&self, config: &GuestConfig, disk: &GuestDisk) -> Found {
+        self.local_storage(disk).filter(|_| !disk.cdrom)?;
+        let owner = owner(config.volume_name(disk)?)?;
+        if owner != self.guest.id {
+            let slot = disk.slot.clone();
+            return Some((Cause::ForeignDisk { slot, owner }, Refused));
+        }
+
+        let file = config.files.iter().find(|file| file.slot == disk.slot)?;
+        let (cause, impact) = self.missing(file)?;
+        Some((cause, if impact == NoStart { Refused } else { impact }))
+    }
+
     /// Checks that the content of the disk gets to the destination.
     fn volume(&self, disk: &GuestDisk) -> Found {
         let (slot, is_recovery) = (disk.slot.clone(), self.transfer == Transfer::Recovery);
         if disk.origin == Some(DiskOrigin::Host) {
-            return (!disk.shared).then_some((Cause::HostPath(slot), self.unless_recovered()));
+            // A container's migration overlooks a pending bind mount.
+            let is_seen =
+                self.guest.kind != GuestKind::Container || self.current.disks.contains(disk);
+            let impact = if is_seen {
+                self.unless_recovered()
+            } else {
+                Possible
+            };
+            return (!disk.shared).then_some((Cause::HostPath(slot), impact));
         }
         self.local_storage(disk)?;
         match (&disk.origin, self.replication(disk)) {
             (Some(DiskOrigin::CloudInit), _) => None,
-            _ if is_recovery && !disk.is_attached() => None,
             _ if disk.cdrom => Some((Cause::LocalIso(slot), self.unless_recovered())),
             (Some(DiskOrigin::LinkedClone), _) if !is_recovery => {
                 Some((Cause::LinkedClone(slot), Refused))
@@ -228,19 +353,63 @@ impl Fit<'_> {
         }
     }
 
-    fn file(&self, file: &StartFile) -> Found {
-        // A live migration applies no pending change, and reuses the cloud-init image.
-        let is_unused = match self.transfer {
-            Transfer::Live => file.is_for_cloud_init(),
-            Transfer::Offline | Transfer::Recovery => file.is_replaced,
+    fn storage_of(&self, file: &StartFile) -> Option<&StorageConfig> {
+        self.placement.storage_config(self.from, file.volume()?.0)
+    }
+
+    /// Checks a file on the guest's own node. A boot can mount a host path or an inactive storage,
+    /// and activate a volume of LVM or ZFS.
+    fn missing(&self, file: &StartFile) -> Found {
+        if !file.is_missing || file.is_optional {
+            return None;
+        }
+
+        let is_device = self
+            .storage_of(file)
+            .is_some_and(|storage| storage.pool.is_some());
+        let can_return = is_device
+            || file
+                .volume()
+                .is_none_or(|(id, _)| self.is_inactive_at_home(id));
+        let cause = Cause::MissingFile {
+            slot: file.slot.clone(),
+            name: file.name.clone(),
         };
-        let (cause, impact) = missing(self.from, file).filter(|_| !is_unused)?;
+        Some((cause, if can_return { Possible } else { NoStart }))
+    }
+
+    fn file(&self, file: &StartFile) -> Found {
+        // A live migration reuses the cloud-init image.
+        if self.transfer == Transfer::Live && file.is_for_cloud_init() {
+            return None;
+        }
+        let (cause, impact) = self.missing(file)?;
+
         // On other storage, the destination can have its own copy.
-        let storage = file
-            .volume()
-            .and_then(|(id, _)| self.placement.storage_config(self.from, id));
-        let is_shared = storage.is_some_and(|it| it.is_shared() == Some(true));
-        Some((cause, if is_shared { impact } else { Possible }))
+        let is_shared = self.storage_of(file).and_then(StorageConfig::is_shared) == Some(true);
+        let is_same_file = is_shared || self.stays();
+        Some((cause, if is_same_file { impact } else { Possible }))
+    }
+
+    /// Checks a path that LXC binds. A container loses nothing if it already runs without it.
+    fn bound_path(&self, file: &StartFile) -> Found {
+        if file.slot != StartFile::MOUNT_ENTRY || file.is_missing || self.stays() {
+            return None;
+        }
+
+        for storage in self.placement.storages.unwrap_or_default() {
+            if let Some(dir) = &storage.path
+                && Path::new(&file.name).starts_with(dir)
+                && storage.is_shared() == Some(true)
+            {
+                let (cause, _) = self.storage(&GuestDisk {
+                    storage: Some(storage.id.clone()),
+                    ..GuestDisk::default()
+                })?;
+                return Some((cause, Possible));
+            }
+        }
+        Some((Cause::BoundPath(file.name.clone()), Possible))
     }
 
     fn snapshot(&self, disk: &GuestDisk) -> Found {
@@ -276,8 +445,7 @@ impl Fit<'_> {
 
     /// Checks that the disk's storage works on the destination.
     fn storage(&self, disk: &GuestDisk) -> Found {
-        let is_needed = disk.is_attached() || self.transfer != Transfer::Recovery;
-        let id = disk.storage.as_ref().filter(|_| is_needed)?;
+        let id = disk.storage.as_ref()?;
         let purpose = Purpose::Storage(id.clone());
         if self.placement.lacks_storage(self.from, id, self.to) {
             return Some((Cause::Absent(purpose), Refused));
@@ -333,83 +501,6 @@ impl Fit<'_> {
         self.placement
             .lost
             .contains(&(self.to.clone(), purpose.clone()))
-    }
-
-    /// Returns a guest network of a reporting node. The graph has it only if a guest runs there or
-    /// HA can move one there.
-    fn network(&self, node: &FreshNode<'_>, purpose: &Purpose) -> Option<Cow<'_, Need>> {
-        let known = self.placement.graph.need(node.name(), purpose);
-        known
-            .map(Cow::Borrowed)
-            .or_else(|| guest_need(node, purpose).map(Cow::Owned))
-    }
-
-    fn card(&self, card: &GuestNet) -> Found {
-        let purpose = network_of(card)?;
-        let Some(need) = self.destination().and_then(|it| self.network(it, &purpose)) else {
-            return Some((Cause::Unknown(Family::Links), Possible));
-        };
-        let stack = need.only_stack()?;
-        let is_bridge = |name: &IfaceName| card.bridge.as_deref() == Some(name.as_str());
-        if let Some(Defect::Missing(interface) | Defect::VlanNotCarried { interface, .. }) =
-            &stack.defect
-            && is_bridge(interface)
-        {
-            return Some((Cause::Absent(purpose), NoStart));
-        }
-        let too_small = |wanted: Option<u32>| {
-            let (wanted, available) = wanted.zip(stack.mtu_bytes())?;
-            let purpose = purpose.clone();
-            (available < wanted).then_some(Cause::Mtu {
-                purpose,
-                wanted,
-                available,
-            })
-        };
-        if stack
-            .narrowest
-            .as_ref()
-            .is_some_and(|(it, _)| is_bridge(it))
-            && let Some(cause) = too_small(card.mtu_bytes)
-        {
-            return Some((cause, NoStart));
-        }
-        if card.is_unplugged {
-            return None;
-        }
-        if self.is_lost(&purpose) || self.is_broken(&need) {
-            return Some((Cause::Broken(purpose), CutOff));
-        }
-        let at_home = self.network(self.from, &purpose)?;
-        let at_home: &Stack = at_home.only_stack()?;
-        if stack.is_internal && !at_home.ports.is_empty() {
-            return Some((Cause::Broken(purpose), Possible));
-        }
-        let in_use = at_home
-            .mtu_bytes()
-            .map(|it| it.min(card.mtu_bytes.unwrap_or(it)));
-        too_small(in_use).map(|cause| (cause, Possible))
-    }
-
-    fn processor(&self, config: &GuestConfig) -> Found {
-        let wanted = config
-            .cores
-            .unwrap_or(1)
-            .saturating_mul(config.sockets.unwrap_or(1));
-        let keeps_features = config.has_host_cpu && self.transfer == Transfer::Live;
-        if self.guest.kind == GuestKind::Container || (wanted <= 1 && !keeps_features) {
-            return None;
-        }
-        let there = self.destination().and_then(|it| it.host());
-        let Some((there, available)) = there.and_then(|it| Some((it, it.cpu_threads?))) else {
-            return Some((Cause::Unknown(Family::Host), Possible));
-        };
-        if wanted > available {
-            return Some((Cause::Threads { wanted, available }, NoStart));
-        }
-        let here = self.from.host();
-        let is_same = here.is_some_and(|here| here.cpu_generation == there.cpu_generation);
-        (keeps_features && !is_same).then_some((Cause::Processor, Possible))
     }
 
     fn migration_network(&self) -> Found {

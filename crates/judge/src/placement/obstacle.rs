@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use facts::guests::{OptionConflict, QemuVersion};
 use facts::name::NodeName;
 use facts::report::Family;
 use health::purpose::Purpose;
@@ -33,6 +34,28 @@ pub enum Cause {
     /// The resource mapping with this name has no entry for the node.
     Unmapped(String),
     HostPath(String),
+    /// A container binds this path of its node with `lxc.mount.entry`.
+    BoundPath(String),
+    /// The cause exists only once the start has applied the guest's pending changes.
+    Pending(Box<Cause>),
+    Conflict(OptionConflict),
+    ContentType {
+        storage: String,
+        content: &'static str,
+    },
+    /// A local volume belongs to another guest.
+    ForeignDisk {
+        slot: String,
+        owner: u32,
+    },
+    Clipboard,
+    NoKvm,
+    OldQemu {
+        wanted: QemuVersion,
+        installed: QemuVersion,
+    },
+    /// The node has none of the CPUs in the VM's `affinity`.
+    PinnedCpus,
     LocalIso(String),
     MissingFile {
         slot: String,
@@ -93,7 +116,16 @@ impl Cause {
     }
 }
 
+fn describe(conflict: OptionConflict) -> &'static str {
+    match conflict {
+        OptionConflict::MoreVcpusThanCores => "it has more vCPUs than cores",
+        OptionConflict::HugepagesWithoutNuma => "it has hugepages without NUMA",
+        OptionConflict::MemoryHotplugWithoutNuma => "it has memory hotplug without NUMA",
+    }
+}
+
 impl fmt::Display for Obstacle {
+    #[expect(clippy::too_many_lines, reason = "one sentence for each cause")]
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let node = &self.node;
         let gib = |mib: u64| format!("{}.{} GiB", mib >> 10, mib % 1024 * 10 / 1024);
@@ -101,6 +133,24 @@ impl fmt::Display for Obstacle {
             Cause::HostDevice(slot) => write!(f, "it uses {slot} of the host"),
             Cause::Unmapped(id) => write!(f, "mapping {id} has no entry for {node}"),
             Cause::HostPath(slot) => write!(f, "its {slot} is a device or directory of the host"),
+            Cause::BoundPath(path) => write!(f, "it binds {path} of the host"),
+            Cause::Pending(cause) => {
+                let obstacle = cause.clone().on(node, self.impact);
+                write!(f, "with its pending changes, {obstacle}")
+            }
+            Cause::Conflict(conflict) => f.write_str(describe(*conflict)),
+            Cause::ContentType { storage, content } => {
+                write!(f, "storage {storage} lacks content type {content}")
+            }
+            Cause::ForeignDisk { slot, owner } => {
+                write!(f, "its local disk {slot} belongs to guest {owner}")
+            }
+            Cause::Clipboard => f.write_str("its VNC clipboard needs machine 10.1 to migrate"),
+            Cause::NoKvm => write!(f, "it needs KVM, which is off on {node}"),
+            Cause::OldQemu { wanted, installed } => {
+                write!(f, "it needs QEMU {wanted}, and {node} has {installed}")
+            }
+            Cause::PinnedCpus => write!(f, "it is pinned to CPUs that {node} does not have"),
             Cause::LocalIso(slot) => {
                 write!(f, "its drive {slot} holds an image from local storage")
             }

@@ -32,7 +32,10 @@ impl Placement<'_> {
         to: &NodeName,
         transfer: Transfer,
     ) -> Vec<Unproven> {
-        let cards = guest.config.iter().flat_map(|config| &config.nets);
+        let cards = guest
+            .config
+            .iter()
+            .flat_map(|config| &transfer.config(config).nets);
         let networks = cards
             .filter(|card| !card.is_unplugged)
             .filter_map(network_of);

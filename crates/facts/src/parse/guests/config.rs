@@ -6,10 +6,13 @@
 //! keys or private notes.
 
 use core::net::IpAddr;
-use std::collections::BTreeMap;
+use core::ops::RangeInclusive;
+use std::collections::BTreeSet;
+use std::path::Path;
 
 use crate::guests::{
-    DiskOrigin, GuestConfig, GuestDisk, GuestKind, GuestLock, GuestNet, Passthrough, StartFile,
+    DiskOrigin, GuestConfig, GuestDisk, GuestKind, GuestLock, GuestNet, OptionConflict,
+    Passthrough, QemuVersion, StartFile,
 };
 use crate::name::VlanId;
 use crate::parse::section_config::{flag, properties, property};
@@ -32,6 +35,42 @@ const PLAIN: &[&str] = &[
     "hookscript",
     "cicustom",
     "delete",
+    "affinity",
+    "arch",
+    "hotplug",
+    "hugepages",
+    "kvm",
+    "machine",
+    "numa",
+    "vcpus",
+    "vga",
+];
+/// The paths that every node has, with all below them. Binding one ties no container to its node.
+const ON_EVERY_NODE: &[&str] = &[
+    "/dev/console",
+    "/dev/full",
+    "/dev/fuse",
+    "/dev/kmsg",
+    "/dev/kvm",
+    "/dev/loop",
+    "/dev/loop-control",
+    "/dev/mapper/control",
+    "/dev/net",
+    "/dev/null",
+    "/dev/ppp",
+    "/dev/random",
+    "/dev/shm",
+    "/dev/tty",
+    "/dev/urandom",
+    "/dev/vhost-net",
+    "/dev/vhost-vsock",
+    "/dev/zero",
+    "/etc/localtime",
+    "/etc/pve",
+    "/lib/modules",
+    "/proc",
+    "/sys",
+    "/usr/lib/modules",
 ];
 /// The prefix of the keys with cloud-init's addresses. `ipconfig0` is for `net0`.
 const IP_CONFIG: &str = "ipconfig";
@@ -58,81 +97,199 @@ fn numbered(key: &str) -> Option<&str> {
     (known && word.len() < key.len()).then_some(word)
 }
 
+fn is_disk(key: &str) -> bool {
+    key == "rootfs" || numbered(key).is_some_and(|word| DISKS.contains(&word))
+}
+
+/// One line of a section.
+#[derive(Clone, Copy)]
+struct Entry<'a> {
+    line: Line<'a>,
+    key: &'a str,
+    value: &'a str,
+}
+
+#[derive(Default)]
+struct Sections<'a> {
+    current: Vec<Entry<'a>>,
+    pending: Vec<Entry<'a>>,
+    snapshots: Vec<Entry<'a>>,
+}
+
+impl<'a> Sections<'a> {
+    fn split(text: &'a str) -> Self {
+        let mut sections = Self::default();
+        let mut section = None;
+        for line in lines(text) {
+            if let Some(name) = line.text.strip_prefix('[') {
+                section = Some(name.trim_end().trim_end_matches(']'));
+                continue;
+            }
+            // LXC's own keys can be followed by `=`.
+            let Some((key, value)) = line.text.split_once([':', '=']) else {
+                continue;
+            };
+            let (key, value) = (key.trim(), value.trim());
+
+            let entries = match section {
+                None => &mut sections.current,
+                Some("pve:pending") => &mut sections.pending,
+                Some(name) if name.eq_ignore_ascii_case("pending") => &mut sections.pending,
+                // `[special:cloudinit]` is not a snapshot.
+                Some(name) if name.contains(':') => continue,
+                Some(_) => &mut sections.snapshots,
+            };
+            entries.push(Entry { line, key, value });
+        }
+        sections
+    }
+
+    /// Returns the current entries with the pending changes applied.
+    fn next_start(&self) -> Vec<Entry<'a>> {
+        let deleted = value_of(&self.pending, "delete").unwrap_or_default();
+        let mut changed = BTreeSet::from_iter(deleted.split([',', ';', ' ', '!']));
+        changed.extend(self.pending.iter().map(|entry| entry.key));
+
+        let mut entries = self.current.clone();
+        entries.retain(|entry| !changed.contains(entry.key));
+        entries.extend(&self.pending);
+        entries
+    }
+}
+
+fn value_of<'a>(entries: &[Entry<'a>], key: &str) -> Option<&'a str> {
+    let entry = entries.iter().rfind(|entry| entry.key == key)?;
+    Some(entry.value)
+}
+
 /// Reads a guest's file. An empty one is a guest with nothing set.
 pub fn parse(kind: &GuestKind, text: &str) -> Parsed<GuestConfig> {
-    let mut config = GuestConfig::default();
+    let sections = Sections::split(text);
     let mut bad_lines = BadLines::default();
-    let mut section = None;
-    let mut ip_configs: BTreeMap<&str, &str> = BTreeMap::new();
-    for line in lines(text) {
-        if let Some(name) = line.text.strip_prefix('[') {
-            section = Some(name.trim_end().trim_end_matches(']'));
-            continue;
-        }
-        let Some((key, value)) = line.key_value().filter(|(key, _)| !key.starts_with('#')) else {
-            continue;
-        };
-        match section {
-            None => {
-                take(&mut config, kind, line, (key, value), &mut bad_lines);
-                ip_configs.extend(key.strip_prefix(IP_CONFIG).map(|number| (number, value)));
-                for file in start_files(key, value) {
-                    keep(&mut config.files, file, line, &mut bad_lines);
-                }
-            }
-            Some(name) if name == "pve:pending" || name.eq_ignore_ascii_case("pending") => {
-                let slots = if key == "delete" { value } else { key };
-                for file in &mut config.files {
-                    let mut slots = slots.split([',', ';', ' ', '!']);
-                    file.is_replaced |= slots.any(|slot| slot == file.slot);
-                }
-                let drive = disk(key, value, kind);
-                if drive.cdrom && numbered(key).is_some_and(|it| DISKS.contains(&it)) {
-                    keep(&mut config.pending_drives, drive, line, &mut bad_lines);
-                }
-            }
-            // `[special:cloudinit]` is not a snapshot.
-            Some(name) if name.contains(':') => {}
-            Some(_) if key == "rootfs" || numbered(key).is_some_and(|it| DISKS.contains(&it)) => {
-                let disk = disk(key, value, kind);
-                if !config.snapshot_disks.contains(&disk) {
-                    keep(&mut config.snapshot_disks, disk, line, &mut bad_lines);
-                }
-            }
-            Some(_) => {}
-        }
+    let mut config = configuration(kind, &sections.current, &mut bad_lines);
+
+    if !sections.pending.is_empty() {
+        // The changes are also read alone, so that each bad line is reported once.
+        configuration(kind, &sections.pending, &mut bad_lines);
+        let next = configuration(kind, &sections.next_start(), &mut BadLines::default());
+        config.pending = (next != config).then(|| Box::new(next));
     }
-    let has_cloud_init = config
-        .disks
-        .iter()
-        .any(|it| it.origin == Some(DiskOrigin::CloudInit));
-    config
-        .files
-        .retain(|it| has_cloud_init || !it.is_for_cloud_init());
-    for net in config.nets.iter_mut().filter(|_| has_cloud_init) {
-        if let Some(value) = ip_configs.get(net.slot.trim_start_matches("net")) {
-            net.addresses = addresses(value);
+
+    for entry in sections.snapshots.iter().filter(|entry| is_disk(entry.key)) {
+        let disk = disk(entry.key, entry.value, kind);
+        if !config.snapshot_disks.contains(&disk) {
+            keep(&mut config.snapshot_disks, disk, entry.line, &mut bad_lines);
         }
     }
     bad_lines.with(config)
 }
 
-fn start_files(key: &str, value: &str) -> Vec<StartFile> {
-    let is_file =
-        |it: &&str| it.contains(":iso/") || (it.starts_with('/') && !it.starts_with("/dev/"));
-    let names = match (key, numbered(key)) {
-        ("hookscript" | "cicustom", _) => Vec::from_iter(properties(value).map(|(_, name)| name)),
-        (_, Some(word)) if word != "unused" && DISKS.contains(&word) => {
-            Vec::from_iter(Some(place(value)).filter(is_file))
+fn configuration(kind: &GuestKind, entries: &[Entry<'_>], bad_lines: &mut BadLines) -> GuestConfig {
+    let mut config = GuestConfig::default();
+    for &entry in entries {
+        take(&mut config, kind, entry, bad_lines);
+        for file in start_files(entry) {
+            keep(&mut config.files, file, entry.line, bad_lines);
         }
-        _ => Vec::new(),
+    }
+    if *kind == GuestKind::Machine {
+        take_machine_options(&mut config, entries);
+    }
+
+    let mut disks = config.disks.iter();
+    if !disks.any(|disk| disk.origin == Some(DiskOrigin::CloudInit)) {
+        config.files.retain(|file| !file.is_for_cloud_init());
+        return config;
+    }
+    for net in &mut config.nets {
+        if let Some(value) = value_of(entries, &net.slot.replace("net", IP_CONFIG)) {
+            net.addresses = addresses(value);
+        }
+    }
+    config
+}
+
+fn take_machine_options(config: &mut GuestConfig, entries: &[Entry<'_>]) {
+    config.is_emulated = value_of(entries, "kvm").and_then(flag) == Some(false)
+        || value_of(entries, "arch").is_some_and(|arch| arch != "x86_64");
+    config.conflict = conflict(config, entries);
+
+    if let Some(machine) = value_of(entries, "machine") {
+        let name = property(machine, "type").or(property(machine, ""));
+        config.machine_version = name.and_then(QemuVersion::find);
+    }
+    if let Some(display) = value_of(entries, "vga") {
+        config.has_vnc_clipboard = property(display, "clipboard") == Some("vnc");
+    }
+    if let Some(cpus) = value_of(entries, "affinity") {
+        let cpus = cpus.split([',', '-']).map(str::trim);
+        config.first_pinned_cpu = cpus.filter_map(|cpu| cpu.parse().ok()).min();
+    }
+}
+
+fn conflict(config: &GuestConfig, entries: &[Entry<'_>]) -> Option<OptionConflict> {
+    let vcpus: Option<u32> = value_of(entries, "vcpus").and_then(|count| count.parse().ok());
+    if vcpus > Some(config.total_cores()) {
+        return Some(OptionConflict::MoreVcpusThanCores);
+    }
+
+    if value_of(entries, "numa").and_then(flag) == Some(true) {
+        return None;
+    }
+    if value_of(entries, "hugepages").is_some() {
+        return Some(OptionConflict::HugepagesWithoutNuma);
+    }
+    let plugs_memory = value_of(entries, "hotplug")?.contains("memory");
+    plugs_memory.then_some(OptionConflict::MemoryHotplugWithoutNuma)
+}
+
+fn start_files(Entry { line, key, value }: Entry<'_>) -> Vec<StartFile> {
+    let names = match (key, numbered(key)) {
+        (StartFile::MOUNT_ENTRY, _) => return Vec::from_iter(bound_path(line.text)),
+        ("hookscript" | "cicustom", _) => Vec::from_iter(properties(value).map(|(_, name)| name)),
+        (_, Some("dev" | "serial")) => {
+            Vec::from_iter(property(value, "path").or(property(value, "")))
+        }
+        _ if is_disk(key) && !is_cloud_init(place(value)) => vec![place(value)],
+        _ => return Vec::new(),
     };
-    let file = |name: &str| StartFile {
-        slot: key.to_owned(),
-        name: name.to_owned(),
-        ..StartFile::default()
-    };
-    names.into_iter().map(file).collect()
+
+    let mut files = Vec::new();
+    for name in names {
+        if name.contains(['/', ':']) && !is_on_every_node(name) {
+            files.push(StartFile {
+                slot: key.to_owned(),
+                name: name.to_owned(),
+                ..StartFile::default()
+            });
+        }
+    }
+    files
+}
+
+/// Returns the node's own path in a line such as `lxc.mount.entry: /dev/dri dev/dri none bind`.
+/// Other mounts are private, because their options can hold a password.
+pub fn bound_path(line: &str) -> Option<StartFile> {
+    let entry = line.strip_prefix(StartFile::MOUNT_ENTRY)?.trim_start();
+    let mut fields = entry.strip_prefix([':', '='])?.split_whitespace();
+    let source = fields.next()?;
+    let options = Vec::from_iter(fields.nth(2)?.split(','));
+
+    let is_bound = options.contains(&"bind") || options.contains(&"rbind");
+    if !is_bound || !source.starts_with('/') || is_on_every_node(source) {
+        return None;
+    }
+    Some(StartFile {
+        slot: StartFile::MOUNT_ENTRY.to_owned(),
+        name: source.replace(r"\040", " "),
+        is_optional: options.contains(&"optional"),
+        is_missing: false,
+    })
+}
+
+fn is_on_every_node(path: &str) -> bool {
+    let path = Path::new(path.trim_end_matches(|sign: char| sign.is_ascii_digit()));
+    ON_EVERY_NODE.iter().any(|common| path.starts_with(common))
 }
 
 /// Returns the volume or path of a disk.
@@ -144,8 +301,7 @@ fn place(value: &str) -> &str {
 fn take(
     config: &mut GuestConfig,
     kind: &GuestKind,
-    line: Line<'_>,
-    (key, value): (&str, &str),
+    Entry { line, key, value }: Entry<'_>,
     bad_lines: &mut BadLines,
 ) {
     let kept = || (!value.is_empty()).then(|| value.to_owned());
@@ -173,14 +329,11 @@ fn take(
             keep(&mut config.passthrough, device, line, bad_lines);
         }
         "lock" => config.lock = kept().map(GuestLock::from),
-        "rootfs" => keep(&mut config.disks, disk(key, value, kind), line, bad_lines),
+        _ if is_disk(key) => keep(&mut config.disks, disk(key, value, kind), line, bad_lines),
         _ => match numbered(key) {
             Some("net") => {
                 let net = net(key, value, line, bad_lines);
                 keep(&mut config.nets, net, line, bad_lines);
-            }
-            Some(word) if DISKS.contains(&word) => {
-                keep(&mut config.disks, disk(key, value, kind), line, bad_lines);
             }
             Some(_) => {
                 if let Some(device) = device(key, value) {
@@ -218,10 +371,9 @@ fn set(value: &str, key: &str) -> Option<bool> {
 fn disk(slot: &str, value: &str, kind: &GuestKind) -> GuestDisk {
     let place = place(value);
     let of_node = place.starts_with('/') || place == "cdrom";
-    let name = place.rsplit([':', '/']).next().unwrap_or_default();
     let origin = if of_node {
         Some(DiskOrigin::Host)
-    } else if name.split('.').next().is_some_and(is_cloud_init) {
+    } else if is_cloud_init(place) {
         Some(DiskOrigin::CloudInit)
     } else {
         // `base-100-disk-0/vm-101-disk-0`, or `100/base-100-disk-0.qcow2/101/vm-101-disk-0.qcow2`.
@@ -240,7 +392,9 @@ fn disk(slot: &str, value: &str, kind: &GuestKind) -> GuestDisk {
     }
 }
 
-fn is_cloud_init(volume: &str) -> bool {
+fn is_cloud_init(place: &str) -> bool {
+    let name = place.rsplit([':', '/']).next().unwrap_or_default();
+    let volume = name.split('.').next().unwrap_or_default();
     volume == "cloudinit" || (volume.starts_with("vm-") && volume.ends_with("-cloudinit"))
 }
 
@@ -263,6 +417,7 @@ fn net(slot: &str, value: &str, line: Line<'_>, bad_lines: &mut BadLines) -> Gue
         hardware_address: own.map_or_else(|| of_card.next(), |own| own.parse().ok()),
         bridge: property(value, "bridge").map(str::to_owned),
         vlan,
+        trunks: trunks(value, line, bad_lines),
         // For a VM, 1 means the MTU of the bridge.
         mtu_bytes: property(value, "mtu")
             .and_then(|mtu| mtu.parse().ok())
@@ -270,6 +425,20 @@ fn net(slot: &str, value: &str, line: Line<'_>, bad_lines: &mut BadLines) -> Gue
         is_unplugged: set(value, "link_down") == Some(true),
         addresses: addresses(value),
     }
+}
+
+/// Parses `trunks=20;30-40`.
+fn trunks(card: &str, line: Line<'_>, bad_lines: &mut BadLines) -> Vec<RangeInclusive<u16>> {
+    let list = property(card, "trunks").unwrap_or_default();
+    let mut ranges = Vec::new();
+    for part in list.split_terminator(';').take(MAX_DEVICES) {
+        let (first, last) = part.split_once('-').unwrap_or((part, part));
+        match (first.parse(), last.parse()) {
+            (Ok(first), Ok(last)) => ranges.push(first..=last),
+            _ => bad_lines.push(BadLine::new(line, "the trunks are not VLAN ids")),
+        }
+    }
+    ranges
 }
 
 fn addresses(value: &str) -> Vec<IpAddr> {
@@ -297,6 +466,9 @@ fn device(slot: &str, value: &str) -> Option<Passthrough> {
     let device = plain.or(property(value, ""));
     let virtual_one = ["spice", "socket"];
     if mapping.is_none() && device.is_none_or(|device| virtual_one.contains(&device)) {
+        return None;
+    }
+    if slot.starts_with("dev") && device.is_some_and(is_on_every_node) {
         return None;
     }
     // `host=spice` takes precedence over the other properties.

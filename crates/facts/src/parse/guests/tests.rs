@@ -1,5 +1,5 @@
-//! The fixtures are hand-written from the source code of qemu-server, pve-container and pmxcfs, not
-//! captured.
+//! The fixtures `written-*` are hand-written from the source code of qemu-server, pve-container and
+//! pmxcfs, not captured.
 
 use super::config;
 use super::*;
@@ -280,11 +280,14 @@ fn identifies_vm_by_command_line() {
 #[test]
 fn lists_the_files_that_a_start_needs() {
     let slots = |text: &str| {
-        let files = machine(text).files.into_iter().filter(|it| !it.is_replaced);
+        let files = machine(text).next_start().files.clone().into_iter();
         Vec::from_iter(files.map(|it| it.slot)).join(" ")
     };
-    assert_eq!(slots(MACHINE), "hookscript ide3");
-    assert_eq!(slots(CONTAINER), "mp0");
+    assert_eq!(
+        slots(MACHINE),
+        "efidisk0 hookscript ide3 scsi0 scsi1 serial0 unused0"
+    );
+    assert_eq!(slots(CONTAINER), "dev0 mp0 mp1 rootfs");
     let custom = "cicustom: user=a:snippets/u,meta=a:snippets/m\n";
     assert_eq!(slots(custom), "");
     assert_eq!(
@@ -298,4 +301,75 @@ fn lists_the_files_that_a_start_needs() {
         )),
         "ide2"
     );
+}
+
+#[test]
+fn next_start_is_the_file_with_its_changes_applied() {
+    let current = "cores: 2\nhostpci0: 01:00\nsockets: 2\nnet0: bridge=a\nnet1: bridge=a\n";
+    for header in ["PENDING", "pve:pending"] {
+        let changes = "cores: 8\ndelete: sockets,!hostpci0\nnet1: bridge=b\n";
+        let mut config = machine(&format!("{current}[{header}]\n{changes}[old]\ncores: 1\n"));
+        assert_eq!(
+            *config.next_start(),
+            machine("cores: 8\nnet0: bridge=a\nnet1: bridge=b\n")
+        );
+
+        config.pending = None;
+        assert_eq!(config, machine(current));
+    }
+
+    assert_eq!(machine("cores: 2\n[PENDING]\ntablet: 0\n").pending, None);
+    let hibernated = machine("lock: suspended\n[PENDING]\ncores: 8\n");
+    assert_eq!(hibernated.next_start().cores, None);
+}
+
+#[test]
+fn bad_lines_of_both_sections_are_reported_once() {
+    let parsed = config::parse(&GuestKind::Machine, "memory: x\n[PENDING]\ncores: y\n");
+    assert_eq!(parsed.bad_lines.len(), 2);
+}
+
+#[test]
+fn parses_trunks_as_ranges() {
+    assert_eq!(machine(MACHINE).nets[1].trunks, [20..=20, 30..=40]);
+}
+
+#[test]
+fn mount_entry_counts_if_it_binds_a_path_of_this_node() {
+    for (entry, expected) in [
+        (
+            ": /dev/dri  dev/dri none bind,optional",
+            Some(("/dev/dri", true)),
+        ),
+        (
+            r" = /srv/a:\040b srv none rbind 0 0",
+            Some(("/srv/a: b", false)),
+        ),
+        (": /dev/ttyUSB0 x none bind", Some(("/dev/ttyUSB0", false))),
+        (": /dev/net/tun dev/net/tun none bind,create=file", None),
+        (": /dev/net dev/net none bind,create=dir", None),
+        (": /dev/loop3 dev/loop3 none bind", None),
+        (": tmpfs tmp tmpfs defaults", None),
+        (": //nas/x mnt cifs password=hunter2", None),
+    ] {
+        let config = read(&GuestKind::Container, &format!("lxc.mount.entry{entry}"));
+        let file = config.files.first();
+        assert_eq!(
+            file.map(|file| (file.name.as_str(), file.is_optional)),
+            expected,
+            "{entry}"
+        );
+    }
+}
+
+#[test]
+fn parses_captured_pending_cores() {
+    let config = machine(include_str!(
+        "../../../fixtures/guests/qemu-server-9.2.6-pending.conf"
+    ));
+    let next = config.next_start();
+
+    assert_eq!((config.total_cores(), next.total_cores()), (1, 8));
+    assert_eq!(next.files[0].name, "local:203/vm-203-disk-0.raw");
+    assert!(next.onboot && next.is_emulated);
 }

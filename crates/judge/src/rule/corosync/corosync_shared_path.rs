@@ -156,6 +156,8 @@ mod tests {
         let storage = StorageConfig {
             base: None,
             content_dirs: Vec::new(),
+            content: Vec::new(),
+            pool: None,
             id: "nas1".to_owned(),
             kind: StorageKind::Nfs,
             nodes: None,

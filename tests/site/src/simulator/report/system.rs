@@ -168,6 +168,7 @@ impl Sources<'_> {
         Ok(HostLoad {
             uptime_s: uptime_ms / 1_000,
             cpu_threads: Some(64),
+            has_kvm: true,
             memory: Some(Memory {
                 total_bytes: 256 << 30,
                 available_bytes: 160 << 30,

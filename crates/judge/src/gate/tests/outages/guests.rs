@@ -14,8 +14,9 @@ use expect_test::expect;
 fn shutdown_hands_containers_with_local_disks_to_another_node() {
     let mut fixture = migrating(stock(3));
     datacenter(&mut fixture, "");
-    for id in ["ct:200", "ct:201"] {
-        ha_guest(&mut fixture, "pve-01", id, "rootfs: lvm:vm-200-disk-0");
+    for id in [200, 201] {
+        let disk = format!("rootfs: lvm:vm-{id}-disk-0");
+        ha_guest(&mut fixture, "pve-01", &format!("ct:{id}"), &disk);
     }
     expect!["NO-GO ct:200 would not start on pve-02: its disk rootfs is local, and not replicated to pve-02; likewise ct:201 | 1 restarts on another node (vm:101)"].assert_eq(&told(&fixture, Action::Shutdown));
     datacenter(&mut fixture, "ha: shutdown_policy=migrate");

@@ -127,6 +127,8 @@ fn storage(kind: StorageKind) -> Reading<Storage> {
         configured: Some(vec![StorageConfig {
             base: None,
             content_dirs: Vec::new(),
+            content: Vec::new(),
+            pool: None,
             id: "store".to_owned(),
             kind,
             nodes: None,

@@ -1,0 +1,178 @@
+//! Checks the bridges, VLANs and MTUs of a guest's network cards.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+use super::{Fit, Found, worst};
+use crate::placement::Cause;
+use crate::placement::Impact::{CutOff, NoStart, Possible};
+use facts::guests::GuestNet;
+use facts::name::{IfaceName, VlanId};
+use facts::report::{Facts as _, Family};
+use health::cluster::FreshNode;
+use health::purpose::Purpose;
+use health::state::State;
+use health::topology::{Defect, Need, Stack, guest_need, network_of};
+
+/// A wider range in `trunks` means "whatever there is", so only its VLANs in use count.
+const MAX_NARROW_RANGE: usize = 16;
+
+impl Fit<'_> {
+    pub(super) fn card(&self, card: &GuestNet) -> Found {
+        if self.stays() {
+            return self.card_after_boot(card);
+        }
+        worst([self.attachment(card), self.trunks(card)])
+    }
+
+    /// What the boot does to the networks in use has its own check. That leaves a bridge that is
+    /// gone for good, and the networks of pending cards.
+    fn card_after_boot(&self, card: &GuestNet) -> Found {
+        let bridge = card.bridge.as_deref()?;
+        let files = self.from.interfaces()?;
+        let next = files.pending.as_ref().or(files.current.as_ref())?;
+
+        let mut links = self.from.links()?.iter();
+        if !links.any(|link| link.name.as_str() == bridge) {
+            let is_configured = next.interfaces.iter().any(|stanza| stanza.name == bridge);
+            return (!is_configured).then_some((Cause::Absent(network_of(card)?), NoStart));
+        }
+        if self.current.nets.contains(card) {
+            return None;
+        }
+
+        let (cause, impact) = self.attachment(card)?;
+        let is_certain = impact == NoStart && files.pending.is_none() && !next.is_edited();
+        Some((cause, if is_certain { NoStart } else { Possible }))
+    }
+
+    /// Returns a guest network of a reporting node. The graph has it only if a guest runs there or
+    /// HA can move one there.
+    fn network(&self, node: &FreshNode<'_>, purpose: &Purpose) -> Option<Cow<'_, Need>> {
+        let known = self.placement.graph.need(node.name(), purpose);
+        known
+            .map(Cow::Borrowed)
+            .or_else(|| guest_need(node, purpose).map(Cow::Owned))
+    }
+
+    /// Checks the card's own network, as it runs on the destination now.
+    fn attachment(&self, card: &GuestNet) -> Found {
+        let purpose = network_of(card)?;
+        let Some(need) = self.destination().and_then(|it| self.network(it, &purpose)) else {
+            return Some((Cause::Unknown(Family::Links), Possible));
+        };
+        let stack = need.only_stack()?;
+        let is_bridge = |name: &IfaceName| card.bridge.as_deref() == Some(name.as_str());
+        if let Some(Defect::Missing(interface) | Defect::VlanNotCarried { interface, .. }) =
+            &stack.defect
+            && is_bridge(interface)
+        {
+            return Some((Cause::Absent(purpose), NoStart));
+        }
+        let too_small = |wanted: Option<u32>| {
+            let (wanted, available) = wanted.zip(stack.mtu_bytes())?;
+            let purpose = purpose.clone();
+            (available < wanted).then_some(Cause::Mtu {
+                purpose,
+                wanted,
+                available,
+            })
+        };
+        if stack
+            .narrowest
+            .as_ref()
+            .is_some_and(|(it, _)| is_bridge(it))
+            && let Some(cause) = too_small(card.mtu_bytes)
+        {
+            return Some((cause, NoStart));
+        }
+        if card.is_unplugged {
+            return None;
+        }
+        if self.is_lost(&purpose) || self.is_broken(&need) {
+            return Some((Cause::Broken(purpose), CutOff));
+        }
+        let at_home = self.network(self.from, &purpose)?;
+        let at_home: &Stack = at_home.only_stack()?;
+        if stack.is_internal && !at_home.ports.is_empty() {
+            return Some((Cause::Broken(purpose), Possible));
+        }
+        let in_use = at_home
+            .mtu_bytes()
+            .map(|it| it.min(card.mtu_bytes.unwrap_or(it)));
+        too_small(in_use).map(|cause| (cause, Possible))
+    }
+
+    /// Finds a VLAN of the card's trunks that the guest has now, and would lose.
+    fn trunks(&self, card: &GuestNet) -> Found {
+        if card.trunks.is_empty() || card.is_unplugged {
+            return None;
+        }
+        let bridge = IfaceName::new(card.bridge.clone()?).ok()?;
+        let destination = self.destination()?;
+
+        let mut vlans = self.vlans_in_use(&bridge);
+        vlans.retain(|vlan| card.trunks.iter().any(|range| range.contains(vlan)));
+        for range in card
+            .trunks
+            .iter()
+            .filter(|range| range.len() <= MAX_NARROW_RANGE)
+        {
+            vlans.extend(range.clone());
+        }
+
+        let mut found = Vec::new();
+        for vlan in vlans {
+            let purpose = Purpose::Guests {
+                bridge: bridge.clone(),
+                vlan: Some(vlan),
+            };
+            if self.drops(destination, &bridge, &purpose)
+                && !self.drops(self.from, &bridge, &purpose)
+            {
+                let is_named = card.trunks.contains(&(vlan..=vlan));
+                let impact = if is_named { CutOff } else { Possible };
+                found.push(Some((Cause::Broken(purpose), impact)));
+            }
+        }
+        worst(found)
+    }
+
+    /// Whether a node loses the frames that a guest has tagged itself.
+    fn drops(&self, node: &FreshNode<'_>, bridge: &IfaceName, purpose: &Purpose) -> bool {
+        let Some(need) = self.network(node, purpose) else {
+            return false;
+        };
+
+        // A bridge that cannot add the tag itself still passes it on.
+        let defect = need.only_stack().and_then(|stack| stack.defect.as_ref());
+        if defect
+            .and_then(Defect::vlan)
+            .is_some_and(|(at, _)| at == bridge)
+        {
+            return false;
+        }
+        let status = self.placement.health.traced_need_status(node.name(), &need);
+        status.state == State::Broken
+    }
+
+    /// Returns the tags of all guests on this bridge, and the VLANs with traffic on the guest's node.
+    fn vlans_in_use(&self, name: &IfaceName) -> BTreeSet<u16> {
+        let mut vlans = Vec::new();
+        for guests in self.placement.nodes.iter().filter_map(|node| node.guests()) {
+            let configs = guests.here.iter().flat_map(|guest| &guest.config);
+            for card in configs.flat_map(|config| &config.nets) {
+                if card.bridge.as_deref() == Some(name.as_str()) {
+                    vlans.extend(card.vlan);
+                }
+            }
+        }
+
+        for bridge in self.from.bridges().into_iter().flatten() {
+            if bridge.name.as_ref() == Some(name) {
+                vlans.extend(bridge.seen.iter().flatten().filter_map(|row| row.vlan));
+            }
+        }
+        vlans.into_iter().map(VlanId::get).collect()
+    }
+}

@@ -1,0 +1,125 @@
+//! Checks what a VM needs of a node's processor, memory and QEMU.
+
+use super::{Fit, Found, worst};
+use crate::placement::Impact::{NoStart, Possible, Refused};
+use crate::placement::{Cause, Transfer};
+use facts::guests::{GuestConfig, GuestKind, QemuVersion};
+use facts::report::{Facts as _, Family};
+use health::cluster::FreshNode;
+
+/// The first machine version that migrates with the VNC clipboard.
+const CLIPBOARD_MIGRATES: QemuVersion = QemuVersion(10, 1);
+
+fn installed_qemu(node: &FreshNode<'_>) -> Option<QemuVersion> {
+    QemuVersion::find(node.packages()?.versions.get("pve-qemu-kvm")?)
+}
+
+impl Fit<'_> {
+    pub(super) fn machine(&self, config: &GuestConfig) -> Found {
+        if self.guest.kind == GuestKind::Container {
+            return None;
+        }
+        if let Some(conflict) = config.conflict {
+            return Some((Cause::Conflict(conflict), NoStart));
+        }
+
+        worst([
+            self.threads(config),
+            self.processor(config),
+            self.kvm(config),
+            self.qemu(config),
+            self.added_memory(config),
+        ])
+    }
+
+    fn threads(&self, config: &GuestConfig) -> Found {
+        let (wanted, pinned) = (config.total_cores(), config.first_pinned_cpu);
+        let there = self.destination().and_then(|node| node.host());
+        let Some(available) = there.and_then(|host| host.cpu_threads) else {
+            let proven = if self.stays() {
+                self.current.total_cores()
+            } else {
+                1
+            };
+            return (wanted > proven).then_some((Cause::Unknown(Family::Host), Possible));
+        };
+
+        if wanted > available {
+            return Some((Cause::Threads { wanted, available }, NoStart));
+        }
+        // One CPU of the list is enough.
+        (pinned? >= available).then_some((Cause::PinnedCpus, NoStart))
+    }
+
+    fn processor(&self, config: &GuestConfig) -> Found {
+        if !config.has_host_cpu || self.transfer != Transfer::Live {
+            return None;
+        }
+        let there = self.destination().and_then(|node| node.host());
+        let Some(there) = there.filter(|host| host.cpu_threads.is_some()) else {
+            return Some((Cause::Unknown(Family::Host), Possible));
+        };
+
+        let here = self.from.host();
+        let is_same = here.is_some_and(|here| here.cpu_generation == there.cpu_generation);
+        (!is_same).then_some((Cause::Processor, Possible))
+    }
+
+    fn kvm(&self, config: &GuestConfig) -> Found {
+        if config.is_emulated || self.destination()?.host()?.has_kvm {
+            return None;
+        }
+
+        // If the VM uses KVM on a node that reports none, the agents cannot see it.
+        let is_reliable = self.current.is_emulated || self.from.host()?.has_kvm;
+        is_reliable.then_some((Cause::NoKvm, NoStart))
+    }
+
+    /// Without a pin, the version is that of the QEMU which first started the VM. The installed one
+    /// says nothing about it: in a rolling upgrade it is newer.
+    fn qemu(&self, config: &GuestConfig) -> Found {
+        let wanted = config.machine_version?;
+        let node = self.destination()?;
+        if node.packages().is_none() && !self.stays() {
+            return Some((Cause::Unknown(Family::Packages), Possible));
+        }
+
+        let installed = installed_qemu(node)?;
+        (installed < wanted).then_some((Cause::OldQemu { wanted, installed }, NoStart))
+    }
+
+    /// Checks memory that a pending change adds. Memory can be overcommitted, so this is never certain.
+    fn added_memory(&self, config: &GuestConfig) -> Found {
+        let wanted_mib = config.memory_mib?;
+        let current_mib = self.current.memory_mib.unwrap_or(0);
+
+        let memory = self.destination()?.host()?.memory.as_ref()?;
+        let mut free_mib = memory.available_bytes >> 20;
+        if self.stays() {
+            free_mib = free_mib
+                .saturating_add(current_mib)
+                .min(memory.total_bytes >> 20);
+        }
+
+        let is_short = wanted_mib > current_mib.max(free_mib);
+        is_short.then_some((
+            Cause::Memory {
+                wanted_mib,
+                free_mib,
+            },
+            Possible,
+        ))
+    }
+
+    pub(super) fn clipboard(&self) -> Found {
+        if !self.current.has_vnc_clipboard || self.transfer != Transfer::Live {
+            return None;
+        }
+
+        let pinned = self.current.machine_version;
+        match pinned.or_else(|| installed_qemu(self.from)) {
+            Some(at_most) => (at_most < CLIPBOARD_MIGRATES).then_some((Cause::Clipboard, Refused)),
+            None => Some((Cause::Clipboard, Possible)),
+        }
+    }
+}
