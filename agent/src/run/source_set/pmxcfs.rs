@@ -6,11 +6,12 @@ use std::time::{Duration, Instant};
 
 use facts::read_error::ReadError;
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
+use tokio::time::timeout;
 
 use crate::clock::boottime_ms;
 use crate::host::{Host, Timeouts};
 use crate::run::wakes::Wakes;
+use crate::source::Wake;
 use crate::source::pve_version::{CounterChecks, CounterValues, changed};
 
 const EVERY: Duration = Duration::from_secs(5);
@@ -19,6 +20,7 @@ const ABSENT_POLL_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(super) async fn pmxcfs(timeouts: Timeouts, wakes: Wakes, counter_checks: CounterChecks) {
     let mut seen = CounterValues::default();
+    let mut is_requested = false;
     loop {
         let (timeouts, mut before) = (timeouts.clone(), std::mem::take(&mut seen));
         let (noticed, began_ms) = (Instant::now(), boottime_ms());
@@ -27,7 +29,14 @@ pub(super) async fn pmxcfs(timeouts: Timeouts, wakes: Wakes, counter_checks: Cou
             (woken.map_err(|error| ReadError::from(&error)), before)
         });
         let mut pause = EVERY;
-        if let Ok((woken, now)) = checked.await {
+        if let Ok((mut woken, now)) = checked.await {
+            // A verdict follows, and nothing announces that a guest's disk was deleted.
+            if is_requested
+                && now.counters.is_some()
+                && let Ok(woken) = &mut woken
+            {
+                woken.insert(Wake::Guests);
+            }
             for kind in woken.iter().flatten() {
                 wakes.wake(*kind, noticed);
             }
@@ -38,9 +47,8 @@ pub(super) async fn pmxcfs(timeouts: Timeouts, wakes: Wakes, counter_checks: Cou
             counter_checks.publish(began_ms, &woken);
             seen = now;
         }
-        tokio::select! {
-            () = sleep(pause) => {}
-            () = counter_checks.wait_for_request() => {}
-        }
+        is_requested = timeout(pause, counter_checks.wait_for_request())
+            .await
+            .is_ok();
     }
 }
