@@ -182,7 +182,7 @@ mod tests {
               return    not checked: too little is known about the kernel and corosync files; nothing is wrong with the network files, packages and disk space
               note: the clock of pve-01..03 is not synchronised
                 What to do: `chronyc sources -v` on pve-01..03: is a server reachable (UDP 123)? `timedatectl` shows who keeps the clock.
-              not checked: firmware; whether quorate-collector runs on pve-02; services that guests provide to other guests
+              not checked: firmware; guests' block volumes, host features and custom options; whether quorate-collector runs on pve-02; services that guests provide to other guests
               this answer is valid for 30 s
         "#]].assert_eq(&plain(&render(&judged(HEALTHY), None)));
     }
@@ -198,7 +198,7 @@ mod tests {
               note: the clock of pve-01..03 is not synchronised
                 seen on pve-01..03: the kernel's clock state: not synchronised (14 s ago)
                 What to do: `chronyc sources -v` on pve-01..03: is a server reachable (UDP 123)? `timedatectl` shows who keeps the clock.
-              not checked: firmware; whether quorate-collector runs on pve-02; services that guests provide to other guests
+              not checked: firmware; guests' block volumes, host features and custom options; whether quorate-collector runs on pve-02; services that guests provide to other guests
               note: not checked
                 whether quorate-collector runs on pve-02
                 What to do: To have this checked, add to collector.toml: `[[dependency]]`, `service = "collector"`, and `on = "external"` (or `"guest ID"`, or a node's name).
@@ -234,8 +234,9 @@ mod tests {
               note: the clock of pve-01..03 is not synchronised
                 What to do: `chronyc sources -v` on pve-01..03: is a server reachable (UDP
                   123)? `timedatectl` shows who keeps the clock.
-              not checked: firmware; whether quorate-collector runs on pve-02; services that
-                guests provide to other guests
+              not checked: firmware; guests' block volumes, host features and custom
+                options; whether quorate-collector runs on pve-02; services that guests
+                provide to other guests
         "#]]
         .assert_eq(&plain(&render(&judged(MIGRATING), Some(80))));
     }

@@ -43,7 +43,7 @@ pub(super) struct Claims {
     pub(super) network: Claim,
     pub(super) guests: Claim,
     pub(super) next_boot: Claim,
-    /// What no node can read about the targets' return.
+    /// What no node can read about the return of the targets and their guests.
     pub(super) unknowable: Option<String>,
 }
 
@@ -74,12 +74,36 @@ impl Claims {
                     true => "firmware; what proxmox-boot-tool last wrote to the boot partitions",
                     false => "firmware",
                 };
-            request.action.stops_guests().then(|| unread.to_owned())
+            request
+                .action
+                .stops_guests()
+                .then(|| unread.to_owned() + unread_of_guests(reasons))
         } else {
             Some(format!("the return of {}", enumerated(&request.things)))
         };
         claims
     }
+}
+
+/// Sums up the limits in `docs/guests.md`, if a guest is meant to move or start.
+fn unread_of_guests(reasons: &[Reason]) -> &'static str {
+    use ReasonKind::{
+        FitsNowhere, GuestStranded, GuestsFrozen, GuestsMove, GuestsRelocate, GuestsRestart,
+    };
+
+    let mut unread = "";
+    for reason in reasons {
+        match reason.kind {
+            GuestsMove | GuestsRelocate | GuestStranded | FitsNowhere => {
+                return "; guests' block volumes, host features, custom options, QEMU versions and space for copies";
+            }
+            GuestsRestart | GuestsFrozen => {
+                unread = "; guests' block volumes, host features and custom options";
+            }
+            _ => {}
+        }
+    }
+    unread
 }
 
 fn network(case: &Case<'_>, reasons: &[Reason]) -> Claim {

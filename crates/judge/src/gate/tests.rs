@@ -35,6 +35,7 @@ mod promises;
 mod properties;
 mod qdevice;
 mod sites;
+mod starts;
 
 /// A healthy cluster with guests but no HA, no Ceph, and two switches.
 pub(crate) fn ordinary(nodes: u32) -> ClusterFixture {

@@ -66,7 +66,7 @@ fn healthy_go_has_only_the_four_lines() {
         Network Go: no other node depends on pve-02
         Guests Go: 1 stops and starts again at boot (vm:102)
         Return Go: kernel, network files, corosync files, packages and disk space are in order
-        not checked: firmware; whether quorate-collector runs on pve-02; services that guests provide to other guests"#]].assert_eq(&lines(&reboot(&stock(3), "pve-02")));
+        not checked: firmware; guests' block volumes, host features and custom options; whether quorate-collector runs on pve-02; services that guests provide to other guests"#]].assert_eq(&lines(&reboot(&stock(3), "pve-02")));
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn reason_without_a_promise_stays_visible() {
         Guests Go: 1 stops and starts again at boot (vm:102)
         Return Go: kernel, network files, corosync files, packages and disk space are in order
           NoGo None: this collector runs on pve-02
-        not checked: firmware; services that guests provide to other guests"#]]
+        not checked: firmware; guests' block volumes, host features and custom options; services that guests provide to other guests"#]]
     .assert_eq(&lines(&reboot(&fixture, "pve-02")));
 }
 
@@ -167,7 +167,7 @@ fn warning_does_not_repeat_the_votes() {
         Guests Go: 3 stop and start again at boot (vm:101, vm:102, vm:103)
         Return Go: kernel, network files, corosync files, packages and disk space are in order
           Warn Some(Quorum): if another node fails meanwhile, quorum is lost
-        not checked: firmware; whether quorate-collector runs on pve-01, pve-02 and pve-03; services that guests provide to other guests"#]].assert_eq(&lines(&verdict));
+        not checked: firmware; guests' block volumes, host features and custom options; whether quorate-collector runs on pve-01, pve-02 and pve-03; services that guests provide to other guests"#]].assert_eq(&lines(&verdict));
 }
 
 #[test]
@@ -208,7 +208,7 @@ fn dead_port_leads_when_it_explains_a_silent_agent() {
           Warn Some(Quorum): the agent on pve-03 does not report
           Go Some(Quorum): 2 of 3 votes remain, 2 needed
           Go Some(Quorum): if another node fails meanwhile, quorum is lost
-        not checked: firmware; whether quorate-collector runs on pve-01; services that guests provide to other guests; the guests and storages of pve-03, which are not all known"#]].assert_eq(&lines(&other));
+        not checked: firmware; guests' block volumes, host features and custom options; whether quorate-collector runs on pve-01; services that guests provide to other guests; the guests and storages of pve-03, which are not all known"#]].assert_eq(&lines(&other));
     expect![[r#"
         Quorum Go: 2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
         Network NotChecked
