@@ -28,6 +28,7 @@ mod quorumtool;
 mod reading_builder;
 pub(crate) mod routes;
 mod storage;
+mod task_logs;
 mod tasks;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};

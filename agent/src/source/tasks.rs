@@ -4,18 +4,19 @@
 //! UPID. This cannot be checked in a captured tree.
 
 use std::io::Read as _;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use facts::name::NodeName;
 use facts::parse::tasks;
 use facts::reading::Reading;
-use facts::tasks::{Backups, RunningTask, Task, TaskKind, Tasks};
+use facts::tasks::{EndedTask, RunningTask, Task, TaskKind, Tasks};
 use facts::text::Parsed;
 
 use crate::host::Host;
 use crate::source::reading_builder::{NotRead, ReadingBuilder};
+use crate::source::task_logs::{self, BackupCache, LOGS};
 
-const LOGS: &str = "var/log/pve/tasks";
 const ACTIVE: &str = "var/log/pve/tasks/active";
 const INDEX: &str = "var/log/pve/tasks/index";
 /// The previous task index, which Proxmox VE rotated when it grew too long.
@@ -28,6 +29,8 @@ const MAX_INDEX_BYTES: u64 = 512 << 10;
 const LOG_START_BYTES: u64 = 16 << 10;
 /// The interval between reads while a running backup has not logged its storage.
 const BACKUP_START_INTERVAL: Duration = Duration::from_secs(30);
+
+static BACKUP_CACHE: Mutex<BackupCache> = Mutex::new(BackupCache::new());
 
 /// Reads the node's tasks. Returns `Absent` if there are no task lists, and `Failed` if the running
 /// tasks cannot be read, even if other data could.
@@ -43,7 +46,13 @@ pub(crate) fn collect(host: &Host) -> Reading<Tasks> {
             .iter()
             .any(|list| matches!(list, Ok(Some(_))));
     let mut tasks = active.unwrap_or_default();
-    tasks.backups = backups(newer, older);
+
+    if let Some(history) = history(newer, older) {
+        let mut cache = BACKUP_CACHE.lock().unwrap_or_else(PoisonError::into_inner);
+        tasks.backups = Some(task_logs::backups(host, &history, &mut cache));
+        tasks.failed_migrations = task_logs::failed_migrations(host, &history);
+    }
+
     if !host.is_captured() {
         for running in &mut tasks.running {
             running.alive = is_alive(host, &running.task, &mut builder);
@@ -57,24 +66,26 @@ pub(crate) fn collect(host: &Host) -> Reading<Tasks> {
     builder.finish(found.then_some(tasks))
 }
 
-/// Merges the backups from the current and the rotated task index. Returns `None` if the current
+/// Merges the current and the rotated task index. Returns `None` if the current
 /// index is unreadable, because the rotated one alone would be outdated.
-fn backups(
-    newer: Result<Option<Backups>, NotRead>,
-    older: Result<Option<Backups>, NotRead>,
-) -> Option<Backups> {
-    let mut backups = newer.ok()?.unwrap_or_default();
-    if let Ok(Some(older)) = older {
-        backups.merge(older);
-    }
-    Some(backups)
+fn history(
+    newer: Result<Option<Vec<EndedTask>>, NotRead>,
+    older: Result<Option<Vec<EndedTask>>, NotRead>,
+) -> Option<Vec<EndedTask>> {
+    let mut history = older.ok().flatten().unwrap_or_default();
+    history.extend(newer.ok()?.unwrap_or_default());
+
+    // A rotation between the two reads gives each task twice.
+    history.sort_by_key(|ended| (ended.task.started, ended.task.pid));
+    history.dedup();
+    Some(history)
 }
 
 fn index(
     host: &Host,
     path: &str,
     builder: &mut ReadingBuilder,
-) -> Result<Option<Backups>, NotRead> {
+) -> Result<Option<Vec<EndedTask>>, NotRead> {
     let opened = host.open(path).map(|opened| opened.map(|opened| opened.at));
     let Some(at) = builder.seen(path, opened)? else {
         return Ok(None);
@@ -133,6 +144,8 @@ fn is_alive(host: &Host, task: &Task, builder: &mut ReadingBuilder) -> Option<bo
 mod tests {
     use std::fs;
 
+    use facts::tasks::Backups;
+
     use super::*;
 
     const BACKUP: &str = "UPID:pve-01:00000502:00000902:655A0000:vzdump:100:root@pam:";
@@ -158,8 +171,7 @@ mod tests {
         let tasks = reading.known().unwrap();
         assert_eq!(tasks.running[0].alive, None);
         let backups = tasks.backups.as_ref().unwrap();
-        assert_eq!(backups.newest_of_guest[&100].as_second(), 0x655A_0100);
-        assert_eq!(backups.seen_since.unwrap().as_second(), 0x6550_0100);
+        assert_eq!(backups.newest_of_guest[&100].as_second(), 0x655A_0000);
     }
 
     #[test]

@@ -11,6 +11,9 @@ use serde::{Deserialize, Serialize};
 use crate::name::NodeName;
 use crate::word::words;
 
+/// The longest pause between two migrations of a guest that count as attempts at the same move.
+pub const MAX_RETRY_PAUSE_MS: i64 = 300_000;
+
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tasks {
     /// The tasks listed without an end, newest first. Only its process shows whether a task still
@@ -22,6 +25,9 @@ pub struct Tasks {
     pub left_out: usize,
     /// A summary of past backups. `None` if the list of ended tasks could not be read.
     pub backups: Option<Backups>,
+    /// The guests whose last two or more migrations from this node have failed, at any time.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub failed_migrations: BTreeMap<u32, FailedMigration>,
 }
 
 impl Tasks {
@@ -55,6 +61,20 @@ pub struct EndedTask {
     pub ended: Option<Timestamp>,
     /// How the task ended. `None` if the list has no status for it.
     pub outcome: Option<TaskOutcome>,
+}
+
+impl EndedTask {
+    pub fn is_success(&self) -> bool {
+        matches!(
+            self.outcome,
+            Some(TaskOutcome::Ok | TaskOutcome::Warnings(_))
+        )
+    }
+
+    /// Returns the end, or the start if the end is unknown.
+    pub fn end(&self) -> Timestamp {
+        self.ended.unwrap_or(self.task.started)
+    }
 }
 
 /// The fields of a UPID, Proxmox VE's task id: `UPID:node:pid:pstart:starttime:type:id:user:`.
@@ -91,6 +111,18 @@ impl Task {
     pub fn guest(&self) -> Option<u32> {
         self.id.as_deref()?.parse().ok()
     }
+
+    /// Returns the guest that this very task migrates.
+    pub fn migrated_guest(&self) -> Option<u32> {
+        match self.kind {
+            TaskKind::MigrateVm | TaskKind::MigrateContainer => self.guest(),
+            _ => None,
+        }
+    }
+
+    pub fn is_retry_after(&self, failure: Timestamp) -> bool {
+        self.started.as_millisecond() - failure.as_millisecond() <= MAX_RETRY_PAUSE_MS
+    }
 }
 
 /// The result of a finished task.
@@ -108,31 +140,33 @@ pub enum TaskOutcome {
 /// another node are not included. A missing entry means "no backup seen", never "no backup".
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backups {
-    /// The end of the oldest listed task; nothing earlier is known. `None` if there are no tasks.
-    pub seen_since: Option<Timestamp>,
-    /// When each guest's newest successful backup ended. Only where the task was for one guest.
+    /// The start of the newest job that has finished each guest's backup.
     pub newest_of_guest: BTreeMap<u32, Timestamp>,
-    /// The newest successful job for several guests. Only the task's log lists the guests.
-    pub newest_of_several: Option<Timestamp>,
-    /// The newest backup that failed.
-    pub newest_failed: Option<EndedTask>,
+    /// When a guest with this id was last destroyed. An earlier backup is that of another guest.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub destroyed: BTreeMap<u32, Timestamp>,
 }
 
-impl Backups {
-    /// Merges in the backups found in another task list, which can be older or newer.
-    pub fn merge(&mut self, other: Self) {
-        self.seen_since = match (self.seen_since, other.seen_since) {
-            (Some(one), Some(other)) => Some(one.min(other)),
-            (one, other) => one.or(other),
-        };
-        for (guest, ended) in other.newest_of_guest {
-            let newest = self.newest_of_guest.entry(guest).or_insert(ended);
-            *newest = ended.max(*newest);
-        }
-        self.newest_of_several = self.newest_of_several.max(other.newest_of_several);
-        let end = |task: &Option<EndedTask>| task.as_ref().and_then(|task| task.ended);
-        if end(&other.newest_failed) > end(&self.newest_failed) {
-            self.newest_failed = other.newest_failed;
+/// A series of failed migrations of one guest, with the end and the error of the last.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailedMigration {
+    pub attempts: u32,
+    pub ended: Timestamp,
+    pub error: MigrationError,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MigrationError {
+    pub text: String,
+    /// Whether it is from a step that the [test login](crate::logins) repeats.
+    pub is_at_login: bool,
+}
+
+impl MigrationError {
+    pub fn new(text: &str) -> Self {
+        Self {
+            text: crate::text::excerpt(text),
+            is_at_login: false,
         }
     }
 }

@@ -66,6 +66,15 @@ pub fn escape_unprintable(text: &str) -> String {
     escaped
 }
 
+/// Shortens another program's error for one of our sentences, in which backticks mark a command.
+pub(crate) fn excerpt(error: &str) -> String {
+    const MAX_CHARS: usize = 200;
+
+    let error = error.trim().trim_end_matches('.');
+    let start: String = error.chars().take(MAX_CHARS).collect();
+    escape_unprintable(&start).replace('`', "'")
+}
+
 /// A line that the parser knows but cannot read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("line {line_number}: cannot read {line:?}: {why}")]

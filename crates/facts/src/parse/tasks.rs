@@ -11,14 +11,12 @@ mod tests;
 use jiff::Timestamp;
 
 use crate::name::NodeName;
-use crate::tasks::{Backups, EndedTask, RunningTask, Task, TaskKind, TaskOutcome, Tasks};
+use crate::tasks::{EndedTask, MigrationError, RunningTask, Task, TaskKind, TaskOutcome, Tasks};
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 
 /// How many running and how many ended tasks are kept; Proxmox VE itself keeps the running ones and
 /// fills up to 25.
 pub const MAX_TASKS: usize = 100;
-/// The maximum number of guests whose newest backup is recorded.
-const MAX_GUESTS: usize = 10_000;
 /// The maximum length of a failed task's status message.
 const MAX_STATUS_CHARS: usize = 200;
 
@@ -82,61 +80,24 @@ fn active(line: Line<'_>) -> Result<ListedTask, BadLine> {
     ended(line, task, rest).map(ListedTask::Ended)
 }
 
-/// Parses the backups from `index`, which lists the newest tasks last. Set `cut` if only the end of
+/// Parses `index`, which lists the newest tasks last. Set `cut` if only the end of
 /// the file was read, so that the partial first line is skipped.
-pub fn parse_index(text: &str, cut: bool) -> Result<Parsed<Backups>, Unreadable> {
-    let mut backups = Backups::default();
+pub fn parse_index(text: &str, cut: bool) -> Result<Parsed<Vec<EndedTask>>, Unreadable> {
+    let mut tasks = Vec::new();
     let mut bad_lines = BadLines::default();
-    let mut anything = false;
     for line in lines(text).skip(usize::from(cut)) {
         if line.is_blank() {
             continue;
         }
         let (upid, rest) = split(line.text);
-        match upid_of(line, upid).and_then(|task| ended(line, task, rest)) {
-            Ok(task) => {
-                anything = true;
-                count(&mut backups, task);
-            }
-            Err(bad_line) => bad_lines.push(bad_line),
-        }
+        let task = upid_of(line, upid).and_then(|task| ended(line, task, rest));
+        tasks.extend(bad_lines.keep(task));
     }
-    if !anything && text.lines().any(|line| !line.trim().is_empty()) {
+
+    if tasks.is_empty() && !text.trim().is_empty() {
         return Err(Unreadable::foreign(text));
     }
-    Ok(bad_lines.with(backups))
-}
-
-/// Updates the backup summary with one ended task from either list.
-pub fn count(backups: &mut Backups, task: EndedTask) {
-    let one = Backups {
-        seen_since: task.ended,
-        ..Backups::default()
-    };
-    backups.merge(one);
-    let (TaskKind::Backup, Some(ended)) = (&task.task.kind, task.ended) else {
-        return;
-    };
-    match (&task.outcome, &task.task.id) {
-        (Some(TaskOutcome::Ok | TaskOutcome::Warnings(_)), None) => {
-            backups.newest_of_several = backups.newest_of_several.max(Some(ended));
-        }
-        (Some(TaskOutcome::Ok | TaskOutcome::Warnings(_)), Some(_)) => {
-            if let Some(guest) = task.task.guest()
-                && (backups.newest_of_guest.len() < MAX_GUESTS
-                    || backups.newest_of_guest.contains_key(&guest))
-            {
-                let newest = backups.newest_of_guest.entry(guest).or_insert(ended);
-                *newest = ended.max(*newest);
-            }
-        }
-        (Some(TaskOutcome::Failed(_)) | None, _) => {
-            let known = backups.newest_failed.as_ref().and_then(|task| task.ended);
-            if known < Some(ended) {
-                backups.newest_failed = Some(task);
-            }
-        }
-    }
+    Ok(bad_lines.with(tasks))
 }
 
 fn ended(line: Line<'_>, task: Task, rest: &str) -> Result<EndedTask, BadLine> {
@@ -224,6 +185,54 @@ pub fn backs_up_to(log: &str) -> Option<String> {
     let words = unquoted.flat_map(str::split_whitespace);
     let storage = words.skip_while(|word| *word != "--storage").nth(1)?;
     Some(storage.to_owned())
+}
+
+/// Reads one line of a backup's log: `INFO: Finished Backup of VM 100 (00:00:04)`. A container is
+/// called VM there too.
+pub fn backed_up_guest(line: &str) -> Option<u32> {
+    let rest = line.strip_prefix("INFO: Finished Backup of VM ")?;
+    rest.split_once(" (")?.0.parse().ok()
+}
+
+/// Parts of the errors with which a migration reports that its first logins have failed.
+const LOGIN_ERRORS: &[&str] = &["connect to destination address", "-get_migration_ip"];
+/// Parts of the errors that only point to the output before them.
+const VAGUE_ERRORS: &[&str] = &["exit code", "exited with code", "check log"];
+
+/// Finds the cause in the log of a failed migration. That is the first error; the later ones are from
+/// the cleanup.
+pub fn migration_error(log: &str) -> Option<MigrationError> {
+    let mut output = None;
+    for line in log.lines().map(without_time) {
+        let is_vague = VAGUE_ERRORS.iter().any(|part| line.contains(part));
+        let Some(error) = line.trim_start_matches("TASK ").strip_prefix("ERROR: ") else {
+            if line.starts_with("# ") || line.starts_with("starting ") {
+                output = None;
+            } else if !is_vague && !line.is_empty() {
+                output = Some(line);
+            }
+            continue;
+        };
+
+        let is_at_login = LOGIN_ERRORS.iter().any(|part| error.contains(part));
+        let text = match (output, error.split_once("): ")) {
+            (Some(output), _) if is_vague || is_at_login => output,
+            (_, Some((start, cause))) if start.contains("(duration ") => cause,
+            _ => error,
+        };
+        return Some(MigrationError {
+            is_at_login,
+            ..MigrationError::new(text)
+        });
+    }
+    None
+}
+
+fn without_time(line: &str) -> &str {
+    match line.split_at_checked("2026-12-18 21:14:02".len()) {
+        Some((time, rest)) if time.parse::<jiff::civil::DateTime>().is_ok() => rest.trim(),
+        _ => line.trim(),
+    }
 }
 
 /// Returns the start time in `/proc/PID/stat` (field 22), in clock ticks since boot. Counting

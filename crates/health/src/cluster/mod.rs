@@ -196,9 +196,14 @@ impl<'a> FreshNode<'a> {
     /// Returns the age of one of the node's journal lines, by the node's own clock. It is negative
     /// if that clock was set back.
     pub fn age_of_line_ms(&self, line: &facts::journal::JournalEvent) -> Option<i64> {
+        Some(self.age_ms(line.time?))
+    }
+
+    /// Returns the age of a time that the node's own clock gave.
+    pub fn age_ms(&self, time: jiff::Timestamp) -> i64 {
         let skew_ms = self.node.seen.skew_ms.unwrap_or_default();
         let now_ms = self.now.unix_ms.saturating_add(skew_ms);
-        Some(now_ms.saturating_sub(line.time?.as_millisecond()))
+        now_ms.saturating_sub(time.as_millisecond())
     }
 
     pub fn name(&self) -> &'a NodeName {

@@ -1,5 +1,5 @@
-//! Before an upgrade, warns of guests for which no recent backup was seen. Backups made from
-//! elsewhere are invisible to the node, so this never proves that there is none.
+//! Before an upgrade, warns of guests for which no recent backup was seen. Backups made by
+//! other tools are invisible, so this never proves that there is none.
 
 use super::case::Case;
 use super::verdict::Reason;
@@ -8,7 +8,6 @@ use crate::request::Action;
 use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
-use facts::tasks::Backups;
 use health::element::Element;
 
 /// The maximum age of a backup that counts as recent. Long enough for a weekly job.
@@ -23,14 +22,11 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
         let Some(guests) = node.guests() else {
             continue;
         };
-        let backups = node.tasks().and_then(|tasks| tasks.backups.as_ref());
-        let is_recent =
-            |id: u32| backups.is_some_and(|backups| is_recent(backups, id, case.scene.now.unix_ms));
         let (needless, without): (Vec<u32>, Vec<u32>) = guests
             .here
             .iter()
             .filter(|guest| guest.config.as_ref().is_none_or(|config| !config.template))
-            .filter(|guest| !is_recent(guest.id))
+            .filter(|guest| !has_recent_backup(case, guest.id))
             .map(|guest| guest.id)
             .partition(|id| case.accepted(&key(*id)).is_some());
         let name = node.name();
@@ -77,10 +73,20 @@ fn needs_none(node: &NodeName, id: u32) -> Reason {
     Reason::warning(kind, subject, text)
 }
 
-/// Returns whether the guest has a recent backup. A job for several guests does not name them, so
-/// it counts for all.
-fn is_recent(backups: &Backups, id: u32, now_unix_ms: i64) -> bool {
-    let own = backups.newest_of_guest.get(&id).copied();
-    let newest = own.max(backups.newest_of_several);
-    newest.is_some_and(|at| at.as_millisecond() + RECENT_DAYS * DAY_MS >= now_unix_ms)
+/// A backup is a task of the node on which the guest ran then.
+fn has_recent_backup(case: &Case<'_>, id: u32) -> bool {
+    let (mut newest, mut destroyed) = (None, None);
+    for node in &case.fresh_nodes {
+        let Some(backups) = node.tasks().and_then(|tasks| tasks.backups.as_ref()) else {
+            continue;
+        };
+
+        destroyed = destroyed.max(backups.destroyed.get(&id));
+        if let Some(started) = backups.newest_of_guest.get(&id)
+            && (-DAY_MS..=RECENT_DAYS * DAY_MS).contains(&node.age_ms(*started))
+        {
+            newest = newest.max(Some(started));
+        }
+    }
+    newest > destroyed
 }

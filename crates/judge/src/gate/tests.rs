@@ -558,6 +558,32 @@ fn upgrade_warns_without_recent_backups() {
     assert_eq!(upgrade(&fixture).answer, Answer::Go);
 }
 
+#[test]
+fn backup_on_another_node_counts_for_the_same_guest() {
+    for (guest, age_h, destroyed_h, answer) in [
+        (100, 24, 48, Answer::Go),
+        (101, 24, 48, Answer::Warn),
+        (100, 24, 12, Answer::Warn),
+        (100, 200, 300, Answer::Warn),
+        (100, -200, 48, Answer::Warn),
+    ] {
+        let mut fixture = ordinary(8);
+        let [backup, destroyed] = [age_h, destroyed_h].map(|hours| {
+            Timestamp::from_millisecond(fixture.now.unix_ms - hours * 3_600_000).unwrap()
+        });
+        fixture.edit("pve-05", |report| {
+            value(&mut report.tasks).backups = Some(facts::tasks::Backups {
+                newest_of_guest: [(guest, backup)].into(),
+                destroyed: [(guest, destroyed)].into(),
+            });
+        });
+        assert_eq!(
+            judged(&fixture, &["pve-03"], Action::Upgrade).answer,
+            answer
+        );
+    }
+}
+
 fn without_these(fixture: &ClusterFixture, things: &[Element]) -> Verdict {
     let scene = fixture.scene();
     let mut request = request(&[], Action::Reboot);

@@ -204,6 +204,7 @@ registry! {
     Cluster(corosync::corosync_margin),
     Cluster(corosync::corosync_two_quorate_parts),
     Cluster(node::node_shutting_down),
+    Node(ha::migration_failing),
     Node(node::node_shutdown_hangs),
     Cluster(corosync::corosync_membership_stuck),
     Node(corosync::pmxcfs_failed),

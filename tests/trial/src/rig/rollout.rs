@@ -93,9 +93,13 @@ impl RolloutTrial {
         let old = machine.output(&format!("dpkg-query -Wf '${{Version}}' {PACKAGE}"))?;
         let list = json!([{"Package": PACKAGE, "OldVersion": old, "Version": NEW_VERSION}]);
         machine.write("/var/lib/pve-manager/pkgupdates", list.to_string())?;
+
+        let ids = Vec::from_iter(self.rig.guests.keys().map(ToString::to_string)).join(" ");
         machine.run(&format!(
             "now=$(printf %08X $(date +%s))
-             echo UPID:{node}:00000001:00000001:$now:vzdump::root@pam: $now OK >/var/log/pve/tasks/index"
+             for id in {ids}; do
+               echo UPID:{node}:00000001:00000001:$now:vzdump:$id:root@pam: $now OK
+             done >/var/log/pve/tasks/index"
         ))
     }
 

@@ -1,4 +1,5 @@
-//! The fixtures are hand-written from the source code of pve-common, not captured.
+//! The lists are hand-written from the source code of pve-common. The log files were captured on
+//! Proxmox VE 9.
 
 use super::*;
 
@@ -13,7 +14,7 @@ fn active(text: &str) -> Tasks {
 }
 
 #[track_caller]
-fn index(text: &str) -> Backups {
+fn index(text: &str) -> Vec<EndedTask> {
     let parsed = parse_index(text, false).unwrap();
     assert_eq!(parsed.bad_lines, [], "{text}");
     parsed.value
@@ -61,31 +62,43 @@ fn separates_running_and_ended_tasks() {
 }
 
 #[test]
-fn finds_newest_backups_in_any_order() {
-    let backups = index(INDEX);
-    assert_eq!(backups.seen_since, at(0x6559_0010));
-    assert_eq!(backups.newest_of_guest[&100], at(0x655B_0100).unwrap());
-    assert_eq!(backups.newest_of_guest[&101], at(0x655A_0200).unwrap());
-    assert_eq!(backups.newest_of_guest.len(), 2);
-    assert_eq!(backups.newest_of_several, at(0x655A_9000));
-    let failed = backups.newest_failed.clone().unwrap();
+fn index_lists_ended_tasks() {
+    let tasks = index(INDEX);
+    assert_eq!(tasks[0].ended, at(0x6559_0010));
+    let successes = Vec::from_iter(tasks.iter().map(EndedTask::is_success));
     assert_eq!(
-        failed.outcome,
-        Some(TaskOutcome::Failed("job errors".into()))
+        successes,
+        [true, true, true, true, true, false, false, false]
     );
-    let reversed: Vec<&str> = INDEX.lines().rev().collect();
-    assert_eq!(index(&reversed.join("\n")), backups);
 }
 
 #[test]
-fn merging_partial_task_lists_equals_parsing_the_full_list() {
-    let all: Vec<&str> = INDEX.lines().collect();
-    let (older, newer) = all.split_at(4);
-    for (one, other) in [(older, newer), (newer, older)] {
-        let mut merged = index(&one.join("\n"));
-        merged.merge(index(&other.join("\n")));
-        assert_eq!(merged, index(INDEX));
-    }
+fn finds_the_cause_of_a_failed_migration() {
+    let logs = [
+        include_str!("../../../fixtures/tasks/migration-root-refused"),
+        include_str!("../../../fixtures/tasks/migration-host-key-changed"),
+        include_str!("../../../fixtures/tasks/migration-port-blocked"),
+        "root@10.0.0.2: Permission denied (publickey).\r\n\n\
+         TASK ERROR: command '/usr/bin/ssh -get_migration_ip' failed: exit code 255",
+        "TIME [b] kvm: no memory\nTIME [b] start failed: QEMU exited with code 1\n\
+         TIME ERROR: remote command failed with exit code 255\nTIME ERROR: no cleanup",
+        "TIME starting VM 100\nTIME ERROR: remote command failed with exit code 255",
+        "TIME copying\nTIME ERROR: migration aborted (duration 00:00:01): no space left",
+    ];
+    let found = logs.map(|log| {
+        let error = migration_error(&log.replace("TIME", "2026-12-18 21:14:02")).unwrap();
+        format!("{} {}", error.is_at_login, error.text)
+    });
+    expect_test::expect![[r#"
+        true root@192.168.50.12: Permission denied (publickey,password)
+        true Host key verification failed
+        true ssh: connect to host 192.168.50.12 port 22: Connection timed out
+        true root@10.0.0.2: Permission denied (publickey)
+        false [b] kvm: no memory
+        false remote command failed with exit code 255
+        false no space left"#]]
+    .assert_eq(&found.join("\n"));
+    assert_eq!(migration_error("TASK OK\n"), None);
 }
 
 #[test]
@@ -116,7 +129,7 @@ fn one_bad_line_does_not_lose_the_others() {
 #[test]
 fn accepts_empty_list_and_rejects_unrelated_text() {
     assert_eq!(active(""), Tasks::default());
-    assert_eq!(index("\n"), Backups::default());
+    assert_eq!(index("\n"), []);
     assert!(parse_active("cat: no such file\n").is_err());
     assert!(parse_index("{}\n", false).is_err());
 }
@@ -158,4 +171,11 @@ fn finds_the_storage_of_a_backup() {
     let quoted = "--notes-template 'not --storage this' --storage pbs-1 --mode snapshot";
     assert_eq!(storage(quoted).as_deref(), Some("pbs-1"));
     assert_eq!(storage("--dumpdir /mnt"), None);
+}
+
+#[test]
+fn failed_backup_job_names_its_finished_guests() {
+    let log = include_str!("../../../fixtures/tasks/backup-one-fails");
+    let guests = Vec::from_iter(log.lines().filter_map(backed_up_guest));
+    assert_eq!(guests, [301, 303]);
 }

@@ -7,3 +7,4 @@ pub mod ha_maintenance_lasting;
 pub mod ha_no_master;
 pub mod ha_service_error;
 pub mod ha_watchdog_expiring;
+pub mod migration_failing;

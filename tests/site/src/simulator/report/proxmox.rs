@@ -273,7 +273,6 @@ impl Sources<'_> {
                     .newest_of_guest
                     .insert(u32::try_from(guest.id)?, last_night);
             }
-            backups.seen_since = Some(clock.timestamp(-30 * DAY_MS));
         }
         Ok(Tasks {
             backups: Some(backups),

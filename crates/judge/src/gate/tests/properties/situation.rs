@@ -279,7 +279,7 @@ impl Situation {
         }
         report.ceph = self.ceph.reading_for(self.nodes);
         value(&mut report.tasks).backups = Some(Backups {
-            newest_of_several: Some(now),
+            newest_of_guest: [(guest_of(id), now)].into(),
             ..Backups::default()
         });
     }

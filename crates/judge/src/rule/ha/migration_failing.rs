@@ -1,0 +1,163 @@
+//! Finds guests whose migration keeps failing. HA repeats it forever, and a shutdown waits for that.
+
+use crate::finding::{Finding, Severity};
+use crate::rule::NodeThresholds;
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::guests::Guest;
+use facts::power::PowerState;
+use facts::report::{Facts as _, Family};
+use facts::tasks::{FailedMigration, MAX_RETRY_PAUSE_MS};
+use health::cluster::FreshNode;
+use health::element::Element;
+use health::state;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "migration-failing",
+    page: include_str!("../../../../../docs/rules/migration-failing.md"),
+    input: RuleInput::Guests,
+    urgency: Urgency::AtOnce,
+    maintenance: InMaintenance::NeverExpected,
+    // The gate counts it for the guests that would have to move.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "no migration fails any more",
+});
+
+/// A person sees the error, and often tries once more.
+const MIN_ATTEMPTS_BY_HAND: u32 = 3;
+
+pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
+    Vec::from_iter(finding(node))
+}
+
+fn finding(node: &FreshNode<'_>) -> Option<Finding> {
+    let name = node.name();
+    let mut failing = Vec::new();
+    for guest in &node.guests()?.here {
+        if let Some(failed) = keeps_failing(node, guest) {
+            failing.push((state::Guest::new(name, guest), &failed.error.text));
+        }
+    }
+
+    let (first, error) = failing.first()?;
+    let guests = state::Guest::name_some(failing.iter().map(|(guest, _)| guest), failing.len());
+    let mut text = Text::new(
+        format!("{guests} cannot migrate from {name}"),
+        error.as_str(),
+    );
+    if failing.iter().any(|(_, other)| other != error) {
+        text = text.and(&format!("that is the error of {first}"));
+    }
+    if node
+        .power()
+        .is_some_and(|power| power.state == PowerState::ShuttingDown)
+    {
+        text = text.and("this holds up the shutdown");
+    }
+
+    let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
+        .seen_in(name, Family::Tasks, format!("the migration log of {first}"))
+        .recovers_as(format!("no migration from {name} fails any more"))
+        .remedy_in_steps([
+            format!("Remove the cause. The task history of {name} has the whole log."),
+            "Or stop an HA guest: `ha-manager set SERVICE --state stopped`.".to_owned(),
+        ]);
+    Some(found)
+}
+
+fn keeps_failing<'a>(node: &'a FreshNode<'_>, guest: &Guest) -> Option<&'a FailedMigration> {
+    let tasks = node.tasks()?;
+    let failed = tasks.failed_migrations.get(&guest.id)?;
+    if failed.attempts < MIN_ATTEMPTS_BY_HAND && !has_ha(node, guest) {
+        return None;
+    }
+
+    // One attempt can take long, and is no good news until it ends.
+    let is_retrying = tasks.running.iter().any(|running| {
+        running.alive != Some(false)
+            && running.task.migrated_guest() == Some(guest.id)
+            && running.task.is_retry_after(failed.ended)
+    });
+    let is_recent = node.age_ms(failed.ended).saturating_abs() <= MAX_RETRY_PAUSE_MS;
+    (is_retrying || is_recent).then_some(failed)
+}
+
+fn has_ha(node: &FreshNode<'_>, guest: &Guest) -> bool {
+    let service = guest.service_id();
+    node.ha()
+        .is_some_and(|ha| ha.services().any(|(id, _)| *id == service))
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::expect;
+    use facts::tasks::MigrationError;
+    use health::cluster::testing::add_guest;
+    use jiff::Timestamp;
+
+    use super::*;
+    use crate::network_testing::{migrate_by_ha, stock};
+    use crate::testing::{ClusterFixture, value};
+
+    /// All guests of pve-01 have just failed to migrate. Only VM 101 has HA.
+    fn failed(attempts: u32) -> ClusterFixture {
+        let mut fixture = stock(3);
+        migrate_by_ha(&mut fixture);
+        let failed = FailedMigration {
+            attempts,
+            ended: Timestamp::from_millisecond(fixture.now.unix_ms).unwrap(),
+            error: MigrationError::new("no space left"),
+        };
+        fixture.edit("pve-01", |report| {
+            add_guest(report, "vmbr0", None, true);
+            let guests = &mut value(&mut report.guests).here;
+            guests.last_mut().unwrap().id = 900;
+            let all = guests.iter().map(|guest| (guest.id, failed.clone()));
+            value(&mut report.tasks).failed_migrations = all.collect();
+        });
+        fixture
+    }
+
+    #[test]
+    fn one_finding_names_the_guests() {
+        expect![[r#"warning pve-01: VM 101 "web-1" cannot migrate from pve-01: no space left"#]]
+            .assert_eq(&failed(2).sentences(RULE));
+        expect![[
+            r#"warning pve-01: VM 101 "web-1" and VM 900 cannot migrate from pve-01: no space left"#
+        ]]
+        .assert_eq(&failed(3).sentences(RULE));
+    }
+
+    #[test]
+    fn says_that_the_shutdown_waits() {
+        let mut fixture = failed(2);
+        fixture.edit("pve-01", |report| {
+            value(&mut report.power).state = PowerState::ShuttingDown
+        });
+        assert!(fixture.sentences(RULE).ends_with("holds up the shutdown"));
+    }
+
+    #[test]
+    fn ends_when_the_guest_leaves_or_nobody_tries() {
+        assert!(failed(3).advance_s(301).found(RULE).is_empty());
+
+        let mut fixture = failed(3);
+        fixture.edit("pve-01", |report| value(&mut report.guests).here.clear());
+        assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn only_a_prompt_retry_keeps_it_open() {
+        for (pause_s, findings) in [(10, 1), (400, 0)] {
+            let mut fixture = failed(2);
+            let started = fixture.now.unix_ms / 1_000 + pause_s;
+            let line = format!("UPID:pve-01:1:1:{started:X}:qmigrate:101:root@pam: 0");
+            let tasks = facts::parse::tasks::parse_active(&line).unwrap().value;
+            fixture.edit("pve-01", |report| {
+                value(&mut report.tasks).running = tasks.running
+            });
+            assert_eq!(fixture.advance_s(900).found(RULE).len(), findings);
+        }
+    }
+}
