@@ -17,6 +17,7 @@ mod last_working;
 mod latest_facts;
 mod leave;
 mod log;
+mod logins;
 mod netlink;
 mod network_test;
 mod privilege;

@@ -9,7 +9,7 @@ use facts::ceph::DaemonKind;
 use facts::network_tests::Step;
 use facts::parse::ceph;
 use facts::read_error::{ReadError, ReadErrorKind};
-use facts::report::{Fact, Family};
+use facts::report::{Fact, Facts as _, Family};
 use proto::v1;
 use serde_json::{Value, json};
 use tokio::task::spawn_blocking;
@@ -18,7 +18,8 @@ use tokio::time::timeout;
 use crate::clock::boottime_ms_at;
 use crate::host::{CephOutput, Host, Timeouts};
 use crate::latest_facts::LatestFacts;
-use crate::network_test::TesterHandle;
+use crate::logins::LoginHandle;
+use crate::network_test::{Snapshot, TesterHandle};
 use crate::source::pve_version::CounterChecks;
 use crate::source::{self, Wake};
 
@@ -31,6 +32,8 @@ const MAX_FRAME_STEPS: usize = 60;
 const IN: Duration = Duration::from_secs(60);
 /// Time limit for an `/etc/pve` probe. A healthy file system answers in about a millisecond.
 const ETC_PVE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long an answer waits for test logins. The collector waits 7 s.
+const LOGINS_TIMEOUT: Duration = Duration::from_millis(5_500);
 const REPORT_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Maximum number of daemons in one probe.
 const MAX_IDS: usize = 64;
@@ -40,7 +43,7 @@ const MAX_ID_BYTES: usize = 64;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 enum ProbeRefusal {
     #[error(
-        "unknown probe; this agent supports only the /etc/pve check, network tests, and ceph ok-to-stop"
+        "unknown probe; this agent supports only the /etc/pve check, network tests, test logins, and ceph ok-to-stop"
     )]
     Unknown,
     #[error("asked {limit} times in {} s; ask again later", IN.as_secs())]
@@ -82,6 +85,7 @@ impl From<ProbeRefusal> for ReadError {
 /// checking one node needs a probe for each of them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum ProbeKind {
+    Logins,
     EtcPve,
     CephOkToStop(DaemonKind),
     Echo,
@@ -92,7 +96,7 @@ impl ProbeKind {
     /// Returns the maximum number of probes of this kind per minute.
     fn limit(&self) -> usize {
         match self {
-            Self::EtcPve | Self::Echo => MAX_ETC_PVE_PROBES,
+            Self::EtcPve | Self::Echo | Self::Logins => MAX_ETC_PVE_PROBES,
             Self::Frames => MAX_FRAME_STEPS,
             Self::CephOkToStop(_) => MAX_CEPH_PROBES,
         }
@@ -106,6 +110,7 @@ pub(crate) struct Prober {
     latest_facts: LatestFacts,
     counter_checks: CounterChecks,
     tester: TesterHandle,
+    logins: LoginHandle,
     /// Allows one Ceph probe at a time.
     turn: Arc<tokio::sync::Mutex<()>>,
     asked: Arc<Mutex<ProbeHistory>>,
@@ -117,12 +122,14 @@ impl Prober {
         latest_facts: LatestFacts,
         counter_checks: CounterChecks,
         tester: TesterHandle,
+        logins: LoginHandle,
     ) -> Self {
         Self {
             timeouts,
             latest_facts,
             counter_checks,
             tester,
+            logins,
             turn: Arc::default(),
             asked: Arc::default(),
         }
@@ -152,6 +159,7 @@ impl Prober {
             ProbeQuestion::EtcPve => {
                 return etc_pve(&self.counter_checks, &self.latest_facts).await;
             }
+            ProbeQuestion::Logins => return self.test_logins().await,
             ProbeQuestion::NetworkTest(step) => return self.network_test(step).await,
             ProbeQuestion::CephOkToStop { what, ids } => {
                 let turn = Arc::clone(&self.turn).lock_owned().await;
@@ -164,6 +172,25 @@ impl Prober {
             }
         };
         asked.await.unwrap_or_else(|error| Err(failed(&error)))
+    }
+
+    /// Repeats the test logins, and waits until their results are published.
+    async fn test_logins(&self) -> Result<String, ProbeRefusal> {
+        let until = tokio::time::Instant::now() + LOGINS_TIMEOUT;
+        // The migration network or the guests can just have changed.
+        etc_pve(&self.counter_checks, &self.latest_facts).await?;
+
+        let Some(results) = self.logins.repeat(until).await else {
+            return Err(ReadError::other("test logins are off or busy").into());
+        };
+        let mut posts = self.latest_facts.listen();
+        let published = async {
+            while Snapshot::of(&self.latest_facts, &[Family::Logins]).logins() != Some(&results)
+                && posts.changed().await.is_ok()
+            {}
+        };
+        let _ = timeout(REPORT_TIMEOUT, published).await;
+        Ok("true".to_owned())
     }
 
     /// Runs a step of a network test, and waits until its results are published.
@@ -226,6 +253,7 @@ impl ProbeHistory {
 /// A probe whose arguments have been validated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum ProbeQuestion {
+    Logins,
     EtcPve,
     CephOkToStop { what: DaemonKind, ids: Vec<String> },
     NetworkTest(Step),
@@ -235,6 +263,7 @@ impl ProbeQuestion {
     fn checked(question: v1::probe::Question) -> Result<Self, ProbeRefusal> {
         let ceph = match question {
             v1::probe::Question::EtcPve(_) => return Ok(Self::EtcPve),
+            v1::probe::Question::TestLogins(_) => return Ok(Self::Logins),
             v1::probe::Question::NetworkTest(test) => {
                 let step = serde_json::from_str(&test.step_json);
                 return step.map(Self::NetworkTest).map_err(|bad| failed(&bad));
@@ -266,6 +295,7 @@ impl ProbeQuestion {
     fn kind(&self) -> ProbeKind {
         match self {
             Self::EtcPve => ProbeKind::EtcPve,
+            Self::Logins => ProbeKind::Logins,
             Self::CephOkToStop { what, .. } => ProbeKind::CephOkToStop(what.clone()),
             Self::NetworkTest(Step::Echo) => ProbeKind::Echo,
             Self::NetworkTest(_) => ProbeKind::Frames,

@@ -77,6 +77,7 @@ async fn watch(config: &Config, mut printer: Printer) -> io::Result<()> {
         limits: Limits::default(),
         counter_checks: CounterChecks::default(),
         tester: None,
+        logins: None,
     })?;
     let mut hub = Hub::new();
     let mut is_ready = false;

@@ -17,7 +17,7 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
 use super::HostError;
-use super::file::{MAX_TEXT_BYTES, is_absence};
+use super::file::{MAX_TEXT_BYTES, into_text, is_absence};
 use super::hang_guard::{StuckProcess, hold_lock};
 use super::timeouts::{Resource, Timeouts};
 
@@ -75,10 +75,18 @@ pub(crate) fn words_of(name: &str) -> impl Iterator<Item = &str> {
 
 /// The output of a tool.
 #[derive(Debug)]
-pub(super) struct ToolOutput {
+pub(crate) struct ToolOutput {
     pub(super) bytes: Vec<u8>,
     /// The tool exited with code 0.
-    pub(super) is_success: bool,
+    pub(crate) is_success: bool,
+    /// Standard output was empty, so the bytes are from standard error.
+    pub(crate) is_silent: bool,
+}
+
+impl ToolOutput {
+    pub(crate) fn text(self) -> String {
+        into_text(self.bytes)
+    }
 }
 
 /// Runs a command. Returns `None` if it is not installed.
@@ -124,7 +132,7 @@ pub(super) fn run_with_input<S: AsRef<OsStr>>(
         Err(error) if is_absence(&error) => return Ok(None),
         Err(source) => return Err(failed(source)),
     };
-    let answered = answer(&mut child, Instant::now() + timeouts.deadline());
+    let answered = answer(&mut child, Instant::now() + timeouts.command_deadline());
     let (output, status) = match answered {
         Ok(Some(answered)) => answered,
         Ok(None) => {
@@ -133,7 +141,7 @@ pub(super) fn run_with_input<S: AsRef<OsStr>>(
             );
             return Err(HostError::Deadline {
                 what: what.to_owned(),
-                after: timeouts.deadline(),
+                after: timeouts.command_deadline(),
             });
         }
         Err(error) => {
@@ -160,6 +168,7 @@ pub(super) fn run_with_input<S: AsRef<OsStr>>(
             output.answer
         },
         is_success: status.success(),
+        is_silent,
     }))
 }
 

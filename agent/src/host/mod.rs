@@ -23,13 +23,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use facts::name::NodeName;
 use facts::read_error::{ReadError, ReadErrorKind};
 use jiff::Timestamp;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-pub(crate) use command::HostCommand;
+pub(crate) use command::{HostCommand, ToolOutput};
 pub(crate) use socket::ObjectEnd;
 pub(crate) use timeouts::Timeouts;
 
@@ -327,7 +328,6 @@ impl Host {
     /// `ceph` spends most of its CPU time on its own start, for every command. A short script with
     /// the same library answers all of them for a third of that.
     pub(crate) fn ask_ceph(&self, commands: &[Value]) -> Result<Option<CephOutput>, HostError> {
-        /// The only program that is run with variable arguments.
         const PYTHON: &str = "usr/bin/python3";
         let Some(timeouts) = &self.timeouts else {
             return Ok(None);
@@ -350,6 +350,22 @@ impl Host {
             text: file::into_text(output.bytes),
             is_success: output.is_success,
         }))
+    }
+
+    /// Runs ssh on a live node. Each other node has its own lane.
+    pub(crate) fn ssh(&self, node: &NodeName, args: &[String]) -> Result<ToolOutput, HostError> {
+        let program = self.root.join("usr/bin/ssh").display().to_string();
+        let lane = Resource::named(&format!("ssh to {node}"));
+        if let Some(timeouts) = &self.timeouts
+            && let Some(output) = command::run(&program, args, &lane, timeouts)?
+        {
+            return Ok(output);
+        }
+
+        Err(HostError::Run {
+            command: program,
+            source: io::ErrorKind::NotFound.into(),
+        })
     }
 
     /// Runs `corosync -t` on this text, on a live node. Returns the output if the test fails.

@@ -38,6 +38,7 @@ impl Resource {
 #[derive(Debug, Clone)]
 pub(crate) struct Timeouts {
     deadline: Duration,
+    command_deadline: Duration,
     /// The lanes by the id of their resource.
     lanes: Arc<Mutex<BTreeMap<String, Arc<HangGuard>>>>,
     /// The directory of the lanes' files. One-off commands have none.
@@ -59,14 +60,12 @@ impl Timeouts {
     pub(crate) fn new(deadline: Duration) -> Self {
         Self {
             deadline,
+            command_deadline: deadline,
             lanes: Arc::default(),
             lock_dir: None,
             mounts: Arc::default(),
             idle_readers: Arc::default(),
-            places: Arc::new(CommandSlots {
-                taken: Mutex::new(0),
-                freed: Condvar::new(),
-            }),
+            places: CommandSlots::new(MAX_COMMANDS),
         }
     }
 
@@ -84,6 +83,19 @@ impl Timeouts {
             lock_dir: Some(lock_dir),
             ..self
         }
+    }
+
+    /// Returns limits for commands that wait for other machines, and must not delay the sources.
+    pub(crate) fn for_slow_commands(&self, max_commands: usize, deadline: Duration) -> Self {
+        Self {
+            command_deadline: deadline,
+            places: CommandSlots::new(max_commands),
+            ..self.clone()
+        }
+    }
+
+    pub(super) fn command_deadline(&self) -> Duration {
+        self.command_deadline
     }
 
     pub(super) fn deadline(&self) -> Duration {
@@ -140,7 +152,7 @@ impl Timeouts {
     pub(super) fn place(&self) -> Option<CommandSlot> {
         let until = Instant::now() + self.deadline;
         let mut taken = locked(&self.places.taken);
-        while *taken >= MAX_COMMANDS {
+        while *taken >= self.places.max {
             let left = until.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return None;
@@ -161,6 +173,17 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 struct CommandSlots {
     taken: Mutex<usize>,
     freed: Condvar,
+    max: usize,
+}
+
+impl CommandSlots {
+    fn new(max: usize) -> Arc<Self> {
+        Arc::new(Self {
+            taken: Mutex::new(0),
+            freed: Condvar::new(),
+            max,
+        })
+    }
 }
 
 /// Permission to run one command, released on drop.

@@ -217,7 +217,14 @@ mod tests {
         let peers = peers.map(|(name, addresses)| {
             let addresses = addresses.split(' ').map(ip).collect();
             let frames = None;
-            (NodeName::new(name).unwrap(), Profile { addresses, frames })
+            (
+                NodeName::new(name).unwrap(),
+                Profile {
+                    addresses,
+                    frames,
+                    ..Profile::default()
+                },
+            )
         });
         let peers = Vec::from_iter(peers.iter().map(|(name, profile)| (name, profile)));
         let found = targets(&own, &[ip("10.99.0.3")].into(), &peers);

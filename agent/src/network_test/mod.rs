@@ -37,6 +37,7 @@ use crate::host::{Host, HostError, Timeouts};
 use crate::latest_facts::LatestFacts;
 use crate::source::SOURCES;
 use echo::Echoes;
+pub(crate) use profile::tolerates_failed_logins;
 use profile::{FrameProfile, Profile, Profiles};
 use session::Session;
 use setting::{Record, Setting, StateFile as _};
@@ -115,10 +116,10 @@ pub(crate) struct TesterOptions {
 }
 
 /// The newest facts of some families.
-struct Snapshot(Vec<Arc<ReadFact>>);
+pub(crate) struct Snapshot(Vec<Arc<ReadFact>>);
 
 impl Snapshot {
-    fn of(latest_facts: &LatestFacts, families: &[Family]) -> Self {
+    pub(crate) fn of(latest_facts: &LatestFacts, families: &[Family]) -> Self {
         let newest = families.iter().filter_map(|it| latest_facts.newest(*it));
         Self(newest.collect())
     }
@@ -353,9 +354,15 @@ impl Tester {
         let addresses = endpoints::addresses(facts).ok_or(TestError::Unknown("the network"))?;
         let addresses = addresses.iter().filter(|_| self.options.has_echo_tests);
         let addresses = addresses.map(IpNet::addr).collect();
+        let tolerates_failed_logins =
+            self.options.has_echo_tests && !profile::bans_failed_logins(&self.host());
         let Some(setting) = &self.setting else {
             let frames = None;
-            return Ok(Profile { addresses, frames });
+            return Ok(Profile {
+                addresses,
+                frames,
+                tolerates_failed_logins,
+            });
         };
         let guest_networks = endpoints::guest_networks(facts);
         let peers = profile::peers(&self.profiles, own).into_iter();
@@ -370,7 +377,11 @@ impl Tester {
             guest_networks,
             endpoints: self.endpoints.clone(),
         });
-        Ok(Profile { addresses, frames })
+        Ok(Profile {
+            addresses,
+            frames,
+            tolerates_failed_logins,
+        })
     }
 
     /// Runs the echo tests.

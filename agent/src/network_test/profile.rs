@@ -16,6 +16,14 @@ use crate::host::{Host, HostError};
 /// The number of nodes that each node tests with, per network. With two, a fault at one node leaves
 /// each of the others a working partner.
 pub(super) const PARTNERS: usize = 2;
+/// The directories of the programs that ban an address for failed logins.
+const BANNING_PROGRAMS: &[&str] = &[
+    "etc/fail2ban",
+    "etc/crowdsec",
+    "etc/sshguard",
+    "etc/csf",
+    "var/ossec",
+];
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -23,6 +31,8 @@ pub(super) struct Profile {
     /// Empty if echo tests are off.
     pub(super) addresses: BTreeSet<IpAddr>,
     pub(super) frames: Option<FrameProfile>,
+    /// Whether nothing on the node bans an address for failed ssh logins. False if echo tests are off.
+    pub(super) tolerates_failed_logins: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,4 +83,16 @@ pub(super) fn peers<'a>(
     let mut peers = Vec::from_iter(profiles.iter().filter(|(name, _)| *name != own));
     peers.sort_by_key(|(name, _)| *name < own);
     peers
+}
+
+pub(super) fn bans_failed_logins(host: &Host) -> bool {
+    BANNING_PROGRAMS.iter().any(|path| host.is_there(path))
+}
+
+/// Whether another node has declared that failed logins cause no ban there.
+pub(crate) fn tolerates_failed_logins(host: &Host, node: &NodeName) -> bool {
+    let profiles = read(host, std::iter::once(node)).unwrap_or_default();
+    profiles
+        .values()
+        .any(|profile| profile.tolerates_failed_logins)
 }

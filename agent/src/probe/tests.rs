@@ -65,6 +65,7 @@ async fn unknown_probe_gets_an_error() {
         LatestFacts::default(),
         CounterChecks::default(),
         TesterHandle::default(),
+        LoginHandle::default(),
     );
     let probe = v1::Probe {
         id: 7,
@@ -86,6 +87,7 @@ async fn ask_etc_pve(
         latest_facts.clone(),
         counter_checks.clone(),
         TesterHandle::default(),
+        LoginHandle::default(),
     );
     let question = Some(v1::probe::Question::EtcPve(v1::EtcPve {}));
     prober.answer(v1::Probe { id: 1, question }).await.answer

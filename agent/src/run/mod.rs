@@ -36,6 +36,7 @@ use crate::journal::{SharedSpool, Start};
 use crate::last_working::LastWorking;
 use crate::latest_facts::LatestFacts;
 use crate::log;
+use crate::logins::LoginTester;
 use crate::network_test::{Tester, TesterOptions};
 use crate::privilege;
 use crate::runtime::runtime;
@@ -109,6 +110,8 @@ fn live(args: &Args) -> anyhow::Result<()> {
         latest_facts: own.latest_facts.clone(),
         has_echo_tests: config.tests_echo,
     });
+    let pauses = config.socket.with_extension("logins");
+    let (logins, login_handle) = LoginTester::new(&timeouts, own.latest_facts.clone(), pauses);
     let runtime = runtime().context("the runtime cannot start")?;
     let ended = runtime.block_on(async {
         let socket = Socket::listen(&config.socket)?;
@@ -126,6 +129,7 @@ fn live(args: &Args) -> anyhow::Result<()> {
             limits: own.limits.clone(),
             counter_checks: counter_checks.clone(),
             tester: Some(tester),
+            logins: Some(logins),
         })?;
         let uplink = Uplink::begin(uplink::UplinkOptions {
             state_dir: config.state_dir.clone(),
@@ -134,6 +138,7 @@ fn live(args: &Args) -> anyhow::Result<()> {
             latest_facts: own.latest_facts.clone(),
             counter_checks,
             tester: tester_handle,
+            logins: login_handle,
             spool: own.spool.as_ref().ok().map(Arc::clone),
         });
         let asked = SocketAnswerer {

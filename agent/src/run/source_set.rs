@@ -18,6 +18,7 @@ use tokio::time::sleep;
 use crate::clock::boottime_ms_at;
 use crate::host::Timeouts;
 use crate::journal::{JournalSettings, Start};
+use crate::logins::LoginTester;
 use crate::netlink;
 use crate::network_test::Tester;
 use crate::run::files;
@@ -49,6 +50,8 @@ pub(crate) struct SourceSetOptions {
     pub(crate) counter_checks: CounterChecks,
     /// `None` sends no test packets.
     pub(crate) tester: Option<Tester>,
+    /// `None` logs in nowhere.
+    pub(crate) logins: Option<LoginTester>,
 }
 
 /// All sources of the running agent. Their events arrive in the order observed.
@@ -70,6 +73,7 @@ impl SourceSet {
             limits,
             counter_checks,
             tester,
+            logins,
         } = opening;
         let (sender, news) = mpsc::channel(MAX_WAITING);
         let wakes = Wakes::default();
@@ -106,6 +110,10 @@ impl SourceSet {
             // Sending fails only while the agent stops.
             tester.start(move |fact| drop(sender.blocking_send(fact_now(fact, None))))?;
         }
+        if let Some(logins) = logins.filter(|_| is_wanted(&Family::Logins)) {
+            pushed.push(Family::Logins);
+            tokio::spawn(report_logins(logins, sender.clone()));
+        }
         let sampler = Sampler::new(timeouts, wakes, sender.clone());
         let asked = SOURCES
             .iter()
@@ -137,6 +145,10 @@ async fn report_disabled(disabled: Vec<Family>, news: mpsc::Sender<HubEvent>) {
             return;
         }
     }
+}
+
+async fn report_logins(mut logins: LoginTester, news: mpsc::Sender<HubEvent>) {
+    while news.send(fact_now(logins.next().await, None)).await.is_ok() {}
 }
 
 async fn listen_to_the_kernel(wakes: Wakes, limits: Limits) {

@@ -120,6 +120,7 @@ pub(crate) const SOURCES: &[Source] = &[
     source(Family::Agent, |host| Fact::Agent(agent::collect(host))),
     // Only the running agent sends packets, and it delivers the results itself.
     source(Family::Tests, |_| Fact::Tests(Reading::Absent)),
+    source(Family::Logins, |_| Fact::Logins(Reading::Absent)),
 ];
 
 const fn source(family: Family, collect: fn(&Host) -> Fact) -> Source {
@@ -195,7 +196,7 @@ pub(crate) fn is_ceph_set_up(host: &Host) -> bool {
 }
 
 /// All commands of all sources, which a capture records. The agent runs no others, except that it
-/// asks Ceph through [`Host::ask_ceph`].
+/// asks Ceph through [`Host::ask_ceph`], and tests logins through [`Host::ssh`].
 pub(crate) const COMMANDS: &[&[HostCommand]] = &[
     links::COMMANDS,
     bridges::COMMANDS,

@@ -70,6 +70,7 @@ impl UplinkContext {
             latest_facts,
             counter_checks,
             tester,
+            logins,
             spool,
         } = opening;
         let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
@@ -79,6 +80,7 @@ impl UplinkContext {
                 latest_facts.clone(),
                 counter_checks,
                 tester,
+                logins,
             ),
             latest_facts,
             spool,
@@ -257,6 +259,7 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
+    use crate::logins::LoginHandle;
     use crate::source::pve_version::CounterChecks;
 
     #[tokio::test]
@@ -269,6 +272,7 @@ mod tests {
             latest_facts: latest_facts.clone(),
             spool: None,
             counter_checks: CounterChecks::default(),
+            logins: LoginHandle::default(),
             tester: crate::network_test::TesterHandle::default(),
         });
         shared.note_welcome("c:7460", v1::Dropped::default());

@@ -19,6 +19,7 @@ use std::path::PathBuf;
 use crate::host::Timeouts;
 use crate::journal::SharedSpool;
 use crate::latest_facts::LatestFacts;
+use crate::logins::LoginHandle;
 use crate::network_test::TesterHandle;
 use crate::source::pve_version::CounterChecks;
 
@@ -34,6 +35,7 @@ pub(crate) struct UplinkOptions {
     pub(crate) timeouts: Timeouts,
     pub(crate) latest_facts: LatestFacts,
     pub(crate) counter_checks: CounterChecks,
+    pub(crate) logins: LoginHandle,
     pub(crate) tester: TesterHandle,
     /// The on-disk event queue, or `None` if events cannot be stored.
     pub(crate) spool: Option<SharedSpool>,

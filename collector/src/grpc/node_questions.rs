@@ -10,7 +10,7 @@ use facts::report::Family;
 use judge::finding::Finding;
 use judge::gate::Request;
 use judge::rule::{no_answer_from, pmxcfs_hangs_on};
-use proto::v1::{EtcPve, probe::Question};
+use proto::v1::{EtcPve, TestLogins, probe::Question};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -24,6 +24,8 @@ use crate::network_test;
 /// The timeout for a node's `/etc/pve` check. The agent waits up to 2 s for `/etc/pve`, and up to
 /// 1.5 s more to report the changes there.
 const ETC_PVE_WITHIN: Duration = Duration::from_secs(4);
+/// The timeout for test logins. The agent answers after 5.5 s, and the client waits 10 s.
+const LOGINS_WITHIN: Duration = Duration::from_secs(7);
 
 pub(crate) async fn ask(
     keeper: &Keeper,
@@ -33,17 +35,41 @@ pub(crate) async fn ask(
 ) -> FreshAnswers {
     let ceph = ceph::answers(keeper, declared, request, reuse);
     let tests = network_test::before_verdict(keeper, declared, request);
-    let (ceph, hanging, ()) = tokio::join!(ceph, hanging(keeper), tests);
+    let logins = test_logins(keeper, |node| {
+        request.action.stops_guests() && request.nodes.contains(node)
+    });
+    let (ceph, hanging, (), ()) = tokio::join!(ceph, hanging(keeper), tests, logins);
     FreshAnswers { ceph, hanging }
 }
 
-/// Like `ask`, but skips Ceph and the network tests. Both are rate-limited, so callers that poll must not use up
+/// Like `ask`, but skips Ceph, the network tests and the logins. They are rate-limited, so callers that poll must not use up
 /// the quota of one-time callers.
 pub(crate) async fn ask_without_ceph(keeper: &Keeper) -> FreshAnswers {
     FreshAnswers {
         ceph: Vec::new(),
         hanging: hanging(keeper).await,
     }
+}
+
+/// Has these nodes repeat the ssh logins that a migration needs. The results arrive as facts.
+pub(crate) async fn test_logins(keeper: &Keeper, is_wanted: impl Fn(&NodeName) -> bool) {
+    let came_ms = keeper.now().mono_ms;
+    let mut asked = JoinSet::new();
+    for node in with_pmxcfs(keeper).into_iter().filter(is_wanted) {
+        let keeper = keeper.clone();
+        asked.spawn(async move {
+            let last = keeper.answer_cache().of_logins(&node).await;
+            let mut asked_ms = last.lock().await;
+            if asked_ms.is_none_or(|ms| ms <= came_ms) {
+                *asked_ms = Some(keeper.now().mono_ms);
+                // A node that does not answer gets a finding from `hanging`.
+                drop(keeper.ask(&node, Question::TestLogins(TestLogins {})).await);
+            }
+        });
+    }
+
+    drop(timeout(LOGINS_WITHIN, asked.join_all()).await);
+    keeper.is_responsive().await;
 }
 
 /// Returns a finding for each node whose `/etc/pve` hangs. All callers that arrived before the

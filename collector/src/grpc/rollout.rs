@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use facts::logins::Login;
 use facts::name::NodeName;
+use facts::report::Facts as _;
 use judge::gate::{Action, Answer, CephAnswer, Reason, ReasonKind, Request, Verdict};
 use judge::lease::rollout::Decision;
 use judge::lease::{Leases, clock};
@@ -96,8 +98,21 @@ pub(crate) async fn ask(
         }
         all
     };
-    let (common, ceph) = tokio::join!(node_questions::ask_without_ceph(keeper), of_ceph);
+    // The plan must show a repair. A login that works is repeated when the node's maintenance begins.
+    let logins =
+        node_questions::test_logins(keeper, |node| has_failed_login(keeper, declared, node));
+    let (common, ceph, ()) =
+        tokio::join!(node_questions::ask_without_ceph(keeper), of_ceph, logins);
     PlanAnswers { common, ceph }
+}
+
+fn has_failed_login(keeper: &Keeper, declared: &Declarations, node: &NodeName) -> bool {
+    let view = keeper.view();
+    let Some(node) = declared.scene(&view.seen, keeper.now()).node(node) else {
+        return false;
+    };
+    node.logins()
+        .is_some_and(|logins| logins.values().any(|login| *login != Login::Works))
 }
 
 pub(crate) fn message(known: &LeaseView<'_>, answers: &PlanAnswers) -> Result<v1::Rollout, Status> {

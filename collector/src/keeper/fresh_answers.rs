@@ -1,7 +1,9 @@
 //! Answers fetched from nodes just before a verdict, because their reports may be seconds old.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard, PoisonError};
 
+use facts::name::NodeName;
 use judge::finding::Finding;
 use judge::gate::{CephAnswer, CephDaemons, CephQuestion};
 use tokio::sync::Mutex;
@@ -42,6 +44,9 @@ pub(crate) struct CachedAnswers {
     pub(crate) answers: Vec<CephAnswer>,
 }
 
+/// When a node was last asked. The caller holds the lock until the answer arrives.
+type LastAsked = Arc<Mutex<Option<u64>>>;
+
 /// Allows one question of each kind at a time. Callers that wait share its answer.
 #[derive(Debug, Default)]
 pub(crate) struct AnswerCache {
@@ -51,6 +56,7 @@ pub(crate) struct AnswerCache {
     osds: Mutex<Vec<CachedAnswers>>,
     mds: Mutex<Vec<CachedAnswers>>,
     pub(crate) tests: NetworkTestRuns,
+    logins: Mutex<BTreeMap<NodeName, LastAsked>>,
 }
 
 #[derive(Debug, Default)]
@@ -76,6 +82,10 @@ impl NetworkTestRuns {
 }
 
 impl AnswerCache {
+    pub(crate) async fn of_logins(&self, node: &NodeName) -> LastAsked {
+        Arc::clone(self.logins.lock().await.entry(node.clone()).or_default())
+    }
+
     pub(crate) fn of_ceph(&self, what: CephDaemons) -> &Mutex<Vec<CachedAnswers>> {
         match what {
             CephDaemons::Mon => &self.mons,

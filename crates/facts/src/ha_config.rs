@@ -81,6 +81,9 @@ pub struct Datacenter {
     pub shutdown_policy: Option<ShutdownPolicy>,
     /// The migration network as a CIDR. `None` means the network that the node's name resolves to.
     pub migration_network: Option<String>,
+    /// Whether a migration sends its data to ports of its own, instead of through ssh.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_migration_insecure: bool,
     /// How HA picks a node: `basic`, `static` or `dynamic`. `None` means `basic`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheduler: Option<String>,

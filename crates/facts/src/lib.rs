@@ -35,6 +35,7 @@ pub mod kernel;
 pub mod last_working;
 pub mod link;
 pub mod lldp;
+pub mod logins;
 pub mod members;
 pub mod network_tests;
 pub mod ovs;

@@ -26,6 +26,7 @@ use crate::interfaces::Interfaces;
 use crate::journal::Journal;
 use crate::link::Link;
 use crate::lldp::Neighbour;
+use crate::logins::Logins;
 use crate::members::Members;
 use crate::network_tests::NetworkTests;
 use crate::ovs::Ovs;
@@ -275,6 +276,8 @@ families! {
     host: Host(HostLoad) every 60 s,
     agent: Agent(Agent) every 60 s,
     tests: Tests(NetworkTests) every 60 s,
+    // The agent repeats its last results. It logs in far less often.
+    logins: Logins(Logins) every 300 s,
 }
 
 impl Fact {

@@ -65,6 +65,8 @@ impl Input {
             Family::Ha => Self::new("HA state", Advice, Refusal),
             Family::Guests => Self::new("guests", ForShutdown, Refusal),
             Family::Tasks => Self::new("tasks", ForShutdown, Refusal),
+            // A guest that has to migrate gets a warning of its own without them.
+            Family::Logins => Self::new("ssh logins", Advice, Unused).sent_late(),
             Family::Storage => Self::new("storage", Refusal, Refusal),
             Family::Ceph => Self::new("Ceph daemons", Advice, Advice),
             Family::Power => Self::new("boot state", Required, Advice),

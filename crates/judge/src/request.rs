@@ -32,7 +32,7 @@ impl Action {
     }
 
     /// Whether the node's guests stop.
-    pub(crate) fn stops_guests(self) -> bool {
+    pub fn stops_guests(self) -> bool {
         !matches!(self, Self::Network)
     }
 }

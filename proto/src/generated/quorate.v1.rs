@@ -215,6 +215,9 @@ pub enum Family {
     /// The results of echo tests and frame tests.
     #[serde(rename = "tests")]
     Tests = 30,
+    /// The results of the ssh logins that a migration needs.
+    #[serde(rename = "logins")]
+    Logins = 31,
 }
 impl Family {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -250,6 +253,7 @@ impl Family {
             Self::Agent => "FAMILY_AGENT",
             Self::Routes => "FAMILY_ROUTES",
             Self::Tests => "FAMILY_TESTS",
+            Self::Logins => "FAMILY_LOGINS",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -282,6 +286,7 @@ impl Family {
             "FAMILY_AGENT" => Some(Self::Agent),
             "FAMILY_ROUTES" => Some(Self::Routes),
             "FAMILY_TESTS" => Some(Self::Tests),
+            "FAMILY_LOGINS" => Some(Self::Logins),
             _ => None,
         }
     }
@@ -4134,7 +4139,7 @@ pub struct Probe {
     /// Chosen by the collector, and repeated in the answer.
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    #[prost(oneof = "probe::Question", tags = "2, 4, 6, 7")]
+    #[prost(oneof = "probe::Question", tags = "2, 4, 6, 7, 8")]
     pub question: ::core::option::Option<probe::Question>,
 }
 /// Nested message and enum types in `Probe`.
@@ -4149,6 +4154,8 @@ pub mod probe {
         WhoDecides(super::WhoDecides),
         #[prost(message, tag = "7")]
         NetworkTest(super::NetworkTestStep),
+        #[prost(message, tag = "8")]
+        TestLogins(super::TestLogins),
     }
 }
 /// Runs one step of a network test. The results arrive as the family `tests`, before the answer.
@@ -4158,6 +4165,10 @@ pub struct NetworkTestStep {
     #[prost(string, tag = "1")]
     pub step_json: ::prost::alloc::string::String,
 }
+/// Repeats the ssh logins that a migration needs. The results arrive as the family `logins`, before
+/// the answer.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TestLogins {}
 /// Checks if /etc/pve responds.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EtcPve {}

@@ -265,6 +265,12 @@ const PARSERS: &[(&str, Parser)] = &[
         let _ = parse::tasks::start_ticks(text);
         let _ = parse::tasks::migrates_to(text);
         let _ = parse::tasks::backs_up_to(text);
+        let _ = parse::tasks::backed_up_guest(text);
+        let _ = parse::tasks::migration_error(text);
+    }),
+    ("ssh", |text| {
+        let _ = parse::ssh::failure(text);
+        let _ = parse::ssh::migration_address(text, Default::default());
     }),
     ("timedatectl", |text| {
         let _ = parse::timedatectl::parse(text);

@@ -110,3 +110,16 @@ async fn queued_callers_share_one_answer() {
     assert_eq!(one, other);
     assert_eq!(asked.load(Ordering::Relaxed), 2);
 }
+
+#[tokio::test(start_paused = true)]
+async fn each_verdict_asks_its_nodes_to_log_in() {
+    let keeper = keeper(Arc::new(Memory::new()), None);
+    let target = agent(&keeper, "pve-01", None).await;
+    let other = agent(&keeper, "pve-02", None).await;
+
+    for count in 1..=2 {
+        test_logins(&keeper, |node| node.as_str() == "pve-01").await;
+        assert_eq!(target.load(Ordering::Relaxed), count);
+    }
+    assert_eq!(other.load(Ordering::Relaxed), 0);
+}

@@ -171,7 +171,11 @@ pub fn parse_datacenter(text: &str) -> Result<Parsed<Datacenter>, Unreadable> {
         let part = |name: &str| property(value, name).map(str::to_owned);
         match key {
             "ha" => datacenter.shutdown_policy = part("shutdown_policy").map(ShutdownPolicy::from),
-            "migration" => datacenter.migration_network = part("network"),
+            "migration" => {
+                datacenter.migration_network = part("network");
+                datacenter.is_migration_insecure |= value.contains("insecure");
+            }
+            "migration_unsecure" => datacenter.is_migration_insecure |= value == "1",
             "crs" => datacenter.scheduler = part("ha"),
             _ => {}
         }

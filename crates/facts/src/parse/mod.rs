@@ -37,6 +37,7 @@ pub mod quorumtool;
 pub mod sdn;
 mod section_config;
 pub mod shutdown;
+pub mod ssh;
 pub mod storage;
 pub mod systemctl;
 pub mod tasks;

@@ -332,6 +332,14 @@ fn remedy(id: &str, Obstacle { node, cause, .. }: &Obstacle) -> String {
             format!("Repair that on {node}, or {elsewhere}.")
         }
         Cause::Unproven(_) => "Run `quorate network test`.".to_owned(),
+        Cause::Login(failure) => crate::placement::login_remedy(node, failure),
+        Cause::LoginUntested => {
+            "Ask again in a few seconds. Only a running agent tests it.".to_owned()
+        }
+        Cause::MigrationFails(_) => format!(
+            "Remove the cause, and migrate the guest first: `{}`.",
+            shell!("ha-manager migrate {} NODE", id)
+        ),
         Cause::Threads { .. } | Cause::Processor => {
             format!("Change the guest's processor, or {elsewhere}.")
         }

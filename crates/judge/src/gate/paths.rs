@@ -14,6 +14,7 @@ use crate::request::Action;
 use crate::text::Text;
 use facts::name::{IfaceName, NodeName, enumerated};
 use facts::name_list::listed;
+use facts::report::Facts as _;
 use health::element::Element;
 use health::purpose::{self, Purpose};
 use health::state::State;
@@ -42,6 +43,7 @@ pub(super) fn evaluate(
         let graph = &what_if.topology().graph;
         let targets = case.request.nodes.iter();
         reasons.extend(targets.filter_map(|name| blocked_migration(case, graph, name)));
+        reasons.extend(insecure_migration(case));
         return;
     }
     reasons.extend(unread);
@@ -68,6 +70,23 @@ fn kept(case: &Case<'_>, losses: &[LossGroup<'_>]) -> Option<Reason> {
         Element::Cluster,
         text,
     ))
+}
+
+/// Nothing listens on the ports of an insecure migration until it runs, so they cannot be tested.
+fn insecure_migration(case: &Case<'_>) -> Option<Reason> {
+    let datacenter = case
+        .targets()
+        .find_map(|node| node.ha()?.config.datacenter.as_ref())?;
+    if !datacenter.is_migration_insecure
+        || !moves_first(case, |_, node| {
+            node.is_some_and(|node| case.is_target(node))
+        })
+    {
+        return None;
+    }
+
+    let text = Text::new("not checked", "ports 60000-60050 for insecure migration");
+    Some(Reason::note(ReasonKind::NotChecked, Element::Cluster, text))
 }
 
 /// Blocks if HA must migrate guests away from `target`, and cannot reach any other node. A migration

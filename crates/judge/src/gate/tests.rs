@@ -36,6 +36,7 @@ mod properties;
 mod qdevice;
 mod sites;
 mod starts;
+mod way;
 
 /// A healthy cluster with guests but no HA, no Ceph, and two switches.
 pub(crate) fn ordinary(nodes: u32) -> ClusterFixture {

@@ -62,7 +62,11 @@ impl Placement<'_> {
             transfer,
         };
 
-        let found = [fit.migration(), fit.arrival(), fit.migration_network()];
+        let found = [
+            fit.migration(),
+            fit.arrival(),
+            self.way(from, guest, to, transfer),
+        ];
         worst(found).map(|(cause, impact)| cause.on(to, impact))
     }
 
@@ -501,12 +505,5 @@ impl Fit<'_> {
         self.placement
             .lost
             .contains(&(self.to.clone(), purpose.clone()))
-    }
-
-    fn migration_network(&self) -> Found {
-        let is_used = self.transfer != Transfer::Recovery;
-        let need = self.placement.graph.need(self.to, &Purpose::Migration);
-        let is_down = is_used && need.is_some_and(|need| self.is_broken(need));
-        is_down.then_some((Cause::Broken(Purpose::Migration), Refused))
     }
 }

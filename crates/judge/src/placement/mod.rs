@@ -10,6 +10,7 @@ mod evacuation;
 mod fit;
 mod obstacle;
 mod unproven;
+mod way;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,6 +31,7 @@ pub(crate) use evacuation::migrates_first;
 pub use evacuation::{Fate, GuestOutcome};
 pub use obstacle::{Cause, Impact, Obstacle};
 pub use unproven::Unproven;
+pub(crate) use way::login_remedy;
 
 /// The way in which a guest gets to another node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use facts::guests::{OptionConflict, QemuVersion};
+use facts::logins::LoginFailure;
 use facts::name::NodeName;
 use facts::report::Family;
 use health::purpose::Purpose;
@@ -71,6 +72,11 @@ pub enum Cause {
     Broken(Purpose),
     /// It is configured, but was never seen working.
     Unproven(Purpose),
+    /// The ssh login from the guest's node fails.
+    Login(LoginFailure),
+    LoginUntested,
+    /// The guest's last migrations have failed with this error.
+    MigrationFails(String),
     Mtu {
         purpose: Purpose,
         wanted: u32,
@@ -171,6 +177,9 @@ impl fmt::Display for Obstacle {
             Cause::Absent(purpose) => write!(f, "{node} does not have {purpose}"),
             Cause::Broken(purpose) => write!(f, "{purpose} would not work on {node}"),
             Cause::Unproven(purpose) => write!(f, "{purpose} is not known to work on {node}"),
+            Cause::Login(failure) => write!(f, "ssh to {node} fails: {}", failure.error),
+            Cause::LoginUntested => write!(f, "ssh to {node} is not known to work"),
+            Cause::MigrationFails(error) => write!(f, "its last migrations failed: {error}"),
             Cause::Mtu {
                 purpose,
                 wanted,

@@ -130,6 +130,7 @@ impl Sources<'_> {
             Family::Storage => Fact::Storage(self.known(self.storage()?)),
             Family::Ceph => Fact::Ceph(self.ceph()?),
             Family::Tasks => Fact::Tasks(self.known(self.tasks()?)),
+            Family::Logins => Fact::Logins(self.known(self.logins()?)),
             Family::Certificates => Fact::Certificates(self.known(self.certificates())),
 
             Family::Packages => Fact::Packages(self.known(self.packages())),

@@ -13,6 +13,7 @@ use facts::ha::{
     self, Ha, HaNodeState, HaService, LrmMode, LrmState, LrmStatus, ManagerStatus, ServiceState,
 };
 use facts::ha_config::{HaResource, RequestedState};
+use facts::logins::{Login, Logins};
 use facts::parse;
 use facts::read_error::ReadError;
 use facts::reading::Reading;
@@ -278,6 +279,13 @@ impl Sources<'_> {
             backups: Some(backups),
             ..Tasks::default()
         })
+    }
+
+    /// No event breaks ssh itself, and the agent's rare tests miss a short fault of the network.
+    pub(super) fn logins(&self) -> Result<Logins> {
+        self.peers()
+            .map(|peer| Ok((node_name(peer)?, Login::Works)))
+            .collect()
     }
 
     pub(super) fn certificates(&self) -> Vec<Certificate> {

@@ -1,0 +1,92 @@
+//! Tests the way from pve-01 to the other nodes.
+
+use super::guests::{datacenter, migrating, told};
+use super::*;
+use crate::network_testing::stock;
+use facts::logins::{FailureKind, Login, LoginFailure};
+use facts::tasks::{FailedMigration, MigrationError};
+
+fn failing(kind: FailureKind, nodes: &[&str]) -> ClusterFixture {
+    let mut fixture = migrating(stock(3));
+    fixture.edit("pve-01", |report| {
+        for node in nodes {
+            let login = Login::Fails(LoginFailure::new(kind, "its error"));
+            value(&mut report.logins).insert(name(node), login);
+        }
+    });
+    fixture
+}
+
+#[test]
+fn failed_login_refuses_only_a_migration() {
+    let mut fixture = failing(FailureKind::Denied, &["pve-02", "pve-03"]);
+    expect!["NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: ssh to pve-02 fails: its error"].assert_eq(&told(&fixture, Action::Reboot));
+    assert_eq!(reboot(&fixture, "pve-02").answer, Answer::Go);
+
+    for policy in ["freeze", "failover"] {
+        datacenter(&mut fixture, &format!("ha: shutdown_policy={policy}"));
+        assert_eq!(reboot(&fixture, "pve-01").answer, Answer::Go);
+    }
+}
+
+#[test]
+fn each_possible_target_needs_a_login() {
+    for node in ["pve-02", "pve-03"] {
+        let fixture = failing(FailureKind::HostKey, &[node]);
+        assert_ne!(reboot(&fixture, "pve-01").answer, Answer::Go);
+    }
+}
+
+#[test]
+fn no_result_is_a_warning() {
+    let mut fixture = failing(FailureKind::Inconclusive, &["pve-02", "pve-03"]);
+    assert_eq!(reboot(&fixture, "pve-01").answer, Answer::Warn);
+
+    for reading in [Reading::Absent, Reading::NeverHeard, known([].into())] {
+        fixture.edit("pve-01", |report| report.logins = reading);
+        assert_eq!(reboot(&fixture, "pve-01").answer, Answer::Warn);
+    }
+}
+
+#[test]
+fn failed_migrations_warn_for_an_hour() {
+    for (is_at_login, answer) in [(false, Answer::Warn), (true, Answer::Go)] {
+        let mut fixture = migrating(stock(3));
+        let failed = FailedMigration {
+            attempts: 2,
+            ended: Timestamp::from_millisecond(fixture.now.unix_ms).unwrap(),
+            error: MigrationError {
+                text: "its error".to_owned(),
+                is_at_login,
+            },
+        };
+        fixture.edit("pve-01", |report| {
+            value(&mut report.tasks).failed_migrations = [(101, failed)].into()
+        });
+
+        assert_eq!(reboot(&fixture, "pve-01").answer, answer);
+        assert_eq!(
+            reboot(fixture.advance_s(3_601), "pve-01").answer,
+            Answer::Go
+        );
+    }
+}
+
+#[test]
+fn ports_of_insecure_migration_are_not_checked() {
+    for (line, is_insecure) in [
+        ("migration: insecure", true),
+        ("migration: type=insecure", true),
+        ("migration_unsecure: 1", true),
+        ("migration: secure", false),
+    ] {
+        let mut fixture = migrating(stock(3));
+        datacenter(
+            &mut fixture,
+            &format!("ha: shutdown_policy=migrate\n{line}"),
+        );
+        let verdict = reboot(&fixture, "pve-01");
+        assert_eq!(verdict.answer, Answer::Go);
+        assert_eq!(verdict.not_checked.contains("60000"), is_insecure);
+    }
+}

@@ -1,0 +1,89 @@
+//! Checks that a migration gets from one node to another: the network, the ssh login, and how the
+//! guest's last attempts ended.
+
+use super::Impact::{Possible, Refused};
+use super::{Cause, Impact, Placement, Transfer};
+use facts::guests::Guest;
+use facts::logins::{BAN_PAUSE_MINUTES, FailureKind, Login, LoginFailure};
+use facts::name::NodeName;
+use facts::report::Facts as _;
+use health::cluster::FreshNode;
+use health::purpose::Purpose;
+use health::state::State;
+
+/// How long failed migrations cast doubt on the next one. Nothing shows that their cause is gone.
+const DOUBT_MS: i64 = 3_600_000;
+
+impl Placement<'_> {
+    pub(super) fn way(
+        &self,
+        from: &FreshNode<'_>,
+        guest: &Guest,
+        to: &NodeName,
+        transfer: Transfer,
+    ) -> Option<(Cause, Impact)> {
+        if transfer == Transfer::Recovery {
+            return None;
+        }
+
+        if let Some(need) = self.graph.need(to, &Purpose::Migration)
+            && self.health.traced_need_status(to, need).state == State::Broken
+        {
+            return Some((Cause::Broken(Purpose::Migration), Refused));
+        }
+
+        match from.logins().and_then(|logins| logins.get(to)) {
+            None => Some((Cause::LoginUntested, Possible)),
+            Some(Login::Fails(failure)) => {
+                Some((Cause::Login(failure.clone()), impact(failure, transfer)))
+            }
+            Some(Login::Works) => earlier_failures(from, guest),
+        }
+    }
+}
+
+fn impact(failure: &LoginFailure, transfer: Transfer) -> Impact {
+    match failure.kind {
+        FailureKind::Inconclusive => Possible,
+        // Only a live migration always opens a tunnel.
+        FailureKind::Output if transfer != Transfer::Live => Possible,
+        _ => Refused,
+    }
+}
+
+/// Failures at the login do not count, because that works now.
+fn earlier_failures(from: &FreshNode<'_>, guest: &Guest) -> Option<(Cause, Impact)> {
+    let failed = from.tasks()?.failed_migrations.get(&guest.id)?;
+    if failed.error.is_at_login || from.age_ms(failed.ended) > DOUBT_MS {
+        return None;
+    }
+    Some((Cause::MigrationFails(failed.error.text.clone()), Possible))
+}
+
+pub(crate) fn login_remedy(node: &NodeName, failure: &LoginFailure) -> String {
+    let remedy = match failure.kind {
+        FailureKind::Unreachable => {
+            format!("Start sshd on {node}, and let the other nodes through its firewall.")
+        }
+        FailureKind::HostKey => {
+            format!("If {node} has a new host key, run `pvecm updatecerts` there.")
+        }
+        FailureKind::Denied => format!(
+            "On {node}, set `PermitRootLogin prohibit-password` for the other nodes. `pvecm updatecerts` restores their keys."
+        ),
+        FailureKind::Address => format!("Give {node} exactly one address in that network."),
+        FailureKind::Output => {
+            format!("On {node}, let /root/.bashrc print only in interactive shells.")
+        }
+        FailureKind::Inconclusive | FailureKind::Other => {
+            format!("Read `journalctl -u ssh` on {node}, and ask again.")
+        }
+    };
+
+    if !failure.is_paused {
+        return remedy;
+    }
+    format!(
+        "{remedy} Quorate waits {BAN_PAUSE_MINUTES} minutes between attempts, so that fail2ban bans no node."
+    )
+}
