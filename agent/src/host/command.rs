@@ -79,7 +79,7 @@ pub(crate) struct ToolOutput {
     pub(super) bytes: Vec<u8>,
     /// The tool exited with code 0.
     pub(crate) is_success: bool,
-    /// Standard output was empty, so the bytes are from standard error.
+    /// Standard output had not even a blank line.
     pub(crate) is_silent: bool,
 }
 
@@ -160,9 +160,9 @@ pub(super) fn run_with_input<S: AsRef<OsStr>>(
     if output.answer.len() as u64 > MAX_TEXT_BYTES {
         return Err(HostError::TooLarge { path: what.into() });
     }
-    let is_silent = output.answer.trim_ascii().is_empty();
+    let is_silent = output.answer.is_empty();
     Ok(Some(ToolOutput {
-        bytes: if is_silent {
+        bytes: if output.answer.trim_ascii().is_empty() {
             output.errors
         } else {
             output.answer

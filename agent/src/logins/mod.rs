@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use facts::logins::{FailureKind, Login, Logins};
+use facts::logins::{Login, Logins};
 use facts::name::NodeName;
 use facts::reading::Reading;
 use facts::report::{Fact, Facts as _, Family};
@@ -227,7 +227,7 @@ fn test(host: &Host, node: &NodeName, target: &Target) -> Login {
         return Login::Works;
     };
 
-    failure.is_paused = failure.kind == FailureKind::Denied && !tolerates_failed_logins(host, node);
+    failure.is_paused = failure.kind.looks_like_an_attack() && !tolerates_failed_logins(host, node);
     Login::Fails(failure)
 }
 
@@ -235,7 +235,7 @@ fn test(host: &Host, node: &NodeName, target: &Target) -> Login {
 mod tests {
     use std::path::Path;
 
-    use facts::logins::LoginFailure;
+    use facts::logins::{FailureKind, LoginFailure};
     use proto::fact::ReadFact;
 
     use super::*;

@@ -71,7 +71,8 @@ impl Peer {
             return None;
         }
 
-        let is_due = std::mem::take(&mut self.is_requested) || now_ms >= self.due_ms;
+        let is_due =
+            std::mem::take(&mut self.is_requested) || (now_ms >= self.due_ms && !self.is_paused());
         if !is_due || !self.is_allowed(now_ms) {
             return None;
         }
@@ -193,10 +194,10 @@ mod tests {
     }
 
     #[test]
-    fn nothing_shortens_the_pause_for_fail2ban() {
-        for event in [Peer::request, reboot] {
-            assert_eq!(repetitions(&denied(true), event)[..2], [660, 1_320]);
-        }
+    fn only_a_late_request_ends_the_pause_before_a_ban() {
+        assert_eq!(repetitions(&denied(true), Peer::request), [1_860]);
+        assert!(repetitions(&denied(true), reboot).is_empty());
+        assert!(repetitions(&denied(true), |_| ()).is_empty());
     }
 
     #[test]

@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::name::NodeName;
 
-/// The pause after a refused login at a node that might ban this one. fail2ban counts a refused root
-/// login up to three times, and by default bans for five failures in ten minutes.
-pub const BAN_PAUSE_MINUTES: u64 = 11;
+/// The pause after a failed login at a node that might ban this one. A ban by sshguard covers all ports,
+/// corosync's too, and by default follows three refused root logins in 30 minutes. fail2ban needs two in 10.
+pub const BAN_PAUSE_MINUTES: u64 = 31;
 
 /// The latest result for each other node. A node without an entry is untested.
 pub type Logins = BTreeMap<NodeName, Login>;
@@ -25,7 +25,7 @@ pub struct LoginFailure {
     pub kind: FailureKind,
     /// The error, in the words of ssh if it has any.
     pub error: String,
-    /// Whether the next attempt waits for [`BAN_PAUSE_MINUTES`].
+    /// Whether the next attempt waits for [`BAN_PAUSE_MINUTES`], and then for a verdict.
     pub is_paused: bool,
 }
 
@@ -52,4 +52,11 @@ pub enum FailureKind {
     /// The test could not run, or gave up sooner than a migration does.
     Inconclusive,
     Other,
+}
+
+impl FailureKind {
+    /// Whether sshd logs this as a failed attempt, which tools such as fail2ban count.
+    pub fn looks_like_an_attack(self) -> bool {
+        matches!(self, Self::Denied | Self::HostKey | Self::Other)
+    }
 }

@@ -13,7 +13,8 @@ const PHRASES: &[(&str, FailureKind)] = &[
     ("Too many authentication failures", FailureKind::Denied),
     ("Host key verification failed", FailureKind::HostKey),
     ("ssh: connect to host ", FailureKind::Unreachable),
-    // sshd has accepted the connection, and can be merely slow.
+    // sshd has accepted the connection, and can be merely slow or busy.
+    ("kex_exchange_identification", FailureKind::Inconclusive),
     (" timed out", FailureKind::Inconclusive),
 ];
 
